@@ -13,8 +13,9 @@ use crate::{
     room::{Goal, JoinError, JoinedRoom, Outgoing, Redirect},
 };
 
-/// The frame version. Each server publishes the newest that it supports, and a stream uses the lower of the two.
-/// Version 2 added `ReadsCompact`, `Watch` and [`JoinError::Refused`]; version 3 added `EnterAs`.
+/// The newest frame version that this server supports. Each server publishes its version, and a stream uses the lower
+/// version of its two ends. Version 2 added `ReadsCompact`, `Watch` and [`JoinError::Refused`]; version 3 added
+/// `EnterAs`.
 pub(super) const VERSION: u32 = 3;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,7 +83,7 @@ pub(super) enum ToHost {
     Gone { player: u32 },
     /// The player's client reads the compact form of a room's state. Sent right after `Enter`.
     ReadsCompact { player: u32 },
-    /// `Enter` with the login of the player's connection.
+    /// A player requests entry as with `Enter`, and the frame also carries the player's login.
     EnterAs { player: u32, entry: Entry, call: Option<String>, login: KeptLogin },
 }
 
@@ -95,7 +96,7 @@ pub(super) enum ToGateway {
     Elsewhere { player: u32, redirect: Redirect },
     /// The player was rejected.
     Refused { player: u32, error: JoinError },
-    /// A message of the room for some of the gateway's players.
+    /// A message from the room to some of the gateway's players.
     Message { players: Vec<u32>, message: Outgoing },
     /// Acknowledgements: pairs of a player and the number of its last handled message.
     Handled { counts: Vec<(u32, u64)> },

@@ -16,9 +16,11 @@ use tokio::{sync::Notify, time::timeout};
 use super::frame::{ToGateway, append};
 use crate::room::{Outgoing, SharedQueue};
 
-/// Size limit of a queue with few players. Gateways never stop reading, so an overflow means a network failure.
+/// Size limit of a gateway's send queue, unless the player count raises it. Gateways never stop reading, so an overflow
+/// means a network failure.
 const WAITING_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Per-player allowance that raises the limit in large rooms, which may send each player a different message at once.
+/// Queue capacity per player, in bytes. Raises the queue's size limit in large rooms, which may send each player a
+/// different message at once.
 const PLAYER_BYTES_MAX: usize = 256 * 1024;
 /// How long an acknowledgement is delayed, so that it can be sent along with another frame.
 const REPORT_PAUSE: Duration = Duration::from_millis(20);
@@ -34,7 +36,7 @@ pub(super) struct GatewayQueue {
     changed: Notify,
 }
 
-/// The queue's contents. No I/O and no clock.
+/// The frames and acknowledgements queued for a gateway. Uses no I/O and no clock.
 #[derive(Debug, Default)]
 struct Waiting {
     frames: VecDeque<ToGateway>,
@@ -91,7 +93,8 @@ impl Waiting {
     }
 }
 
-/// A message's accounted size. Capped at about half the limit, so that one huge message fits between others.
+/// Returns how many bytes a message counts toward the queue's size limit. The result is capped at about half the limit,
+/// so that one huge message does not overflow the queue.
 fn counted_bytes(message: &Outgoing) -> usize {
     message.bytes().min(WAITING_BYTES_MAX / 2) + FRAME_BYTES
 }
@@ -105,7 +108,7 @@ fn is_same(one: &Outgoing, other: &Outgoing) -> bool {
     }
 }
 
-/// One player's access to the queue.
+/// One player's handle to the shared [`GatewayQueue`].
 #[derive(Debug)]
 pub(super) struct PlayerQueue {
     pub(super) queue: Arc<GatewayQueue>,
@@ -153,7 +156,7 @@ impl GatewayQueue {
         self.changed.notify_one();
     }
 
-    /// Writes to the stream until that fails or the queue is closed.
+    /// Writes queued frames to the stream until a write fails or the queue is closed.
     pub(super) async fn write_to(&self, stream: &mut SendStream) {
         let mut buffer = Vec::new();
         loop {
@@ -201,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broadcast_is_sent_once() {
+    fn broadcast_to_several_players_is_queued_as_one_frame() {
         let (mut waiting, all, binary) = (Waiting::default(), text("all"), Outgoing::Binary(vec![1].into()));
         for message in [&all, &binary] {
             for player in 1..=3 {

@@ -34,7 +34,8 @@ use crate::{
 /// Serves the streams of other servers' gateways.
 pub(super) struct Host {
     pub(super) manager: DistributedRoomManager,
-    /// Whether a join makes a player leave a room that it is in on another connection. If not, the join is rejected.
+    /// Whether a joining player is first removed from the room that it occupies through another connection. If `false`,
+    /// the join is rejected instead.
     pub(super) leaves_first: bool,
     /// Tracks open streams, so that shutdown can wait for them.
     pub(super) streams: TaskTracker,
@@ -63,7 +64,7 @@ impl StreamHandler for Host {
     }
 }
 
-/// The players of one stream.
+/// The players that another server's gateway relays over one stream.
 struct RemotePlayers<'h> {
     host: &'h Host,
     queue: Arc<GatewayQueue>,
@@ -74,7 +75,7 @@ struct RemotePlayers<'h> {
 struct RemotePlayer {
     connection: Connection,
     queue: Arc<PlayerQueue>,
-    /// Set when the join completes; `None` if the player was not seated.
+    /// The player's session, set when the join completes. Holds `None` if the player was not seated.
     session: SetOnce<Option<Arc<dyn Session>>>,
     wants_to_leave: Notify,
 }
@@ -89,7 +90,7 @@ impl RemotePlayers<'_> {
             match frame {
                 ToHost::Enter { player, entry, call } => self.let_in(player, entry, call, KeptLogin::Unknown, version),
                 ToHost::EnterAs { player, entry, call, login } => self.let_in(player, entry, call, login, version),
-                // A full room mailbox blocks the whole stream, whose players are all in that room.
+                // Blocking the whole stream on a full mailbox is fine: all players on the stream are in the same room.
                 ToHost::Say { player, number, message } => self.say(player, number, &message).await,
                 ToHost::Leave { player } => {
                     if let Some(remote) = self.remote(player) {
@@ -132,7 +133,7 @@ impl RemotePlayers<'_> {
         let (manager, leaves_first, queue) =
             (self.host.manager.clone(), self.host.leaves_first, Arc::clone(&self.queue));
         spawn(async move {
-            // Boxed, so that the task does not keep the memory of the join for as long as the player plays.
+            // Box the join future, so that its memory is freed as soon as the join completes.
             let entered = Box::pin(enter(&manager, entry, call, &remote, leaves_first)).await;
             let session = if let Ok(Entered::Seated(_, session)) = &entered { Some(Arc::clone(session)) } else { None };
             // Cannot fail: only this task sets the session.
@@ -163,7 +164,7 @@ impl RemotePlayers<'_> {
         }
     }
 
-    /// Disconnects all players of the stream after it has ended.
+    /// Disconnects all players of a stream that has ended.
     fn disconnect(&self) {
         self.queue.close();
         for remote in self.present.lock().values() {
@@ -173,8 +174,8 @@ impl RemotePlayers<'_> {
 }
 
 impl RemotePlayer {
-    /// Queues the response and `Entered` together. If the stream were lost between them, the client would be in the
-    /// room while its gateway treats the join as failed.
+    /// Returns a callback that queues the join response and the `Entered` frame together. If the stream were lost
+    /// between them, the client would be in the room while its gateway treats the join as failed.
     fn responder(&self, call: Option<CallId>) -> Responder {
         let (connection, queue) = (self.connection.clone(), Arc::clone(&self.queue));
         Box::new(move |joined| {
@@ -235,7 +236,8 @@ async fn enter(
             let may_rejoin = leaves_first && !connection.is_closed();
             let is_side_seat = manager.gives_side_seat(Some(&room_id), None).await?;
             if may_rejoin && !is_side_seat {
-                // The player may be here on another, possibly dead, connection that its current gateway cannot see.
+                // The player may still be in a local room through another, possibly dead, connection. The player's
+                // current gateway cannot see that connection.
                 manager.displace(&player_id, connection.id(), Some(&room_id)).await;
             }
             let player_data = serde_json::from_str(&player_data).map_err(malformed)?;

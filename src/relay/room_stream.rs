@@ -38,18 +38,18 @@ const STREAM_MAX: Duration = Duration::from_secs(2);
 /// The response of the room's server to an entry request.
 pub(super) type Answer = Result<JoinOutcome, JoinError>;
 
-/// A message to the room as JSON text, with the memory permit that it holds until it is handled.
+/// A player's message as JSON text, and the memory permit that is held until the room has handled the message.
 pub(super) type SentMessage = (Bytes, Option<OwnedSemaphorePermit>);
 
-/// A player on a stream.
+/// The gateway's state for one relayed player.
 #[derive(Debug)]
 pub(super) struct RelayedPlayer {
     pub(super) connection: Connection,
     pub(super) backlog: Mutex<Backlog<SentMessage>>,
     /// Notified when the backlog shrinks.
     pub(super) handled: Notify,
-    /// Set while the same socket rejoins the room. The room's server sees a new connection replacing this one, and the
-    /// resulting `$left` must not reach the client.
+    /// Suppresses `$left` while the client rejoins the room on the same socket. The room's server sends `$left` because
+    /// it sees the rejoin as a new connection replacing the old one.
     pub(super) is_reentering: AtomicBool,
     pub(super) timing: Timing,
     pub(super) reply: Mutex<Option<oneshot::Sender<Answer>>>,
@@ -70,7 +70,8 @@ impl RelayedPlayer {
     }
 }
 
-/// One stream to the server of a room, for all players of this gateway in that room. Closes when the last one leaves.
+/// A stream to a room's server, shared by all of this gateway's players in that room. Closes when the last player
+/// leaves.
 #[derive(Debug)]
 pub(super) struct RoomStream {
     state: Mutex<State>,
@@ -78,7 +79,7 @@ pub(super) struct RoomStream {
 
 #[derive(Debug)]
 struct State {
-    /// `None` once the stream has ended.
+    /// Sender for outgoing frames; `None` once the stream has ended.
     frames: Option<mpsc::UnboundedSender<ToHost>>,
     players: HashMap<u32, Arc<RelayedPlayer>>,
     last: u32,

@@ -13,7 +13,7 @@ static SAMPLING: Sampling = Sampling::new();
 pub(super) struct Timing(Mutex<Option<(u64, Instant)>>);
 
 impl Timing {
-    /// Starts timing a sent message if it is sampled.
+    /// Starts timing a sent message if the message is selected as a latency sample.
     pub(super) fn said(&self, number: u64) {
         if let Some(now) = SAMPLING.begin() {
             self.0.lock().get_or_insert((number, now));

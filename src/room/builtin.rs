@@ -33,7 +33,7 @@ const OWN: char = '$';
 #[derive(Debug, Default)]
 pub struct RelayRoom {
     state: BTreeMap<String, Value>,
-    /// Size of the state's pairs as JSON, in bytes.
+    /// Size of the state's key-value pairs as JSON, in bytes.
     bytes: usize,
     saving: SaveConfig,
 }
@@ -85,7 +85,7 @@ impl RelayRoom {
     }
 }
 
-/// Size of a pair in the state's JSON text: key, colon, value, comma.
+/// Returns the size of a key-value pair as JSON text, including the colon and comma.
 fn pair_bytes(key: &str, value: &Value) -> usize {
     Value::from(key).to_string().len() + value.to_string().len() + 2
 }

@@ -20,7 +20,7 @@ pub const RECONNECT_GRACE_LIMIT: Duration = Duration::from_hours(24);
 /// The options of one type of room.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RoomConfig {
-    /// Seats, 1 to [`MAX_PLAYERS_LIMIT`]. Default 16.
+    /// Number of seats, 1 to [`MAX_PLAYERS_LIMIT`]. Default 16.
     pub max_players: u32,
     /// Calls of `on_tick` per second, 0 (none) to [`TICK_RATE_LIMIT`]. Default 0.
     pub tick_rate: u32,
@@ -28,9 +28,9 @@ pub struct RoomConfig {
     /// its grace period ends; spectators do not count. A restored or private room first waits a minute for a player.
     /// A public room that was created without a player waits for its first one indefinitely. Default true.
     pub auto_dispose: bool,
-    /// How long a seat is kept for a player whose connection ended, up to [`RECONNECT_GRACE_LIMIT`]; zero = not at all.
-    /// After a failover or migration, a seat is kept for 15 s at least. Default 20 s by [`new`](Self::new), zero by
-    /// `default()` as in `@esengine/server`.
+    /// How long a disconnected player's seat is kept, from zero to [`RECONNECT_GRACE_LIMIT`]. After a failover or
+    /// migration, a seat is kept for at least 15 s. [`new`](Self::new) sets 20 s; `default()` sets zero, as
+    /// `@esengine/server` does.
     pub reconnect_grace: Duration,
     /// Attributes of each new room. Default none.
     pub metadata: Metadata,
@@ -46,7 +46,8 @@ pub struct RoomConfig {
     pub flush_interval: Duration,
     /// The version of the state that a [`game::Room`](crate::game::Room) saves. Default 1.
     pub state_version: u32,
-    /// The oldest `state_version` whose code can read this state. Defaults to the current `state_version`.
+    /// The oldest `state_version` of the game that can read the state saved by this version. Defaults to the current
+    /// `state_version`.
     pub readable_by: Option<u32>,
 }
 
@@ -67,7 +68,7 @@ pub struct InvalidRoomType {
 }
 
 impl RoomConfig {
-    /// The defaults, except that a seat is kept for 20 s when a player's connection ends.
+    /// Returns the default options, but with a `reconnect_grace` of 20 s.
     pub const fn new() -> Self {
         Self {
             max_players: 16,
@@ -183,7 +184,7 @@ impl RoomConfig {
     }
 }
 
-/// Checks that the registry accepts a room's metadata, and that it can be parsed wherever it is sent.
+/// Checks that a room's metadata is within the registry's limits and can be parsed by every recipient.
 pub(super) fn check_metadata(metadata: &Metadata) -> Result<(), String> {
     limits::metadata("the metadata", metadata).map_err(|rejection| rejection.to_string())?;
     // The response to `ListRooms` adds four levels of nesting.

@@ -1,4 +1,4 @@
-//! The context that a room's hooks get: reads and changes the room, and sends messages.
+//! The context passed to hooks, through which they access the room and send messages.
 
 use std::{
     any::Any,
@@ -38,9 +38,9 @@ pub(crate) type Then<R> = Box<dyn FnOnce(&mut R, &mut RoomContext) + Send>;
 
 /// A room's view of itself, its players and its place in the cluster; given to every hook.
 ///
-/// Changes of the room itself (a kick, a lock, disposal) take effect when the hook has returned. Messages are sent then
-/// too, or with the next patch if the state that players see has changed. `on_error` is called if a call exceeds a
-/// [limit](crate::guide::rooms#limits).
+/// Changes to the room itself (a kick, a lock, disposal) take effect when the hook has returned. Messages are also sent
+/// when the hook has returned, or with the next patch if the players' view of the state has changed. `on_error` is
+/// called if a call exceeds a [limit](crate::guide::rooms#limits).
 #[derive(Debug)]
 pub struct RoomContext {
     pub(super) core: Arc<RoomCore>,
@@ -48,13 +48,13 @@ pub struct RoomContext {
     pub(super) saves: Saves,
     pub(super) requests: Mutex<Option<Box<Requests>>>,
     pub(crate) timers: SavedTimers,
-    /// `None` unless the room uses steps.
+    /// The state of the room's [fixed steps](crate::guide::steps); `None` if the room does not use them.
     pub(crate) steps: Option<Box<Steps>>,
-    /// Why a hook has disposed of the room, if one has.
+    /// The reason that a hook passed to [`dispose`](Self::dispose), if any.
     pub(crate) disposal: OnceLock<String>,
     /// Whether the room was restored because one of its hooks had panicked.
     pub(crate) is_after_panic: bool,
-    /// The player whose message the running hook handles.
+    /// The sender of the message that the current hook is handling.
     pub(crate) acting_player: Option<PlayerId>,
 }
 
@@ -129,8 +129,8 @@ impl RoomContext {
         self.core.metadata()
     }
 
-    /// The [queue](crate::guide::matchmaking) that created this room; `None` for any other room. Unlike the options of
-    /// `on_create`, no client can choose it.
+    /// The [queue](crate::guide::matchmaking) that created this room; `None` for any other room. Clients cannot forge
+    /// this value, unlike the options of `on_create`.
     pub fn queue(&self) -> Option<String> {
         self.core.metadata().queue().map(str::to_owned)
     }
@@ -140,8 +140,8 @@ impl RoomContext {
         &self.core.clock
     }
 
-    /// The number of the current or last tick in a room with [steps](crate::guide::steps), from 1; otherwise 0. It is saved
-    /// with the state.
+    /// Returns the number of the current or last tick, counted from 1 and saved with the state. Always 0 in a room
+    /// without [steps](crate::guide::steps).
     pub fn tick(&self) -> u64 {
         self.steps.as_ref().map_or(0, |steps| steps.tick())
     }
@@ -162,7 +162,8 @@ impl RoomContext {
         self.send_outgoing(player_id, &game_message(self.effects(), message_type, data))
     }
 
-    /// Sends a raw binary message to one player; `false` as for [`send`](Self::send).
+    /// Sends a raw binary message to one player. Returns `false` if the player is not in the room or the message is
+    /// dropped, like [`send`](Self::send).
     pub fn send_binary(&self, player_id: &PlayerId, data: Bytes) -> bool {
         self.send_outgoing(player_id, &binary_message(self.effects(), data))
     }
@@ -212,9 +213,9 @@ impl RoomContext {
         self.core.ask(Effect::Save);
     }
 
-    /// Sets a [timer](crate::guide::timers): `on_timer` gets its name and data once, after this time. It replaces a timer of
-    /// the same name. Timers are saved with the state, and their time also passes while no server runs the room. Only for
-    /// a [`game::Room`](crate::game::Room).
+    /// Sets a [timer](crate::guide::timers) that calls `on_timer` once with `name` and `data` when `after` has elapsed.
+    /// Replaces any timer of the same name. Timers are saved with the state, and keep counting down while no server
+    /// runs the room. Only for a [`game::Room`](crate::game::Room).
     ///
     /// Beyond 1,000 timers, or 128 KiB of names and data, the timer is not set, and `on_error` is called.
     pub fn set_timer(&mut self, name: &str, after: Duration, data: &(impl Serialize + ?Sized)) {
@@ -227,7 +228,7 @@ impl RoomContext {
         self.add_timer(name, Kind::Every(millis(period)), serde_json::to_string(data));
     }
 
-    /// Like [`set_timer`](Self::set_timer), for a time of the wall clock: milliseconds since 1970, as in
+    /// Like [`set_timer`](Self::set_timer), but fires at a wall-clock time: milliseconds since 1970, as in
     /// `ctx.clock().wall_ms()`. Unlike other timers, this one is affected by adjustments of the system clock.
     pub fn set_timer_at(&mut self, name: &str, wall_ms: u64, data: &(impl Serialize + ?Sized)) {
         self.add_timer(name, Kind::At(wall_ms), serde_json::to_string(data));
@@ -380,7 +381,7 @@ fn remote_data(data: &(impl Serialize + ?Sized)) -> AdapterResult<Value> {
     Ok(data)
 }
 
-/// Logs the failure, and tells the room if the message itself is the cause.
+/// Logs a failed send to another room. Also reports the error to the sending room if the message itself is the cause.
 fn report_unsent(effects: &Effects, to: &RoomId, message_type: &str, error: &AdapterError) {
     log_limited!(warn, room = %to, message_type, %error, "a message to another room was not sent");
     if matches!(error, AdapterError::TooLarge { .. } | AdapterError::Rejected(Rejection::Invalid(_))) {

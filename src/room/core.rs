@@ -39,7 +39,7 @@ pub(crate) struct RoomCore {
     pub(crate) saved_type: RoomType,
     /// The current ownership epoch. Changes when the room is offered and then claimed back.
     epoch: AtomicU64,
-    /// True while the room is frozen for a migration. Only the room's task acts on the record in that time.
+    /// True while the room is frozen for a migration, during which only the room's task reacts to its registry record.
     moving: AtomicBool,
     /// Notified when the room's record may have changed.
     pub(crate) stirred: Notify,
@@ -73,7 +73,7 @@ pub(crate) struct RoomStats {
 #[derive(Debug)]
 struct State {
     players: BTreeMap<PlayerId, Player>,
-    /// Spectators have no seats and are not in the registry.
+    /// The room's spectators. They have no seats and are not in the registry.
     watchers: BTreeMap<ConnectionId, Player>,
     /// Recently departed players whose seats came from a matchmaking queue, newest last.
     former: VecDeque<(PlayerId, SeatId)>,
@@ -97,7 +97,7 @@ pub(crate) enum Ended {
     GivenUp(String),
     /// The room was saved and released for another server to claim.
     Parked,
-    /// The room was saved and released until something wakes it.
+    /// The room was saved and released until a join, a message or a timer wakes it.
     Asleep,
     /// The room migrated to another server. Holds the new record.
     Moved(Box<RoomRegistration>),
@@ -240,7 +240,7 @@ impl RoomCore {
         self.state.lock().was_joined
     }
 
-    /// Records that a player has joined, on this server or an earlier owner.
+    /// Records that at least one player has joined the room, on this or an earlier server.
     pub(crate) fn set_joined(&self) {
         self.state.lock().was_joined = true;
     }

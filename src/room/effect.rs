@@ -12,7 +12,8 @@ use super::{
 };
 use crate::model::{PlayerId, RoomId, RoomUpdate};
 
-/// Limit on remembered problems. Needed because players may choose message types, which are part of the key.
+/// Maximum number of reported problems kept for deduplication. A limit is needed because a [`Problem`] may contain a
+/// message type chosen by a player.
 const REPORTED_MAX: usize = 64;
 
 /// A change that a hook has asked for; carried out once the hook has returned.
@@ -34,7 +35,7 @@ pub(crate) enum Effect {
     SendToRoom(MessageToRoom),
     /// Send a request to another room, even if this room has ended.
     Request(Box<OpenRequest>),
-    /// Send an answer to another room or a program.
+    /// Send the answer to a request from another room or from code outside any room.
     Answer(RemoteAnswer),
     /// Report a problem through `on_error` or the log.
     Report(Problem, RoomError),
@@ -45,16 +46,16 @@ pub(crate) enum Effect {
 /// Deduplication key for error reports: each problem is reported once until it is resolved.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Problem {
-    /// A message of this type to players is invalid or too large.
+    /// A message to players is invalid or too large. Holds the message type.
     Message(String),
     BinaryMessage,
-    /// A message of this type to another room is invalid or too large.
+    /// A message to another room is invalid or too large. Holds the message type.
     RemoteMessage(String),
     /// The send queue to another room is full.
     RemoteQueue,
     /// This room's mailbox is full.
     Mailbox,
-    /// Too many rooms and programs have made requests.
+    /// Too many different senders other than players have sent requests to this room.
     RequestSenders,
     /// The buffer for a reconnecting player is full.
     ReturnQueue,
@@ -63,7 +64,7 @@ pub(crate) enum Problem {
     View,
     Snapshot,
     NonFinite,
-    /// Only logged: clients other than browsers read such integers exactly.
+    /// The room sent an integer that JavaScript would round. Only logged, because other clients read it exactly.
     UnsafeInteger,
 }
 
@@ -79,12 +80,12 @@ impl Effects {
         Self { sender, reported: Arc::default() }
     }
 
-    /// Does nothing if the room has ended.
+    /// Sends an effect to the room's task. Does nothing if the room has ended.
     pub(crate) fn send(&self, effect: Effect) {
         let _ = self.sender.send(effect);
     }
 
-    /// Reports a problem, unless it has been reported and not resolved since.
+    /// Reports a problem, unless it was already reported and is still unresolved.
     pub(crate) fn report<E: Into<RoomError>>(&self, problem: Problem, error: impl FnOnce() -> E) {
         let mut reported = self.reported.lock();
         let is_by_type = matches!(problem, Problem::Message(_) | Problem::RemoteMessage(_));

@@ -14,7 +14,7 @@ pub enum RoomError {
     /// A hook panicked: the room starts again from its last snapshot.
     #[error("the room panicked: {0}")]
     Panicked(String),
-    /// A hook did not return in time. The room is treated as after a panic.
+    /// A hook did not return in time. The timeout is handled like a panic.
     #[error("{hook} took longer than {seconds} s")]
     TimedOut {
         /// The hook's name.
@@ -70,13 +70,14 @@ impl From<serde_json::Error> for RoomError {
     }
 }
 
-/// Why a player did not get into a room. If a seat was taken for it, that seat is freed.
+/// Why a join failed. Any seat that was taken for the player is freed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum JoinError {
     /// No such room, type or session; or the room is full or locked.
     #[error("{0}")]
     NotFound(String),
-    /// Not possible now: no quorum, draining, no capacity. A retry later or on another server may help.
+    /// The join is not possible now, because of a lost quorum, a drain or a lack of capacity. A retry later or on
+    /// another server may help.
     #[error("{0}")]
     Unavailable(String),
     /// The request itself is wrong.
@@ -88,7 +89,7 @@ pub enum JoinError {
     /// The room refused this player. Another room may accept it.
     #[error("{reason}")]
     Refused {
-        /// The room.
+        /// The room that refused the player.
         room_id: RoomId,
         /// The reason that the room gave.
         reason: String,

@@ -212,8 +212,8 @@ impl RoomHandle {
         true
     }
 
-    /// Delivers a message forwarded by the room's former owner. Drops it if the mailbox is full, which is allowed
-    /// because it was never acknowledged.
+    /// Delivers a message forwarded by the room's former owner. If the mailbox is full, drops the message, which was
+    /// never acknowledged.
     pub(crate) fn forwarded(&self, item: &Value) {
         let item = serde_json::from_value::<Forwarded>(item.clone());
         let sent = item.is_ok_and(|item| self.mailbox.try_send(RoomCommand::Forwarded(item)).is_ok());

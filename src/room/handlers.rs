@@ -47,7 +47,7 @@ impl<R> fmt::Debug for MessageHandlers<R> {
 }
 
 impl<R> MessageHandlers<R> {
-    /// An empty table.
+    /// Creates an empty set of handlers.
     pub fn new() -> Self {
         Self { handlers: BTreeMap::new() }
     }

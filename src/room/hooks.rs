@@ -1,4 +1,4 @@
-//! The hooks of a room as its task calls them: asynchronous, with messages as JSON.
+//! The low-level room trait, with async hooks and JSON messages.
 
 use std::any::Any;
 
@@ -28,7 +28,7 @@ use crate::{
 #[expect(unused_variables, reason = "the defaults use none of their arguments, whose names are the documentation")]
 pub trait RoomHooks: Send + 'static {
     /// Decides whether a player may create the [named room](crate::guide::named_rooms) with this key. Called on a
-    /// temporary instance. An error refuses the player, who gets its text.
+    /// temporary instance. Return an error to refuse; the player receives the error's text.
     fn check_create(&self, key: &str, player_id: &PlayerId, login: &Login) -> Result<(), RoomError> {
         Ok(())
     }
@@ -39,9 +39,9 @@ pub trait RoomHooks: Send + 'static {
         Ok(())
     }
 
-    /// A player has joined. Messages sent to it here arrive right after the response to its join.
-    /// An error refuses the player; the error's text is the reason that the player gets. The messages that the hook has
-    /// sent are then dropped, its other changes stay, and `on_leave` is not called.
+    /// Called when a player has joined. Messages that this hook sends to the player arrive right after the join
+    /// response. Return an error to refuse the player, who receives the error's text. After a refusal, the hook's
+    /// messages are dropped, its other changes are kept, and `on_leave` is not called.
     async fn on_join(&mut self, ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
         Ok(())
     }
@@ -56,13 +56,13 @@ pub trait RoomHooks: Send + 'static {
         Ok(())
     }
 
-    /// A player has reconnected within its grace period. Messages sent to it here arrive after the response to its
-    /// reconnect, and after [any messages buffered](Player::send) for it.
+    /// Called when a player has reconnected within the grace period. The player receives the reconnect response, then
+    /// [any buffered messages](Player::send), then the messages from this hook.
     async fn on_player_reconnected(&mut self, ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
         Ok(())
     }
 
-    /// A player's message; see [`MessageHandlers`](super::MessageHandlers) for handlers by type.
+    /// Handles a player's message. Use [`MessageHandlers`](super::MessageHandlers) to dispatch by message type.
     async fn on_message(
         &mut self,
         ctx: &mut RoomContext,
@@ -73,7 +73,7 @@ pub trait RoomHooks: Send + 'static {
         Ok(())
     }
 
-    /// A message from elsewhere in the cluster, sent with `send_to_remote_room`. It is delivered at most once.
+    /// Handles a message sent with `send_to_remote_room` from elsewhere in the cluster. Delivery is at most once.
     async fn on_remote_message(
         &mut self,
         ctx: &mut RoomContext,
@@ -101,9 +101,9 @@ pub trait RoomHooks: Send + 'static {
         log_limited!(warn, room = %ctx.id(), %error, "a room's hook failed");
     }
 
-    /// The state to save in snapshots; `None` for a room without snapshots. It must be cheap: it is
-    /// called for each snapshot, and in a cluster up to ten times a second for [copies](Self::saving) while other hooks
-    /// run. The result is written only if it has changed.
+    /// Returns the state to save, or `None` for a room without snapshots. This method must be cheap: it is called for
+    /// each snapshot, and in a cluster up to ten times a second for [copies](Self::saving) of an active room. The
+    /// result is written only if it has changed.
     fn save(&self) -> Option<Value> {
         None
     }
@@ -170,7 +170,7 @@ pub trait RoomHooks: Send + 'static {
     }
 }
 
-/// How a room's state differs from what its players have. Not exported.
+/// The result of comparing a room's state with the state last sent to its players. Not exported.
 #[derive(Debug, Default)]
 pub struct StateCheck {
     pub(crate) has_changed: bool,

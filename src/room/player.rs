@@ -53,10 +53,10 @@ struct State {
     connects: u64,
     data: Value,
     login: KeptLogin,
-    /// `Some` while messages are buffered for the player's reconnect.
+    /// Messages buffered until the player reconnects; `None` while buffering is off.
     waiting: Option<Waiting>,
     takeovers: Takeovers,
-    /// See [`Player::unseated`].
+    /// Cancelled when the current connection loses the seat: see [`Player::unseated`].
     unseated: CancellationToken,
 }
 
@@ -135,7 +135,7 @@ impl Player {
         self.inner.state.lock().data.clone()
     }
 
-    /// Deserializes the player's data, with the same rules as for inputs. Missing data counts as `{}`.
+    /// Deserializes the player's data, with the same rules as for a room's input messages. Missing data counts as `{}`.
     ///
     /// # Errors
     /// [`RoomError::Malformed`], which names the field. Return it from `check_join` or `on_join` to refuse the player.
@@ -164,7 +164,8 @@ impl Player {
         login.read()
     }
 
-    /// Deserializes the player's login profile, such as the claims of a JWT, with the same rules as for inputs.
+    /// Deserializes the player's login profile, such as the claims of a JWT, with the same rules as for a room's input
+    /// messages.
     ///
     /// # Errors
     /// [`RoomError::Game`] if the login is anonymous or unknown; [`RoomError::Malformed`], which names the field. Return
@@ -239,7 +240,7 @@ impl Player {
         self.inner.state.lock().connection.clone()
     }
 
-    /// Returns `None` while the player is disconnected.
+    /// Returns the player with its current connection, or `None` while the player is disconnected.
     pub(super) fn as_connected(&self, is_watching: bool) -> Option<Connected> {
         let state = self.inner.state.lock();
         let connection = state.connection.clone()?;
@@ -264,7 +265,8 @@ impl Player {
         SavedLogins::new(players.iter().map(|player| (player.seat_id(), player.inner.state.lock().login.clone())))
     }
 
-    /// Sets the connection and sends the buffered messages. Returns the previous connection. Keeps a known login.
+    /// Sets the connection, sends the buffered messages and returns the previous connection. Adopts the new
+    /// connection's login only if the player's login is unknown.
     pub(crate) fn connect(&self, connection: Connection, session_token: String) -> Option<Connection> {
         let mut state = self.inner.state.lock();
         state.session_token = Some(session_token);
@@ -303,7 +305,7 @@ impl Player {
         replaced
     }
 
-    /// Takes the seat from the connection that [`connect`](Self::connect) has replaced.
+    /// Revokes the seat of the `older` connection after [`connect`](Self::connect) has replaced that connection.
     pub(crate) fn unseat(&self, older: &Connection) {
         let mut state = self.inner.state.lock();
         if !older.is_closed() && state.takeovers.record(tokio::time::Instant::now()) {
@@ -318,7 +320,7 @@ impl Player {
         self.inner.left.cancel();
     }
 
-    /// Returns when a connection is closed, or the player has left the room.
+    /// Returns a future that resolves when `connection` is closed or the player has left the room.
     pub(crate) fn closing(&self, connection: Connection) -> impl Future<Output = ()> + Send + 'static {
         let left = self.inner.left.clone();
         async move {

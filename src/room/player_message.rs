@@ -14,10 +14,12 @@ pub(crate) struct PlayerMessage {
     pub(crate) content: RoomMessage,
     /// Sequence number, starting at 1. Only set for relayed players.
     pub(crate) number: u64,
-    /// Counts against the sender's memory limit until the message is handled; `None` if the sender has no limit.
+    /// Permit that charges the message to the sender's memory limit until it is handled; `None` if the sender has no
+    /// limit.
     #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only players of gateways have a limit"))]
     pub(crate) memory: Option<OwnedSemaphorePermit>,
-    /// `None` if no gateway resends the message. A migrating room then forwards the message itself.
+    /// Collects the message for the gateway to resend if it is not handled. If `None`, a migrating room forwards the
+    /// message itself.
     tracker: Option<Arc<Unhandled>>,
     /// Arrival time, if this message is sampled for the latency metric.
     came: Option<Instant>,
@@ -53,7 +55,7 @@ impl PlayerMessage {
     }
 }
 
-/// One connection's messages that the room did not handle before it ended, in order.
+/// The messages from one connection that were still unhandled when the room ended, in order.
 ///
 /// After a migration, the gateway resends them if the connection is open. Otherwise the room forwards them.
 pub(super) struct Unhandled {
@@ -66,13 +68,14 @@ impl Unhandled {
         Arc::new(Self { connection, kept: Mutex::default() })
     }
 
-    /// Once one message is kept for resending, all later messages are kept too, to preserve their order.
+    /// Whether the gateway will resend an unhandled message. Once one message is kept for resending, all later messages
+    /// are kept too, to preserve their order.
     fn is_sent_again(&self) -> bool {
         !self.connection.is_closed() || !self.is_empty()
     }
 
     pub(super) fn keep(&self, message: PlayerMessage) {
-        // The gateway of a relayed player has its own copy, until the message is reported as handled.
+        // Do not store a relayed player's message: the gateway keeps the message until it is acknowledged.
         if self.connection.has_own_queue() {
             self.kept.lock().push(message);
         }
@@ -119,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_after_a_kept_message_are_also_kept() {
+    fn once_a_message_is_kept_for_resending_later_ones_are_kept_too() {
         let unhandled = Unhandled::new(Connection::new(1).0);
         assert_eq!(give_back(&unhandled), None);
         unhandled.connection.close();

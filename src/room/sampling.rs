@@ -1,4 +1,5 @@
-//! Times one event in 64, because reading the clock costs more than handling a typical message.
+//! Measures the duration of every 64th event only, because reading the clock costs more than handling a typical
+//! message.
 
 use std::{
     sync::atomic::{AtomicU32, Ordering},
@@ -16,7 +17,7 @@ impl Sampling {
         Self(AtomicU32::new(0))
     }
 
-    /// The present time for the first event and every 64th after it, `None` for the others.
+    /// Returns the current time for the first event and every 64th after it, and `None` for the others.
     pub(crate) fn begin(&self) -> Option<Instant> {
         self.0.fetch_add(1, Ordering::Relaxed).is_multiple_of(EVERY).then(Instant::now)
     }

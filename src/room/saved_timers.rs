@@ -13,14 +13,14 @@ use crate::clock::{Clock, millis};
 /// Per-room limits on the number of timers and on the total size of their names and data.
 const TIMERS_MAX: usize = 1_000;
 const BYTES_MAX: usize = 128 * 1024;
-/// A larger jump of the wall clock counts as a clock adjustment.
+/// Threshold above which a jump of the wall clock counts as a clock adjustment.
 const JUMP_MS: u64 = 1_000;
 
 /// The timers of one room.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct SavedTimers {
-    /// Sorted by deadline.
+    /// The pending timers, sorted by deadline.
     timers: Vec<Timer>,
     /// The machine's boot time by the wall clock. A change in this value reveals a clock adjustment.
     #[serde(skip)]
@@ -35,11 +35,11 @@ struct Timer {
     name: String,
     due_ms: u64,
     kind: Kind,
-    /// Stored as JSON text, so that the data adds no nesting depth to the snapshot.
+    /// The timer's data. Stored as JSON text, so that it adds no nesting depth to the snapshot.
     data: String,
 }
 
-/// When a timer fires, in milliseconds.
+/// A timer's schedule: a delay, a period or a wall-clock time, each in milliseconds.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Kind {
@@ -48,7 +48,7 @@ pub(super) enum Kind {
     At(u64),
 }
 
-/// One reading of both clocks.
+/// The current wall-clock time and time since boot.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Now {
     wall_ms: u64,

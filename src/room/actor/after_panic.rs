@@ -22,7 +22,7 @@ use crate::{
 };
 
 impl RoomActor {
-    /// Decides how the room ends here. `reason` is the panic message.
+    /// Decides how the room's task ends after a hook has panicked. `reason` is the panic message.
     pub(super) async fn after_panic(&mut self, reason: String) -> Ended {
         if !self.core().begun.is_cancelled() {
             return Ended::Failed(reason);
@@ -55,7 +55,8 @@ impl RoomActor {
             },
             () = sleep(pause) => {}
         }
-        // Write the record changes that match the saved state. On failure they are lost, as in a crash.
+        // Update the room's registry record to match the saved state. If the write fails, the changes are lost, as in a
+        // crash.
         let is_locked = Some(self.core().is_locked());
         let update = merged(RoomUpdate { is_locked, ..RoomUpdate::default() }, std::mem::take(&mut self.record.update));
         let room = self.core().room_epoch();

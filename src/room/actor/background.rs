@@ -12,9 +12,9 @@ type Futures = FuturesUnordered<BoxFuture<'static, Done>>;
 
 #[derive(Default)]
 pub(super) struct Background {
-    /// Registry calls, background work of hooks, and waits for connections to close. Dropped with the room.
+    /// Futures that are dropped with the room: registry calls, background work of hooks, and connection watchers.
     work: Futures,
-    /// The room's requests, which outlive a room that is disposed of.
+    /// The room's outgoing requests. They keep running after the room is disposed of.
     pub(super) requests: Futures,
 }
 

@@ -51,11 +51,11 @@ pub(crate) enum RoomCommand {
 /// The origin of a leave request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Leaver {
-    /// Any caller: the request is not tied to a connection.
+    /// The leave request is not tied to a connection.
     Anybody,
-    /// The seated connection. Ignored if another connection has taken the seat.
+    /// The request came from the connection that held the seat. Ignored if another connection has taken the seat since.
     Seated(ConnectionId),
-    /// A new connection of the same player. The seated connection is notified.
+    /// The request came from a new connection of the same player. The connection that holds the seat is notified.
     Newcomer(ConnectionId),
 }
 
@@ -76,7 +76,7 @@ pub(crate) struct SeatEntry {
 
 /// The result of a background future.
 pub(super) enum Done {
-    /// The answer to an update of the room's record.
+    /// The registry's reply to an update of the room's record.
     Updated { update: RoomUpdate, answer: AdapterResult<()> },
     /// The result of a snapshot write.
     Written(Reason, AdapterResult<Box<Unsaved>>),
@@ -84,7 +84,7 @@ pub(super) enum Done {
     Returned(Box<Returned>),
     /// A player's connection is closed, or the player has left.
     Closed { player_id: PlayerId, connection: Connection },
-    /// Whether every seat is free.
+    /// The result of checking whether every seat is free.
     Vacant(AdapterResult<Vacancy>),
     /// The output of a hook's background work.
     Worked(Result<Box<dyn Any + Send>, RoomError>),
@@ -95,7 +95,7 @@ pub(super) enum Done {
 /// The registry's reply to the seat confirmation for a reconnect.
 pub(super) struct Returned {
     pub(super) entry: SeatEntry,
-    /// Whether the room knew the player when the registry was asked.
+    /// Whether the player was in the room when the seat confirmation was sent.
     pub(super) was_here: bool,
     pub(super) answer: AdapterResult<SeatGrant>,
 }
@@ -106,11 +106,11 @@ pub(super) enum Vacancy {
     Free,
     /// At least one seat is taken.
     Taken,
-    /// A seat was taken just before the check locked the room.
+    /// A seat was taken just before the vacancy check locked the room.
     TakenAndLocked,
 }
 
-/// How a room is to end.
+/// A request to stop a room's task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Stop {
     /// End the room permanently.

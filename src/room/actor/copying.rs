@@ -28,7 +28,7 @@ const PAUSE_FACTOR: u32 = 100;
 /// server, the next owner falls back to the snapshot.
 const PROBATION: Duration = Duration::from_secs(1);
 
-/// The copies of a room that has a standby.
+/// Scheduling state for copying a room to its standby.
 pub(super) struct Copying {
     standby: Arc<dyn Standby>,
     core: Arc<RoomCore>,
@@ -36,7 +36,8 @@ pub(super) struct Copying {
     /// Time of the first hook call after the last copy.
     changed_at: Option<Instant>,
     not_before: Instant,
-    /// Durations of the last copies. The shortest is used, because the others may include preemption.
+    /// Durations of the last three copies. The shortest sets the copy interval, because the others may include time in
+    /// which the thread was preempted.
     costs: [Duration; 3],
     /// Size of the last copy.
     bytes: usize,
@@ -67,7 +68,7 @@ impl Copying {
     }
 }
 
-/// Releases the copy even if the room's task is aborted.
+/// Releases the standby's copy even if the room's task is aborted.
 impl Drop for Copying {
     fn drop(&mut self) {
         self.standby.release(&self.core.room_epoch());
@@ -127,7 +128,7 @@ impl RoomActor {
                     self.context.saves.copied();
                 }
             }
-            // No report here: the next snapshot fails too, and reports the error to the game.
+            // Ignore a failed copy: the next snapshot fails too, and reports the error to the game.
             Ok(_) => {}
             Err(panic) => self.check(Err(panic)).await,
         }

@@ -14,7 +14,8 @@ impl RoomActor {
     pub(super) async fn prepare_disposal(&mut self) -> Result<(), Ended> {
         self.wait_for_lease().await?;
         self.collect_last_output();
-        // Save to verify ownership. The removal is not fenced: it also succeeds if a later owner has ended the room.
+        // Save to verify that this server still owns the room. Unregistering cannot verify ownership: it also succeeds
+        // if a later owner has ended the room.
         while self.gate.is_holding() && self.core().begun.is_cancelled() {
             match self.save_now().await {
                 Err(RoomError::Save(error)) if is_loss(&error) => return Err(Ended::Lost(error.to_string())),
@@ -69,7 +70,7 @@ impl RoomActor {
             }
         }
         if let Some(Err(error)) = self.run_hook(Hook::Dispose).await {
-            // The room ends in any case.
+            // Ignore the result of `on_error`: the room ends in any case.
             self.run_hook(Hook::Error(&error)).await;
         }
     }

@@ -14,8 +14,8 @@ use crate::{
 pub(super) const RETRY: Duration = Duration::from_millis(500);
 
 impl RoomActor {
-    /// Ends the room. When this returns, its record is removed from the registry or given up, unless
-    /// this server no longer owns the room.
+    /// Ends the room. If this server still owns the room, removes its registry record or releases ownership before
+    /// returning.
     pub(super) async fn end(mut self, ended: Ended) {
         if !matches!(ended, Ended::Disposed(_)) && !self.services.lease.may_act() {
             // Without a lease the messages of the last hook must not be sent.
@@ -27,7 +27,7 @@ impl RoomActor {
         }
         let mut ended = match ended {
             Ended::Parked => self.park().await,
-            // The copy was consumed, so the next start uses the snapshot.
+            // The standby's copy was consumed, so the room's next start uses the snapshot.
             Ended::Failed(reason) | Ended::Panicked(reason) if self.transfer.is_restoring && self.is_from_copy() => {
                 log_limited!(warn, room = %self.core().room_id, reason, "a room's copy cannot be restored: it goes on from its snapshot");
                 Ended::Panicked(reason)
@@ -49,12 +49,12 @@ impl RoomActor {
         if !matches!(ended, Ended::Disposed(_)) {
             // Drop unsaved output: the next owner will not have the state that produced it.
             self.gate.drop_held();
-            // No further patch will be sent, so stop holding messages for one.
+            // No further state patch will be sent, so release the messages that wait for a patch.
             self.release_events();
         }
         tracing::debug!(room = %self.core().room_id, %ended, "a room has ended here");
         self.services.tally.ended(&ended);
-        // Set before notifying the players, so that an immediate retry sees that the room has ended.
+        // Set `ended` before notifying the players, so that an immediate retry sees that the room has ended.
         let _ = self.core().ended.set(ended.clone());
         match &ended {
             Ended::Disposed(reason) => self.dispose(reason).await,
@@ -101,16 +101,16 @@ impl RoomActor {
         if self.core().begun.is_cancelled()
             && let Err(error) = self.save_final_state().await
         {
-            // An older snapshot is better than none. Without any, the registry refuses to park the room.
+            // Fall back to an older snapshot. If there is no snapshot, the registry refuses to park the room.
             log_limited!(warn, room = %self.core().room_id, %error, "the last state was not saved");
         }
         self.release_ownership().await
     }
 
-    /// Parks the room with its last snapshot, or disposes of it if the registry refuses that. Retries until the
-    /// registry answers: the caller that ended the room limits the time.
+    /// Parks the room with its last snapshot, or disposes of the room if the registry refuses to park it. Retries until
+    /// the registry answers; the code that stopped the room enforces the timeout.
     pub(super) async fn release_ownership(&mut self) -> Ended {
-        // Include any pending lock change, which could not be applied after parking.
+        // Include any pending change of `is_locked` now, because it cannot be applied after parking.
         let is_changing = self.record.is_busy || self.record.update.is_locked.is_some();
         let is_locked = is_changing.then(|| self.core().is_locked());
         let parked = RoomUpdate { state: Some(RoomState::Parked), is_locked, ..RoomUpdate::default() };

@@ -54,7 +54,7 @@ impl RoomActor {
     }
 }
 
-/// Logs and counts a snapshot failure that the state itself causes, so a retry cannot fix it.
+/// Logs and counts a failure to save the room's state. Use when the state itself is the cause, so retries cannot help.
 pub(super) fn report_unsavable(core: &RoomCore, error: &impl Display) {
     let (room, room_type) = (&core.room_id, &core.saved_type);
     log_limited!(error, %room, %room_type, %error, "a room's state cannot be saved: a crash or a move loses its progress");

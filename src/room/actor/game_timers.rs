@@ -13,7 +13,8 @@ const CLOCK_CHECK_MAX: Duration = Duration::from_mins(1);
 const ROLLOUT_PAUSE: Duration = Duration::from_secs(1);
 
 impl RoomActor {
-    /// Schedules overdue timers ahead of all input, so that a late move cannot beat its turn timer.
+    /// Schedules overdue timers ahead of all input, so that a turn timeout fires before a player's late move is
+    /// handled.
     pub(super) fn start_game_timers(&mut self) {
         self.timers.overdue = self.context.timers.count_due(Now::of(&self.services.clock));
         self.plan_game_timer();

@@ -1,4 +1,4 @@
-//! Runs a room's hooks. No other code of the task calls one.
+//! Runs a room's hooks. The room's task calls hooks only through this module.
 
 use std::{any::Any, time::Duration};
 
@@ -39,8 +39,8 @@ pub(super) enum Hook<'a> {
 }
 
 impl RoomActor {
-    /// Waits for a valid lease, then runs a hook with the gate closed. Returns `None` if the room is abandoned first;
-    /// the room then ends after the current item.
+    /// Waits for a valid lease, then runs a hook with the gate closed. Returns `None` if this server loses the room
+    /// while waiting; the room then ends after the current [`Item`](super::Item).
     pub(super) async fn run_hook(&mut self, hook: Hook<'_>) -> Option<Result<(), RoomError>> {
         if !self.is_still_owner().await {
             return None;

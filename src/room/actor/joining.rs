@@ -1,4 +1,4 @@
-//! Players that join or reconnect.
+//! Handles joins and reconnects in the room's task.
 
 use serde_json::Value;
 
@@ -18,10 +18,10 @@ use crate::{
 };
 
 impl RoomActor {
-    /// A player joins. The registry already lists its seat as joined.
+    /// Handles a player's join. The registry already lists the seat as joined.
     pub(super) async fn join(&mut self, join: PlayerJoin) {
         let PlayerJoin { player_id, data, entry } = join;
-        // If the player still has an older seat here, it left without notice and has joined again.
+        // Free the player's old seat, if any: the player may have left without notice before joining again.
         self.leave(&player_id, Leaver::Newcomer(entry.connection.id()), "joined again").await;
         if !self.is_still_owner().await {
             return;
@@ -42,7 +42,7 @@ impl RoomActor {
         }
     }
 
-    /// A player reconnects: the registry checks its token while the room continues.
+    /// Starts a reconnect by asking the registry to verify the session token. The room keeps running meanwhile.
     pub(super) fn ask_reconnect(&mut self, entry: SeatEntry) {
         let seat_id = entry.seat_id;
         if !self.absent.returning.insert(seat_id) {
@@ -54,7 +54,7 @@ impl RoomActor {
         let confirmation = SeatConfirmation { room: self.core().room_epoch(), seat_id, token: entry.token.hash() };
         let services = std::sync::Arc::clone(&self.services);
         self.work.push(Box::pin(async move {
-            // A release of this seat that is still queued must not be written after the confirmation.
+            // Cancel any queued release of this seat, so that it is not written after the seat is confirmed.
             let answer = if services.releases.cancel(seat_id).await {
                 services.adapter.confirm_seat(confirmation).await
             } else {
@@ -71,8 +71,8 @@ impl RoomActor {
         let present = self.core().player_on_seat(entry.seat_id);
         match (answer, present) {
             (Ok(_), Some(player)) => self.resume(player, entry).await,
-            // The player joined after the last snapshot, so the restored room does not know it. Rejoin on the same
-            // seat.
+            // The player joined after the last snapshot and is missing from the restored room. Join the player again on
+            // the same seat.
             (Ok(grant), None) if !was_here => {
                 self.include_in_rollback(entry.seat_id);
                 self.join(PlayerJoin { player_id: grant.seat.player_id, data: Value::Null, entry }).await;
@@ -147,7 +147,7 @@ impl RoomActor {
         player
     }
 
-    /// Sends the response to a player that is in the room now; the messages of the hook come after it.
+    /// Sends the join or reconnect response to an admitted player, ahead of the messages that the hook sent.
     async fn send_response(&mut self, player: &Player, entry: SeatEntry) {
         self.core().set_joined();
         self.keep_empty = KeepEmpty::default();

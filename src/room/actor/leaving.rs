@@ -1,4 +1,4 @@
-//! Players that lose their connection, and players that leave.
+//! Handles disconnects and departures of players in the room's task.
 
 use tokio::time::Instant;
 
@@ -10,7 +10,7 @@ use crate::{
 };
 
 impl RoomActor {
-    /// A connection ended. Ignored if the player uses another connection by now.
+    /// Handles a closed connection. Does nothing if the player has switched to another connection.
     pub(super) async fn disconnected(&mut self, player_id: &PlayerId, connection: ConnectionId) {
         self.core().remove_watcher(connection);
         let Some(player) = self.core().player(player_id).filter(|player| player.is_on(connection)) else { return };
@@ -24,7 +24,7 @@ impl RoomActor {
         self.call_hook(Hook::Disconnected(&player)).await;
     }
 
-    /// Tells the registry to keep the seat of a player that is away; not while the player is reconnecting.
+    /// Asks the registry to keep a disconnected player's seat for the grace period, unless the player is reconnecting.
     pub(super) fn keep_seat_of_away(&mut self, seat_id: SeatId) {
         if self.absent.away.contains_key(&seat_id) && !self.absent.returning.contains(&seat_id) {
             self.release(seat_id, millis(self.core().config.reconnect_grace));
@@ -48,8 +48,8 @@ impl RoomActor {
         match leaver {
             Leaver::Seated(connection) if present.is_some_and(|present| present != connection) => {}
             Leaver::Seated(connection) => {
-                // Drop queued messages: the client may join another room on this connection and mistake them for that
-                // room's.
+                // Drop queued messages. If the client joins another room on this connection, they would appear to come
+                // from the new room.
                 self.core().outbox.discard(connection);
                 self.remove(player_id, reason).await;
             }
@@ -77,7 +77,8 @@ impl RoomActor {
         }
     }
 
-    /// Removes a player for good. While the room runs, only this calls `on_leave`, so each player gets it once.
+    /// Removes a player permanently. This is the only caller of `on_leave` while the room runs, so the hook runs once
+    /// per player.
     pub(super) async fn remove(&mut self, player_id: &PlayerId, reason: &str) {
         if !self.is_still_owner().await {
             return;
@@ -89,7 +90,7 @@ impl RoomActor {
         self.call_hook(Hook::Leave(&player, reason)).await;
     }
 
-    /// Frees a seat; if it was the last one, the room may end.
+    /// Frees a seat. The room may end if no occupied seats remain.
     pub(super) fn free(&mut self, seat_id: SeatId) {
         self.release(seat_id, 0);
         self.schedule_vacancy_check();

@@ -1,4 +1,4 @@
-//! Tells players where their room is, after this server has lost it without handing it over.
+//! Sends players their room's new location after this server has lost the room without a migration.
 
 use std::{sync::Arc, time::Duration};
 

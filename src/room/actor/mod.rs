@@ -115,9 +115,9 @@ pub(crate) struct RoomActor {
 struct AbsentPlayers {
     /// The end of each seat's grace period.
     away: BTreeMap<SeatId, Instant>,
-    /// Seats with a reconnect whose token the registry is checking.
+    /// Seats of reconnecting players, while the registry verifies their session tokens.
     returning: BTreeSet<SeatId>,
-    /// Set if the restored state may be older than the state that players last saw.
+    /// Pending rollback notifications; `Some` if the restored state may be older than the state that players last saw.
     rollback: Option<rollback::Rollback>,
 }
 
@@ -128,11 +128,11 @@ impl AbsentPlayers {
     }
 }
 
-/// Why the room is not disposed of while it is empty.
+/// Conditions that keep an empty room from being disposed of.
 #[derive(Default)]
 struct KeepEmpty {
     for_first_player: bool,
-    /// Set for a restored room, so that players whose seats were not kept can also rejoin.
+    /// A restored room is kept until this time even if empty, so that players who lost their seats can rejoin.
     until: Option<Instant>,
 }
 
@@ -141,7 +141,7 @@ struct KeepEmpty {
 struct Transfer {
     /// True until a restored room is running. No failure in this phase deletes the snapshot.
     is_restoring: bool,
-    /// The source of the migration, until the room is live here.
+    /// The server that the room is migrating from; `None` once the room is live here.
     former_owner: Option<FormerOwner>,
     /// A migration that waits for background work to finish.
     postponed: Option<MoveOrder>,
@@ -225,7 +225,7 @@ impl RoomActor {
     /// Before parking, drains the mailbox and waits for background work.
     async fn finish(&mut self, stop: Stop) -> Result<Stop, Ended> {
         if stop == Stop::Park {
-            // Commands from before the stop still count; new ones are refused.
+            // Refuse new commands, but handle those that were queued before the stop request.
             self.receivers.mailbox.close();
             while let Some(command) = self.receivers.mailbox.recv().await {
                 self.wait_for_lease().await?;
@@ -257,7 +257,7 @@ impl RoomActor {
     async fn wait_for_lease(&mut self) -> Result<(), Ended> {
         let mut stood_still = false;
         loop {
-            // A server that has registered again has a new lease, but no longer its old rooms.
+            // Check ownership first: a server that has registered again has a valid lease, but has lost its old rooms.
             if let Some(stop @ Stop::Abandon(_)) = &*self.receivers.stop.borrow() {
                 return Err(stop.clone().into());
             }
@@ -275,8 +275,8 @@ impl RoomActor {
         }
     }
 
-    /// Like `wait_for_lease`, for use while handling an item. Returns `false` if the room is abandoned; the room then
-    /// ends after the item.
+    /// Waits for a valid lease in the middle of handling an [`Item`]. Returns `false` if this server has lost the room;
+    /// the room then ends after the item.
     async fn is_still_owner(&mut self) -> bool {
         let Err(ended) = self.wait_for_lease().await else { return true };
         self.ending = Some(ended);
@@ -320,14 +320,14 @@ impl RoomActor {
             return item;
         }
         if self.timers.ticks.is_overdue(Instant::now()) {
-            // The tasks that read the players' sockets may be waiting for this thread.
+            // Yield, because the tasks that read the players' sockets may be waiting for this thread.
             tokio::task::yield_now().await;
         }
         self.timers.ticks.set_due(self.receivers.mailbox.len(), Instant::now());
         self.next_before_tick()
     }
 
-    /// Returns the items that arrived before the due tick, then the tick itself.
+    /// Returns the next item that arrived before the tick was due, or the tick itself once that backlog is handled.
     fn next_before_tick(&mut self) -> Item {
         let Some(backlog) = self.timers.ticks.backlog(Instant::now()) else { return Item::Timer(Timer::Tick) };
         if let Some(done) = self.work.next().now_or_never().flatten() {
@@ -364,7 +364,8 @@ impl RoomActor {
         if !runs_no_hook {
             self.copy_soon();
         }
-        // Flush sockets before any item but a player's message: other items may be slow, and rarely add to the batch.
+        // Flush the batched socket writes, unless the item is a player's message. Other items may be slow, and rarely
+        // add to the batch.
         if matches!(item, Item::Command(RoomCommand::Message { .. })) {
             write_batch::write_if_due();
         } else {
@@ -402,7 +403,7 @@ impl RoomActor {
                 }
             }
             Done::Returned(returned) => self.finish_reconnect(*returned).await,
-            // The player may have left, and have come back with the same connection.
+            // Check that the connection is really closed: the player may have left and rejoined on it.
             Done::Closed { player_id, connection } if connection.is_closed() => {
                 // Go through the mailbox, so that the player's last messages are handled first.
                 self.handle.disconnected(&player_id, connection.id());

@@ -18,9 +18,9 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// How long the room is offered back before it is parked.
+/// How long a room that cannot be restored is offered back to its former owner before it is parked.
 const OFFER: Duration = Duration::from_secs(5);
-/// Poll interval for the room's record. An event triggers an immediate read.
+/// Poll interval for the room's registry record. A registry event triggers an immediate read.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The server that a moved room came from.
@@ -62,7 +62,7 @@ pub(crate) async fn leave_to_others(
     }
 }
 
-/// Offers the room back to the server that it came from; parks it if that server does not take it.
+/// Offers the room back to its former owner, and parks the room if the offer is not taken.
 async fn give_back(services: &Services, core: &RoomCore, former_owner: &FormerOwner, reason: &str) -> Ended {
     log_limited!(warn, room = %core.room_id, from = %former_owner.from, reason, "cannot restore a moved room: offering it back");
     let (room, target, version) = (core.room_epoch(), former_owner.from.clone(), former_owner.version);
@@ -106,7 +106,7 @@ pub(super) async fn park_failed(services: &Services, core: &RoomCore, reason: St
     }
 }
 
-/// Waits until another server has the room; `false` if the offer ends before that.
+/// Waits until another server owns the room. Returns `false` if the offer ends first.
 async fn went_back(services: &Services, core: &RoomCore, deadline: Instant) -> bool {
     loop {
         let stirred = core.stirred.notified();

@@ -29,21 +29,22 @@ use crate::{
     util::{crash_point::crash_point, log_limit::log_limited},
 };
 
-/// Poll interval for the room's record. An event triggers an immediate read.
+/// Poll interval for the room's registry record. A registry event triggers an immediate read.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a frozen room waits for background work. After that, the room resumes and the migration is postponed.
 const FROZEN_FOR_WORK_MAX: Duration = Duration::from_millis(500);
-/// The longer wait of the forced attempt halfway to the deadline, for rooms that always have background work.
+/// How long a frozen room waits for background work in a forced migration. A postponed migration is forced halfway to
+/// its deadline, because some rooms always have background work.
 const FROZEN_WHEN_FORCED_MAX: Duration = Duration::from_secs(2);
 /// How long a frozen room waits for answers to its requests. Unanswered requests are resent after the migration.
 const FROZEN_FOR_ANSWERS_MAX: Duration = Duration::from_millis(400);
 
 /// A request to move a room to another server.
 pub(crate) struct MoveOrder {
-    /// This server.
+    /// The registration of this server, the source of the migration.
     pub(crate) server: ServerEpoch,
     pub(crate) target: ServerId,
-    /// After this deadline the room resumes here, if it still can.
+    /// The migration's deadline, after which the room resumes on this server if possible.
     pub(crate) deadline: Instant,
     /// When to freeze the room despite running work. Set when the migration is postponed.
     pub(crate) forced_at: Option<Instant>,
@@ -67,7 +68,7 @@ impl RoomActor {
         !self.record.is_busy && !self.context.saves.is_writing() && self.gate.running_work == 0
     }
 
-    /// Migrates the room. Returns once its owner is decided or the migration is postponed.
+    /// Migrates the room. Returns once the room's next owner is known or the migration is postponed.
     pub(super) async fn move_out(&mut self, mut order: MoveOrder) {
         let frozen = Instant::now();
         if order.deadline <= frozen {
@@ -118,7 +119,8 @@ impl RoomActor {
         Ok(owner)
     }
 
-    /// Waits for background work and in-flight registry calls, so that no call arrives after the offer.
+    /// Waits for background work and in-flight registry calls, so that no call reaches the registry after the room is
+    /// offered.
     pub(super) async fn wait_until_idle(&mut self, deadline: Instant) -> Result<(), MigrationError> {
         let answers_deadline = deadline.min(Instant::now() + FROZEN_FOR_ANSWERS_MAX);
         loop {
@@ -144,7 +146,7 @@ impl RoomActor {
             }
         }
         self.gate.open();
-        // Only the room's owner can release seats, and this server will soon not be the owner.
+        // Flush pending seat releases now: only the room's owner can release seats, and ownership is about to change.
         self.services.releases.flush().await;
         Ok(())
     }
@@ -162,7 +164,8 @@ impl RoomActor {
         MigrationError::Lost(reason)
     }
 
-    /// Offers the room. Without a clear refusal the offer may have succeeded: the record will show it.
+    /// Offers the room to the target server. Unless the registry explicitly refuses, the offer may have succeeded, and
+    /// the caller must check the room's record.
     async fn offer(&mut self, order: &MoveOrder, room: &RoomEpoch, version: u64) -> Result<(), MigrationError> {
         let patience = order.deadline.saturating_duration_since(Instant::now());
         let ttl_ms = millis(patience).max(1);
@@ -179,7 +182,7 @@ impl RoomActor {
         Ok(())
     }
 
-    /// Waits until the record says where the room continues.
+    /// Waits until the room's registry record shows the outcome of the migration.
     async fn await_outcome(
         &mut self,
         order: &MoveOrder,
@@ -225,7 +228,7 @@ impl RoomActor {
         }
     }
 
-    /// Claims the room back. `None` if the record must be read again.
+    /// Claims the offered room back for this server. Returns `None` if the caller must read the room's record again.
     async fn reclaim(
         &mut self,
         order: &MoveOrder,
@@ -246,8 +249,8 @@ impl RoomActor {
         }
     }
 
-    /// Resumes the room under a new epoch. If `was_elsewhere`, the seats are marked as away and must be confirmed
-    /// again.
+    /// Resumes the room under a new epoch. If another server owned it meanwhile (`was_elsewhere`), the seats are marked
+    /// as away and must be confirmed again.
     async fn continue_here(&mut self, kept: &RoomRegistration, was_elsewhere: bool) {
         self.core().set_epoch(kept.epoch);
         tracing::debug!(room = %kept.room_id, epoch = %kept.epoch, "a room that was offered continues here");
@@ -273,7 +276,7 @@ impl RoomActor {
                 answer => return answer.map(drop),
             }
         }
-        // The registry does not answer: the player stays, and its seat is checked when it is next used.
+        // The registry did not answer. Keep the player; the seat is checked on its next use.
         Ok(())
     }
 
@@ -301,8 +304,8 @@ impl RoomActor {
             RoomCommand::Remote { message_type, data, player_id } => {
                 return self.send_to_new_owner(&message_type, data, player_id.as_ref()).await;
             }
-            // These commands need no forwarding. Waiting callers retry and are redirected. The new owner detects
-            // disconnected players itself. Gateways resend a player's leave after that player's messages.
+            // These commands need no forwarding. Callers that await a reply retry and are redirected. The new owner
+            // detects disconnected players itself. Gateways resend a leave request after the player's messages.
             RoomCommand::Leave { leaver: Leaver::Seated(_), .. }
             | RoomCommand::Join(_)
             | RoomCommand::Watch(_)
@@ -335,8 +338,9 @@ impl RoomActor {
     }
 }
 
-/// Reads the local record after each event, which needs no request to the leader. Returns the record once the room is
-/// live elsewhere. Returns `None` on any other outcome, which the caller must confirm with a linearizable read.
+/// Detects a completed migration without querying the leader, by reading the local record after each registry event.
+/// Returns the record once the room is live elsewhere. Returns `None` on any other outcome, which the caller must
+/// confirm with a linearizable read.
 async fn moved_by_events<'a>(
     services: &Services,
     core: &'a RoomCore,

@@ -26,9 +26,10 @@ const VACANCY_RETRY: Duration = Duration::from_secs(1);
 pub(super) struct Record {
     /// Changes that are not sent yet.
     pub(super) update: RoomUpdate,
-    /// The externally visible lock state. Excludes changes that the gate still holds.
+    /// Whether the room is locked, as seen from outside. Excludes changes that the gate still holds.
     pub(super) is_locked: bool,
-    /// Whether an update or a count of the seats is in flight; both may change the lock, so only one runs at a time.
+    /// Whether a record update or a vacancy check is in flight. Only one runs at a time, because both may lock the
+    /// room.
     pub(super) is_busy: bool,
 }
 
@@ -91,7 +92,7 @@ impl RoomActor {
             Ok(Vacancy::Taken) => {}
             Err(error) if is_loss(error) => self.ending = Some(Ended::Lost(error.to_string())),
             Ok(_) | Err(_) => {
-                // The room may have been locked only for the count: restore the lock as the game has set it.
+                // The vacancy check may have locked the room. Restore the lock state that the game has set.
                 self.record.update.is_locked.get_or_insert(self.record.is_locked);
             }
         }
@@ -108,8 +109,8 @@ pub(super) async fn in_own_task<T: Send + 'static>(
     task.await.unwrap_or_else(|error| Err(AdapterError::Unavailable(format!("a task of the room has failed: {error}"))))
 }
 
-/// Whether every seat is free and stays free: the room is locked before the final count, so that
-/// no player can take a seat between that count and the room's end.
+/// Checks whether every seat is free. Locks the room before the final seat count, so that no player can take a seat
+/// before the room ends.
 pub(super) async fn is_vacant(services: &Services, core: &RoomCore) -> AdapterResult<Vacancy> {
     services.releases.flush().await;
     let _turn = services.turns.ending().await;

@@ -26,7 +26,7 @@ impl RoomActor {
         }
     }
 
-    /// Fails requests that were held for a save that failed.
+    /// Fails the outgoing requests that the gate was holding when a save failed.
     pub(super) fn drop_requests(&self, requests: Vec<OpenRequest>) {
         for open in requests {
             let asked = Asked::unanswered(open.is_restored(), "the room's state could not be saved".to_owned());
@@ -62,7 +62,7 @@ impl RoomActor {
         });
     }
 
-    /// Sends a request in a task of its own, which outlives a room that is disposed of.
+    /// Sends a request from a separate task, which keeps running if the room is disposed of.
     fn send_request(&self, open: OpenRequest) {
         let (services, core) = (Arc::clone(&self.services), Arc::clone(self.handle.core_arc()));
         let (request, timeout, was_sent) = (open.request.clone(), open.timeout, open.is_restored());
@@ -83,8 +83,8 @@ impl RoomActor {
     }
 }
 
-/// Resolves once the room has ended here, since its next start resends its requests. Never resolves for a disposed
-/// room.
+/// Resolves when this server should stop sending the room's requests: the room has ended here, and resends them when
+/// restored. Never resolves for a disposed room.
 async fn has_left(core: &RoomCore) {
     core.gone.cancelled().await;
     if matches!(core.ended.get(), Some(Ended::Disposed(_))) {

@@ -12,28 +12,30 @@ use crate::{
     room::{Connection, Outgoing, Player},
 };
 
-/// Pending notifications for a room that was restored other than by a migration.
+/// Tracks which players must be notified that the room was rolled back to a copy or snapshot.
 pub(super) struct Rollback {
     at: Instant,
-    /// Seats from before the rollback whose players are not notified yet.
+    /// Seats of the players who joined before the rollback and have not been notified yet.
     untold: BTreeSet<SeatId>,
 }
 
 impl RoomActor {
-    /// Call once the players of the restored state are in the room.
+    /// Marks all current players for a rollback notification. Call once the restored players are in the room.
     pub(super) fn note_rollback(&mut self) {
         let untold = self.core().players().iter().map(Player::seat_id).collect();
         self.absent.rollback = Some(Rollback { at: Instant::now(), untold });
     }
 
-    /// Adds a player who was seated before the rollback but is missing from the restored state.
+    /// Marks a player for a rollback notification. Used for players who had a seat but are missing from the restored
+    /// state.
     pub(super) fn include_in_rollback(&mut self, seat_id: SeatId) {
         if let Some(rollback) = &mut self.absent.rollback {
             rollback.untold.insert(seat_id);
         }
     }
 
-    /// Notifies a player on its first reconnect. Call after the join response and before the room's first message.
+    /// Notifies a player of the rollback on its first reconnect. Call after the join response and before the room's
+    /// first message.
     pub(super) fn tell_player_of_rollback(&mut self, seat_id: SeatId, connection: &Connection) {
         let epoch = self.core().epoch();
         if let Some(Rollback { untold, .. }) = &mut self.absent.rollback
@@ -44,14 +46,16 @@ impl RoomActor {
         }
     }
 
-    /// Notifies every spectator who joins within `MOVE_GRACE`, because the room does not know its former spectators.
+    /// Notifies a spectator of a rollback within the last `MOVE_GRACE`. New spectators are notified too, because the
+    /// room does not remember who was watching.
     pub(super) fn tell_watcher_of_rollback(&self, connection: &Connection) {
         if self.absent.rollback.as_ref().is_some_and(|rollback| rollback.at.elapsed() < MOVE_GRACE) {
             connection.send(Outgoing::message(RESTORED, json!({ "epoch": self.core().epoch() })));
         }
     }
 
-    /// Notifies all clients that the final state is saved. The next owner cannot know that the snapshot was final.
+    /// Notifies all clients that the final state is saved. The next owner cannot do so, because it does not know
+    /// whether the snapshot was final.
     pub(super) fn tell_of_last_save(&self) {
         let saved = Outgoing::message(SAVED, json!({}));
         for player in self.core().players().into_iter().chain(self.core().watchers()) {

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn slow_message_blocks_only_its_own_target() {
+    async fn slow_send_to_one_room_does_not_delay_messages_to_other_rooms() {
         let (tell, mut told) = mpsc::unbounded_channel();
         let message = |to: &str, text: &'static str, gate: Option<oneshot::Receiver<()>>| {
             let tell = tell.clone();

@@ -1,4 +1,4 @@
-//! Spectators. A spectator has no seat, is not in the registry and triggers no hooks.
+//! Adds and dismisses spectators. A spectator has no seat, is not in the registry and triggers no hooks.
 
 use super::{PlayerJoin, RoomActor, SeatEntry};
 use crate::room::{JoinError, JoinedRoom, core::Ended, output::packets::left_message};
@@ -14,7 +14,7 @@ impl RoomActor {
         if !core.insert_watcher(connection.id(), watcher.clone()) {
             let refusal = match core.config.spectators {
                 0 => JoinError::NotFound("nobody can watch this room".to_owned()),
-                // Retryable: a slot may be held by this spectator's own dead connection.
+                // Return a retryable error: this spectator's own dead connection may still count toward the limit.
                 most => JoinError::Unavailable(format!("{most} are watching this room already: try again later")),
             };
             let _ = reply.send(Err(refusal));
@@ -34,7 +34,7 @@ impl RoomActor {
         self.watch_connection(&watcher, connection);
     }
 
-    /// Notifies spectators that the room has ended here, unless their gateway reconnects them to its next owner.
+    /// Notifies spectators that the room has ended here, unless their gateway reconnects them to the room's next owner.
     pub(super) fn dismiss_watchers(&self, ended: &Ended) {
         let goes_on = ended.goes_on();
         for watcher in self.core().watchers() {

@@ -1,22 +1,24 @@
 //! Schedules ticks and counts skipped ones. Pure: time is passed in.
 //!
-//! Input that arrived before a tick was due is handled first, so that slow ticks cannot starve input. That backlog gets
-//! one tick period or the last tick's duration, whichever is longer, so that input cannot starve ticks.
+//! Input that arrived before a tick was due is handled first, so that slow ticks cannot starve input. That input may
+//! delay the tick by at most one tick period or the last tick's duration, whichever is longer.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Warn when this many of [`WINDOW`] ticks follow a skipped tick. A single stall causes no warning.
+/// Number of late ticks per [`WINDOW`] ticks that triggers a warning. A tick is late if the one before it was skipped,
+/// so a single stall causes no warning.
 const LATE_TICKS_MAX: u32 = 10;
 const WINDOW: u32 = 100;
 /// Typical timer delay on an idle machine.
 const TIMER_DELAY: Duration = Duration::from_millis(2);
 
-/// Rooms tick in groups that are at least this far apart: waking a thread for each room costs as much as a small tick.
+/// Minimum spacing of the time slots in which rooms tick together. Rooms share slots because waking a thread costs as
+/// much as a small tick.
 const SLOT: Duration = Duration::from_millis(5);
 
-/// The first time from `now` on at which a group of rooms with this period ticks.
+/// Returns the next tick slot at or after `now`. Rooms with the same period share their slots.
 pub(super) fn next_slot(origin: Instant, now: Instant, period: Duration) -> Instant {
     let period = period.as_nanos().max(1);
     let step = period.div_ceil((period / SLOT.as_nanos()).max(1));
@@ -32,7 +34,7 @@ pub(super) struct Ticks {
     backlog: Option<Backlog>,
     /// Accumulated lag behind the tick schedule; less than one tick.
     behind: Duration,
-    /// The ticks of the current window, and how many of them were late.
+    /// The number of all ticks and of late ticks in the current [`WINDOW`].
     window: (u32, u32),
 }
 
@@ -72,7 +74,7 @@ impl Ticks {
         self.backlog.is_some()
     }
 
-    /// `None` if the tick must not wait any longer.
+    /// Returns the input to handle before the due tick, or `None` if the tick must run now.
     pub(super) fn backlog(&mut self, now: Instant) -> Option<&mut Backlog> {
         self.backlog.as_mut().filter(|backlog| now < backlog.until)
     }
@@ -129,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn skipped_ticks_warn_only_under_sustained_lag() {
+    fn warns_about_skipped_ticks_only_under_sustained_lag() {
         assert_eq!(count([50, 10].repeat(100)), (0, 0), "jitter");
         assert_eq!(count([30, 3_030, 30]), (100, 0), "one stall");
         assert_eq!(count([45; 200]), (100, 2), "once in each window");

@@ -14,7 +14,7 @@ const SOON: Duration = Duration::from_secs(1);
 /// Ticks and snapshots delayed by this much are recorded as a sign of CPU overload.
 const LATE: Duration = Duration::from_millis(10);
 
-/// A delay up to this long never skips a period, however short the period is.
+/// A periodic timer that is late by at most this much skips no period, however short the period is.
 const JITTER: Duration = Duration::from_millis(5);
 
 /// The timer that has fired.
@@ -50,7 +50,7 @@ pub(super) struct Timers {
     saves_soon: bool,
     pub(super) copy: Option<Instant>,
     pub(super) grace: Option<Instant>,
-    /// When to ask whether every seat is free.
+    /// When to check in the registry whether every seat is free.
     pub(super) vacancy: Option<Instant>,
     /// When to send the next state patch.
     pub(super) patch: Option<Instant>,
@@ -105,7 +105,7 @@ impl Timers {
         self.snapshot_period.is_some()
     }
 
-    /// Brings the next snapshot forward.
+    /// Reschedules the next snapshot to an earlier time.
     pub(super) fn save_soon(&mut self) {
         if !self.saves_soon {
             (self.saves_soon, self.snapshot) = (true, self.snapshots(SOON));
@@ -159,8 +159,8 @@ impl Timers {
     }
 }
 
-/// The next time of a periodic timer that has just fired. Missed periods are skipped, because catching up would delay a
-/// slow room even more.
+/// Returns the next deadline of a periodic timer that has just fired. Missed periods are skipped, because catching up
+/// would delay a slow room even more.
 fn repeat(planned: Instant, period: Duration) -> Instant {
     let late = planned.elapsed();
     if late >= LATE {

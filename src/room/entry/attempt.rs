@@ -28,7 +28,7 @@ pub(crate) struct EntryRequest {
 
 pub(crate) enum Goal {
     Join(Box<Join>),
-    /// `unreachable`: the address of a server to which the player could not connect.
+    /// Reconnect with a session token. `unreachable` is the address of a server to which the player could not connect.
     Reconnect {
         token: String,
         unreachable: Option<String>,
@@ -42,9 +42,11 @@ pub(crate) struct Join {
     /// Whether the player may join the room that it is already in. The player then gets a new seat, or resumes its
     /// session if the room is full or locked.
     pub(crate) may_rejoin: bool,
-    /// Whether this is a side seat, if the gateway has already checked. Valid for the first target only.
+    /// Whether the player would hold this seat in addition to its other seats; `None` if the gateway has not checked.
+    /// Valid for the join's first target only.
     pub(crate) is_side_seat: Option<bool>,
-    /// Whether the player may have followed a redirect without its reservation, under the same player id.
+    /// Whether a seat may already be held for this player id, because the client followed a redirect but dropped the
+    /// reservation.
     pub(crate) may_have_held_seat: bool,
     pub(crate) budget: RoomBudget,
     /// The fallback target if the first room refuses the player or is lost with its server.
@@ -55,11 +57,11 @@ pub(crate) struct Join {
 /// The recipient of the join response.
 pub(in crate::room) struct Requester {
     pub(in crate::room) connection: Connection,
-    /// Shared between attempts, so that the next room can respond if a room ends first.
+    /// Builds the join response. Shared between attempts, so that it can be reused if a room ends before responding.
     pub(in crate::room) respond: Arc<Mutex<Option<Responder>>>,
 }
 
-/// The result of a successful request.
+/// The result of a successful [`EntryRequest`].
 pub(crate) enum Entered {
     /// The player is seated. The room sends the response.
     Seated(JoinedRoom, Arc<dyn Session>),
@@ -67,7 +69,7 @@ pub(crate) enum Entered {
     Redirected(Redirect),
 }
 
-/// The result of one attempt.
+/// The result of one attempt to enter a room.
 pub(crate) type Attempt = Result<Entered, Setback>;
 
 /// The gateway operations that the join loop uses.
@@ -79,8 +81,8 @@ pub(crate) trait PlayerGateway: Send {
         Ok(Entered::Redirected(redirect))
     }
 
-    /// Returns a redirect to the owner of a room that is full or locked in the registry, if the player can use it. Only
-    /// that server knows whether the player is in the room, or a seat is about to be free.
+    /// Returns a redirect to the room's owner, if the player can follow one. Used when the registry shows the room as
+    /// full or locked: only the owner knows whether the player is already in the room, or a seat is about to be free.
     async fn ask_owner(&mut self, _room_id: &RoomId) -> Option<Redirect> {
         None
     }
@@ -98,7 +100,8 @@ pub(crate) struct NoGateway;
 impl PlayerGateway for NoGateway {}
 
 impl Join {
-    /// Rejects internal names. This is the only constructor, so every join is checked.
+    /// Creates a join, rejecting targets whose names are reserved for internal use. This is the only constructor, so
+    /// every join is checked.
     pub(crate) fn parse(request: JoinRequest) -> Result<Self, JoinError> {
         request.target.check_names()?;
         let names_room = request.target.room_id().is_some();

@@ -33,8 +33,8 @@ pub struct JoinRequest {
     pub connection: Connection,
     /// Builds the response packet.
     pub respond: Responder,
-    /// A hash of the player's network address. Identifies an old client that lost its reservation in a redirect. 0 for
-    /// a client that keeps its reservations, and if the address is unknown.
+    /// A hash of the player's network address, used to recognize an old client that drops its reservation when
+    /// redirected. The value is 0 if the client keeps its reservations or the address is unknown.
     pub address_hash: u64,
     /// The player's server preferences.
     pub preferences: Preferences,
@@ -43,7 +43,7 @@ pub struct JoinRequest {
 }
 
 impl JoinRequest {
-    /// A join without data, reservation or preferences, and without a response packet.
+    /// Creates a join request with no player data, reservation, preferences or response packet.
     pub fn new(target: JoinTarget, player_id: PlayerId, connection: Connection) -> Self {
         Self {
             target,
@@ -62,13 +62,13 @@ impl JoinRequest {
 /// Which room a player wants to join.
 #[derive(Debug, Clone, PartialEq)]
 pub enum JoinTarget {
-    /// Any open room of a type, else a new one.
+    /// Any open room of a type, or a new room if none is open.
     Type {
         /// The room type.
         room_type: RoomType,
         /// Passed to `on_create` of a new room; at most 16 KiB of JSON.
         options: Value,
-        /// Only rooms with these attributes; a new room gets them.
+        /// Attributes that an existing room must have. A new room is created with these attributes.
         metadata: Metadata,
     },
     /// The room with this id.
@@ -80,7 +80,7 @@ pub enum JoinTarget {
         room_type: RoomType,
         /// Passed to `on_create`; at most 16 KiB of JSON.
         options: Value,
-        /// The room's attributes, besides those of its type.
+        /// Attributes of the new room, in addition to those of its room type.
         metadata: Metadata,
     },
 }
@@ -121,7 +121,7 @@ impl From<InternalName> for JoinError {
     }
 }
 
-/// Seats for several players at once, for [`reserve`](super::DistributedRoomManager::reserve).
+/// A request to [`reserve`](super::DistributedRoomManager::reserve) seats for several players at once.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupRequest {
@@ -132,7 +132,7 @@ pub struct GroupRequest {
     /// Passed to `on_create` of a new room; at most 16 KiB of JSON.
     #[serde(default)]
     pub options: Value,
-    /// Only rooms with these attributes; a new room gets them.
+    /// Attributes that an existing room must have. A new room is created with these attributes.
     #[serde(default)]
     pub metadata: Metadata,
     /// Whether to create a new private room, which others can join only by its id.
@@ -148,31 +148,31 @@ fn default_hold_ms() -> u64 {
 }
 
 impl GroupRequest {
-    /// Seats in any room of a type, kept for 30 s.
+    /// Creates a request for seats in any room of a type, with a hold time of 30 s.
     pub fn new(room_type: RoomType, players: Vec<PlayerId>) -> Self {
         let (options, metadata) = (Value::Null, Metadata::default());
         Self { room_type, players, options, metadata, private: false, hold_ms: default_hold_ms() }
     }
 }
 
-/// The seats of a group.
+/// The seats that were reserved for a group of players.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupSeats {
-    /// The room.
+    /// The room in which the seats are reserved.
     pub room_id: RoomId,
     /// Each player's session token. The player passes it to `ReconnectRoom` on any server to take its seat.
     pub players: BTreeMap<PlayerId, String>,
 }
 
-/// Builds the response packet of a join; the room queues it before anything that `on_join` sent to the player.
-/// `None` if no packet is wanted.
+/// Callback that builds a join's response packet, or returns `None` to send no response. The room queues the packet
+/// ahead of the messages from `on_join`.
 pub type Responder = Box<dyn FnOnce(&JoinedRoom) -> Option<Outgoing> + Send>;
 
-/// A player that has joined a room of this server.
+/// The result of a successful join to a room on this server.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinedRoom {
-    /// The room.
+    /// The room that the player has joined.
     pub room_id: RoomId,
     /// The player's id in the room.
     pub player_id: PlayerId,
@@ -187,22 +187,22 @@ pub struct JoinedRoom {
 /// Tells a player which server its room is on.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Redirect {
-    /// The server.
+    /// The server that the player is redirected to.
     pub server_id: Option<ServerId>,
-    /// Where to connect to: `address:port`.
+    /// The address to connect to, as `address:port`.
     pub address: String,
     /// The room type.
     pub room_type: RoomType,
-    /// The room.
+    /// The room that the player is redirected to.
     pub room_id: RoomId,
-    /// The seat that is held for the player there, for `JoinRoom`.
+    /// The seat held for the player on the target server. The player passes it to `JoinRoom`.
     pub reservation: Option<SeatId>,
-    /// Instead of a reservation: the player's session token, for `ReconnectRoom`.
+    /// The session token that the player passes to `ReconnectRoom`. Set instead of `reservation`.
     pub session_token: Option<String>,
 }
 
 impl Redirect {
-    /// Creates a redirect to the owner in a room's record.
+    /// Creates a redirect to the server that owns the room according to `record`.
     pub(crate) fn to(record: &RoomRegistration, reservation: Option<SeatId>) -> Self {
         Self {
             server_id: record.server_id.clone(),
@@ -218,7 +218,7 @@ impl Redirect {
 /// The outcome of a join.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JoinOutcome {
-    /// The player is in a room of this server; its response is queued.
+    /// The player has joined a room on this server, and the join response is queued.
     Joined(JoinedRoom),
     /// The player's room is on another server.
     Redirect(Redirect),

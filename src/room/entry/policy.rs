@@ -13,15 +13,16 @@ const HOPS_MAX: usize = 7;
 const REFUSALS_MAX: usize = 3;
 /// Maximum attempts for a registry command whose outcome is unknown.
 pub(crate) const SENDINGS_MAX: usize = 3;
-/// Deadline for starting another attempt, so that the response beats the 30 s timeout of ESEngine's client.
+/// No new join attempt starts after this time, so that the response arrives before ESEngine's client times out at 30 s.
 pub(crate) const CALL_MAX: Duration = Duration::from_secs(20);
-/// Replaces `CALL_MAX` while this server is not serving. Longer than an election.
+/// Time limit for starting join attempts while this server is not serving, used instead of `CALL_MAX`. Longer than a
+/// leader election.
 const OWN_OUTAGE_MAX: Duration = Duration::from_secs(5);
 
 /// The kind of entry request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// A client joins as a player or spectator. It has no seat yet, so it rarely waits for a room.
+    /// A client joins as a player or spectator. With no seat to lose, it rarely waits for an unavailable room.
     Join,
     /// A client reconnects to its seat.
     Reconnect,
@@ -52,13 +53,13 @@ impl From<JoinError> for Setback {
 pub(crate) enum Next {
     /// Try again on this server, for the same seat.
     Repeat,
-    /// Try where the room has moved to.
+    /// Retry on the server that the room has moved to.
     Follow,
     /// Try another room, if the join is by type.
     OtherRoom(JoinError),
     /// Let the gateway wait for the room, then try again.
     Wait(JoinError),
-    /// Like `Wait`, but only if the room is orphaned.
+    /// If the room is orphaned, let the gateway wait for it, then try again.
     WaitIfOrphaned(JoinError),
     Fail(JoinError),
 }
@@ -106,7 +107,7 @@ impl Policy {
 
     fn after_error(&mut self, error: JoinError) -> Next {
         match &error {
-            // If a room created for the player refuses it, any other room would too.
+            // Do not retry if a newly created room refused the player: any other room would refuse too.
             JoinError::Refused { room_id, .. } if self.refused_by.len() < REFUSALS_MAX && !self.has_made_room => {
                 self.refused_by.push(room_id.clone());
                 Next::OtherRoom(error)
@@ -150,7 +151,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn retries_are_bounded_and_only_new_joins_give_up(
+        fn retries_are_bounded_and_reconnects_wait_for_unavailable_rooms(
             kind in proptest::sample::select(&[Kind::Join, Kind::Reconnect, Kind::Return][..]),
             setbacks in proptest::collection::vec(0_u8..5, 0..100),
         ) {

@@ -1,5 +1,5 @@
-//! A player's session in a room. The gateway holds the sessions of its own players, and the relay host those of relayed
-//! players. See [`Unhandled`] for which messages are resent after a migration.
+//! A player's session in a room. The gateway holds the sessions of local players, and the relay host holds the sessions
+//! of relayed players. See [`Unhandled`] for which messages are resent after a migration.
 
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ pub(crate) enum SeatEnd {
     Lost,
 }
 
-/// A player in a room, of this server or another one.
+/// A player's session in a local or remote room.
 #[async_trait]
 pub(crate) trait Session: Send + Sync {
     /// Sends a message without waiting; returns the message if that is not possible.
@@ -54,12 +54,13 @@ pub(crate) trait Session: Send + Sync {
     /// Whether there are messages that may have to be sent again.
     fn has_unhandled(&self) -> bool;
 
-    /// Waits until no messages are unhandled. Returns `Some` if the session ends first.
+    /// Waits until the room has handled all messages. Returns `Some` if the session ends first.
     async fn drained(&self) -> Option<SeatEnd> {
         if self.has_unhandled() { Some(self.ended().await) } else { None }
     }
 
-    /// The messages that the room's next owner must get first, after the [end](Self::ended).
+    /// Takes the unhandled messages, which must be sent first to the room's next owner. Call after the session has
+    /// [ended](Self::ended).
     fn take_unhandled(&self) -> Vec<PlayerMessage>;
 
     /// Sets whether the player's connection is entering the same room again.
@@ -68,9 +69,9 @@ pub(crate) trait Session: Send + Sync {
 
 /// A session in a local room. Bound to the room task that admitted the player, even if the room later restarts here.
 pub(in crate::room) struct LocalSession {
-    /// `None` if the room ended here or removed the player right after the join.
+    /// The session's room and player; `None` if the room ended here or removed the player right after the join.
     place: Option<Place>,
-    /// `None` if the player is redirected when its room moves.
+    /// Messages to resend after a migration; `None` if the player is redirected instead of reconnected by its gateway.
     unhandled: Option<Arc<Unhandled>>,
 }
 
@@ -83,7 +84,7 @@ struct Place {
 }
 
 impl LocalSession {
-    /// Starts the session of a player who was just admitted. `running` is the local room with that id.
+    /// Starts the session of a player who was just admitted. `running` is the joined room, if it still runs here.
     pub(in crate::room) fn enter(
         services: &Arc<Services>,
         running: Option<RoomHandle>,
@@ -184,8 +185,8 @@ impl Place {
         }
     }
 
-    /// Rejects a spectator's message. The same id may have a seat on another connection, and the room would attribute
-    /// the message to that player.
+    /// Returns the message unless its sender is a spectator. A player with the spectator's id may be seated on another
+    /// connection, and the room would attribute the message to that player.
     fn unless_watching(&self, message: PlayerMessage) -> Option<PlayerMessage> {
         if !self.player.is_watching() {
             return Some(message);
@@ -199,8 +200,8 @@ impl Place {
         if self.player.is_watching() {
             let core = self.room.core();
             core.remove_watcher(self.connection);
-            // Drop queued messages: the client may join another room on this connection and mistake them for that
-            // room's.
+            // Drop queued messages. If the client joins another room on this connection, they would appear to come from
+            // the new room.
             if !core.players().iter().any(|player| player.is_on(self.connection)) {
                 core.outbox.discard(self.connection);
             }
@@ -217,7 +218,7 @@ impl Place {
         }
     }
 
-    /// How the session ended. Only meaningful after the end.
+    /// Returns why the session ended. Call only after it has ended.
     fn end(&self) -> SeatEnd {
         match self.room.core().ended.get() {
             Some(ended) if ended.goes_on() => SeatEnd::RoomMoved,
@@ -228,7 +229,7 @@ impl Place {
     }
 }
 
-/// Forwards an item to a migrated room; returns `false` on failure.
+/// Forwards a player's message or leave request to a migrated room; returns `false` on failure.
 pub(crate) async fn forward(adapter: &dyn DistributedAdapter, room_id: &RoomId, item: Forwarded) -> bool {
     let sent = single::deliver(adapter, room_id, FORWARDED, json!(item), None).await;
     sent.inspect_err(|error| tracing::debug!(room = %room_id, %error, "a message could not be forwarded")).is_ok()

@@ -1,16 +1,15 @@
-//! Session tokens: a player's proof that a seat is its own.
+//! Session tokens, with which players prove that they hold a seat.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use sha2::{Digest, Sha256};
 
 use crate::model::{RoomId, SeatId, TokenHash};
 
-/// The random part: 128 bits in base64url.
+/// Length of a token's random secret: 128 bits in base64url.
 const SECRET_CHARACTERS: usize = 22;
 
-/// The parts of a session token. Its text is `{room_id}.{seat_id}.{secret}`: it names its room, so
-/// that any server can find it. The registry stores a hash of the secret alone, because room and
-/// seat are not known before the seat is granted.
+/// A parsed session token. The text form is `{room_id}.{seat_id}.{secret}`, so any server can locate the room. The
+/// registry stores a hash of the secret alone, because room and seat are not known before the seat is granted.
 #[derive(Clone)]
 pub(crate) struct SessionToken {
     seat_id: SeatId,

@@ -10,7 +10,7 @@ use crate::{
 };
 
 impl DistributedRoomManager {
-    /// From now on, saved rooms that cannot be restored are dropped, and operators need no token.
+    /// Enables `dev` mode: saved rooms that cannot be restored are dropped, and operators need no token.
     #[cfg(feature = "cli")]
     pub(crate) fn enter_dev_mode(&self) {
         self.parts.local.services.dev.get_or_init(crate::room::services::dev_mode::DevMode::default);

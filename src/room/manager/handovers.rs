@@ -13,15 +13,15 @@ use crate::{
     model::{RoomId, RoomRegistration, RoomState, ServerId},
 };
 
-/// Timeout for waiting on a room whose owner is suspected. Longer than any suspicion lasts.
+/// Maximum wait for a room whose owner is suspected to be dead. Fast failover confirms or clears a suspicion sooner.
 const VERDICT_MAX: Duration = Duration::from_secs(3);
-/// Time between two reads of a room's record; an event triggers a read at once.
+/// Poll interval for a room's registry record. A registry event triggers an immediate read.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Default)]
 pub(crate) struct Handovers {
     changes: watch::Sender<()>,
-    /// The servers that fast failover suspects, and which the registry still lists.
+    /// Servers that are suspected to be dead but are still listed in the registry.
     suspects: Mutex<BTreeSet<ServerId>>,
 }
 
@@ -60,7 +60,7 @@ impl Handovers {
         let _ = self.wait(None, || adapter.room(room_id, Consistency::Local), is_wanted).await;
     }
 
-    /// Waits until a room's server is no longer suspected, or another one has taken the room over.
+    /// Waits until a room's owner is no longer suspected to be dead, or another server has taken the room over.
     pub(super) async fn wait_for_verdict(&self, adapter: &dyn DistributedAdapter, room_id: &RoomId) {
         let is_settled = |record: &AdapterResult<Option<RoomRegistration>>| {
             let Ok(Some(room)) = record else { return true };
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn redirect_waits_while_the_owner_is_suspected() {
+    async fn redirect_is_delayed_while_the_owner_is_suspected_to_be_dead() {
         let [witness, owner] = two_servers().await;
         let room = owner.create(&RoomType::new("arena").unwrap(), Value::Null).await.unwrap();
         let suspicion = witness.suspect(&owner.options().server_id);
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn no_room_is_placed_on_a_suspected_server() {
+    async fn no_room_is_placed_on_a_server_suspected_to_be_dead() {
         let [witness, other] = two_servers().await;
         let servers = witness.servers().await.unwrap();
         let _suspicion = witness.suspect(&other.options().server_id);

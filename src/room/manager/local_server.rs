@@ -47,7 +47,7 @@ pub(crate) struct LocalServer {
     pub(super) services: Arc<Services>,
     pub(super) types: RoomTypes,
     pub(super) phase: Mutex<Phase>,
-    /// `None` while this server is not registered.
+    /// This server's current registration; `None` while it is not registered.
     pub(super) registered: watch::Sender<Option<ServerEpoch>>,
     /// Triggers an immediate heartbeat, to check whether the registration is still valid.
     pub(super) heartbeat_now: Notify,
@@ -127,8 +127,8 @@ impl LocalServer {
         }
     }
 
-    /// Returns once this server's lease has been over for longer than an election takes. The cluster then has no
-    /// quorum, or cannot be reached, and waiting longer does not help.
+    /// Waits until this server's lease has been expired for longer than an election takes. At that point the cluster
+    /// has no quorum or is unreachable, so waiting longer does not help.
     pub(crate) async fn lease_lost(&self) {
         self.services.lease.over_for(LEASE_LOST_AFTER).await;
     }
@@ -139,7 +139,7 @@ impl LocalServer {
         self.heartbeat_now.notify_one();
     }
 
-    /// Sends a heartbeat at once if the error says that this server's registration is over.
+    /// Sends a heartbeat at once if the error indicates that this server's registration is no longer valid.
     pub(crate) fn check_registration_after(&self, error: &AdapterError) {
         if matches!(error, AdapterError::Fenced { .. } | AdapterError::Rejected(Rejection::ServerUnknown(_))) {
             self.heartbeat_now.notify_one();

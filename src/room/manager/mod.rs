@@ -116,7 +116,7 @@ struct Parts {
     groups: Arc<Groups>,
     lease: Arc<LeaseKeeper>,
     events: Arc<Events>,
-    /// Taken by `start`.
+    /// Writes seat releases to the registry; `None` once `start` has taken it.
     release_writer: Mutex<Option<ReleaseWriter>>,
 }
 
@@ -189,7 +189,7 @@ impl DistributedRoomManager {
         self.define_as(name, config, Arc::new(move || Box::new(factory()))).map_err(invalid)
     }
 
-    /// `name` is the type under which the rooms are registered.
+    /// Defines a room type whose rooms are registered under the type `name`.
     fn define_as(&self, name: RoomType, mut config: RoomConfig, factory: Factory) -> Result<(), String> {
         if config.flush_interval.is_zero() {
             config.flush_interval = self.options().flush_interval;
@@ -210,7 +210,7 @@ impl DistributedRoomManager {
         &self.parts.local.options
     }
 
-    /// The backend.
+    /// Returns the adapter for this manager's backend.
     pub fn adapter(&self) -> &Arc<dyn DistributedAdapter> {
         &self.parts.local.adapter
     }
@@ -258,7 +258,7 @@ impl DistributedRoomManager {
         self.parts.local.adapter.rooms(query, Consistency::Local).await
     }
 
-    /// A room that runs on this server.
+    /// Returns the room with this id, if it runs on this server.
     pub fn room(&self, room_id: &RoomId) -> Option<RoomHandle> {
         self.parts.hosting.table.room(room_id)
     }
@@ -275,8 +275,9 @@ impl DistributedRoomManager {
         rooms
     }
 
-    /// The room of this server that a player is in. A seat that is [held beside others](Self::set_beside_other_seats)
-    /// is considered only if the player has no ordinary seat.
+    /// Returns the local room that a player is in. A seat that is
+    /// [held in addition to others](Self::set_beside_other_seats) is considered only if the player has no ordinary
+    /// seat.
     pub fn player_room(&self, player_id: &PlayerId) -> Option<RoomHandle> {
         self.sessions().room(player_id).or_else(|| self.sessions().side_rooms(player_id).pop())
     }

@@ -1,7 +1,7 @@
 //! Cluster-wide operator commands for rooms and players.
 //!
-//! An order is sent as a room message and executed on the room's owner. Delivery may fail silently, so the caller waits
-//! until the registry shows the result.
+//! A [`RoomOrder`] is sent as a room message and executed on the room's owner. Delivery may fail silently, so the
+//! caller waits until the registry shows the result.
 //!
 //! A ban is stored as a registry lock, so it is durable, works on every backend and expires automatically.
 
@@ -20,11 +20,11 @@ use crate::{
     util::task::spawn,
 };
 
-/// The kind of the event that asks the server of a player to remove it.
+/// Event kind of the request to kick a player on whichever server it is.
 pub(super) const KICK: &str = "roomraft:kick";
-/// How long to wait until an order is carried out.
+/// How long to wait for an operator's command to take effect.
 const ORDER_MAX: Duration = Duration::from_secs(5);
-/// How long to wait for a player to leave: if it is in a room, its server answers at once.
+/// How long to wait for a kicked player to leave. If the player is in a room, the room's server responds at once.
 const KICK_MAX: Duration = Duration::from_secs(2);
 /// Attempt limit and retry interval for a ban that races with other bans of the same player.
 const BAN_ATTEMPTS: usize = 20;
@@ -52,14 +52,14 @@ pub enum RoomOrder {
     },
 }
 
-/// Why an order was not carried out.
+/// Why an operator's command ([`RoomOrder`]) failed.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum OrderError {
     /// There is no such room.
     #[error("there is no room {0}: `roomraft rooms` lists them")]
     RoomUnknown(RoomId),
-    /// The registry did not show the result in time. The order may still take effect.
+    /// The registry did not show the result in time. The command may still take effect.
     #[error("room {0} has not done it within {seconds} s: the log of its server may say why", seconds = ORDER_MAX.as_secs())]
     NotSeen(RoomId),
     /// The backend refuses or does not answer.
@@ -68,7 +68,7 @@ pub enum OrderError {
 }
 
 impl RoomOrder {
-    /// Whether the record shows the order's result. `record` is `None` if the room is gone.
+    /// Whether the room's record shows that this command took effect. `record` is `None` if the room is gone.
     fn is_done(&self, record: Option<&RoomRegistration>) -> bool {
         match (self, record) {
             (Self::Dispose { .. }, record) => record.is_none(),
@@ -81,10 +81,10 @@ impl RoomOrder {
 }
 
 impl DistributedRoomManager {
-    /// Sends an order to a room on any server, and waits until the registry shows the result.
+    /// Sends an operator's command to a room on any server, and waits until the registry shows the result.
     ///
     /// # Errors
-    /// [`OrderError`]; after `NotSeen` and `Backend` the order may still take effect.
+    /// [`OrderError`]; after `NotSeen` and `Backend` the command may still take effect.
     pub async fn order(&self, room_id: &RoomId, order: &RoomOrder) -> Result<(), OrderError> {
         let adapter = self.adapter();
         let unknown = || OrderError::RoomUnknown(room_id.clone());
@@ -111,7 +111,7 @@ impl DistributedRoomManager {
         }
     }
 
-    /// Ends a room that no server runs: it is claimed, and then removed.
+    /// Disposes of an ownerless room by claiming it and then removing it.
     async fn dispose_ownerless(&self, record: RoomRegistration, reason: &str) -> AdapterResult<()> {
         let adapter = self.adapter();
         let claimant = self
@@ -119,7 +119,8 @@ impl DistributedRoomManager {
             .ok_or_else(|| AdapterError::Unavailable("this server is not registered: ask another one".to_owned()))?;
         let claim = RoomClaim { claimant, room: record.room_epoch() };
         let claimed = match adapter.claim_room(claim.clone()).await {
-            // Clear the failure only when needed, because that also lets other servers try to restore the room.
+            // Clear the room's recorded failure only if it blocks the claim: clearing also lets other servers try to
+            // restore the room.
             Err(AdapterError::Rejected(Rejection::RoomFailed { .. })) => {
                 adapter.retry_room(&record.room_id).await?;
                 adapter.claim_room(claim).await?
@@ -162,7 +163,7 @@ impl DistributedRoomManager {
         Err(AdapterError::Unavailable(format!("others change the ban of {player_id} all the time: try again")))
     }
 
-    /// Lets a player join again; `false` if it was not banned.
+    /// Lifts a player's ban. Returns `false` if the player was not banned.
     ///
     /// # Errors
     /// The backend's error.
@@ -211,7 +212,7 @@ pub(super) async fn wait_for<T>(
     timeout(limit, found).await.ok().flatten()
 }
 
-/// Carries out an order for a room of this server.
+/// Executes an operator's command ([`RoomOrder`]) on a local room.
 pub(super) fn carry_out(hosting: &Arc<Hosting>, room: RoomHandle, order: &Value) {
     match serde_json::from_value(order.clone()) {
         Ok(RoomOrder::Lock) => room.set_locked(true),
@@ -229,13 +230,13 @@ pub(super) fn carry_out(hosting: &Arc<Hosting>, room: RoomHandle, order: &Value)
     }
 }
 
-/// Removes a player from its rooms on this server: it may have a seat in one and watch another.
+/// Kicks a player from all local rooms. The player may have a seat in one room and be a spectator in another.
 pub(super) fn carry_out_kick(hosting: &Hosting, request: &Value) {
     let (Some(player_id), reason) = (request["playerId"].as_str(), request["reason"].as_str()) else { return };
     let Ok(player_id) = PlayerId::new(player_id) else { return };
     for room in hosting.table.rooms() {
         let core = room.core();
-        // Players who are away have seats too.
+        // The check includes disconnected players, who still have seats.
         if core.player(&player_id).is_some() || core.watchers().iter().any(|watcher| *watcher.id() == player_id) {
             room.kick(&player_id, reason.unwrap_or("removed by an operator"));
         }

@@ -12,7 +12,7 @@ use crate::{
 /// The options of a [`DistributedRoomManager`](super::DistributedRoomManager).
 #[derive(Debug, Clone)]
 pub struct ManagerOptions {
-    /// This server's unique name. Default a random one.
+    /// This server's unique name. Defaults to a random name.
     pub server_id: ServerId,
     /// The host that players are redirected to; a `ws://` or `wss://` prefix is kept. Default empty: a
     /// [`Server`](crate::server::Server) uses its listen address, or the machine's outbound address if it listens on
@@ -28,7 +28,7 @@ pub struct ManagerOptions {
     pub flush_interval: Duration,
     /// Time between snapshots of a room whose state has changed; zero = none. Default 30 s.
     pub snapshot_interval: Duration,
-    /// How long one room may take to move, and how long a stop waits for rooms to end. Default 10 s.
+    /// Timeout for migrating one room. Also limits how long a stopping server waits for its rooms to end. Default 10 s.
     pub migration_timeout: Duration,
     /// Whether this server takes over rooms that lost their server. Default true.
     pub enable_failover: bool,
@@ -39,13 +39,13 @@ pub struct ManagerOptions {
     /// The game's release number. A newer release retries rooms that older releases could not restore. Added to the
     /// metadata as `release`. Defaults to the executable's modification time, in seconds since 1970.
     pub release: u64,
-    /// Where the server is; added to its attributes as `region`, `latitude` and `longitude`. Default unknown.
+    /// The server's location, added to its metadata as `region`, `latitude` and `longitude`. Unknown by default.
     pub place: Place,
     /// Chooses the server for new rooms. Default [`LoadBalancedRouter`] with its own defaults.
     pub router: Arc<dyn Router>,
     /// How long a redirected player's seat is held. Default 15 s.
     pub seat_hold: Duration,
-    /// The source of time. Default the system's clock.
+    /// The source of time. Defaults to the system clock.
     pub clock: Clock,
 }
 
@@ -72,7 +72,7 @@ impl Default for ManagerOptions {
 }
 
 impl ManagerOptions {
-    /// The defaults for a server of this name that players reach at `server_address:server_port`.
+    /// Returns the default options for the server `server_id`, which players reach at `server_address:server_port`.
     ///
     /// # Errors
     /// [`InvalidId`] if the name is not valid.
@@ -94,7 +94,7 @@ impl ManagerOptions {
     }
 }
 
-/// When the running program was written to disk; 0 if that is unknown.
+/// Returns the executable's modification time in seconds since 1970, or 0 if it is unknown.
 fn built_at() -> u64 {
     let modified = std::env::current_exe().and_then(std::fs::metadata).and_then(|file| file.modified());
     let since_1970 = modified.ok().and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());

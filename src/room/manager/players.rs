@@ -1,4 +1,4 @@
-//! Calls for players that are in a room of this server: leave, disconnect, message.
+//! Manager methods that handle departures, disconnects and messages of players in local rooms.
 
 use serde_json::Value;
 
@@ -19,13 +19,15 @@ use crate::{
 };
 
 impl DistributedRoomManager {
-    /// Sets whether a seat in a room of this type, or in the single room of this name, is held beside the player's other
-    /// seats: see [`Room::BESIDE_OTHER_SEATS`](crate::game::Room::BESIDE_OTHER_SEATS). Set it on every server.
+    /// Sets whether a player may hold a seat in this room type in addition to other seats: see
+    /// [`Room::BESIDE_OTHER_SEATS`](crate::game::Room::BESIDE_OTHER_SEATS). `room_type` may also be the name of a
+    /// single room. Call this on every server.
     pub fn set_beside_other_seats(&self, room_type: RoomType, is_beside: bool) {
         self.sessions().set_side_type(room_type, is_beside);
     }
 
-    /// Removes a player from its room, and returns when `on_leave` has run. Does nothing if it is in no room here.
+    /// Removes a player from its room, and returns when `on_leave` has run. Does nothing if the player is in no local
+    /// room.
     ///
     /// The registry is updated within about 50 ms. A join by id on this server waits for that update.
     pub async fn leave(&self, player_id: &PlayerId, reason: &str) {
@@ -34,8 +36,8 @@ impl DistributedRoomManager {
         }
     }
 
-    /// Removes a player who is joining on `connection` from its current local room, unless that room is `except`.
-    /// Notifies the connection that had the seat, if it is a different one.
+    /// Removes a player from its current local room before a new join on `connection`, unless that room is `except`. If
+    /// a different connection had the seat, that connection is notified.
     #[cfg(feature = "gateway")]
     pub(crate) async fn displace(&self, player_id: &PlayerId, connection: ConnectionId, except: Option<&RoomId>) {
         if let Some(room) = self.sessions().room(player_id).filter(|room| Some(room.id()) != except) {
@@ -62,8 +64,8 @@ impl DistributedRoomManager {
         room.command(RoomCommand::Message { player_id: player_id.clone(), message: Box::new(message) }).await
     }
 
-    /// Forwards an item to a migrated room; returns `false` on failure. The room drops the item if the player has
-    /// already reconnected.
+    /// Forwards a player's message or leave request to a migrated room; returns `false` on failure. The room drops the
+    /// item if the player has already reconnected.
     #[cfg(feature = "gateway")]
     pub(crate) async fn forward(&self, room_id: &RoomId, item: Forwarded) -> bool {
         forward(self.adapter().as_ref(), room_id, item).await

@@ -29,12 +29,12 @@ pub(super) fn refusal(error: AdapterError) -> JoinError {
     }
 }
 
-/// The error text matches `@esengine/server`.
+/// Builds the error for a room that is missing, full or locked. The text matches `@esengine/server`.
 pub(super) fn room_not_open(room_id: &RoomId) -> JoinError {
     JoinError::NotFound(format!("room {room_id} not found or is full/locked"))
 }
 
-/// Whether this seat is gone, so that the player needs another one.
+/// Whether the error means that the player's seat is gone and a new seat is needed.
 pub(super) fn is_seat_lost(error: &AdapterError) -> bool {
     matches!(
         error,
@@ -48,7 +48,7 @@ pub(super) fn is_seat_lost(error: &AdapterError) -> bool {
     )
 }
 
-/// Whether this room takes no players, so that another one of its type should be tried.
+/// Whether the error means that the room accepts no players, so the join should try another room of the same type.
 pub(super) fn is_room_closed(error: &AdapterError) -> bool {
     matches!(
         error,

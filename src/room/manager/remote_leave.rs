@@ -14,13 +14,13 @@ use crate::{
 
 /// Event kind of the request to free a seat.
 pub(super) const LEAVE: &str = "roomraft:leave";
-/// The kind of the event by which a server reports that it has freed the seat.
+/// Event kind of the reply that confirms that a player's seat was freed.
 const LEFT: &str = "roomraft:left";
 /// Timeout for the `LEFT` event. No event is sent if the player has no seat.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl DistributedRoomManager {
-    /// Removes a player from a room of another server, if it is in one.
+    /// Removes a player from its room on another server, if any.
     pub(crate) async fn leave_elsewhere(&self, player_id: &PlayerId) -> AdapterResult<()> {
         let adapter = self.adapter().as_ref();
         let servers = server_list(adapter, Freshness::Cached).await?;
@@ -37,7 +37,7 @@ impl DistributedRoomManager {
     }
 }
 
-/// Handles another server's request.
+/// Handles another server's request to free a player's seat.
 pub(super) fn carry_out(local: &Arc<LocalServer>, request: &EventPayload) {
     let EventPayload::Json(fields) = request else { return };
     let Some(Ok(player_id)) = fields["playerId"].as_str().map(PlayerId::new) else { return };

@@ -11,9 +11,10 @@ use crate::{
 };
 
 impl DistributedRoomManager {
-    /// Sends a [request](crate::guide::requests) to a room on any server, whose `on_remote_request` gets it once, and returns
-    /// the answer. `target` is a [`RoomId`](crate::model::RoomId) or the name of a single room. The request is repeated until
-    /// `timeout`, also while the room moves or fails over. A timeout of more than an hour counts as an hour.
+    /// Sends a [request](crate::guide::requests) to a room on any server and returns the answer. The room's
+    /// `on_remote_request` handles the request once. `target` is a [`RoomId`](crate::model::RoomId) or the name of a
+    /// single room. The request is retried until `timeout`, even while the room moves or fails over. The timeout is
+    /// capped at one hour.
     ///
     /// # Errors
     /// [`RequestError`] says whether the room has handled the request. If the future is dropped, the outcome is

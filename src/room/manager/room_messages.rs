@@ -55,13 +55,14 @@ impl RoomMessages {
         });
     }
 
-    /// Starts the room for a message. A message can arrive before this server has noticed that it owns the room.
+    /// Starts the room that a message is addressed to. A message can arrive before this server has noticed that it owns
+    /// the room.
     async fn start(&self, room_id: &RoomId) -> AdapterResult<()> {
         let local = &self.hosting.local;
         let Some(record) = local.adapter.room(room_id, Consistency::Linearizable).await? else { return Ok(()) };
         match local.registration() {
-            // The room fell asleep while the message was in flight. Wake it here: a resend could lose the same race
-            // every time.
+            // The room fell asleep while the message was in flight. Wake the room here, because it could fall asleep
+            // again before each resend arrives.
             Some(server) if record.is_asleep() && self.hosting.table.returns_messages(room_id) => {
                 self.hosting.claim(&server, record.room_epoch()).await.map(drop)
             }

@@ -27,14 +27,14 @@ pub(super) struct Definition {
 #[derive(Default)]
 pub(super) struct RoomTypes {
     types: RwLock<BTreeMap<RoomType, Definition>>,
-    /// Whether a change still has to be written to the registry.
+    /// Whether the room types have changed since they were last written to the registry.
     pub(super) has_changed: AtomicBool,
     /// The room types that are restricted to matchmaking queues.
     pub(super) queue_types: RwLock<BTreeSet<RoomType>>,
 }
 
 impl RoomTypes {
-    /// `name` is the type under which the rooms are registered.
+    /// Validates and stores the definition for rooms that are registered under the type `name`.
     pub(super) fn define(&self, name: RoomType, definition: Definition) -> Result<(), String> {
         if let Some(problem) = definition.config.problem() {
             return Err(problem);
@@ -58,7 +58,7 @@ impl RoomTypes {
         RoomType::of_single(name).is_some_and(|room_type| self.definition(&room_type).is_some())
     }
 
-    /// The type of a single or named room that this server defines. The room need not exist.
+    /// Returns the type of a single or named room, if this server defines the type. The room need not exist.
     pub(super) fn type_by_name(&self, name: &RoomId) -> Option<RoomType> {
         let room_types = [RoomType::of_single(name), name.type_and_key().map(|(room_type, _)| room_type)];
         room_types.into_iter().flatten().find(|room_type| self.definition(room_type).is_some())
@@ -75,7 +75,7 @@ impl RoomTypes {
         Ok(())
     }
 
-    /// The types of rooms that this server runs, those of private rooms included.
+    /// Returns the registry settings of every room type that this server runs, including the types of private rooms.
     pub(super) fn specs(&self) -> BTreeMap<RoomType, RoomTypeSpec> {
         let types = self.types.read();
         let names =

@@ -24,9 +24,9 @@ const REQUESTS_MAX: usize = 128;
 
 /// Where a player's seat is.
 pub(crate) enum Found {
-    /// In a room of this server; the seat is joined.
+    /// The seat is in a local room, and is marked as joined.
     Here(Box<SeatGrant>),
-    /// In a room of another server.
+    /// The seat is in a room on another server.
     Elsewhere(Redirect),
 }
 
@@ -49,9 +49,10 @@ pub(crate) struct Seats {
 }
 
 impl Seats {
-    /// Frees a seat in a room of this server if it is only held. Returns whether the seat is free now.
+    /// Frees a seat in a local room if the seat is held but not yet joined. Returns whether the seat is free now.
     pub(crate) async fn free_held_seat(&self, room: &RoomHandle, seat_id: SeatId) -> bool {
-        // The id may come from a client. With a random token, only a held seat can be confirmed.
+        // The seat id may come from a client, so verify that the seat is merely held: confirming with a random token
+        // fails for any other seat.
         match self.confirm_seat(room.core().room_epoch(), seat_id, SessionToken::random(seat_id).hash()).await {
             Ok(_) => {
                 self.give_back(room.id().clone(), seat_id);
@@ -84,7 +85,8 @@ impl Seats {
         answer.inspect_err(|error| self.local.check_registration_after(error))
     }
 
-    /// Frees a seat that may have been granted although the player got an error: repeats the call until its outcome is known.
+    /// Frees a seat that may have been granted although the player got an error. Repeats `ask` until its outcome is
+    /// known.
     fn free_unconfirmed_seat<F>(&self, ask: impl Fn(Arc<dyn DistributedAdapter>) -> F + Send + 'static)
     where
         F: Future<Output = AdapterResult<SeatGrant>> + Send,
@@ -104,7 +106,7 @@ impl Seats {
         });
     }
 
-    /// Turns a held seat into a joined one; `None` if the seat is gone, or the room has another epoch by now.
+    /// Marks a held seat as joined. Returns `None` if the seat is gone or the room's epoch has changed.
     pub(crate) async fn confirm(
         &self,
         room: RoomEpoch,
@@ -118,8 +120,8 @@ impl Seats {
         }
     }
 
-    /// Confirms the seat that a room of this server holds for the request's player, if any. A seat in a match needs its
-    /// reservation.
+    /// Finds a held seat in a local room by player id, and confirms it. Ignores seats in a match, which can only be
+    /// taken with their reservation.
     pub(crate) async fn confirm_by_player(
         &self,
         seat: &SeatRequest,
@@ -149,7 +151,7 @@ impl Seats {
         answer
     }
 
-    /// Requests the seats. Returns the grants and the first error.
+    /// Reserves several seats in the registry. Returns the granted seats and the first error.
     pub(crate) async fn take_seats(&self, requests: &[SeatRequest]) -> (Vec<SeatGrant>, Option<AdapterError>) {
         let (mut grants, mut failure) = (Vec::new(), None);
         for requests in requests.chunks(REQUESTS_MAX) {

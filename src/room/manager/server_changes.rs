@@ -13,7 +13,8 @@ use crate::{
     model::DistributedEvent,
 };
 
-/// Minimum interval between reads, per listed server. Keeps the total read rate independent of the fleet's size.
+/// Minimum interval between reads of the server list, multiplied by the number of servers. Keeps the total read rate
+/// independent of the cluster's size.
 const PAUSE_PER_SERVER: Duration = Duration::from_millis(5);
 /// Retry delay after a failed read.
 const RETRY: Duration = Duration::from_millis(500);
@@ -21,7 +22,7 @@ const RETRY: Duration = Duration::from_millis(500);
 pub(crate) enum ServerChange {
     /// A server has joined, is draining, or has left.
     Event(Arc<DistributedEvent>),
-    /// Read the list, then call [`ServerChanges::was_read`].
+    /// The caller must read the server list, then call [`ServerChanges::was_read`].
     ReadDue,
 }
 
@@ -38,7 +39,7 @@ impl DistributedRoomManager {
 
     pub(crate) fn server_changes(&self) -> ServerChanges {
         let events = self.server_events();
-        // If the manager has not started yet, its start sends an item that triggers the first read.
+        // If the manager is not running yet, the first read is triggered by an `EventItem` sent at startup.
         ServerChanges { events, is_outdated: self.server_epoch().is_some(), next_read: Instant::now() }
     }
 }
@@ -60,7 +61,7 @@ impl ServerChanges {
         }
     }
 
-    /// Schedules the next read. `servers` is the length of the list that was read.
+    /// Schedules the next read of the server list. `servers` is the length of the list that was just read.
     pub(crate) fn was_read(&mut self, servers: AdapterResult<usize>) {
         let servers = servers.inspect_err(|error| tracing::debug!(%error, "the servers could not be read")).ok();
         let pause = servers.map_or(RETRY, |servers| PAUSE_PER_SERVER * u32::try_from(servers).unwrap_or(u32::MAX));

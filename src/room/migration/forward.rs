@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::model::PlayerId;
 
-/// The type of the room message that carries one forwarded item. The game's hooks never get it.
+/// Message type that carries one [`Forwarded`] item to the room's new owner. Never passed to the game's hooks.
 pub(crate) const FORWARDED: &str = "$forwarded";
 
 /// An item from the former owner's mailbox. The new owner drops it if the player has already reconnected, because it

@@ -1,11 +1,11 @@
-//! Decides the next step of a migration's source from the room's record. Pure.
+//! Decides what the source server of a migration does next, based on the room's record. Pure.
 
 use crate::model::{MigrationStage, RoomEpoch, RoomRegistration, RoomState, ServerId};
 
-/// The source's view of a migration.
+/// The state of a migration on the source server.
 #[derive(Debug)]
 pub(crate) struct FrozenRoom<'a> {
-    /// The source's id.
+    /// The id of the source server.
     pub(crate) own: &'a ServerId,
     /// The room, and the epoch under which the source offered it.
     pub(crate) offered: &'a RoomEpoch,
@@ -15,16 +15,16 @@ pub(crate) struct FrozenRoom<'a> {
     pub(crate) late: bool,
 }
 
-/// The source's next action.
+/// The next action for the source server of a migration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum NextStep {
-    /// Nothing is decided yet.
+    /// The migration's outcome is not known yet.
     Wait,
-    /// The source may take its room back: it claims the room, with the epoch in the record.
+    /// The source server should claim the room back, using this epoch from the room's record.
     Reclaim(RoomEpoch),
     /// Another server has the room.
     Moved,
-    /// The source cannot continue the room. The text says why.
+    /// The source server cannot resume the room. Holds the reason.
     Gone(String),
 }
 
@@ -51,7 +51,7 @@ impl FrozenRoom<'_> {
                 _ => NextStep::Moved,
             },
             None if !is_current => reclaim(),
-            // Another server may be about to claim it.
+            // Another server may be about to claim the orphaned room.
             None if record.state == RoomState::Orphaned && !self.late => NextStep::Wait,
             None => reclaim(),
         }
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn source_waits_during_offer_and_restore() {
+    fn source_server_waits_while_the_room_is_offered_or_being_restored() {
         let offered = record(Some("source"), 3, Some(MigrationStage::Offered));
         let claimed = record(Some("target"), 5, Some(MigrationStage::Claimed));
         for record in [&offered, &claimed] {
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn source_reclaims_owned_returned_or_parked_rooms() {
+    fn source_server_reclaims_room_that_is_still_its_own_returned_or_parked() {
         let over = record(Some("source"), 3, None);
         let anew = record(Some("source"), 8, None);
         let back = record(Some("target"), 5, Some(MigrationStage::Returned));

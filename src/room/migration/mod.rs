@@ -42,7 +42,7 @@ use crate::{
 /// A room that has moved to another server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomMoved {
-    /// The room.
+    /// The id of the migrated room.
     pub room_id: RoomId,
     /// The room's type.
     pub room_type: RoomType,
@@ -54,7 +54,7 @@ pub struct RoomMoved {
     pub frozen: Duration,
 }
 
-/// Why a room did not move. Unless it is [`Lost`](Self::Lost), the room continues here.
+/// Why a migration failed. The room continues on this server unless the error is [`Lost`](Self::Lost).
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum MigrationError {
@@ -76,7 +76,7 @@ pub enum MigrationError {
     /// The target did not claim the room in time, or could not restore it and gave it back.
     #[error("server {target} did not take the room: {reason}")]
     NotTaken {
-        /// The target.
+        /// The server that the room was offered to.
         target: ServerId,
         /// A human-readable cause.
         reason: String,

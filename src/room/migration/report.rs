@@ -14,7 +14,7 @@ pub enum RoomFate {
     /// The room migrated to another server.
     #[serde(rename_all = "camelCase")]
     Moved {
-        /// The other server.
+        /// The room's new owner.
         to: ServerId,
         /// How long the room was paused: from its last action here until it ran on the other server.
         #[serde(rename = "frozenMs", serialize_with = "as_ms")]
@@ -38,7 +38,7 @@ pub enum RoomFate {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DrainedRoom {
-    /// The room.
+    /// The room's id.
     pub room_id: RoomId,
     /// The room's type.
     pub room_type: RoomType,
@@ -76,7 +76,7 @@ impl DrainReport {
         self.count(|fate| matches!(fate, RoomFate::Disposed { .. }))
     }
 
-    /// How many rooms stayed.
+    /// How many rooms have the outcome [`RoomFate::Stayed`].
     pub fn stayed(&self) -> usize {
         self.count(|fate| matches!(fate, RoomFate::Stayed { .. }))
     }

@@ -31,7 +31,7 @@ struct Host {
     server: ServerEpoch,
     up: bool,
     copy: Copy,
-    /// The room and epoch that this host has read and will claim; the record may have changed by then.
+    /// The room and epoch that this host has read and will claim. The record may change before the claim.
     about_to_claim: Option<RoomEpoch>,
 }
 
@@ -42,7 +42,8 @@ struct World {
     room_id: RoomId,
     /// The state in each snapshot.
     snapshots: BTreeMap<u64, u64>,
-    /// The lowest state to continue from: the last that was acknowledged, or after a crash the last that was saved.
+    /// The lowest state value that the room may resume from: the last acknowledged value, or the last saved value after
+    /// a crash.
     floor: u64,
 }
 
@@ -138,7 +139,7 @@ impl World {
         }
     }
 
-    /// The source reads the record, and acts on it.
+    /// Makes the source server read the room's record and take its next migration step.
     fn check_record(&mut self, host: usize, late: bool) {
         let Host { server, copy: Copy::Frozen { offered, version, .. }, .. } = self.hosts[host].clone() else {
             return;
@@ -161,7 +162,7 @@ impl World {
         }
     }
 
-    /// Claims the room as it was read, perhaps much earlier.
+    /// Claims the room with the epoch that the host read earlier, which may be stale.
     fn claim_what_was_read(&mut self, host: usize) {
         let Some(room) = self.hosts[host].about_to_claim.take() else { return };
         match self.hosts[host].copy.clone() {
@@ -184,7 +185,7 @@ impl World {
         let claim = OrphanClaim { claimant, room_types: vec![room_type()], limit: 9 };
         let Reply::Rooms(records) = self.apply(Operation::ClaimOrphans(claim)) else { return };
         for record in records {
-            // A frozen room finds out by itself that its server owns it again.
+            // Do not restore over a frozen room, which detects the regained ownership itself.
             if self.hosts[host].copy == Copy::None {
                 self.arriving(host, Box::new(record));
             }
@@ -229,7 +230,7 @@ impl World {
         self.hosts[host].copy = Copy::None;
     }
 
-    /// A server that owns its room and does not run it starts it from its snapshot.
+    /// Starts the room from its snapshot if the host owns the room but is not running it.
     fn reconcile(&mut self, host: usize) {
         let record = self.record();
         let own = record.server_id.as_ref() == Some(&self.hosts[host].server.server_id);
@@ -299,7 +300,7 @@ impl World {
         self.check();
     }
 
-    /// Asserts that any server that runs the room with a valid lease is its registered owner.
+    /// Asserts that only the registered owner runs the room with a valid lease.
     fn check(&self) {
         for host in (0..HOSTS).filter(|host| self.may_act(*host)) {
             if let Copy::Running { epoch, .. } = self.hosts[host].copy {
@@ -309,7 +310,7 @@ impl World {
         }
     }
 
-    /// All servers restart and complete the migration.
+    /// Restarts the servers and lets them complete the migration.
     fn settle(&mut self) {
         for host in 0..HOSTS {
             self.restart(host);

@@ -65,12 +65,14 @@ pub struct Connection(Arc<Inner>);
 struct Inner {
     id: ConnectionId,
     queue: Queue,
-    /// Mirrors `closed`. Read for every message, and checking the token would take a lock.
+    /// Whether `closed` is cancelled. Cached here because it is read for every message, and checking the token takes a
+    /// lock.
     is_closed: AtomicBool,
     closed: CancellationToken,
-    /// Set if the gateway has buffered messages from the player; cancelled once all are delivered.
+    /// Cancelled once the gateway has delivered all messages that it buffered from the player. Set by
+    /// `defer_disconnect`.
     drained: OnceLock<CancellationToken>,
-    /// See [`Connection::reads_compact`].
+    /// Whether the client supports the compact encoding of a room's state.
     reads_compact: AtomicBool,
     login: Mutex<KeptLogin>,
 }
@@ -85,7 +87,7 @@ enum Queue {
     Shared(Arc<dyn SharedQueue>),
 }
 
-/// One player's access to the send queue for another server's gateway.
+/// One player's handle to the shared send queue for another server's gateway.
 pub(crate) trait SharedQueue: fmt::Debug + Send + Sync {
     /// Queues a message; `false` if the queue is full or closed.
     fn send(&self, message: Outgoing) -> bool;
@@ -93,12 +95,12 @@ pub(crate) trait SharedQueue: fmt::Debug + Send + Sync {
     fn report_handled(&self, number: u64);
 }
 
-/// A socket to which messages can be written without its connection's task.
+/// A socket that senders can write to directly, bypassing the connection's task.
 pub(crate) trait DirectSocket: fmt::Debug + Send + Sync {
     /// Buffers a message for the next [`flush`](Self::flush).
     fn buffer(&self, message: &Outgoing) -> Buffered;
-    /// Writes as much as possible without blocking. If data remains for the connection's task to flush, returns the
-    /// size of the whole batch.
+    /// Writes as much as possible without blocking. After a partial write, returns the size of the whole batch; the
+    /// connection's task must flush the rest.
     fn flush(&self) -> Option<usize>;
 }
 
@@ -106,7 +108,7 @@ pub(crate) trait DirectSocket: fmt::Debug + Send + Sync {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only players of gateways have sockets"))]
 pub(crate) enum Buffered {
-    /// The message is this thread's first since the last flush.
+    /// The message is the first that this thread has buffered since the last flush.
     First,
     /// The message was appended to earlier ones.
     Later,
@@ -120,7 +122,8 @@ pub(crate) enum Buffered {
 #[derive(Debug)]
 pub(crate) enum Queued {
     Message(Outgoing),
-    /// The socket holds the unwritten remainder of a batch of this many bytes.
+    /// A batch was only partly written, and the rest is in the socket's buffer. Holds the size of the whole batch in
+    /// bytes.
     Rest(usize),
 }
 
@@ -146,27 +149,27 @@ struct Load {
     /// Notified when bytes were written.
     written: Notify,
     overrun: AtomicBool,
-    /// See [`Connection::is_carried`].
+    /// Whether the gateway reconnects the player automatically after a migration or failover.
     carried: AtomicBool,
 }
 
-/// The other end of a send queue, for the task that writes to the socket.
+/// The receiving end of a connection's send queue, for the task that writes to the socket.
 #[derive(Debug)]
 pub struct SendQueue {
     messages: mpsc::Receiver<Queued>,
     load: Arc<Load>,
-    /// The size of the message that was received last.
+    /// The size of the last dequeued message, which is being written to the socket.
     writing: usize,
 }
 
 impl Connection {
-    /// A connection whose queue holds `capacity` messages of [`SEND_QUEUE_BYTES`] in all.
+    /// Creates a connection whose queue holds up to `capacity` messages and up to [`SEND_QUEUE_BYTES`] bytes.
     pub fn new(capacity: usize) -> (Self, SendQueue) {
         Self::with_bytes(capacity, SEND_QUEUE_BYTES)
     }
 
-    /// A connection whose queue holds `capacity` messages of `bytes_max` bytes in all. One message larger than
-    /// `bytes_max` may be queued in addition.
+    /// Creates a connection whose queue holds up to `capacity` messages and up to `bytes_max` bytes. One message larger
+    /// than `bytes_max` may be queued in addition.
     pub fn with_bytes(capacity: usize, bytes_max: usize) -> (Self, SendQueue) {
         let (queue, messages) = mpsc::channel(capacity.max(1));
         let load = Arc::new(Load {
@@ -237,7 +240,7 @@ impl Connection {
         sent
     }
 
-    /// Tells the gateway of a relayed player that the room has handled its messages up to this number.
+    /// Reports to a relayed player's gateway that the room has handled the player's messages up to `number`.
     pub(crate) fn report_handled(&self, number: u64) {
         if let Queue::Shared(queue) = &self.0.queue {
             queue.report_handled(number);
@@ -253,7 +256,7 @@ impl Connection {
     #[cfg(feature = "gateway")]
     pub(crate) fn set_direct(&self, socket: Weak<dyn DirectSocket>) {
         if let Some(load) = self.load() {
-            // A connection has one socket.
+            // Ignore the result: a connection's socket is set only once.
             let _ = load.direct.set(socket);
         }
     }
@@ -283,7 +286,7 @@ impl Connection {
         self.0.reads_compact.store(reads_compact, Ordering::Release);
     }
 
-    /// Whether the player's client reads the compact form of a room's state. Others get JSON.
+    /// Whether the player's client supports the compact encoding of a room's state. Other clients get JSON.
     pub(crate) fn reads_compact(&self) -> bool {
         self.0.reads_compact.load(Ordering::Acquire)
     }
@@ -304,7 +307,7 @@ impl Connection {
         }
     }
 
-    /// Returns once no more than `bytes` are still to be written to the player's own queue, or the connection is closed.
+    /// Waits until the player's own queue holds at most `bytes` unwritten bytes, or the connection is closed.
     pub async fn unwritten_at_most(&self, bytes: usize) {
         let Some(load) = self.load() else { return };
         loop {
@@ -319,7 +322,7 @@ impl Connection {
         }
     }
 
-    /// Closes the connection; what is queued is still written.
+    /// Closes the connection. Queued messages are still written.
     pub fn close(&self) {
         self.0.close();
     }
@@ -340,7 +343,7 @@ impl Connection {
         self.0.drained.get_or_init(CancellationToken::new);
     }
 
-    /// Reports that no further message of the player will come.
+    /// Reports that the gateway has delivered the player's last message.
     #[cfg(feature = "gateway")]
     pub(crate) fn set_drained(&self) {
         if let Some(drained) = self.0.drained.get() {
@@ -489,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn unwritten_at_most_waits_for_the_queue_to_drain() {
+    fn waiting_for_unwritten_bytes_ends_when_the_queue_drains() {
         let (connection, mut queue) = Connection::new(100);
         connection.send(text(60));
         connection.send(text(50));

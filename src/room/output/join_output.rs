@@ -1,4 +1,4 @@
-//! Marks what `on_join` sends, so that it can be dropped if the hook refuses the player.
+//! Tags the messages sent by `on_join`, so that they can be dropped if the hook refuses the player.
 
 use std::sync::{
     Arc,
@@ -7,7 +7,7 @@ use std::sync::{
 
 use tokio::task;
 
-/// One call of `on_join`. All clones share its outcome.
+/// Tracks whether one call of `on_join` refused its player. All clones share the outcome.
 #[derive(Debug, Clone)]
 pub(crate) struct JoinAttempt {
     task: Option<task::Id>,
@@ -19,7 +19,7 @@ impl JoinAttempt {
         Self { task: task::try_id(), is_refused: Arc::default() }
     }
 
-    /// Whether the caller is the hook: other tasks may send to the room's players meanwhile.
+    /// Whether the current task is the one running `on_join`. Other tasks may send to the room's players concurrently.
     pub(super) fn is_caller(&self) -> bool {
         self.task == task::try_id()
     }

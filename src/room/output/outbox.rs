@@ -16,12 +16,12 @@ use parking_lot::Mutex;
 use super::join_output::JoinAttempt;
 use crate::room::{Connection, ConnectionId, Outgoing, services::lease_deadline::LeaseDeadline};
 
-/// Maximum number of messages buffered during a hook. Above it, messages are sent while the hook still runs. A room
-/// with synchronized state sends them as soon as the hook returns.
+/// Maximum number of messages buffered during a hook. Above the limit, messages are sent while the hook still runs, or
+/// as soon as it returns if the room has synchronized state.
 const HELD_MAX: usize = 65_536;
 
-/// The send queue of one room. While it is corked, messages wait in order. They are sent only while the server's lease
-/// is valid, so that a room that another server has taken over sends nothing.
+/// The send queue of one room. Messages are buffered in order while the queue is corked. They are sent only while the
+/// server's lease is valid, so that a former owner sends nothing.
 #[derive(Debug)]
 pub(crate) struct Outbox {
     lease: Arc<LeaseDeadline>,
@@ -32,33 +32,33 @@ pub(crate) struct Outbox {
 struct Queue {
     corked: bool,
     order: Order,
-    /// The running `on_join`, and what it has sent.
+    /// The `on_join` call in progress, and the messages that it has sent.
     joining: Option<(JoinAttempt, Messages)>,
     /// Messages from hooks. A state patch may still be sent ahead of them.
     events: Messages,
-    /// The size of `events`.
+    /// The size of `events`, in bytes.
     event_bytes: usize,
-    /// How many of `events` are from hooks before the last one.
+    /// The number of messages in `events` that were queued before the last hook ran.
     earlier: usize,
-    /// For each batch in `unsaved`, a copy of the earlier hooks' events that were held for a patch. These events are
-    /// still sent if the save fails.
+    /// Messages that are still sent if a save fails, one list per batch in `unsaved`. They come from earlier hooks, and
+    /// were only waiting for a patch when the save was requested.
     before_save: VecDeque<Messages>,
-    /// Messages in their final order.
+    /// Buffered patches and messages, in the order in which they will be sent.
     held: Messages,
     /// Messages held for saves, one batch per save. The first batch belongs to the save in flight.
     unsaved: VecDeque<Messages>,
-    /// The size of `unsaved`.
+    /// The size of `unsaved`, in bytes.
     unsaved_bytes: usize,
 }
 
-/// How events are ordered with the room's state.
+/// How the hooks' messages are ordered relative to state patches.
 #[derive(Debug, Default, PartialEq, Eq)]
 enum Order {
     #[default]
     Stateless,
-    /// The room's task decides after each hook.
+    /// After each hook, the room's task decides whether a patch must precede the hook's messages.
     StateFirst,
-    /// Events are held until the next patch.
+    /// The hooks' messages are held until the next patch.
     AwaitingState,
 }
 
@@ -90,7 +90,7 @@ impl Outbox {
         }
     }
 
-    /// Sends a state or a patch, ahead of the events that wait.
+    /// Sends a full state or a patch, ahead of the queued messages from hooks.
     pub(crate) fn send_state(&self, connections: &[Connection], message: &Outgoing) {
         let mut queue = self.queue.lock();
         queue.held.extend(connections.iter().map(|connection| (connection.clone(), message.clone())));
@@ -99,7 +99,8 @@ impl Outbox {
         }
     }
 
-    /// Sets whether events wait for the next patch, even while uncorked. Only for rooms with a state.
+    /// Sets whether the hooks' messages wait for the next patch, even while the outbox is uncorked. Only for rooms with
+    /// synchronized state.
     pub(crate) fn set_awaiting_state(&self, awaits: bool) {
         let mut queue = self.queue.lock();
         queue.earlier = queue.events.len();
@@ -110,12 +111,12 @@ impl Outbox {
         !self.queue.lock().events.is_empty()
     }
 
-    /// The connections that have queued events.
+    /// Returns the connections that have queued messages from hooks.
     pub(crate) fn event_receivers(&self) -> HashSet<ConnectionId> {
         self.queue.lock().events.iter().map(|(connection, _)| connection.id()).collect()
     }
 
-    /// Whether too many events wait.
+    /// Whether the number of queued messages from hooks has reached the limit.
     pub(crate) fn is_full(&self) -> bool {
         self.queue.lock().events.len() >= HELD_MAX
     }
@@ -130,7 +131,7 @@ impl Outbox {
         self.queue.lock().joining.as_ref().map(|(attempt, _)| attempt.clone()).filter(JoinAttempt::is_caller)
     }
 
-    /// Queues or drops what `on_join` has sent.
+    /// Queues the messages sent by `on_join` if the player was accepted, and drops them otherwise.
     pub(crate) fn end_join(&self, is_accepted: bool) {
         let mut queue = self.queue.lock();
         let Some((attempt, mut sent)) = queue.joining.take() else { return };
@@ -154,8 +155,8 @@ impl Outbox {
         queue.flush();
     }
 
-    /// Like [`uncork`](Self::uncork), but keeps the messages buffered until a later call, or the next send outside a
-    /// hook. Returns whether any remain buffered. While a save is pending, they move to its batch instead.
+    /// Like [`uncork`](Self::uncork), but delays sending until a later uncork, or the next send outside a hook. Returns
+    /// whether any messages remain buffered. If a save is pending, the messages move to that save's batch instead.
     pub(crate) fn uncork_later(&self) -> bool {
         let mut queue = self.queue.lock();
         queue.corked = false;
@@ -166,7 +167,7 @@ impl Outbox {
         !queue.held.is_empty()
     }
 
-    /// Holds the buffered messages, and all later ones, for one more save.
+    /// Starts a new batch, which holds the buffered and all later messages until the batch's save is stored.
     pub(crate) fn wait_for_save(&self) {
         let mut queue = self.queue.lock();
         let earlier = queue.events.iter().take(queue.earlier).cloned().collect();
@@ -214,7 +215,7 @@ impl Outbox {
         queue.unsaved_bytes = queue.unsaved.iter().map(bytes).sum();
     }
 
-    /// Drops the buffered messages. Keeps those held for a save, and earlier hooks' events that are held for a patch.
+    /// Drops the buffered messages, except those held for a save and those from earlier hooks that wait for a patch.
     pub(crate) fn drop_held(&self) {
         let Queue { held, events, event_bytes, earlier, .. } = &mut *self.queue.lock();
         held.clear();

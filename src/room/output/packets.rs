@@ -25,7 +25,7 @@ use crate::{
 /// Size limit of a message to a relayed player: the relay's frame limit minus space for the recipient list.
 const RELAYED_BYTES_MAX: usize = 32 * 1024 * 1024 - 16 * 1024;
 
-/// A `RoomMessage` packet of the game. Problems are reported to the room.
+/// Builds a `RoomMessage` packet for a message from the game's code. Problems are reported to the room.
 pub(crate) fn game_message(effects: &Effects, message_type: &str, data: &(impl Serialize + ?Sized)) -> Outgoing {
     let report = |problem: String| {
         let name = short_name(message_type);
@@ -65,17 +65,17 @@ pub(in crate::room) fn short_name(message_type: &str) -> String {
     message_type.chars().take(64).collect()
 }
 
-/// A `RoomMessage` packet of the server.
+/// Builds a `RoomMessage` packet for a message from the server itself.
 pub(crate) fn room_message(message_type: &str, data: &Value) -> Outgoing {
     written_message(message_type, &data.to_string(), "")
 }
 
-/// A `RoomMessage` packet with a whole state as JSON text.
+/// Builds a `RoomMessage` packet that carries the full state, given as JSON text.
 pub(crate) fn state_message(message_type: &str, data: &str) -> Outgoing {
     written_message(message_type, data, r#","whole":true"#)
 }
 
-/// A `RoomMessage` packet with the changes of a state.
+/// Builds a `RoomMessage` packet that carries a state patch.
 pub(crate) fn patch_message(message_type: &str, patch: &Patch) -> Outgoing {
     match &patch.nulls {
         Some(nulls) => written_message(message_type, &patch.data, &format!(r#","patch":true,"nulls":{nulls}"#)),
@@ -84,7 +84,7 @@ pub(crate) fn patch_message(message_type: &str, patch: &Patch) -> Outgoing {
 }
 
 pub(in crate::room) fn written_message(message_type: &str, data: &str, fields: &str) -> Outgoing {
-    // Joined as text, because building a `Value` would copy the data.
+    // Concatenate the JSON as text, because building a `Value` would copy the data.
     let message_type = serde_json::to_string(message_type).unwrap_or_default();
     Outgoing::Text(
         [r#"[3,""#, ROOM_MESSAGE, r#"",{"type":"#, &message_type, r#","data":"#, data, fields, "}]"].concat().into(),
@@ -105,7 +105,7 @@ pub(crate) fn joined_response(call: CallId, joined: &JoinedRoom, relayed: bool) 
     Outgoing::Text(call.response(output).encode().into())
 }
 
-/// The message that redirects a player to the server that runs its room now.
+/// Builds the message that redirects a player to the room's new owner.
 pub(crate) fn redirect_message(room: &RoomRegistration, session_token: String) -> Outgoing {
     let redirect = RedirectMessage {
         address: room.server_address.clone(),

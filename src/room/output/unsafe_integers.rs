@@ -19,7 +19,7 @@ pub(in crate::room) fn to_json(value: &(impl Serialize + ?Sized)) -> Result<(Str
 
 #[derive(Default)]
 struct Detector {
-    /// Keys are strings, so they are exact.
+    /// Whether an object key is being written. Integer keys become strings, so JavaScript does not round them.
     is_in_key: bool,
     has_found: bool,
 }

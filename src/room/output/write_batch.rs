@@ -1,4 +1,4 @@
-//! Batches socket writes until the thread is idle.
+//! Collects socket writes into a batch until the thread is idle.
 //!
 //! The system call dominates the cost of a message. Messages are therefore buffered per socket, and flushed after all
 //! ready tasks have run. An idle server flushes at once; a busy one makes fewer calls. Each thread has its own batch,
@@ -16,8 +16,8 @@ use crate::util::task::spawn;
 
 /// Maximum age of a batch on a busy thread. A running hook can delay the flush further.
 const WAIT_MAX: Duration = Duration::from_millis(4);
-/// Tokio resumes a yielded task after about 60 tasks, even if more are ready. If this many sockets were added during a
-/// yield, assume that the thread is still busy.
+/// The thread counts as still busy if this many sockets were added to its batch during one yield. The check is needed
+/// because Tokio resumes a yielded task after about 60 tasks, even if more are ready.
 const BUSY_SOCKETS: usize = 32;
 
 thread_local! {
@@ -54,7 +54,7 @@ pub(super) fn add(socket: Arc<dyn Flush>) {
     }
 }
 
-/// Writes this thread's batch now, before something that may take long.
+/// Flushes this thread's batched socket writes. Call before a potentially slow operation.
 pub(in crate::room) fn write() {
     BATCH.with(|batch| batch.write());
 }
@@ -94,9 +94,9 @@ struct Writer(Arc<Batch>);
 
 impl Writer {
     async fn run(self) {
-        // Yield twice: the first yield resumes before the tasks whose sockets just became readable.
+        // Yield twice: after one yield, this task would run before the tasks whose sockets just became readable.
         let mut yields = 2;
-        // Stop if this task moved to another thread, which would not flush this batch before slow work.
+        // Stop yielding if this task moved to another thread: a thread flushes only its own batch before slow work.
         while yields > 0 && BATCH.with(|batch| Arc::ptr_eq(batch, &self.0)) {
             let before = self.0.len();
             yield_now().await;
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn socket_is_flushed_outside_tasks_and_on_shutdown() {
+    fn socket_is_flushed_when_added_outside_a_task_or_on_runtime_shutdown() {
         assert_eq!(Socket::added().writes(), 1);
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         assert_eq!(runtime.block_on(async { Socket::added() }).writes(), 1);

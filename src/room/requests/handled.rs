@@ -23,14 +23,14 @@ const PLAYER_BYTES_MIN: usize = 320;
 const SHARED_BYTES_MAX: usize = 64 * 1024;
 /// Size limit of the request ids of one player, room or program.
 const SENDER_BYTES_MAX: usize = 16 * 1024;
-/// How long a player's earlier client is remembered after its last request, if space allows.
+/// How long the request ids of a player's previous client are kept after that client's last request, if space allows.
 const CLIENT_KEEP: Duration = Duration::from_mins(10);
 /// Number of clients per player that are always kept for `CLIENT_KEEP`. Older clients can be evicted, so that a player
-/// can reload even if others have used up the shared space.
+/// can start a new client even if other players have used up the shared space.
 const CLIENTS_KEPT: usize = 4;
 /// Extra retention time for an id after its last possible retry, to allow for network delay and clock skew.
 pub(super) const KEEP_MARGIN: Duration = Duration::from_secs(30);
-/// Maximum number of senders that are rooms or programs.
+/// Maximum number of tracked request senders other than players.
 pub(super) const REMOTE_SENDERS_MAX: usize = 4_096;
 
 /// A request's sender: player id and client name. The player id is `None` for a room or program.
@@ -50,7 +50,7 @@ pub(super) struct Arrival {
     pub(super) key: RequestKey,
     /// The lowest id that the sender still waits for; 0 if not given.
     pub(super) oldest: u64,
-    /// The highest id below this request's that the sender still waits for, if given.
+    /// The id of the sender's closest earlier request that is still unanswered, if given.
     pub(super) previous: Option<u64>,
     /// Whether the sender may retry ids that it has acknowledged, as a room does after a rollback.
     pub(super) may_roll_back: bool,
@@ -78,7 +78,7 @@ pub(super) struct HandledRequests {
     senders: BTreeMap<Sender, History>,
     remote_senders: usize,
     answer_bytes: usize,
-    /// Total size of the players' ids in excess of [`PLAYER_BYTES_MIN`] per player.
+    /// Bytes of request ids that players use beyond their guaranteed [`PLAYER_BYTES_MIN`] each.
     shared_bytes: usize,
 }
 
@@ -135,7 +135,7 @@ impl HandledRequests {
         })
     }
 
-    /// Drops all answers, and keeps their ids.
+    /// Drops all cached answers. The request ids stay marked as used.
     pub(super) fn forget_answers(&mut self) {
         self.senders.values_mut().for_each(History::forget_answers);
         self.answer_bytes = 0;
@@ -148,13 +148,13 @@ impl HandledRequests {
         }
     }
 
-    /// Forgets a room that will send none of its requests again.
+    /// Handles a [`Receipt`]: drops the sender's history once no more retries can arrive.
     pub(super) fn take_receipt(&mut self, receipt: Receipt, now: Duration) {
         let sender = Sender(None, receipt.client);
         let Some(history) = self.senders.get_mut(&sender) else { return };
         history.has_repetitions |= receipt.has_repetitions;
         if history.used().end() > receipt.last_id.saturating_add(1) {
-            // A newer request has overtaken the receipt.
+            // Keep the history: a newer request arrived before this receipt.
         } else if history.has_repetitions {
             history.expires = history.expires.min(now + KEEP_MARGIN);
         } else {
@@ -162,7 +162,7 @@ impl HandledRequests {
         }
     }
 
-    /// Removes the rooms and programs whose retry period has ended.
+    /// Removes the histories of non-player senders whose retry period has ended.
     pub(super) fn expire(&mut self, now: Duration) {
         let remote = self.senders.iter().take(self.remote_senders);
         let over: Vec<Sender> =
@@ -172,7 +172,8 @@ impl HandledRequests {
         }
     }
 
-    /// Call after a restore. Restarts the retention periods, to avoid comparing the clocks of two servers.
+    /// Restarts the retention periods of all request ids. Call after a restore, to avoid comparing the clocks of two
+    /// servers.
     pub(super) fn restart(&mut self, now: Duration) {
         for history in self.senders.values_mut() {
             history.expires = now.saturating_add(history.keep);
@@ -273,7 +274,7 @@ fn admit_to(history: &mut History, arrival: &Arrival, has_place: bool) -> Admiss
     match history.entry(id) {
         Some(Entry::Answered(outcome)) => return Admission::Repeat(outcome.clone()),
         Some(Entry::Open(waiting)) => {
-            // The sender may be on another server by now.
+            // Update the return address: the sender may have moved to another server.
             waiting.clone_from(&arrival.address);
             return Admission::Wait;
         }
@@ -283,7 +284,7 @@ fn admit_to(history: &mut History, arrival: &Arrival, has_place: bool) -> Admiss
         return Admission::Forgotten;
     }
     let grows = history.open_count() > 0 || !history.used().adjoins(id);
-    // A sender that never acknowledges never frees space, so postponing would block it forever.
+    // Only acknowledgements free a sender's quota. Postponing a sender that sends none would block it forever.
     let never_acknowledges = arrival.previous.is_none() && (arrival.oldest == 0 || arrival.may_roll_back);
     if grows && !has_place && !never_acknowledges {
         return Admission::Postpone;

@@ -58,7 +58,7 @@ fn flooding_player_evicts_only_its_own_answers() {
 }
 
 #[test]
-fn acknowledged_answers_are_dropped_except_for_rooms() {
+fn acknowledged_answers_are_dropped_unless_the_sender_is_a_room() {
     let mut handled = HandledRequests::default();
     for id in 1..=2 {
         handle(&mut handled, &from_player("ada", "a", id, id), "1");
@@ -69,7 +69,7 @@ fn acknowledged_answers_are_dropped_except_for_rooms() {
 }
 
 #[test]
-fn a_slow_request_stays_open_behind_many_quick_ones() {
+fn slow_request_stays_open_while_many_later_requests_are_answered() {
     let (mut handled, slow) = (HandledRequests::default(), from_player("ada", "a", 1, 1));
     assert_eq!(handled.admit(&slow, START), Admission::Handle);
     (2..1_000).for_each(|id| handle(&mut handled, &from_player("ada", "a", id, 1), "1"));
@@ -77,7 +77,7 @@ fn a_slow_request_stays_open_behind_many_quick_ones() {
 }
 
 #[test]
-fn new_rooms_are_refused_at_the_limit_until_others_expire() {
+fn sender_limit_rejects_requests_from_new_rooms_until_old_senders_expire() {
     let mut handled = HandledRequests::default();
     (0..REMOTE_SENDERS_MAX).for_each(|room| handle(&mut handled, &from_room(&room.to_string(), 1), "null"));
     let later = KEEP * 10;
@@ -96,7 +96,7 @@ fn new_clients_do_not_evict_recent_request_ids() {
 }
 
 #[test]
-fn repeated_reloads_keep_the_sender_count_bounded() {
+fn sender_count_stays_bounded_after_repeated_client_reloads() {
     let mut handled = HandledRequests::default();
     for minute in 0..1_000 {
         let arrival = from_player("ada", &minute.to_string(), 1, 1);
@@ -107,7 +107,7 @@ fn repeated_reloads_keep_the_sender_count_bounded() {
 }
 
 #[test]
-fn mass_flood_is_bounded_and_blocks_no_other_player() {
+fn flood_from_many_players_uses_bounded_space_and_does_not_block_others() {
     for says_oldest in [false, true] {
         let mut handled = HandledRequests::default();
         for (player, number) in (0..1_000).flat_map(|player| (0..40).map(move |number| (player, number))) {
@@ -127,7 +127,7 @@ fn mass_flood_is_bounded_and_blocks_no_other_player() {
 }
 
 #[test]
-fn client_without_acks_is_never_postponed() {
+fn requests_are_not_postponed_if_the_client_never_acknowledges() {
     let mut handled = HandledRequests::default();
     for id in (1..5_000).map(|number| number * 1_000) {
         assert_eq!(handled.admit(&from_player("ada", "a", id, 0), START), Admission::Handle);
@@ -136,7 +136,7 @@ fn client_without_acks_is_never_postponed() {
 }
 
 #[test]
-fn receipt_evicts_sender_unless_retries_may_arrive() {
+fn receipt_drops_the_request_history_unless_retries_may_still_arrive() {
     let receipt = |last_id, has_repetitions| Receipt { client: "match".to_owned(), last_id, has_repetitions };
     let mut handled = HandledRequests::default();
     handle(&mut handled, &from_room("match", 2), "1");
@@ -196,7 +196,7 @@ proptest! {
     }
 
     #[test]
-    fn no_request_is_handled_twice_or_gets_another_answer(
+    fn no_request_is_handled_twice_or_gets_the_wrong_answer(
         steps in prop::collection::vec((0..3_u8, 0..600_u64, 0..400_u64, 0..40_000_usize, 0..100_u8), 0..800)
     ) {
         let (mut handled, mut names) = (HandledRequests::default(), BTreeSet::new());

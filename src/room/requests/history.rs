@@ -10,7 +10,7 @@ use super::{Outcome, ReturnAddress, id_set::IdSet, outcome_bytes};
 
 /// Maximum number of cached answers per sender.
 const ANSWERS_MAX: usize = 256;
-/// A larger answer is sent, but not cached.
+/// Size limit of one cached answer. A larger answer is sent, but not cached.
 pub(super) const ANSWER_BYTES_MAX: usize = 32 * 1024;
 
 #[derive(Debug, Default, Deserialize)]
@@ -33,19 +33,20 @@ pub(super) struct History {
 pub(super) enum Entry {
     Open(Option<ReturnAddress>),
     Answered(Outcome),
-    /// Only in snapshots of servers that do not write `used`.
+    /// The request's answer was evicted. Only found in snapshots from older servers, which do not write `used`.
     Forgotten,
 }
 
-/// A history in a snapshot.
+/// The form in which a [`History`] is stored in a snapshot.
 #[derive(Serialize, Deserialize)]
 struct Saved<'a> {
-    /// For servers that do not read `used`: a lower id without an entry may have been handled.
+    /// Any id below this value may have been handled, even if it is not in `ids`. Written for older servers, which do
+    /// not read `used`.
     floor: u64,
     ids: Cow<'a, BTreeMap<u64, Entry>>,
     /// Retention time, in seconds.
     keep: u64,
-    /// Omitted if `floor` and `ids` imply it.
+    /// The ids of handled or abandoned requests. Omitted if they can be derived from `floor` and `ids`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     used: Option<Cow<'a, IdSet>>,
 }
@@ -114,8 +115,8 @@ impl History {
         }
     }
 
-    /// Shrinks the history to `id_bytes`. First marks the oldest gaps as used, then drops the oldest open requests
-    /// except `stays_open`.
+    /// Shrinks the history to `id_bytes`. First fills the oldest gaps between used ids, then drops the oldest open
+    /// requests except `stays_open`.
     pub(super) fn shrink_to(&mut self, id_bytes: usize, stays_open: u64) {
         while self.id_bytes() > id_bytes && self.used.ranges().len() > 1 {
             self.used.fill_lowest_gap();
@@ -150,7 +151,7 @@ impl History {
         }
     }
 
-    /// One more than the highest used id without an entry.
+    /// Finds the highest used id that is not in `entries`, and returns that id plus one.
     fn floor(&self) -> u64 {
         let without_entry = |ids: Range<u64>| ids.rev().find(|id| !self.entries.contains_key(id));
         self.used.ranges().rev().find_map(without_entry).map_or(0, |id| id + 1)

@@ -4,17 +4,17 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-/// Sorted half-open ranges that neither overlap nor touch.
+/// A set of request ids, stored as sorted half-open ranges that neither overlap nor touch.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct IdSet(Vec<(u64, u64)>);
 
 impl IdSet {
-    /// No half-open range can contain `u64::MAX`, so that id always counts as used.
+    /// Whether the set contains `id`. Always true for `u64::MAX`, which no half-open range can store.
     pub(super) fn contains(&self, id: u64) -> bool {
         id == u64::MAX || self.ranges().any(|range| range.contains(&id))
     }
 
-    /// Whether the id can be added without a further range.
+    /// Whether `id` is adjacent to an existing range, so that inserting it adds no new range.
     pub(super) fn adjoins(&self, id: u64) -> bool {
         self.ranges().any(|range| range.end == id || range.start.checked_sub(1) == Some(id))
     }

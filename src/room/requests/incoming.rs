@@ -27,7 +27,8 @@ use crate::{
 const CLIENT_BYTES_MAX: usize = 32;
 const NO_GAME_ROOM: &str = "this room takes no requests: only a `game::Room` does";
 
-/// A request that is [answered later](RoomContext::answer_later). Keep it in the room's state to answer after a restore.
+/// A handle for [answering a request later](RoomContext::answer_later). Keep it in the room's state to answer after a
+/// restore.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[must_use = "the request times out unless this is passed to `ctx.answer`"]
 pub struct Reply(Option<RequestKey>);
@@ -35,7 +36,7 @@ pub struct Reply(Option<RequestKey>);
 /// The requests that the running hook deals with.
 #[derive(Debug, Default)]
 pub(super) struct CurrentHook {
-    /// The request that the hook's return value answers.
+    /// The request being handled. The hook's return value becomes its answer.
     request: Option<RequestKey>,
     is_deferred: bool,
     /// Requests whose answers are not sent yet.
@@ -43,9 +44,10 @@ pub(super) struct CurrentHook {
 }
 
 impl RoomContext {
-    /// In `on_request` or `on_remote_request`: leaves the request open until [`answer`](Self::answer) is called, for
-    /// example after [`wait_for`](Self::wait_for) or [`request`](Self::request). An `Ok` of the hook is ignored; an
-    /// error still refuses the request. In any other hook, answering the returned reply has no effect.
+    /// Leaves the current request open until [`answer`](Self::answer) is called, for example after
+    /// [`wait_for`](Self::wait_for) or [`request`](Self::request). Call it in `on_request` or `on_remote_request`. If
+    /// the hook returns `Ok`, the value is ignored; an error still refuses the request. In any other hook, answering
+    /// the returned reply has no effect.
     pub fn answer_later(&self) -> Reply {
         self.with_requests(|requests| {
             requests.hook.is_deferred = true;
@@ -85,7 +87,8 @@ impl RoomContext {
         self.handle(arrival, |ctx| hook(ctx, &request_type, data));
     }
 
-    /// Like `handle_request`, for a request from a room or program.
+    /// Handles a request from another room or from code outside any room. Calls `hook` unless the request is a
+    /// duplicate.
     pub(crate) fn handle_remote_request(
         &mut self,
         message: Value,
@@ -112,7 +115,7 @@ impl RoomContext {
         reject(player, message, NO_GAME_ROOM);
     }
 
-    /// Like `reject_request`, for a request from a room or program.
+    /// Rejects a request from a non-player sender, because this room is not a `game::Room`.
     pub(in crate::room) fn reject_remote_request(&self, message: Value) {
         if let Some(RemoteRequest { address, .. }) = self.read_remote(message) {
             let outcome = Err(RequestError::Refused(NO_GAME_ROOM.to_owned()));
@@ -132,7 +135,7 @@ impl RoomContext {
         }
     }
 
-    /// Whether the room holds ids of requests that a room or program may retry.
+    /// Whether this room still tracks requests that a non-player sender may retry.
     pub(in crate::room) fn keeps_remote_requests(&mut self) -> bool {
         self.requests.get_mut().as_ref().is_some_and(|requests| requests.handled.has_remote_senders())
     }
@@ -157,8 +160,8 @@ impl RoomContext {
         }
     }
 
-    /// Fails the requests that may have caused a panic, so that a retry does not cause another. Answers players
-    /// directly, and returns the answers for rooms and programs.
+    /// Fails the requests that may have caused a panic, so that a retry does not panic again. Sends the errors to
+    /// players directly, and returns the answers for all other senders.
     pub(in crate::room) fn fail_requests_after_panic(&mut self) -> Vec<RemoteAnswer> {
         let Some(requests) = self.requests.get_mut() else { return Vec::new() };
         let outcome = Err(RequestError::TimedOut("the room has failed, and goes back to its saved state".to_owned()));

@@ -1,4 +1,4 @@
-//! A room's own requests. They are a part of its saved state until their outcome is known.
+//! A room's outgoing requests. Each is part of the room's saved state until its outcome is known.
 
 use std::{any::Any, fmt, future::ready, time::Duration};
 
@@ -21,26 +21,26 @@ const REQUEST_BYTES_MAX: usize = 64 * 1024;
 /// Per-room limits on the number and total size of unanswered requests.
 const OPEN_MAX: usize = 256;
 const OPEN_BYTES_MAX: usize = 128 * 1024;
-/// A player (or the room itself) with fewer open requests than this gets twice the room's limits, so that one player
-/// cannot block all others.
+/// The room's request limits are doubled for a player (or the room itself) with fewer open requests than this. One
+/// player therefore cannot block all others.
 const RESERVED: usize = 4;
 const RESERVED_BYTES: usize = 4 * 1024;
 
-/// A request of a room or program, as it is sent and saved.
+/// An outgoing request from a room or from code outside any room, in the form that is sent and saved.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Request {
     pub(super) client: String,
     pub(super) id: u64,
-    /// The lowest id that the client still waited for from this target when it made the request.
+    /// The id of the sender's oldest unanswered request to this target, at the time this request was made.
     pub(super) oldest: u64,
-    /// The highest id below `id` that the client still waited for from this target, or 0. A room uses one id sequence
-    /// for all targets, so the target needs this to know which ids may still arrive.
+    /// The id of the sender's closest earlier unanswered request to this target, or 0. A room uses one id sequence for
+    /// all targets, so the target needs this value to know which ids may still arrive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) previous: Option<u64>,
     pub(super) target: RoomId,
     #[serde(rename = "type")]
     kind: String,
-    /// JSON text.
+    /// The request's data, as JSON text.
     data: String,
     /// The player whose message caused the request.
     #[serde(skip)]
@@ -52,7 +52,8 @@ pub(crate) struct Request {
 pub(super) struct Sent {
     /// Requests with their deadlines. Deadlines use the wall clock, the only clock shared with the room's next owner.
     open: Vec<(Request, u64)>,
-    /// The client name and last id. Not saved, because after a rollback an id could be reused for a different request.
+    /// The client name under which this room sends requests, and the last request id. Not saved, because after a
+    /// rollback an id could be reused for a different request.
     #[serde(skip)]
     client: Option<(String, u64)>,
 }
@@ -61,7 +62,7 @@ pub(super) struct Sent {
 pub(crate) struct OpenRequest {
     pub(in crate::room) request: Request,
     pub(crate) timeout: Duration,
-    /// `None` if the request was made before the room was restored.
+    /// The callback for the request's outcome; `None` if the request was made before the room was restored.
     then: Option<Callback>,
 }
 
@@ -72,10 +73,10 @@ type Callback = Box<dyn FnOnce(Outcome) -> Box<dyn Any + Send> + Send>;
 pub(crate) struct RestoredAnswer(pub(crate) RoomRequest, pub(crate) Result<Value, RequestError>);
 
 impl RoomContext {
-    /// Sends a [request](crate::guide::requests) to a room on any server, whose `on_remote_request` gets it once.
-    /// `target` is a [`RoomId`] or the name of a single room. The request is retried for a minute, even while that room
-    /// moves or fails over. On an answer or a timeout, `then` is called like a hook. Only for a
-    /// [`game::Room`](crate::game::Room); `R` must be the room's type.
+    /// Sends a [request](crate::guide::requests) to a room on any server. The target's `on_remote_request` handles it
+    /// once. `target` is a [`RoomId`] or the name of a single room. The request is retried for a minute, even while the
+    /// target moves or fails over. On an answer or a timeout, `then` is called like a hook. Only for a
+    /// [`game::Room`](crate::game::Room); `R` must be the calling room's type.
     ///
     /// An unanswered request is saved with this room. If the room is restored, the request is sent again, and its outcome goes
     /// to `on_restored_answer` instead of `then`. If the room is disposed of, the request is still repeated, but nothing is
@@ -90,7 +91,7 @@ impl RoomContext {
         self.request_with_timeout(target, request_type, data, TIMEOUT, then);
     }
 
-    /// Like [`request`](Self::request), with another timeout. More than an hour counts as an hour.
+    /// Like [`request`](Self::request), but with a custom timeout, which is capped at one hour.
     pub fn request_with_timeout<R: 'static, T: DeserializeOwned + Send + 'static>(
         &self,
         target: impl AsRef<str>,
@@ -148,7 +149,7 @@ impl RoomContext {
 }
 
 impl Request {
-    /// A request without a client or id yet.
+    /// Creates a request. Its client name and id are assigned later.
     pub(crate) fn new(
         target: &str,
         request_type: &str,
@@ -216,7 +217,7 @@ impl Sent {
     }
 }
 
-/// The number of requests, and their bytes.
+/// Returns the number of requests and their total size in bytes.
 fn size<'a>(requests: impl Iterator<Item = &'a Request>) -> (usize, usize) {
     requests.fold((0, 0), |(count, bytes), request| (count + 1, bytes + request.bytes()))
 }

@@ -1,5 +1,5 @@
-//! A receipt tells a target that a room will not retry its requests, so the target can drop their ids before the
-//! timeout. Pure.
+//! Tracks which receipts a room must send. A receipt promises that the room will not retry its requests, so the target
+//! can drop the request ids before they time out. Pure.
 //!
 //! A room may retry a request as long as a snapshot or copy lists it as open. The receipt is therefore due once a later
 //! snapshot is stored, or the room is removed from the registry. A receipt may be lost.
@@ -38,7 +38,7 @@ struct Owed {
     has_repetitions: bool,
     /// Whether the target asked for a receipt. Older servers would log a receipt as a malformed request.
     is_wanted: bool,
-    /// The newest snapshot that may have a request open.
+    /// The version of the newest snapshot that may still list a request to this target as unanswered.
     version: u64,
 }
 

@@ -1,10 +1,10 @@
-//! A request between rooms, as hooks get it.
+//! A request between rooms, in the form that is passed to hooks.
 
 use serde_json::Value;
 
 use crate::model::RoomId;
 
-/// A [request](crate::guide::requests) of a room or a program to a room.
+/// A [request](crate::guide::requests) sent to a room by another room or by code outside any room.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RoomRequest {
     pub(super) sender: Option<RoomId>,

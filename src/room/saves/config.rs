@@ -5,8 +5,8 @@ use std::time::Duration;
 /// Maximum number of copies per second.
 const COPY_RATE_MAX: u32 = 100;
 
-/// How often the rooms of one type are copied to their standby, and saved in the registry, and when they sleep: [`Room::SAVING`] or
-/// [`RoomHooks::saving`](crate::room::RoomHooks::saving).
+/// Settings for how often a room is copied to its standby, how often it is saved, and when it sleeps. Set them per room
+/// type with [`Room::SAVING`] or [`RoomHooks::saving`](crate::room::RoomHooks::saving).
 ///
 /// ```
 /// # use roomraft::prelude::*;
@@ -36,13 +36,13 @@ impl Default for SaveConfig {
 }
 
 impl SaveConfig {
-    /// Ten copies a second, the server's snapshot interval, and no sleep.
+    /// Returns the defaults: ten copies a second, the server's snapshot interval, and no sleep.
     pub const fn new() -> Self {
         Self { copy_rate: 10, snapshot_interval: None, sleep_after: None, expire_after: None }
     }
 
-    /// How many times a second a room that changes is copied to its standby; 0 = never. More than 100 counts as 100. A
-    /// large state is copied less often, so that it takes at most 1 % of a CPU core.
+    /// Sets how many times a second a changing room is copied to its standby; 0 disables copies. The rate is capped at
+    /// 100. A large state is copied less often, so that copying takes at most 1 % of a CPU core.
     #[must_use]
     pub const fn copy_rate(mut self, per_second: u32) -> Self {
         self.copy_rate = per_second;
@@ -65,7 +65,8 @@ impl SaveConfig {
         self
     }
 
-    /// Deletes a room that has slept for this time without a break. No hook runs. By default it is kept for ever.
+    /// Deletes a room that has slept for this time without a break. No hook runs. By default, a sleeping room is kept
+    /// forever.
     #[must_use]
     pub const fn expire_after(mut self, asleep_for: Duration) -> Self {
         self.expire_after = Some(asleep_for);

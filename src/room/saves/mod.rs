@@ -31,13 +31,13 @@ const SMALL_BYTES: usize = 64 * 1024;
 /// The room pauses when its held output exceeds this size or age.
 const HELD_BYTES_MAX: usize = 4 * 1024 * 1024;
 const HELD_MAX: Duration = Duration::from_secs(2);
-/// Maximum number of snapshots that a copy lists as its possible base.
+/// Maximum number of snapshot ids sent with a standby's copy to identify the snapshots that it may be based on.
 const POSSIBLY_STORED_MAX: usize = 4;
 
-/// The saves of one room.
+/// The state machine that decides when one room is saved.
 #[derive(Debug, Default)]
 pub(super) struct Saves {
-    /// The newest version that was handed to the backend.
+    /// The newest snapshot version that was submitted to the backend.
     version: u64,
     /// The newest snapshot that the backend has stored: its version and its content.
     stored: Option<(u64, Vec<u8>)>,
@@ -45,13 +45,14 @@ pub(super) struct Saves {
     possibly_stored: Vec<SnapshotId>,
     /// The newest snapshot version that a standby's copy may be based on. A failover prefers the copy to that snapshot.
     copied_after: Option<u64>,
-    /// The writes in flight, at most one per reason. Excludes awaited saves, because their callers may cancel them.
+    /// The snapshot writes in flight, at most one per [`Reason`]. Excludes saves that a caller awaits, because the
+    /// caller may cancel them.
     in_flight: Vec<Reason>,
     /// The start time of each held batch of output.
     held: VecDeque<Instant>,
     /// Whether the last hook has asked for a save.
     is_requested: bool,
-    /// Whether the state was taken for a requested save since the last hook.
+    /// Whether the state was captured for `ctx.save()` and no hook has run since.
     is_fresh: bool,
     /// Whether a hook has panicked: the state may be half changed, and is not saved any more.
     is_over: bool,
@@ -76,17 +77,17 @@ pub(super) struct Unsaved {
 /// The next action for the room's task.
 #[derive(Debug)]
 pub(super) enum Step {
-    /// Take the state and call [`Saves::taken`].
+    /// Capture the room's state and pass it to [`Saves::taken`].
     Take(Reason),
     /// Write the snapshot in the background and call [`Saves::written`].
     Write(Reason, Box<Unsaved>),
-    /// Begin a new batch, with the last hook's output.
+    /// Hold the last hook's output in a new batch.
     Hold,
-    /// Release the oldest batch.
+    /// Send the oldest batch of held output.
     Release,
-    /// Drop all batches and report the error. Their output describes state that a restore would lose.
+    /// Drop all held output and report the error. The output describes state that a restore would lose.
     Discard { error: RoomError, with_last_hook: bool },
-    /// Bring the next periodic save forward.
+    /// Do not save now, but schedule the next periodic save early.
     Postpone,
     /// Report the result of a periodic save to the game.
     Report(Result<(), RoomError>),
@@ -96,7 +97,7 @@ pub(super) enum Step {
     Lost(AdapterError),
 }
 
-/// The next step of an awaited save.
+/// The next step of a save that the room waits for, such as `save_now`.
 #[derive(Debug)]
 pub(super) enum Awaited {
     /// Nothing has changed, but Redis may have lost the snapshot in a failover: read the record and call [`Saves::verified`].
@@ -107,30 +108,31 @@ pub(super) enum Awaited {
 }
 
 impl Saves {
-    /// `version` is the snapshot version in the room's record, or 0 if there is none.
+    /// Creates a room's save state. `version` is the snapshot version in the room's record, or 0 if there is none.
     pub(super) fn new(version: u64) -> Self {
         Self { version, ..Self::default() }
     }
 
-    /// Continues from the stored snapshot that the room is restored from.
+    /// Records the snapshot that the room was restored from as the stored snapshot.
     pub(super) fn restored(&mut self, snapshot: &RoomSnapshot) {
         self.version = self.version.max(snapshot.version);
         self.stored = content(snapshot).ok().map(|content| (snapshot.version, content));
         self.possibly_stored = vec![SnapshotId::of(snapshot)];
     }
 
-    /// The candidates for the snapshot that the backend currently holds.
+    /// Returns the ids of the snapshots that may be the backend's current one.
     pub(super) fn possibly_stored(&self) -> &[SnapshotId] {
         &self.possibly_stored
     }
 
-    /// Records that a standby may have a copy. Only a write invalidates the copy, so the next requested or awaited save
-    /// is never skipped.
+    /// Records that a standby may have a copy. The next non-periodic save is written even if the state is unchanged,
+    /// because only a write invalidates the copy.
     pub(super) fn copied(&mut self) {
         self.copied_after = Some(self.version);
     }
 
-    /// Fills `snapshot` with the stored content and the next version. Returns `None` if the room was never copied.
+    /// Prepares a rewrite of the stored snapshot: fills `snapshot` with the stored content and the next version.
+    /// Returns `None` if the room was never copied to a standby.
     pub(super) fn stored_again(&mut self, mut snapshot: RoomSnapshot) -> Option<RoomSnapshot> {
         let (_, content) = self.stored.as_ref().filter(|_| self.copied_after.is_some())?;
         read_copy(content, &mut snapshot).ok()?;
@@ -138,12 +140,12 @@ impl Saves {
         Some(RoomSnapshot { version: self.version, ..snapshot })
     }
 
-    /// The newest snapshot that was handed to the backend.
+    /// The newest snapshot version that was submitted to the backend.
     pub(super) fn version(&self) -> u64 {
         self.version
     }
 
-    /// The newest snapshot that the backend has stored.
+    /// The newest snapshot version that the backend has stored.
     pub(super) fn stored_version(&self) -> Option<u64> {
         self.stored.as_ref().map(|(version, _)| *version)
     }
@@ -162,7 +164,7 @@ impl Saves {
         !self.held.is_empty()
     }
 
-    /// Whether a patch that is made now shows exactly the state of a requested save.
+    /// Whether the room's state is still exactly the state that was captured for `ctx.save()`.
     pub(super) fn is_fresh(&self) -> bool {
         self.is_fresh
     }
@@ -177,7 +179,7 @@ impl Saves {
         self.is_requested = true;
     }
 
-    /// Whether a save was requested since the last call. Used during disposal, when no further steps run.
+    /// Returns and clears the flag that `ctx.save()` sets. Used during disposal, when no further [`Step`] runs.
     pub(super) fn take_request(&mut self) -> bool {
         std::mem::take(&mut self.is_requested)
     }
@@ -187,7 +189,7 @@ impl Saves {
         self.is_over = true;
     }
 
-    /// Call after a hook has returned, before any of its output is sent.
+    /// Returns the steps for any save that the last hook requested. Call before any of the hook's output is sent.
     pub(super) fn hook_returned(&mut self, now: impl FnOnce() -> Instant) -> Vec<Step> {
         match (std::mem::take(&mut self.is_requested), self.held.len()) {
             (true, 0) => vec![Step::Take(Reason::Requested)],
@@ -199,18 +201,18 @@ impl Saves {
         }
     }
 
-    /// Call once the last hook's output is sent or held. The state may change afterwards.
+    /// Records that the last hook's output was sent or held, so the state may change again.
     pub(super) fn output_queued(&mut self) {
         self.is_fresh = false;
     }
 
-    /// Call when a periodic save is due.
+    /// Returns the steps to perform when a periodic save is due.
     pub(super) fn interval_passed(&self) -> Vec<Step> {
         // Postpone instead of skipping: the snapshot in flight may be older than the state.
         vec![if self.is_writing() { Step::Postpone } else { Step::Take(Reason::Periodic) }]
     }
 
-    /// The backend has lost the stored snapshot: it is written again even if nothing has changed.
+    /// Handles a snapshot that the backend has lost: the state is written again even if it has not changed.
     pub(super) fn snapshot_lost(&mut self) -> Vec<Step> {
         self.version += 1;
         self.interval_passed()
@@ -269,7 +271,7 @@ impl Saves {
         self.held.drain(..).map(|_| Step::Release).collect()
     }
 
-    /// Begins an awaited save.
+    /// Begins a save that the room waits for.
     pub(super) fn save_now(&mut self, snapshot: RoomSnapshot) -> Result<Awaited, RoomError> {
         let unsaved = self.unsaved(snapshot)?;
         let is_changed = self.is_copied() || self.stored_as(&unsaved).is_none();
@@ -307,7 +309,7 @@ impl Saves {
         Ok(Box::new(Unsaved { content: content(&snapshot)?, snapshot, is_retry: false }))
     }
 
-    /// The version under which the same content is stored; `None` if the state is dirty.
+    /// Returns the stored snapshot's version if its content equals `unsaved`, or `None` if a write is needed.
     fn stored_as(&self, unsaved: &Unsaved) -> Option<u64> {
         // Also compare versions: a snapshot submitted later may have replaced the stored one.
         let (version, stored) = self.stored.as_ref()?;
@@ -338,8 +340,8 @@ impl Saves {
         version
     }
 
-    /// If the backend has a newer version, perhaps from an earlier owner, continues numbering above it and returns
-    /// `true`.
+    /// Returns whether `error` reports a newer stored snapshot, perhaps from an earlier owner. If so, advances the
+    /// version counter so that the next snapshot is newer still.
     fn skip_outdated(&mut self, error: &AdapterError) -> bool {
         let AdapterError::Rejected(Rejection::SnapshotOutdated { kept, .. }) = error else { return false };
         self.version = self.version.max(*kept);

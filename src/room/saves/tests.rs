@@ -24,8 +24,8 @@ fn outdated(kept: u64, offered: u64) -> AdapterError {
     AdapterError::Rejected(Rejection::SnapshotOutdated { room_id: room_id(), offered, kept })
 }
 
-/// A room whose state is a number, with a backend that stores only rising versions. Each hook's output is the resulting
-/// state.
+/// A mock room whose state is a number. Its backend accepts only increasing snapshot versions. Each hook outputs the
+/// new state.
 #[derive(Default)]
 struct Room {
     saves: Saves,
@@ -116,7 +116,7 @@ fn failure() -> AdapterError {
 }
 
 #[test]
-fn unchanged_state_skips_the_write_and_sends_output() {
+fn saving_an_unchanged_state_sends_output_without_writing_a_snapshot() {
     let mut room = Room::default();
     assert_eq!(room.save_now().ok(), Some(1));
     room.interval();
@@ -148,7 +148,7 @@ fn only_periodic_saves_wait_for_a_write_in_flight() {
 }
 
 #[test]
-fn reverted_state_is_rewritten_after_a_failed_write() {
+fn save_after_a_failed_write_is_not_skipped_even_if_the_state_reverted() {
     let mut room = Room::default();
     room.save_now().expect("stored");
     room.state = 1;
@@ -171,7 +171,7 @@ fn a_snapshot_that_the_backend_has_lost_is_written_again() {
 }
 
 #[test]
-fn saves_continue_above_the_version_of_an_earlier_owner() {
+fn new_snapshot_gets_a_higher_version_than_an_earlier_owner_stored() {
     let mut room = Room { backend: (7, 0), ..Room::default() };
     room.hook(1, true);
     room.answer(0, None);
@@ -211,7 +211,8 @@ fn room_pauses_when_held_output_exceeds_a_limit() {
 }
 
 proptest! {
-    /// Hooks, periodic and awaited saves, and answers in any order. `Room::send` checks that nothing leaves too early.
+    /// Runs hooks, saves and backend replies in random order. `Room::send` asserts that no output is sent before its
+    /// save.
     #[test]
     fn output_is_sent_in_order_after_its_save(
         events in prop::collection::vec((0_u8..8, 0_u64..2, any::<bool>()), 0..80),

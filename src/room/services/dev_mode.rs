@@ -5,7 +5,7 @@ use parking_lot::Mutex;
 
 use crate::model::{RoomEpoch, RoomId};
 
-/// The rooms that were dropped, each with the reason for its players.
+/// The state of `dev` mode. Remembers why each unrestorable room was dropped, so that its players can be told.
 #[derive(Debug, Default)]
 pub(crate) struct DevMode {
     dropped: Mutex<Vec<(RoomEpoch, String)>>,

@@ -1,8 +1,9 @@
 //! Decides how long a hook's messages are held for the next state patch. Pure: time is passed in.
 //!
-//! Only a comparison of the views tells whether a hook has changed them. If it has, messages wait for the next patch,
-//! and no further comparison is needed. If not, they are sent at once. Comparisons have a CPU budget: beyond it, the
-//! messages of several hooks share one. The answer to a request brings the patch forward, within a budget of its own.
+//! The room compares the players' views of the state to detect whether a hook has changed them. After a change,
+//! messages wait for the next patch without further comparisons. Without a change, messages are sent at once. Once the
+//! CPU budget for comparisons is spent, several hooks share one comparison. An answer to a request triggers an early
+//! patch; early patches have a separate budget.
 
 use std::time::Duration;
 
@@ -10,14 +11,15 @@ use tokio::time::Instant;
 
 use crate::{room::StateCheck, util::rate::Budget};
 
-/// The longest wait for a patch. After it the patch is sent early.
+/// Maximum time that messages wait for a state patch before the patch is sent early.
 const WAIT_MAX: Duration = Duration::from_millis(100);
-/// Budget cost of one state node. About 20 times its CPU time, so comparisons use about 5% of a core.
+/// Time charged to the comparison budget per state node. About 20 times the real CPU time, so comparisons use about 5%
+/// of a core.
 const NODE_COST: Duration = Duration::from_nanos(50);
-/// Limits expensive views with small output to a quarter of a core. The factor is low because elapsed time includes
-/// preemption.
+/// Multiplier for the elapsed time that is charged to a budget. Limits views that are small but slow to compute to a
+/// quarter of a core. The factor is low because elapsed time includes preemption.
 const ELAPSED_FACTOR: u32 = 4;
-/// How much of the budget may be spent in advance.
+/// How much of the CPU budget for state comparisons may be spent in advance.
 const BURST: Duration = Duration::from_millis(50);
 /// Minimum budget cost of an early patch. Limits early patches to 100 per second.
 const EARLY_COST: Duration = Duration::from_millis(10);
@@ -37,14 +39,14 @@ pub(super) enum Step {
 
 #[derive(Debug, Default)]
 pub(super) struct EventOrder {
-    /// Set while messages wait.
+    /// The latest time to send the queued messages; `None` if no messages are waiting.
     deadline: Option<Instant>,
     has_changed: bool,
     /// Whether a queued message is the answer to a request.
     has_answer: bool,
     comparisons: Budget,
     early_patches: Budget,
-    /// The cost of the last comparison.
+    /// The time charged to the budget for the last state comparison.
     view_cost: Duration,
 }
 
@@ -87,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slow_small_view_is_not_compared_per_message() {
+    fn slow_state_comparison_delays_the_next_comparison() {
         let (mut order, now) = (EventOrder::default(), Instant::now());
         order.compared(now, &StateCheck { has_changed: false, has_new_viewers: false, weight: 1 }, BURST);
         order.released();

@@ -83,7 +83,8 @@ impl Gate {
         self.outbox.cork();
     }
 
-    /// Sends the messages to players that wait for neither a patch nor a save. The caller has just checked the lease.
+    /// Sends the buffered messages to players, except messages held for a patch or a save. The caller must have just
+    /// checked the lease.
     pub(super) fn open(&self) {
         self.outbox.uncork();
     }
@@ -105,7 +106,7 @@ impl Gate {
         self.schedule.ticked();
     }
 
-    /// Holds the last hook's output, and all later output, for one more save.
+    /// Starts a new batch, which holds the last hook's output and all later output until the batch's save is stored.
     pub(super) fn hold(&mut self) {
         self.outbox.wait_for_save();
         self.held.push_back(Batch::default());
@@ -147,7 +148,7 @@ impl Gate {
         self.outbox.clear();
     }
 
-    /// Takes the record changes of the first hook, so that they are written when the room goes live.
+    /// Takes the first hook's changes to the registry record, so that they are written when the room goes live.
     pub(super) fn take_update(&mut self) -> RoomUpdate {
         std::mem::take(&mut self.last_hook.update)
     }

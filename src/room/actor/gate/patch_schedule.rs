@@ -10,10 +10,10 @@ use crate::room::RoomConfig;
 pub(super) enum PatchSchedule {
     /// The room does not send its state.
     Never,
-    /// Patches follow ticks, which cause most changes. Each tick earns `patch_rate` credits, and a patch costs
-    /// `tick_rate`.
+    /// Patches are sent right after ticks, which cause most changes. Each tick earns `patch_rate` credits, and a patch
+    /// costs `tick_rate` credits.
     AfterTicks { patch_rate: u32, tick_rate: u32, earned: u32 },
-    /// A patch follows a change, but not before `next`.
+    /// A patch is sent after a state change, but not before `next`.
     From { every: Duration, next: Instant },
 }
 

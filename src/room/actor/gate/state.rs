@@ -1,4 +1,4 @@
-//! Sends state patches to players, ahead of the messages of the hooks that changed the state.
+//! Sends state patches to players. A patch is sent before the messages of the hook that caused it.
 
 use tokio::time::Instant;
 
@@ -37,7 +37,8 @@ impl RoomActor {
         }
     }
 
-    /// Whether the events cannot wait for the next patch: they belong to a save, the room is leaving, or there are too many.
+    /// Whether the queued messages cannot wait for the next patch: they belong to a save, the room is leaving this
+    /// server, or too many are queued.
     fn is_urgent(&self) -> bool {
         self.context.saves.is_fresh()
             || self.gate.needs_full_state
@@ -46,7 +47,8 @@ impl RoomActor {
             || self.gate.outbox.is_full()
     }
 
-    /// Releases the events if the players have the current state, and otherwise holds them for a patch.
+    /// Releases the hooks' messages if the players have the current state, and otherwise holds the messages for a
+    /// patch.
     async fn order_events(&mut self, now: Instant) {
         loop {
             match self.gate.event_order.next_step(now) {
@@ -74,7 +76,7 @@ impl RoomActor {
         }
     }
 
-    /// Sends a patch now, followed by the events that were held for it.
+    /// Sends a patch now, followed by the messages that were held for it.
     pub(in crate::room::actor) async fn flush_events(&mut self) {
         if self.room.shows_state() && self.gate.outbox.has_events() {
             self.show_now().await;

@@ -1,7 +1,7 @@
-//! Rooms and seats for the matches of queues.
+//! Creates rooms and reserves seats for matchmaking queues.
 //!
-//! A match is a private room, so no join by type finds it. Its seats are held, also on this server, until each player
-//! joins with its reservation.
+//! A match is a private room, so a join by room type never finds it. Each seat is held until its player joins with the
+//! reservation, even if the room runs on this server.
 
 use std::time::Duration;
 
@@ -20,12 +20,12 @@ use crate::{
     },
 };
 
-/// The room of a new match.
+/// The parameters for creating a match's room.
 pub(crate) struct NewMatch {
     pub(crate) room_type: RoomType,
     pub(crate) options: Value,
     pub(crate) metadata: Metadata,
-    /// One entry per player.
+    /// Each player's server preferences.
     pub(crate) preferences: Vec<Preferences>,
 }
 
@@ -51,7 +51,7 @@ impl DistributedRoomManager {
         outcome
     }
 
-    /// Holds all these seats in a room, or none.
+    /// Reserves the given seats in a room: either all of them or none.
     pub(crate) async fn hold_seats(
         &self,
         room_id: &RoomId,
@@ -83,14 +83,14 @@ impl DistributedRoomManager {
         Err(error)
     }
 
-    /// Kicks the player on a seat of a local match; returns `false` if the seat has no player.
+    /// Kicks the player who occupies a seat in a local match; returns `false` if the seat has no player.
     pub(crate) fn kick_from_seat(&self, room_id: &RoomId, seat_id: SeatId) -> bool {
         let Some(room) = self.room(room_id) else { return false };
         let player = room.core().player_on_seat(seat_id);
         player.inspect(|player| room.kick(player.id(), "this player has entered the queue again")).is_some()
     }
 
-    /// Frees a seat in a room of this server if it is only held. Returns whether the seat is free now.
+    /// Frees a seat in a local room if the seat is held but not yet joined. Returns whether the seat is free now.
     pub(crate) async fn free_held_seat(&self, room_id: &RoomId, seat_id: SeatId) -> bool {
         let Some(room) = self.room(room_id) else { return false };
         self.parts.groups.seats.free_held_seat(&room, seat_id).await

@@ -48,8 +48,8 @@ impl DistributedRoomManager {
         self.reserve_near(request, Vec::new()).await
     }
 
-    /// Like `reserve`, but uses the server that is [best for all](crate::guide::routing#the-server-for-a-group)
-    /// players, given the preferences of each. A new room there is preferred to an open one further away.
+    /// Like `reserve`, but picks the [best server for the group](crate::guide::routing#the-server-for-a-group) from the
+    /// players' preferences. A new room on that server is preferred to an open room further away.
     ///
     /// # Errors
     /// As [`reserve`](Self::reserve).
@@ -78,7 +78,8 @@ impl Groups {
         Self { seats: Seats { local: Arc::clone(&local) }, local, hosting, placement, recent: RecentGroups::default() }
     }
 
-    /// The players in `request` must be sorted. `earlier` is the response to an identical earlier request.
+    /// Reserves seats for a group in an open or new room. The players in `request` must be sorted. `earlier` is the
+    /// response to an identical earlier request.
     async fn reserve_group(
         &self,
         request: &GroupRequest,
@@ -101,7 +102,7 @@ impl Groups {
             servers.is_empty() || servers.iter().any(|near| room.server_id.as_ref() == Some(near))
         };
         for attempt in 0..ROOMS_TRIED_MAX {
-            // Create a new room on a retry, or groups that collided would pick the same open room again.
+            // Create a new room on a retry. Otherwise, competing groups would pick the same open room again.
             let open =
                 if request.private || attempt > 0 { None } else { self.placement.room_for(request, is_near).await? };
             let is_new = open.is_none();
@@ -160,8 +161,8 @@ impl Groups {
         }
     }
 
-    /// Reserves the seats and returns their session tokens, or `None` if the room cannot take all players. A token in
-    /// `issued` is used again, so that the registry returns its seat if that is still held.
+    /// Reserves the seats and returns their session tokens, or `None` if the room cannot take all players. Reuses the
+    /// tokens in `issued`, so that the registry returns the same seats if they are still held.
     async fn seat_group(
         &self,
         server: &ServerEpoch,

@@ -1,7 +1,7 @@
 //! Deduplicates group reservations, so that a retry does not reserve a second set of seats.
 //!
-//! The registry has only hashes of session tokens. The tokens themselves are known to the server that has issued them, for
-//! as long as it holds the seats, and to the room's server once the players are in.
+//! The registry stores only hashes of session tokens. The issuing server keeps the tokens while the seats are held, and
+//! the room's server learns them when the players join.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -28,7 +28,7 @@ pub(super) type Tokens = BTreeMap<PlayerId, String>;
 pub(super) type RecentGroups = Mutex<HashMap<[u8; 32], Arc<tokio::sync::Mutex<Option<GroupSeats>>>>>;
 
 impl Groups {
-    /// Reserves seats for a group, or returns the seats of an identical request that are still held.
+    /// Reserves seats for a group. If an identical earlier request still holds seats, returns those instead.
     pub(super) async fn reserve_once(
         self: &Arc<Self>,
         request: Public<GroupRequest>,

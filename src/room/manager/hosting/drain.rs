@@ -29,7 +29,7 @@ use crate::{
 /// Lower and upper bound on concurrent migrations. Other rooms keep running meanwhile. Lower concurrency shortens each
 /// room's pause.
 const PARALLEL: (usize, usize) = (2, 8);
-/// Concurrency grows by one per this many rooms, so that a full server drains in time.
+/// Number of rooms per additional concurrent migration, so that a full server drains in time.
 const ROOMS_FOR_ONE_MORE: usize = 64;
 /// Timeout for a migration permit, after which the room moves anyway. The permit holders may be stuck on background
 /// work or an unresponsive server.
@@ -54,7 +54,7 @@ impl DistributedRoomManager {
 pub(crate) struct Drain {
     local: Arc<LocalServer>,
     hosting: Arc<Hosting>,
-    /// Held during a drain, so that only one runs.
+    /// Locked during a drain, so that only one drain runs at a time.
     running: Mutex<()>,
 }
 
@@ -72,7 +72,7 @@ impl Drain {
         }
         self.local.announce_draining().await;
         let mut drained = BTreeMap::new();
-        // A join that began before the phase changed may still start a room.
+        // Loop, because a join that began before the drain may still start a room.
         while self.hosting.table.len() > 0 {
             self.move_rooms(&mut drained).await;
             let left = self.hosting.table.rooms();

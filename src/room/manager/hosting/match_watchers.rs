@@ -13,7 +13,7 @@ use crate::{
 /// A match that has started on this server.
 pub(crate) struct StartedMatch {
     pub(crate) room: RoomHandle,
-    /// `false` if the match was restored.
+    /// Whether the match was newly created rather than restored.
     pub(crate) is_new: bool,
 }
 

@@ -30,7 +30,7 @@ pub(crate) struct Hosting {
     pub(super) match_watchers: match_watchers::MatchWatchers,
     /// Triggers an immediate reconciliation with the registry.
     pub(super) compare_now: Notify,
-    /// Starts a claim of rooms that have no owner.
+    /// Triggers an immediate attempt to claim ownerless rooms.
     pub(super) claim_now: Notify,
     comparison_due: AtomicBool,
     /// Set while this server may have capacity reserved for ownerless rooms.

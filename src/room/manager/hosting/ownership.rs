@@ -26,7 +26,8 @@ pub(in crate::room::manager) enum Owner {
 }
 
 impl Hosting {
-    /// Finds a room's owner. A parked room is claimed; if this server cannot, the result is a server that can.
+    /// Finds a room's owner, claiming the room if it is parked. If this server cannot claim it, returns a server that
+    /// can.
     pub(crate) async fn owner(self: &Arc<Self>, server: &ServerEpoch, room_id: &RoomId) -> Result<Owner, JoinError> {
         for _ in 0..SENDINGS_MAX {
             let room = self.local.adapter.room(room_id, Consistency::Linearizable).await.map_err(refusal)?;
@@ -90,10 +91,10 @@ impl Hosting {
         Ok(record)
     }
 
-    /// Starts a room that was placed on this server, perhaps by another one.
+    /// Starts a room if it is assigned to this server. Another server may have made the assignment.
     pub(crate) async fn start_if_placed_here(self: &Arc<Self>, record: &RoomRegistration) -> AdapterResult<()> {
-        // If the room has no seats yet, its creator is about to take one. Started now, the room would wait indefinitely
-        // for its first player. The next reconciliation starts it if needed.
+        // Do not start a room before its creator has taken a seat, or the room would wait indefinitely for its first
+        // player. The next reconciliation starts the room if needed.
         let is_wanted = record.seat_count > 0 || record.room_type.is_single() || record.has_sleep_note();
         match self.local.registration().filter(|server| record.server_id.as_ref() == Some(&server.server_id)) {
             Some(server) if is_wanted && !self.table.has_ended(&record.room_id, record.epoch) => {
@@ -120,7 +121,7 @@ impl Hosting {
                 if self.table.is_kept(&room) {
                     let parked = RoomUpdate { state: Some(RoomState::Parked), ..RoomUpdate::default() };
                     match self.local.adapter.update_room(&room, parked).await {
-                        // Without a saved state there is nothing to keep.
+                        // A room without a snapshot cannot be parked, so unregister it below.
                         Err(AdapterError::Rejected(_)) => {}
                         answer => return answer,
                     }
@@ -154,7 +155,7 @@ impl Hosting {
     }
 }
 
-/// The server with the fewest rooms, other than this one, that can take a room of this type.
+/// Returns the other server with the fewest rooms among those that can take a room of this type.
 fn least_loaded_other<'s>(
     servers: &'s [ServerRegistration],
     own: &ServerId,

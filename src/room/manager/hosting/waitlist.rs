@@ -21,21 +21,21 @@ use crate::{
 
 /// Total timeout for a queued join.
 const WAIT_MAX: Duration = Duration::from_secs(5);
-/// How long a join waits for players who have seats but do not arrive.
+/// How long a queued join waits while the players who occupy the seats fail to arrive.
 const IDLE_MAX: Duration = Duration::from_secs(1);
 /// Time between two reads of the room's record. Only the first join in the queue reads it.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The joins of one room that are not decided yet.
+/// A room's joins that are neither accepted nor refused yet.
 #[derive(Debug, Default)]
 pub(crate) struct Waitlist {
     /// Number of joins that have a seat and wait for `on_join`.
     pending: Mutex<usize>,
-    /// Joins without a seat queue on this mutex. The value is the last time any join made progress.
+    /// The mutex on which joins wait for a free seat. The value is the last time any join made progress.
     queue: tokio::sync::Mutex<Option<Instant>>,
 }
 
-/// Counts a join until its room has accepted or refused it.
+/// Guard that counts a join as pending until the room has accepted or refused it.
 pub(crate) struct PendingJoin(Arc<Waitlist>);
 
 impl PendingJoin {

@@ -27,8 +27,8 @@ use crate::{
 impl DistributedRoomManager {
     /// Joins a player to a room of this server, or returns a redirect to the server that runs the room.
     ///
-    /// If this future is dropped, the join still completes. A player whose connection is closed by
-    /// then counts as disconnected at once.
+    /// If this future is dropped, the join still completes. If the connection is already closed when the join
+    /// completes, the player counts as disconnected at once.
     ///
     /// # Errors
     /// [`JoinError`]; a seat that was already taken is freed.
@@ -38,7 +38,7 @@ impl DistributedRoomManager {
         self.enter_to_the_end(EntryRequest::join(join)).await
     }
 
-    /// The redirect, without a reservation, to a room that another server runs.
+    /// Returns a redirect to a room on another server, without reserving a seat.
     #[cfg(feature = "gateway")]
     pub(crate) async fn redirect_to_owner(&self, room_id: &RoomId) -> Option<Redirect> {
         let record = self.adapter().room(room_id, Consistency::Local).await.ok()??;
@@ -61,8 +61,8 @@ impl DistributedRoomManager {
         self.join(JoinRequest::new(target, player_id, connection)).await
     }
 
-    /// Alias of [`join_or_create`](Self::join_or_create), under its name in `@esengine/server`: every join searches the
-    /// whole cluster.
+    /// Alias of [`join_or_create`](Self::join_or_create), named as in `@esengine/server`. Both methods search the whole
+    /// cluster.
     ///
     /// # Errors
     /// As [`join`](Self::join).
@@ -111,7 +111,7 @@ impl Joins {
         if let (Err(JoinError::NotFound(_)), JoinTarget::Room(room_id)) = (&found, &join.request.target)
             && let Some(room) = self.hosting.table.room(room_id)
         {
-            // Boxed, so that ordinary joins do not carry these futures.
+            // Box these rarely used futures to keep the join future small.
             if let Some(token) = Box::pin(resumable_session(&room, &seat.player_id)).await {
                 return Box::pin(self.try_reconnect(&token, None, player, round)).await;
             }
@@ -133,7 +133,7 @@ impl Joins {
             self.seats.give_back(grant.room.room_id, grant.seat.seat_id);
             return Err(error.into());
         }
-        // A seat that was held for the player keeps its id and the id of its player.
+        // Use the ids from the grant: a seat that was held earlier keeps its original seat id and player id.
         let (player_id, token) = (grant.seat.player_id.clone(), token.on_seat(grant.seat.seat_id));
         if player_id != seat.player_id && self.local.services.sessions.room(&player_id).is_some() {
             self.seats.give_back(grant.room.room_id, grant.seat.seat_id);
@@ -203,8 +203,8 @@ impl Joins {
     }
 }
 
-/// Returns the session token of a player who is already in this full or locked room. A restored room has no token for a
-/// player who has not reconnected. Unless the room is locked, that player is removed to free a seat for its new join.
+/// Returns the session token of a player who is already in this full or locked room. The token is unknown if the player
+/// has not reconnected since a restore. In that case, removes the player to free the seat, unless the room is locked.
 async fn resumable_session(room: &RoomHandle, player_id: &PlayerId) -> Option<String> {
     // A room that is being restored does not know its players yet.
     tokio::time::timeout(END_LIMIT, room.begun()).await.ok()?.ok()?;

@@ -52,7 +52,8 @@ pub(super) struct Joins {
     shortcut_pause: ShortcutPause,
 }
 
-/// Consecutive attempts on this server. Attempts continue during a drain, because the drain may have ended the room.
+/// State shared by a player's consecutive join attempts on this server. Attempts continue during a drain, because the
+/// drain may have ended the room.
 struct Round {
     server: ServerEpoch,
     began: Instant,
@@ -65,7 +66,8 @@ struct Round {
 }
 
 impl DistributedRoomManager {
-    /// Seats, redirects or refuses a player. Cancel-safe only for reconnects and spectators.
+    /// Runs the join loop until the player is seated, redirected or refused. Cancel-safe only for reconnects and
+    /// spectators.
     #[cfg(feature = "gateway")]
     pub(crate) async fn enter(
         &self,
@@ -144,7 +146,8 @@ impl Joins {
         }
     }
 
-    /// Makes one attempt: tries the shortcut first, then this server, then the redirect's target.
+    /// Makes one join attempt: first in a guessed remote room (see `shortcut`), then on this server, then on the
+    /// redirect's target.
     async fn attempt(
         &self,
         request: &mut EntryRequest,
@@ -173,7 +176,8 @@ impl Joins {
             },
             attempt => return attempt,
         };
-        // The seat of an earlier attempt may be in a room that could not be restored, or has lost its server.
+        // The room may have no owner: since an earlier attempt took the seat, its restore or its server may have
+        // failed.
         let Some(owner) = &redirect.server_id else { return Err(Setback::Moved(redirect.into())) };
         if self.handovers.is_suspect(owner) {
             Box::pin(self.handovers.wait_for_verdict(self.local.adapter.as_ref(), &redirect.room_id)).await;
@@ -182,7 +186,8 @@ impl Joins {
         gateway.relay(&mut request.goal, redirect).await
     }
 
-    /// Makes one attempt on this server. Stores the round in `kept` only if the room ended during the attempt.
+    /// Makes one join attempt on this server. If the room ends during the attempt, stores the [`Round`] in `kept` for
+    /// the retry.
     async fn attempt_here(&self, request: &mut EntryRequest, kept: &mut Option<Round>) -> Attempt {
         let EntryRequest { goal, player, .. } = request;
         let mut round = match kept.take() {
@@ -232,7 +237,7 @@ impl Joins {
             );
             return Ok(Entered::Seated(joined, Arc::new(session)));
         }
-        // Until its task has ended, the registry may still list the room, and the next attempt would find it again.
+        // Wait for the room's task to end. Otherwise the next attempt could find the same room in the registry.
         if timeout(END_LIMIT, room.wait_until_ended()).await.is_err() {
             return Err(JoinError::Unavailable("the room is ending: try again".to_owned()).into());
         }

@@ -1,4 +1,4 @@
-//! Creates a named room for a player, if the game and the player's budget allow that.
+//! Creates a named room for a player, if the game allows it and the player's address is within its room limit.
 
 use super::Joins;
 use crate::{
@@ -13,7 +13,8 @@ use crate::{
 };
 
 impl Joins {
-    /// Registers the room. If this server does not define its type, returns a redirect to a server that does.
+    /// Registers a named room. If this server does not define the room's type, returns a redirect to a server that
+    /// does.
     pub(super) async fn create_named(&self, room_id: &RoomId, join: &mut Join) -> Result<Option<Redirect>, JoinError> {
         let (room_type, key) = room_id.type_and_key().ok_or_else(|| room_not_open(room_id))?;
         let Some(definition) = self.local.types.definition(&room_type) else {
@@ -27,8 +28,8 @@ impl Joins {
         let login = join.request.connection.login().of_player(player_id).read();
         let refused = |reason| JoinError::Refused { room_id: room_id.clone(), reason };
         (definition.factory)().check_create(&key, player_id, &login).map_err(|error| refused(error.to_string()))?;
-        // Count the room first, because the call's outcome may be unknown. If no room is created, the entry soon
-        // expires.
+        // Count the room toward the address's limit before registering it, because the outcome may be unknown. If no
+        // room is created, the entry soon expires.
         join.budget.record(room_id);
         single::register(self.local.adapter.as_ref(), room_id, &room_type).await.map_err(refusal)?;
         Ok(None)

@@ -20,7 +20,7 @@ use crate::{
 };
 
 impl Joins {
-    /// Takes a seat in the room, or in a room of the type, that the player asks for.
+    /// Takes a seat in the join's target: a specific room, or any room of a type.
     pub(super) async fn find_seat(&self, seat: &SeatRequest, join: &mut Join) -> Result<Found, JoinError> {
         match (&join.request.target, join.request.reservation) {
             (JoinTarget::Room(room_id), Some(seat_id)) => match self.take_reserved(seat, room_id, seat_id).await {
@@ -92,8 +92,8 @@ impl Joins {
         Ok(Found::of(grant, &seat.caller))
     }
 
-    /// Takes a seat in one room. A parked room is claimed first, here or by another server; a single or named one
-    /// is created.
+    /// Takes a seat in the given room. A parked room is claimed first, by this or another server. A missing single or
+    /// named room is created.
     async fn reserve_in(&self, seat: &SeatRequest, room_id: &RoomId, join: &mut Join) -> Result<Found, JoinError> {
         match self.seats.reserve_in_room(seat, room_id).await {
             Err(AdapterError::Rejected(Rejection::RoomParked(_))) => {
@@ -119,15 +119,15 @@ impl Joins {
         }
     }
 
-    /// Takes the seat that was held when the player was redirected, or another seat in that room if the reservation is
-    /// gone. The inner error is the room's type, if the player needs another room.
+    /// Takes the seat that was held for a redirected player, or another seat in the same room if the reservation is
+    /// gone. Returns `Ok(Err(room_type))` if the player needs another room.
     async fn take_reserved(
         &self,
         seat: &SeatRequest,
         room_id: &RoomId,
         seat_id: SeatId,
     ) -> Result<Result<Found, RoomType>, JoinError> {
-        // A room that runs here need not be looked up: the confirmation fails if another server owns it by now.
+        // Skip the owner lookup for a local room: the seat confirmation fails if the owner has changed.
         if let Some(room) = self.hosting.table.room(room_id)
             && let Some(grant) = self.seats.confirm(room.core().room_epoch(), seat_id, seat.token).await?
         {
@@ -137,7 +137,7 @@ impl Joins {
             Ok(Owner::Elsewhere(record)) => return Ok(Ok(Found::Elsewhere(Redirect::to(&record, Some(seat_id))))),
             Ok(Owner::Here(record)) => match self.seats.confirm(record.room_epoch(), seat_id, seat.token).await? {
                 Some(grant) => return Ok(Ok(Found::Here(Box::new(grant)))),
-                // Somebody else may have replaced the player in its team.
+                // Do not grant a new seat in a match: another player may have filled the place in the team.
                 None if seat_id.team().is_some() => {
                     return Err(JoinError::NotFound(
                         "this seat in the match is gone: enter the queue again".to_owned(),
@@ -178,8 +178,8 @@ fn with_plan(seat: SeatRequest, plan: Plan) -> SeatRequest {
     SeatRequest { target, ..seat }
 }
 
-/// Derives a served room type from the id of a room that no longer exists. Returns `None` for a private room, so that
-/// invited players are not placed with strangers.
+/// Derives the type of a removed room from its id, if any server runs that type. Returns `None` for a private room, so
+/// that invited players are not placed with strangers.
 fn served_type(room_id: &RoomId, servers: &[ServerRegistration]) -> Option<RoomType> {
     room_id.possible_types().find(|room_type| servers.iter().any(|server| server.room_types.contains_key(room_type)))
 }
@@ -190,7 +190,7 @@ mod tests {
     use crate::model::{Epoch, NewServer, RoomTypeSpec, ServerId};
 
     #[test]
-    fn served_type_is_derived_from_the_room_id() {
+    fn room_type_is_derived_from_the_room_id() {
         let room_type = |name: &str| RoomType::new(name).expect("a valid type");
         let room_types = ["arena", "race#1"].map(|name| (room_type(name), RoomTypeSpec::default())).into();
         let new = NewServer::new(ServerId::new("s1").expect("a valid id"), "127.0.0.1", 1);

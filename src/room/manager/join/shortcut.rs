@@ -1,4 +1,4 @@
-//! Saves a commit when a player is relayed to a distant server.
+//! Avoids one registry commit when a player is relayed to a distant server.
 //!
 //! Normally the gateway reserves a seat and the room's server confirms it: two commits. If the local registry shows
 //! which room the player would get, the gateway can relay it there at once, and that server takes the seat in one
@@ -23,16 +23,17 @@ use crate::{
     routing::Plan,
 };
 
-/// Below this round-trip time, saving a commit is not worth a guess.
+/// Minimum round-trip time at which it pays to guess a player's room and so avoid one commit.
 const ROUND_TRIP_MIN: Duration = Duration::from_millis(25);
-/// Guessing is disabled above this many rooms in the cluster, because a guess scans all rooms of a type.
+/// Maximum number of rooms in the cluster for guessing a player's room. Each guess scans all rooms of a type.
 const ROOMS_MAX: u64 = 5_000;
-/// How many rooms with free seats a guess considers: the oldest may be parked, or on a draining server.
+/// Number of open rooms examined when guessing a player's room. One is not enough: the oldest may be parked, or on a
+/// draining server.
 const OPEN_ROOMS_MAX: usize = 32;
-/// How long guessing pauses after a wrong guess, or after finding all servers near.
+/// How long the join shortcut is disabled after it guessed the wrong room, or found that all servers are nearby.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// When guessing was last paused.
+/// When the join shortcut was last paused.
 pub(super) type ShortcutPause = Mutex<Option<Instant>>;
 
 impl Joins {
@@ -60,13 +61,14 @@ impl Joins {
         was_right.then_some(attempt)
     }
 
-    /// The open room on another server in which the registry would most likely seat this player.
+    /// Predicts the open room in which the registry would seat this player. Returns a redirect if it is on another
+    /// server.
     async fn guess(&self, target: &JoinTarget, player_id: &PlayerId, preferences: &Preferences) -> Option<Redirect> {
         let JoinTarget::Type { room_type, metadata, .. } = target else { return None };
         if !self.is_worth_a_guess() {
             return None;
         }
-        // The usual path refuses a player who is in a room here, or is joining one.
+        // Skip the shortcut if the player is in a local room or is joining one. The normal path refuses the join.
         let _joining = self.local.services.sessions.begin(player_id).ok()?;
         let own = self.local.require_accepting().await.ok()?.server_id;
         let servers = self.local.adapter.servers(Consistency::Local).await.ok()?;

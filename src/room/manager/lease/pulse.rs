@@ -34,7 +34,7 @@ impl Pulse {
         Self { rooms, probe, looked: Instant::now(), silence: Duration::ZERO }
     }
 
-    /// Checks the probe. Call once per `period`.
+    /// Returns the runtime's health, based on whether the probe task has run. Call once per `period`.
     pub(super) async fn look(&mut self, period: Duration) -> Threads {
         let passed = self.looked.elapsed();
         self.looked = Instant::now();

@@ -1,26 +1,27 @@
 //! Adds this server's recent and pending placements to the loads that the router sees.
 //!
-//! A list of servers lacks the rooms of joins that are in flight. On Redis it is also cached. Without a correction, every
-//! join of a burst would choose the same server.
+//! The backend's server list does not count the rooms that in-flight joins will create. On Redis the list is also
+//! cached. Without a correction, every join of a burst would choose the same server.
 
 use std::{collections::HashMap, sync::Arc};
 
 use crate::{adapter::ServerList, model::ServerId};
 
-/// One room as a fixed-point number. A pending join counts as its share of a room.
+/// The fixed-point value of one room. A pending join counts as a fraction of a room.
 const ONE_ROOM: u64 = 1 << 32;
 
 #[derive(Debug, Default)]
 pub(super) struct Forecast {
     /// The number of rooms that this server has placed.
     placed: u64,
-    /// The shares of all pending placements, by their first candidate.
+    /// Rooms expected from pending placements, in fixed point ([`ONE_ROOM`]), keyed by each placement's preferred
+    /// server.
     pending: HashMap<ServerId, u64>,
-    /// The newest list from the backend.
+    /// The newest server list from the backend.
     listed: ServerList,
-    /// The rooms that were placed since `listed` was read.
+    /// The number of rooms placed on each server since the server list was read.
     unlisted: HashMap<ServerId, u64>,
-    /// `listed` with both corrections. It is kept so that a cached list is copied only once.
+    /// The server list with the `pending` and `unlisted` rooms added. Stored so that a cached list is copied only once.
     expected: ServerList,
 }
 
@@ -32,7 +33,7 @@ pub(super) struct Pending {
 }
 
 impl Forecast {
-    /// The round-robin counter: the rooms placed so far, and those expected of pending placements.
+    /// Returns the round-robin counter: the number of rooms placed so far plus those expected from pending placements.
     pub(super) fn turn(&self) -> u64 {
         self.placed + self.pending.values().sum::<u64>() / ONE_ROOM
     }
@@ -41,9 +42,9 @@ impl Forecast {
         self.placed += 1;
     }
 
-    /// The servers with their expected loads. Each additional room is assumed to fill its `seats`.
+    /// Returns the servers with their expected loads. Each forecast room is assumed to have `seats` occupied seats.
     pub(super) fn expected(&mut self, servers: &ServerList, seats: u32) -> ServerList {
-        // A list of one offers no choice, and must not reset the counts of the cached list.
+        // A single server needs no forecast. Return early, so that the counts for the cached server list are not reset.
         if servers.len() < 2 {
             return Arc::clone(servers);
         }
@@ -54,7 +55,7 @@ impl Forecast {
         for (index, server) in servers.iter().enumerate() {
             let count = |counts: &HashMap<ServerId, u64>| counts.get(&server.server_id).copied().unwrap_or(0);
             let rooms = u32::try_from(count(&self.unlisted) + count(&self.pending) / ONE_ROOM).unwrap_or(u32::MAX);
-            // An estimate must not exclude a server: only the registry knows whether it is full.
+            // Keep the estimate below the server's capacity: only the registry may decide that a server is full.
             let rooms = rooms.min(server.capacity.saturating_sub(server.room_count).saturating_sub(1));
             if self.expected[index].room_count != server.room_count + rooms {
                 let expected = &mut Arc::make_mut(&mut self.expected)[index];
@@ -65,14 +66,15 @@ impl Forecast {
         Arc::clone(&self.expected)
     }
 
-    /// Counts a request of which one in `requests_per_room` is expected to create a room on this server.
+    /// Records a pending placement on `server_id`, counted as `1 / requests_per_room` of a room.
     pub(super) fn begin(&mut self, server_id: &ServerId, requests_per_room: u32) -> Pending {
         let share = ONE_ROOM.div_ceil(requests_per_room.max(1).into());
         *self.pending.entry(server_id.clone()).or_default() += share;
         Pending { server_id: server_id.clone(), share }
     }
 
-    /// Replaces the estimate by the outcome: the owner of the new room, if one was created.
+    /// Replaces a pending placement's estimate with its outcome. `owner` is the new room's server, if a room was
+    /// created.
     pub(super) fn finish(&mut self, pending: &Pending, owner: Option<ServerId>) {
         if let Some((server_id, sum)) = self.pending.remove_entry(&pending.server_id)
             && sum > pending.share
@@ -108,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_room_counts_until_the_next_list() {
+    fn forecast_includes_new_room_until_server_list_is_refreshed() {
         let (mut forecast, cached) = (Forecast::default(), two_servers());
         forecast.expected(&cached, 4);
         let join = forecast.begin(&cached[0].server_id, 4);

@@ -25,7 +25,7 @@ const REMOVAL_RETRY: Duration = Duration::from_secs(1);
 const ROOMS_MAX: usize = 1_000;
 
 impl Placement {
-    /// The servers that are best for all players; none if they have no preferences.
+    /// Returns the best servers for a group of players, or an empty list if the players have no preferences.
     pub(crate) async fn servers_for_group(
         &self,
         players: &[Preferences],
@@ -84,7 +84,8 @@ impl Placement {
         self.place(&request, register).await
     }
 
-    /// Registers a room on the first server of the plan that takes it, with that server's settings and this metadata.
+    /// Registers a room on the first candidate server that accepts it. Uses that server's room settings and the given
+    /// metadata.
     async fn register_on_first(
         &self,
         plan: Plan,
@@ -100,7 +101,8 @@ impl Placement {
         for server in candidates {
             let mut spec = server.room_types.get(&room.room_type).cloned().unwrap_or_default();
             spec.metadata = spec.metadata.merged(metadata);
-            // A new code for each attempt: on Redis a failed one keeps its id reserved for a while.
+            // Generate a new room code for each attempt: on Redis, a failed attempt keeps its room id reserved for a
+            // while.
             let room_id = room.room_type.is_private().then(|| private_id(&room.room_type)).transpose()?;
             let room = NewRoom { room_id, spec, ..room.clone() };
             match self.local.adapter.register_room(&server.server_epoch(), room).await {

@@ -44,7 +44,7 @@ impl DistributedRoomManager {
     }
 }
 
-/// An open room on a server of this tier, or else a new one there.
+/// Routes to an open room on one of the servers in `tier`, or else to a new room on one of them.
 fn route_to_tier(
     tier: &[ServerId],
     rooms: &[RoomRegistration],

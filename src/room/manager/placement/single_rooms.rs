@@ -1,4 +1,4 @@
-//! Defines single and named rooms, and finds single ones for players who ask by type.
+//! Defines single and named rooms, and resolves joins by room type to single rooms.
 
 use std::sync::Arc;
 
@@ -64,7 +64,7 @@ impl Placement {
         }
     }
 
-    /// Replaces a room type by the single room of that name, if there is one.
+    /// If `target` is a room type with the name of a single room, changes `target` to that room.
     pub(crate) async fn resolve_single(&self, target: &mut JoinTarget) -> Result<(), JoinError> {
         let JoinTarget::Type { room_type, .. } = target else { return Ok(()) };
         if self.local.types.definition(room_type).is_some() {

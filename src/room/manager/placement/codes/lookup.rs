@@ -11,7 +11,8 @@ use crate::{
 };
 
 impl DistributedRoomManager {
-    /// Resolves a typed code to a private room's id. Returns `typed` unchanged if it is a room's id or matches no code.
+    /// Resolves a code that a player entered to a private room's id. Returns `typed` unchanged if it is a room's id or
+    /// matches no code.
     pub(crate) async fn resolve_code(&self, typed: &RoomId) -> AdapterResult<RoomId> {
         let Some((prefix, code)) = split(typed.as_str()) else { return Ok(typed.clone()) };
         let adapter = self.adapter().as_ref();
@@ -38,7 +39,8 @@ impl DistributedRoomManager {
     }
 }
 
-/// The normalized room type, which may be empty, and the code; `None` if the text does not end in a code.
+/// Splits a player's input into a normalized room type (possibly empty) and a room code. Returns `None` if the input
+/// does not end in a code.
 fn split(typed: &str) -> Option<(String, String)> {
     let (start, _) = typed.char_indices().rev().filter(|(_, letter)| !is_separator(*letter)).nth(LENGTH - 1)?;
     let (prefix, code) = (&typed[..start], normalized(&typed[start..]));
@@ -51,7 +53,7 @@ fn normalized(text: &str) -> String {
     text.replace(is_separator, "").to_uppercase()
 }
 
-/// Phone keyboards and chat programs turn hyphens into other dashes.
+/// Whether a character is whitespace or any dash. Phone keyboards and chat programs turn hyphens into other dashes.
 fn is_separator(letter: char) -> bool {
     letter.is_whitespace() || matches!(letter, '-' | '\u{2010}'..='\u{2015}')
 }

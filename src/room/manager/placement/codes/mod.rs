@@ -1,4 +1,4 @@
-//! The codes of private rooms: generates them, and finds a room by its code as people type it.
+//! Generates the codes of private rooms, and finds a room by a code that a player entered.
 
 #[cfg(feature = "gateway")]
 mod lookup;
@@ -7,12 +7,12 @@ use rand::random_range;
 
 use crate::model::{InvalidId, RoomId, RoomType};
 
-/// Easy to read out: no `I`, `O`, `0` or `1`.
+/// The characters of a room code. Omits `I`, `O`, `0` and `1`, which are easily confused.
 const ALPHABET: &[u8] = b"ABCDEFGHJKLMNPQRSTUVWXYZ23456789";
-/// Nearly 40 bits, too many to guess at the rate that a gateway allows.
+/// Length of a room code. Gives nearly 40 bits, too many to guess within a gateway's rate limit.
 const LENGTH: usize = 8;
 
-/// A random id for a private room. Its code has at least one letter: capitals mark an id as private.
+/// Generates a random id for a private room. The code has at least one letter, because capitals mark an id as private.
 pub(super) fn private_id(room_type: &RoomType) -> Result<RoomId, InvalidId> {
     loop {
         let code: String = (0..LENGTH).map(|_| char::from(ALPHABET[random_range(0..ALPHABET.len())])).collect();
