@@ -20,7 +20,7 @@ use crate::{
     util::{log_limit::log_limited, task::spawn},
 };
 
-/// Maximum wake attempts for one message. The room is only asleep again on a retry if the sender was delayed.
+/// Maximum attempts to wake a room for one message. If the sender is delayed, the room may fall asleep again.
 const WAKE_ATTEMPTS_MAX: usize = 3;
 /// Timeout and retry interval for resending a message to a room that has no owner.
 const OWNER_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -78,7 +78,7 @@ pub(super) async fn deliver(
     }
 }
 
-/// Sends a message to a room that exists, and wakes it if it sleeps.
+/// Sends a message to an existing room, waking the room if it is asleep.
 pub(super) async fn send_or_wake(
     adapter: &dyn DistributedAdapter,
     room_id: &RoomId,
@@ -114,7 +114,8 @@ pub(super) fn send_again(adapter: &Arc<dyn DistributedAdapter>, room_id: &RoomId
     });
 }
 
-/// Gives a sleeping room to a server, which starts it when the message arrives. Returns whether the room has an owner now.
+/// Assigns a sleeping room to a server, which starts the room on its next message. Returns whether the room now has an
+/// owner.
 async fn wake(adapter: &dyn DistributedAdapter, room_id: &RoomId) -> AdapterResult<bool> {
     let Some(record) = adapter.room(room_id, Consistency::Linearizable).await? else { return Ok(false) };
     if record.server_id.is_some() || !record.has_sleep_note() {
@@ -148,7 +149,7 @@ pub(super) async fn claim_for_any_server(
     Err(Rejection::NoCapacity(record.room_type.defined()).into())
 }
 
-/// Registers the room on the server with the fewest rooms, unless another caller is faster.
+/// Registers the room on the server with the fewest rooms, unless another caller registers it first.
 pub(super) async fn register(
     adapter: &dyn DistributedAdapter,
     name: &RoomId,

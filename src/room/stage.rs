@@ -31,7 +31,7 @@ pub(crate) struct Stage {
 }
 
 impl Stage {
-    /// Pass a `key` to create a named room.
+    /// Creates the context of a test room. With a `key`, the room is a named room.
     pub(crate) fn new(
         config: RoomConfig,
         key: Option<&str>,
@@ -46,14 +46,14 @@ impl Stage {
         let owner = ServerRegistration::new(&NewServer::new(ServerId::new("test")?, "", 0), Epoch(1), 0);
         let record = RoomRegistration::new(room_id, &room, &owner, Epoch(1), 0);
         let (asked, effects) = unbounded_channel();
-        // A deadline that is never set never expires.
+        // The lease deadline is never set here, so the lease never expires.
         let outbox = Arc::new(Outbox::new(Arc::new(LeaseDeadline::new(clock.clone()))));
         let core = Arc::new(RoomCore::new(&record, config, clock, shared, outbox, asked));
         let context = RoomContext::new(Arc::clone(&core), Arc::new(MemoryAdapter::default()));
         Ok(Self { context, core, effects, seats: 0 })
     }
 
-    /// Sets the metadata as the registry would, with the label of a match.
+    /// Sets the room's metadata as the registry would, including the label that marks a queue's match.
     pub(crate) fn set_metadata(&self, metadata: Metadata) {
         self.core.set_metadata(metadata);
     }
@@ -68,7 +68,7 @@ impl Stage {
         (player, queue)
     }
 
-    /// Calls `on_join`, and drops its messages if it refuses.
+    /// Runs the `on_join` hook. If the hook refuses the player, the messages that it sent are discarded.
     pub(crate) fn join<E>(&mut self, hook: impl FnOnce(&mut RoomContext) -> Result<(), E>) -> Result<(), E> {
         self.core.outbox.begin_join();
         let outcome = hook(&mut self.context);

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Number of consecutive takeovers that close the older connection. An even number lets the newer client keep the seat.
+/// Only this many consecutive takeovers close the replaced connection. The number is even, so that the newer client
+/// ends up with the seat.
 const CLOSING_MAX: u32 = 2;
-/// After this time without a takeover, counting starts again.
+/// The takeover count resets after this long without a takeover.
 const QUIET_PERIOD: Duration = Duration::from_mins(1);
 
 /// The recent takeovers of one seat.

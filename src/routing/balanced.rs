@@ -149,7 +149,7 @@ fn upper_half(number: u64) -> u32 {
     u32::try_from(number >> 32).unwrap_or(u32::MAX)
 }
 
-/// A number that depends only on the entropy and the server (FNV-1a, then the finaliser of splitmix64).
+/// Hashes `entropy` and the server id deterministically (FNV-1a, then the finaliser of splitmix64).
 fn hash(entropy: u64, server_id: &ServerId) -> u64 {
     let fold = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
     let hash = server_id.as_str().bytes().fold(entropy ^ 0xcbf2_9ce4_8422_2325, fold);
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_type_that_nobody_serves_has_no_candidates() {
+    fn unserved_room_type_has_no_candidate_servers() {
         let servers = [server(1, 0, 0, ServerStatus::Online)];
         let router = LoadBalancedRouter::default();
         assert!(
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn geo_ranks_by_region_then_distance() {
+    fn geo_strategy_ranks_servers_by_region_then_distance() {
         let mut servers = vec![
             placed(1, 9, "asia", 100.0),
             placed(2, 0, "asia", 101.5),
@@ -315,13 +315,13 @@ mod tests {
         assert_eq!(tiers(Strategy::Latency, &asking, &servers, "s5"), ["s2 s1", "s4 s3", "s5"]);
         // The local server is first in its tier.
         assert_eq!(tiers(Strategy::Latency, &asking, &servers, "s1"), ["s1 s2", "s4 s3", "s5"]);
-        // No round trip is known: only load counts.
+        // Without round-trip times, servers are ranked by load alone.
         assert_eq!(tiers(Strategy::Latency, &request("arena"), &servers, "s1"), ["s1 s5 s4 s3 s2"]);
     }
 
     proptest! {
         #[test]
-        fn plan_is_nearest_first_without_duplicates(
+        fn plan_lists_nearest_servers_first_without_duplicates(
             of_servers in prop::collection::vec((-180.0..=180.0_f64, 0_u32..50, 0_usize..3, 0.0..=60_000.0_f64), 0..12),
             longitude in -180.0..=180.0_f64,
             by_place: bool,

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use super::nearness::{NEARBY_KM, alike_ms, tiers};
 use crate::model::{Place, Preferences, RoomType, ServerId, ServerRegistration, ServerStatus};
 
-/// At this percentage of its capacity, a server ranks behind equally near servers that are less busy.
+/// Load, in percent of capacity, at which a server counts as busy. Busy servers rank last among equally near ones.
 const BUSY_PERCENT: u64 = 80;
 
 /// Returns the servers nearest to a group, best first. Empty if no player has a preference.

@@ -66,7 +66,7 @@ pub use strategy::{Strategy, UnknownStrategy};
 
 use crate::model::{RoutingRequest, ServerId, ServerRegistration};
 
-/// The maximum number of candidates in a command.
+/// The maximum number of candidate servers in one registry command.
 pub const CANDIDATES_MAX: usize = 8;
 
 /// The round-robin counter and the random number for one placement. A router must not generate its own.
@@ -81,13 +81,13 @@ pub struct Draw {
 /// Where to look for an open room, and where to make a new one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Plan {
-    /// An open room on any server, else a new one on the first of these that can take it.
+    /// Uses an open room on any server, or else creates a room on the first listed server that can take it.
     Anywhere(Vec<ServerId>),
     /// Tries each tier, nearest first, for an open room and then a new one. Servers in one tier are equally near.
     Nearest(Vec<Vec<ServerId>>),
 }
 
-/// Orders servers for a new room. A game may write its own.
+/// Ranks the servers that could run a new room. A game may implement its own router.
 pub trait Router: Send + Sync + fmt::Debug + 'static {
     /// Up to [`CANDIDATES_MAX`] servers that may take the room, best first; empty if none can.
     ///
@@ -100,14 +100,15 @@ pub trait Router: Send + Sync + fmt::Debug + 'static {
         draw: Draw,
     ) -> Vec<ServerId>;
 
-    /// Returns the candidates as a plan, which can also prefer open rooms on nearby servers. The default plan does not.
+    /// Plans where to find or create a room. The default wraps the candidates in [`Plan::Anywhere`]; override it to
+    /// prefer open rooms on nearby servers.
     fn plan(&self, request: &RoutingRequest, servers: &[ServerRegistration], local: &ServerId, draw: Draw) -> Plan {
         Plan::Anywhere(self.candidates(request, servers, local, draw))
     }
 
-    /// Whether the plan is [`Plan::Anywhere`] with `local` first, regardless of the other servers. On Redis such a
-    /// request is first planned with `local` alone, which avoids reading the others. `room_count` is the only count set
-    /// in `local`. `false` by default.
+    /// Whether the plan for this request is always [`Plan::Anywhere`] with `local` first; `false` by default. If so,
+    /// the request is first planned with `local` alone on Redis, which avoids reading the other servers. Of the
+    /// counters in `local`, only `room_count` is set.
     fn chooses_local(&self, _request: &RoutingRequest, _local: &ServerRegistration) -> bool {
         false
     }

@@ -6,11 +6,11 @@ use crate::model::{Place, RoutingRequest, ServerRegistration};
 
 /// Maximum spread of distances within a tier, in kilometres.
 pub(super) const NEARBY_KM: f64 = 100.0;
-/// The distance of a server in the player's own region: less than any real distance.
+/// Pseudo-distance for servers in the player's own region. It is negative, so that they rank first.
 const OWN_REGION_KM: f64 = -1_000.0;
 /// Allowed spread of round-trip times within a tier, in milliseconds. Normal jitter is this large.
 const ALIKE_MS: f64 = 5.0;
-/// Allowed spread as a fraction of the tier's shortest round trip. Applies if it exceeds `ALIKE_MS`.
+/// Allowed spread of round-trip times within a tier, as a fraction of the shortest. `ALIKE_MS` is the minimum spread.
 const ALIKE_SHARE: f64 = 0.2;
 
 /// Groups servers by distance from the player, or from the local server if the player's location is unknown.
@@ -45,7 +45,7 @@ pub(super) fn by_round_trip<'s>(
     tiers(servers, |server| request.preferences.round_trips.to(server), alike_ms)
 }
 
-/// By how much a round trip may exceed the shortest one in its tier.
+/// Returns how many milliseconds a round trip may exceed `shortest` and still be in the same tier.
 pub(super) fn alike_ms(shortest: f64) -> f64 {
     ALIKE_MS.max(shortest * ALIKE_SHARE)
 }

@@ -13,11 +13,11 @@ pub enum Strategy {
     /// Fewest rooms first.
     #[default]
     LeastRooms,
-    /// Fewest seats taken first; a held seat counts, since its player is on the way.
+    /// Prefers the server with the fewest taken seats. Held seats are included, since their players are about to join.
     LeastPlayers,
     /// Uniformly random.
     Random,
-    /// Random, in proportion to the free share of capacity.
+    /// Picks a random server, weighted by the fraction of its capacity that is free.
     Weighted,
     /// The nearest server first, by region and coordinates.
     Geo,

@@ -18,7 +18,7 @@ use crate::{
 
 /// The default port for players.
 pub const DEFAULT_PORT: u16 = 3000;
-/// The default ticks per second of rooms.
+/// The default tick rate of rooms, in ticks per second.
 pub const DEFAULT_TICK_RATE: u32 = 20;
 
 /// The options of a [`Server`].
@@ -71,7 +71,8 @@ impl ServerBuilder {
         self
     }
 
-    /// Calls of `on_tick` per second in rooms whose own `tick_rate` is 0; 0 = none. Default [`DEFAULT_TICK_RATE`].
+    /// Sets the ticks per second for rooms whose own `tick_rate` is 0. Pass 0 to disable their ticks. Default
+    /// [`DEFAULT_TICK_RATE`].
     #[must_use]
     pub fn tick_rate(mut self, per_second: u32) -> Self {
         self.tick_rate = per_second;
@@ -85,14 +86,14 @@ impl ServerBuilder {
         self
     }
 
-    /// Called when a player's connection is open. It must not block.
+    /// Sets a callback that runs when a player connects. The callback must not block.
     #[must_use]
     pub fn on_connect(mut self, hook: impl Fn(ConnectionInfo) + Send + Sync + 'static) -> Self {
         self.hooks.on_connect = Some(Arc::new(hook));
         self
     }
 
-    /// Called when a player's connection has ended. It must not block.
+    /// Sets a callback that runs when a player disconnects. The callback must not block.
     #[must_use]
     pub fn on_disconnect(mut self, hook: impl Fn(ConnectionInfo) + Send + Sync + 'static) -> Self {
         self.hooks.on_disconnect = Some(Arc::new(hook));
@@ -139,15 +140,16 @@ impl ServerBuilder {
         self
     }
 
-    /// TLS and the limits of players' connections. Its `listen` and `duplicate_join_policy` are ignored.
+    /// Sets TLS and the limits for player connections. The fields `listen` and `duplicate_join_policy` of `config` are
+    /// ignored.
     #[must_use]
     pub fn gateway(mut self, config: GatewayConfig) -> Self {
         self.gateway = config;
         self
     }
 
-    /// Limits how many rooms created by one IP address through this server may exist at once; 0 = unlimited. Loopback
-    /// addresses are exempt. Default twice [`GatewayConfig::connections_per_address`].
+    /// Limits the rooms that one IP address can create through this server. Only rooms that still exist count; 0 =
+    /// unlimited. Loopback addresses are exempt. Default twice [`GatewayConfig::connections_per_address`].
     #[must_use]
     pub fn rooms_per_address(mut self, limit: usize) -> Self {
         self.rooms_per_address = Some(limit);

@@ -35,7 +35,7 @@ use crate::{
     util::task::join_all,
 };
 
-/// The former name of a server's cluster options. Three fields differ: see [upgrades](crate::guide::upgrades).
+/// The former name of `ManagerOptions`. Three fields have changed: see [upgrades](crate::guide::upgrades).
 #[deprecated(note = "use `room::ManagerOptions`, and `ServerBuilder::adapter` for the backend")]
 pub type Distributed = crate::room::ManagerOptions;
 
@@ -48,17 +48,17 @@ pub struct Server {
     hooks: Hooks,
     /// The game's own HTTP routes.
     routes: Mutex<Option<Router>>,
-    /// The checks that `start` has yet to run.
+    /// Pending checks that saved rooms can be restored. `start` runs them.
     saved_checks: Mutex<Vec<SavedCheck>>,
     gateway: Mutex<GatewayState>,
     queues: Queues,
     relay: Option<Relay>,
-    /// Where witnesses connect; `None` without fast failover.
+    /// The address at which witnesses connect to this server; `None` without fast failover.
     watched_at: Option<SocketAddr>,
 }
 
 enum GatewayState {
-    /// The socket is bound, but not served: players wait in its backlog.
+    /// The socket is bound but not yet accepting, so connections wait in the listen backlog.
     Bound(Box<BoundGateway>),
     Open(Arc<Gateway>),
     Closed,
@@ -138,13 +138,13 @@ impl Server {
     /// Then reads one saved room of each [`Room`] type, and logs an error if this release could not restore it.
     ///
     /// # Errors
-    /// [`ServerError::Stopped`] after a stop, else the backend's error. In that case call `start` again
-    /// later, or [`stop`](Self::stop): until then the gateway stays open.
+    /// [`ServerError::Stopped`] if the server was stopped, otherwise the backend's error. After a backend error the
+    /// gateway stays open: retry `start` later, or call [`stop`](Self::stop).
     pub async fn start(&self) -> Result<(), ServerError> {
         self.open()?;
         self.manager.start().await?;
         let checks = std::mem::take(&mut *self.saved_checks.lock());
-        // Under `dev`, each room that cannot be read is reported when it is dropped.
+        // Development mode skips the checks, because it reports each unreadable room when dropping it.
         if !self.manager.is_dev() {
             join_all(checks.iter().map(|check| check.run(self.manager.adapter().as_ref()))).await;
         }
@@ -213,7 +213,7 @@ impl Server {
         self.gateway().map_or(0, |gateway| gateway.broadcast(&Outgoing::message(name, data)))
     }
 
-    /// Queues a message for one connection; `false` if it is closed.
+    /// Queues a message for one connection. Returns `false` if the connection is closed.
     pub fn send(&self, connection: ConnectionId, name: &str, data: Value) -> bool {
         self.gateway().is_some_and(|gateway| gateway.send(connection, Outgoing::message(name, data)))
     }

@@ -36,7 +36,7 @@ fn own_address(listen: IpAddr) -> IpAddr {
 fn address_towards(far: SocketAddr) -> Option<IpAddr> {
     let any = if far.is_ipv4() { IpAddr::V4(Ipv4Addr::UNSPECIFIED) } else { IpAddr::V6(Ipv6Addr::UNSPECIFIED) };
     let socket = UdpSocket::bind((any, 0)).ok()?;
-    // For UDP this only chooses the route.
+    // Connecting a UDP socket selects a route without sending anything.
     socket.connect(far).ok()?;
     let address = socket.local_addr().ok()?.ip();
     (!address.is_unspecified() && !address.is_loopback()).then_some(address)

@@ -6,8 +6,8 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::platform::process::lower_thread_priority;
 
-/// The nice increment for player and room threads. Under CPU contention, each gets about a third of the CPU time of a
-/// cluster thread. Without contention it has no effect.
+/// Amount added to the `nice` value of player and room threads. Under CPU contention, each of them gets about a third
+/// of the CPU time of a cluster thread. Without contention, the value has no effect.
 const NICENESS: i32 = 5;
 
 /// Builds a multi-threaded runtime for a [`Server`](super::Server) that runs players and rooms at a lower priority.

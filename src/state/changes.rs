@@ -7,7 +7,7 @@ use super::tape::{Node, Tape};
 /// The change to one child of an object or a list. The indexes point to the value's node, not to its key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Change {
-    /// The child is on both tapes. The contents may differ.
+    /// The child exists in both the old and the new value, possibly with different contents.
     Kept {
         old: usize,
         new: usize,
@@ -29,7 +29,7 @@ pub(super) struct Both<'a> {
     same_texts: bool,
 }
 
-/// The children of an object or a list that are still to be compared, on both tapes.
+/// The node ranges of the children that remain to be compared, in the old and the new [`Tape`].
 #[derive(Debug, Clone)]
 pub(super) struct Children {
     pub(super) old: Range<usize>,

@@ -108,15 +108,15 @@ struct Encoder<'a> {
 struct Level {
     /// The number of unchanged children since the last step.
     skipped: u64,
-    /// The last step and the offset of its count byte, if it has one.
+    /// The operation of the last patch step and the offset of its count byte; `None` if that step has no count.
     counted: Option<(u8, usize)>,
-    /// The byte range of the nested steps of the last `INTO`.
+    /// The byte range of the steps nested in the most recent `INTO` step.
     last: Option<Range<usize>>,
 }
 
 impl<'a> Encoder<'a> {
     fn new(both: Both<'a>) -> Self {
-        // Roughly the size needed if everything has changed.
+        // Preallocate roughly enough for a patch in which every value has changed.
         let data = Vec::with_capacity(both.new.nodes.len() * 2);
         Self { both, steps: Vec::new(), data, names: Vec::new() }
     }
@@ -228,7 +228,8 @@ impl<'a> Encoder<'a> {
         level.counted = None;
     }
 
-    /// Writes a counted step, or increments the previous step's count if it has the same operation and kind.
+    /// Writes a step that has a count byte. If the previous step has the same operation and kind, increments that
+    /// step's count instead.
     #[inline]
     fn count(&mut self, level: &mut Level, step: u8, kind: u8) {
         if level.skipped == 0

@@ -14,7 +14,7 @@ use super::{
 #[derive(Debug)]
 pub(crate) struct Patch {
     pub(crate) data: String,
-    /// The key paths of the fields that `data` sets to null instead of removing them, as a JSON array.
+    /// A JSON array of the key paths at which a null in `data` means "set to null" rather than "remove".
     pub(crate) nulls: Option<String>,
 }
 
@@ -89,7 +89,7 @@ impl Tape {
     }
 }
 
-/// Collects [`Patch::nulls`].
+/// Collects the paths of fields that become null, for [`Patch::nulls`].
 struct Nulls {
     fields: NullFields,
     /// The keys that lead to the current value, as positions on the new tape.
@@ -147,7 +147,7 @@ fn append_changes(both: Both<'_>, old_at: usize, new_at: usize, text: &mut Vec<u
             Change::Removed { old: before } => return removed.push(before),
             Change::Kept { old: before, new: now } => (Some(before), now),
             Change::Added { new: now } => {
-                // The key may only have moved within the object.
+                // A key reported as added may just have moved, so look for it among the removed keys.
                 let place = removed.iter().position(|before| old.text(before - 1) == new.text(now - 1));
                 (place.map(|place| removed.swap_remove(place)), now)
             }

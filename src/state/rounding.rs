@@ -9,7 +9,7 @@ use super::tape::{self, DOUBLE, Node, Number, SINGLE, Tape, Unwritable};
 /// How a number is rounded.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Rounding {
-    /// The newtype name that marks a number for rounding on a tape. Other serializers ignore it.
+    /// The newtype struct name that makes the tape serializer round a number. Other serializers ignore the name.
     pub(super) name: &'static str,
     per_one: f64,
     kind: u8,
@@ -41,8 +41,8 @@ pub fn hundredths<S: Serializer>(number: &(impl Serialize + ?Sized), serializer:
     HUNDREDTHS.serialize(number, serializer)
 }
 
-/// Applies [`tenths`] and [`hundredths`] to the data of a message, which is otherwise exact:
-/// `ctx.broadcast("shot", &rounded(&shot), None)`. In `json!`, wrap each value that has such fields.
+/// Wraps message data so that its [`tenths`] and [`hundredths`] fields are rounded; messages are exact by default.
+/// Example: `ctx.broadcast("shot", &rounded(&shot), None)`. Inside `json!`, wrap each value that has such fields.
 pub fn rounded(data: impl Serialize) -> impl Serialize {
     Rounded(data)
 }
@@ -66,7 +66,7 @@ impl Rounding {
             _ => return None,
         };
         let scaled = (exact * self.per_one).round();
-        // Larger numbers have no significant fraction.
+        // From 1e15 upwards, an `f64` has no significant fraction to round.
         #[expect(clippy::cast_possible_truncation, reason = "the value is an integer below 1e15")]
         (scaled.abs() < 1e15).then(|| Number::whole(self.kind, scaled as i64))
     }
@@ -145,7 +145,7 @@ mod tests {
     const RUNNER: Runner = Runner { a: 1.234, b: Some(-5.678), exact: 0.123 };
 
     #[test]
-    fn json_macro_view_is_rounded_like_a_struct() {
+    fn view_built_with_json_macro_is_rounded_like_a_struct() {
         let (mut plain, mut built) = (Tape::default(), Tape::default());
         plain.write_view(|| [&RUNNER]).unwrap();
         built.write_view(|| json!([RUNNER])).unwrap();

@@ -1,4 +1,4 @@
-//! A value as a flat list of nodes, quick to write and to compare.
+//! Stores a serialized value as a flat list of nodes (a "tape"), which is fast to write and compare.
 
 use serde::Serialize;
 
@@ -172,14 +172,14 @@ impl Tape {
         }
     }
 
-    /// Whether a value is the same as one on another tape.
+    /// Whether the value at index `at` equals the value at index `there` in `other`.
     pub(super) fn is_same_at(&self, at: usize, other: &Self, there: usize) -> bool {
         let nodes = self.after(at) - at;
         nodes == other.after(there) - there
             && (0..nodes).all(|place| self.is_same_node(at + place, other, there + place))
     }
 
-    /// Whether a node equals one on another tape. For lists and objects, compares only the lengths.
+    /// Whether node `at` equals node `there` of `other`. For lists and objects, compares only the lengths.
     pub(super) fn is_same_node(&self, at: usize, other: &Self, there: usize) -> bool {
         match (self.node(at), other.node(there)) {
             (Node::Null, Node::Null) => true,

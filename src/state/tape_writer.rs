@@ -92,7 +92,7 @@ impl Tape {
         };
         written.map_err(Unwritable::custom)?;
         self.nodes.truncate(at);
-        // Keys are strings, so they are exact.
+        // An integer key is sent as a string, so JavaScript does not round it.
         self.unsafe_integer.take_if(|position| *position == at);
         let bytes = place(self.text.len()) - start;
         self.push(Node::Text { start, bytes });

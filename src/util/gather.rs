@@ -1,4 +1,5 @@
-//! A `collect` for B-tree maps and sets that compiles to less code: the standard one instantiates a sort per use.
+//! A smaller replacement for `collect` into B-tree maps and sets. The standard version generates sorting code for every
+//! use.
 
 pub(crate) trait Gather: Iterator + Sized {
     /// Like `collect`, but implemented with `Extend`.

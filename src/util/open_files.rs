@@ -13,15 +13,16 @@ pub(crate) fn shortage(text: &str) -> Option<io::Error> {
     CODES.into_iter().map(io::Error::from_raw_os_error).find(|error| cfg!(unix) && is_named(error))
 }
 
-/// Connection limits per kind. The remaining descriptors are reserved for storage, peers, witnesses and the game.
+/// The connection limits derived from the open-file limit. The remaining descriptors are reserved for storage, peers,
+/// witnesses and the game.
 #[cfg(feature = "gateway")]
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Shares {
     /// The process's limit on open files.
     pub(crate) limit: usize,
-    /// Maximum gateway connections, counted from `accept`.
+    /// Maximum number of gateway connections. A connection counts as soon as it is accepted.
     pub(crate) players: usize,
-    /// Maximum gateway connections that are being sent a rejection. Further ones are closed without a response.
+    /// Maximum number of rejections that the gateway sends at once. Further connections are closed without a response.
     pub(crate) refusals: usize,
     /// Maximum connections to the ops listener.
     pub(crate) operators: usize,

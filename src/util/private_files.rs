@@ -23,8 +23,8 @@ pub(crate) fn open_lock(path: &Path) -> io::Result<File> {
     private_file().write(true).create(true).truncate(false).open(path)
 }
 
-/// Recursively restricts the entries of `folder` listed in `own` to their owner. Restricts `folder` itself only if it
-/// has no other entries, since it may be shared. Blocks.
+/// Sets owner-only permissions, recursively, on the entries named in `own`. `folder` itself may be shared, so it is
+/// restricted only if it has no other entries. Blocks.
 pub(crate) fn close_to_others(folder: &Path, own: &[&str]) -> io::Result<()> {
     let mut holds_others = false;
     for entry in fs::read_dir(folder)? {
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn only_own_files_are_restricted_in_shared_directory() {
+    fn unrelated_files_in_a_shared_directory_keep_their_permissions() {
         let folder = tempfile::tempdir().unwrap();
         let [log, file, other] = ["log", "log/file", "other"].map(|name| folder.path().join(name));
         fs::create_dir(&log).unwrap();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The limiter's state: the time at which all spent cost is paid off. An action costs `1 / rate`.
+/// A rate limiter, stored as the time at which its budget is full again. Each action adds `1 / rate` to that time.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Budget(Option<Instant>);
 

@@ -1,5 +1,5 @@
-//! Wrappers for spawning and joining futures that reduce code size. The originals instantiate about 100 functions per
-//! future type. Boxed futures with the same output type share one instantiation.
+//! Wrappers that reduce the code size of spawning and joining futures. The wrapped functions instantiate about 100
+//! functions per future type. Boxed futures with the same output type share one instantiation.
 
 use std::any::Any;
 
@@ -12,7 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 type Erased = Box<dyn Any + Send>;
 
-/// Use this in place of `tokio::spawn`.
+/// Spawns a task like `tokio::spawn`, but boxes it to reduce code size.
 pub(crate) fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
     tokio::spawn(boxed(task))
 }

@@ -4,8 +4,8 @@ use std::process::Command;
 
 use test_support::{command::ended, process::Cluster};
 
-/// A script, its exit code, and a part of its standard error. Devices are named by descriptor, so that a bug cannot
-/// replace them.
+/// Test cases: a shell script, its expected exit code, and text expected on stderr. The scripts refer to devices by
+/// file descriptor, so that a bug cannot replace a device file.
 const CASES: &[(&str, i32, &str)] = &[
     ("mkdir old; ln -s b1 old/link; ln -s old/link new; backup new; test -L new; check old/b1", 0, ""),
     (": > old/b1; backup new; test -L new; test -L old/link; check old/b1", 0, ""),

@@ -57,7 +57,7 @@ fn demo_survives_a_leader_kill_and_cleans_up() {
 }
 
 #[tokio::test]
-async fn sighup_stops_a_demo_started_with_keep() {
+async fn sighup_stops_a_demo_started_with_the_keep_flag() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut command = demo(folder.path(), &["--players", "4", "--seconds", "3", "--keep"]);
     let mut demo = Demo(command.process_group(0).spawn().expect("it starts"));
@@ -99,7 +99,7 @@ async fn read_until(mut lines: Output, word: &'static str) -> (String, Output) {
     read.await.expect("the line comes")
 }
 
-/// The processes whose command line names this folder.
+/// Returns the processes that have `folder` in their command line.
 fn processes_in(folder: &Path) -> Vec<Pid> {
     let folder = folder.display().to_string();
     let processes = std::fs::read_dir("/proc").expect("a process table").flatten();

@@ -194,7 +194,7 @@ async fn cross_origin_admin_requests_are_rejected() {
 }
 
 #[tokio::test]
-async fn live_state_and_crash_action_are_dev_only() {
+async fn only_dev_mode_exposes_live_state_and_the_crash_endpoint() {
     let folder = tempfile::tempdir().expect("a folder");
     let node = Node::new(folder.path(), "s1").with(&["--adapter", "memory"]);
     let node = started(node.with_variable("ROOMRAFT_OPS_TOKEN", "sesame")).await;

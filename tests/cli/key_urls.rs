@@ -1,4 +1,4 @@
-//! Login keys that a node downloads from its provider.
+//! Tests downloading the keys that verify login tokens from an identity provider.
 
 use std::{fs, io, sync::Arc};
 
@@ -28,7 +28,7 @@ impl Key {
         json!({ "keys": [{ "kty": "EC", "crv": "P-256", "kid": self.0, "x": x, "y": y }] }).to_string()
     }
 
-    /// On failure, returns the reason for the rejection.
+    /// Logs in to `node` with a token signed by this key. On failure, returns the reason for the rejection.
     async fn log_in(&self, node: &Node, audience: &str) -> Result<(), String> {
         let header = Header { kid: Some(self.0.to_owned()), ..Header::new(ES256) };
         let claims = json!({ "sub": "ada", "aud": audience, "exp": get_current_timestamp() + 600 });
@@ -45,7 +45,7 @@ struct Site {
     requests: usize,
 }
 
-/// An HTTPS server on loopback.
+/// A mock identity provider that serves its keys over HTTPS on loopback.
 struct Provider {
     site: Arc<Mutex<Site>>,
     port: u16,
@@ -107,7 +107,7 @@ async fn respond(tls: TlsAcceptor, stream: TcpStream, site: Arc<Mutex<Site>>) ->
 }
 
 #[tokio::test]
-async fn unknown_kid_triggers_a_rate_limited_download() {
+async fn unknown_key_id_triggers_a_rate_limited_download() {
     let (old, new) = (Key::new("old"), Key::new("new"));
     let provider = Provider::start("200 OK", &old.set()).await;
     let node = provider.ready_node().await;

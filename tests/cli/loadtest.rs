@@ -69,7 +69,7 @@ async fn discovers_all_gateways_and_prints_json_rows() {
 }
 
 #[tokio::test]
-async fn only_flag_selects_a_single_phase() {
+async fn a_single_phase_can_be_selected_by_flag() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &["--room", "arena=relay,max_players=2"]).await;
     let short = ["--gateway", &node.gateway, "--room-type", "arena", "--callers", "2", "--seconds", "1", "--json"];

@@ -103,7 +103,7 @@ fn with_header(header: &Value, key: &EncodingKey, algorithm: Algorithm) -> Strin
 }
 
 #[tokio::test]
-async fn alg_accepts_both_eddsa_and_ed25519() {
+async fn token_algorithm_may_be_named_eddsa_or_ed25519() {
     let [pair, other] = [(); 2].map(|()| KeyPair::generate_for(&PKCS_ED25519).expect("a key"));
     let x = URL_SAFE_NO_PAD.encode(pair.public_key_raw());
     for of_key in ["EdDSA", "Ed25519"] {

@@ -18,7 +18,7 @@ fn parsed(line: &str) -> Value {
 }
 
 #[tokio::test]
-async fn startup_logs_backend_and_unused_data_directory() {
+async fn node_logs_its_backend_and_warns_if_data_directory_is_unused() {
     let folder = tempfile::tempdir().expect("a directory");
     for backend in ["memory", "raft"] {
         let node = Node::new(folder.path(), backend).with(&["--adapter", backend]);

@@ -15,7 +15,7 @@ pub(crate) async fn node(folder: &tempfile::TempDir, arguments: &[&str]) -> Node
 }
 
 #[tokio::test]
-async fn plain_websocket_players_join_send_and_reconnect() {
+async fn plain_websocket_client_can_join_send_messages_and_reconnect() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &["--room", "arena=relay,max_players=2,reconnect_grace_ms=60000"]).await;
     let (mut ann, seat) = Player::join(&node.gateway, "arena").await.expect("a seat for ann");
@@ -62,7 +62,7 @@ async fn players_log_in_with_a_signed_token() {
 async fn node_prints_exactly_one_ready_line() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = node(&folder, &[]).await;
-    // `/readyz` succeeds just before the node prints the line.
+    // Wait for the `ready` line, which the node prints just after `/readyz` starts to succeed.
     until("the line", async || if node.log().contains("\nready ") { Ok(()) } else { Err(node.log()) }).await;
     node.signal(Signal::SIGTERM);
     assert_eq!(node.exit().await.code(), Some(0), "{}", node.log());
@@ -84,7 +84,7 @@ async fn signal_stops_a_node_with_players_cleanly() {
 }
 
 #[tokio::test]
-async fn node_accepts_joins_during_the_drain_wait() {
+async fn node_accepts_joins_while_waiting_to_drain() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = node(&folder, &["--drain-wait-ms", "5000"]).await;
     node.signal(Signal::SIGTERM);

@@ -16,7 +16,7 @@ use tokio::{
 
 use crate::memory_node::node;
 
-/// A node with one player in a room.
+/// Starts a node and joins one player to a room on it.
 async fn played(folder: &tempfile::TempDir) -> (Node, Player, String) {
     let node = node(folder, &["--room", "arena=relay,max_players=8", "--capacity", "7"]).await;
     let (player, place) = Player::join(&node.gateway, "arena").await.expect("a seat");

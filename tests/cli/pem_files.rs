@@ -15,7 +15,7 @@ use rcgen::{
 
 use crate::secrets::{logged, refusal, started};
 
-/// The files `ca`, `cert` and `key`.
+/// A temporary directory with the PEM files `ca`, `cert` and `key`.
 struct Files {
     folder: tempfile::TempDir,
     issuer: CertifiedIssuer<'static, KeyPair>,
@@ -100,7 +100,7 @@ async fn expiry_is_reported_for_the_certificate_in_use() {
 }
 
 #[tokio::test]
-async fn incomplete_cert_is_fatal_only_when_first_joining() {
+async fn incomplete_certificate_is_fatal_only_for_a_new_joining_node() {
     let files = Files::new();
     let mut node = files.node(CLUSTER).with(&["--peers", &free_address().to_string()]);
     for (names, usages, missing) in [
@@ -118,7 +118,7 @@ async fn incomplete_cert_is_fatal_only_when_first_joining() {
 }
 
 #[tokio::test]
-async fn unusable_key_error_names_file_and_cause() {
+async fn error_for_an_unusable_key_includes_the_file_and_the_cause() {
     let (files, other) = (Files::new(), KeyPair::generate().expect("a key").serialize_pem());
     files.issue("roomraft s1", |_| ());
     for (key, cause) in

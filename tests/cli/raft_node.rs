@@ -13,7 +13,7 @@ use test_support::{
 
 use crate::garbage::{metric, noise};
 
-/// A node on the raft adapter with a secret of its own, not started.
+/// Configures a Raft node with its own secret file, without starting the node.
 fn node(folder: &Path, server_id: &str, secret: &str, arguments: &[&str]) -> Node {
     let file = folder.join(format!("{server_id}.secret"));
     std::fs::write(&file, secret).expect("a secret file");

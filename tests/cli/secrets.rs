@@ -31,7 +31,7 @@ pub(crate) async fn logged(node: &Node, text: &str) {
     until(text, async || if node.log().contains(text) { Ok(()) } else { Err(node.log()) }).await;
 }
 
-/// Starts a node that must exit with this code, and returns its last line.
+/// Starts a node, asserts that it exits with `code`, and returns the last line of its output.
 pub(crate) async fn refusal(node: &mut Node, code: i32) -> String {
     node.start();
     assert_eq!(node.exit().await.code(), Some(code));
@@ -69,7 +69,7 @@ async fn new_cluster_rejects_a_comment_as_its_secret() {
 }
 
 #[tokio::test]
-async fn existing_comment_secret_works_and_can_be_rotated() {
+async fn comment_already_used_as_the_secret_works_and_can_be_rotated() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
     write(folder, &[COMMENT, SECRET]);
@@ -83,7 +83,7 @@ async fn existing_comment_secret_works_and_can_be_rotated() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn only_existing_redis_fleets_allow_comment_secrets() {
+async fn only_an_existing_redis_cluster_accepts_a_comment_as_its_secret() {
     let (folder, redis) = (tempfile::tempdir().expect("a folder"), RedisServer::start(&[]));
     write(folder.path(), &[COMMENT, SECRET]);
     let node = |server_id| node(folder.path(), server_id).with(&["--redis-url", &redis.url()]);

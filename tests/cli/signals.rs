@@ -14,7 +14,8 @@ use nix::{
 use tempfile::NamedTempFile;
 use test_support::{ports::free_address, process::Node, wait::until};
 
-/// A node on the memory backend, started through `env`: the test runner itself may ignore SIGHUP.
+/// A node on the memory backend. It is started through `env`, so that it does not inherit an ignored SIGHUP from the
+/// test runner.
 struct Wrapped {
     child: tokio::process::Child,
     log: NamedTempFile,
@@ -67,7 +68,7 @@ async fn sighup_stops_gracefully_and_never_forces_exit() {
 }
 
 #[tokio::test]
-async fn nohup_ignores_sighup_but_not_a_second_sigterm() {
+async fn node_under_nohup_ignores_sighup_but_not_a_second_sigterm() {
     let node = Wrapped::start("nohup", "60000").await;
     node.signal(Signal::SIGHUP);
     node.signal(Signal::SIGTERM);

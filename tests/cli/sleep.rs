@@ -55,7 +55,7 @@ async fn visit(node: &Node, input: Value) -> (String, Value) {
     visited
 }
 
-/// Returns the room's id, its number of visits, and whether it had a timer.
+/// Joins a room and leaves again. Returns the room's id, its number of visits, and whether it had a timer.
 async fn join_and_leave(node: &Node, input: Value) -> (String, Value) {
     let client = Client::connect(&node.gateway).await.expect("connected");
     let (mut client, place) = client.join_with(input).await.expect("a seat");
@@ -116,7 +116,7 @@ async fn room_list_finds_named_rooms_by_type_and_key() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the release before the last"]
-async fn node_before_last_release_blocks_sleep_and_named_rooms() {
+async fn node_older_than_last_release_disables_sleep_and_named_rooms() {
     let mut cluster = Cluster::new(3, &["--lease-ms", "60000"]);
     cluster.nodes[0].program = Some(Release::BeforeLast.program());
     for node in &mut cluster.nodes[1..] {

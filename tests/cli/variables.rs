@@ -78,7 +78,7 @@ async fn an_existing_node_keeps_its_directory_and_token() {
 }
 
 #[tokio::test]
-async fn ignored_and_suspicious_settings_log_warnings() {
+async fn node_warns_about_ignored_and_suspicious_settings() {
     let folder = tempfile::tempdir().expect("a folder");
     let (config, key) = (folder.path().join("node.toml"), folder.path().join("key"));
     fs::write(&key, "JWT_SECRET=sesame-sesame-sesame-sesame-sesame").expect("written");

@@ -40,7 +40,7 @@ impl Scripted {
 struct Connection(WebSocketStream<TcpStream>);
 
 impl Connection {
-    /// The next packet.
+    /// Receives the next packet from the client.
     async fn heard(&mut self) -> Value {
         loop {
             let message = timeout(DEADLINE, self.0.next()).await.expect("in time").expect("open").expect("a message");
@@ -257,7 +257,7 @@ async fn client_reconnects_by_token_on_another_server() {
     assert_eq!(event(&mut events).await, Event::Redirected { address: third_address });
     assert_eq!(event(&mut events).await, Event::Reconnected);
 
-    // The room moves back while the player is in it.
+    // Simulate a migration while the player is in the room.
     let moved = json!({
         "address": second_address, "roomType": "arena", "roomId": "arena-1", "sessionToken": "token"
     });
@@ -286,7 +286,7 @@ async fn expired_session_closes_the_client_with_a_reason() {
 }
 
 #[tokio::test]
-async fn client_obeys_can_reconnect_in_left_message() {
+async fn removed_client_reconnects_only_if_the_server_allows_it() {
     let server = Scripted::start().await;
     let ((client, mut events), mut connection) = connect(&[&server]).await;
     let left = |goes_on: bool| {
@@ -372,7 +372,7 @@ async fn rate_limited_leave_is_retried() {
 }
 
 #[tokio::test]
-async fn shared_and_own_state_update_atomically() {
+async fn shared_and_private_state_are_updated_atomically() {
     let server = Scripted::start().await;
     let ((client, mut events), mut connection) = connect(&[&server]).await;
     let (joined, _) = tokio::join!(client.join(arena()), connection.seat("JoinRoom"));

@@ -83,7 +83,7 @@ async fn custom_certificates_secure_peers_and_players() {
     assert!(said.lines().any(|line| line.contains("refuse")), "it says who refuses it: {said}");
 }
 
-/// Waits until both sockets of each node have reloaded their certificates `times` times.
+/// Waits until every node has reloaded the certificates of its Raft and relay sockets `times` times.
 async fn until_reloaded(nodes: &[Node], times: usize) {
     for node in nodes {
         until(&format!("{} to take up its files", node.server_id), || async {

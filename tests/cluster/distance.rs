@@ -57,7 +57,7 @@ async fn short_lease_warning_appears_in_log_and_readyz() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn loser_of_a_last_seat_race_gets_another_room() {
+async fn player_who_loses_the_race_for_the_last_seat_gets_another_room() {
     let (mut cluster, _network) = Cluster::far_apart(3, ROUND_TRIP, &["--room", "arena=relay,max_players=2"]).await;
     cluster.start().await;
     let (_host, place) = plain(&cluster.any().gateway).await;

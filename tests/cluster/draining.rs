@@ -78,7 +78,7 @@ async fn drain_moves_all_rooms_and_redirects_players() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leave_moves_rooms_and_removes_the_member() {
+async fn leave_command_migrates_rooms_and_removes_the_member() {
     let mut cluster = Cluster::started(3, &["--room", "arena=relay,max_players=1,reconnect_grace_ms=30000"]).await;
     let place = cluster.leader().await;
     let player = played(&cluster.nodes[place], 7).await;

@@ -1,4 +1,4 @@
-//! Fast failover on Raft. The leases outlast the tests, so only witnesses can end a registration.
+//! Fast failover on Raft. The leases outlast the tests, so only witnesses can detect that a server has died.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -132,7 +132,7 @@ async fn node_has_no_witnesses_while_behind_a_proxy() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn witness_port_in_use_is_logged_but_not_fatal() {
+async fn failure_to_bind_the_witness_port_is_logged_but_not_fatal() {
     let address = free_address();
     let _taken = TcpListener::bind(address).await.expect("a free port");
     let arguments = ["--fast-failover", "--relay", &address.to_string(), "--bootstrap-expect", "1"];
@@ -144,7 +144,7 @@ async fn witness_port_in_use_is_logged_but_not_fatal() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
 async fn fast_failover_is_compatible_with_last_release() {
-    // The current build runs on the victim in the first round, and on one witness in the second.
+    // Only one node runs the current build: first the node that is killed, then one of its witnesses.
     for older in [[1, 2], [0, 1]] {
         let mut cluster = Cluster::new(3, &ARGUMENTS);
         for place in older {
@@ -155,10 +155,10 @@ async fn fast_failover_is_compatible_with_last_release() {
     }
 }
 
-/// The older voter runs without fast failover.
+/// One voter runs an older release, without fast failover.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the release before the last"]
-async fn fast_failover_tolerates_voter_before_last_release() {
+async fn fast_failover_tolerates_a_voter_older_than_last_release() {
     let mut cluster = Cluster::new(3, &ARGUMENTS[..8]);
     let mut older = cluster.another("older");
     older.program = Some(Release::BeforeLast.program());

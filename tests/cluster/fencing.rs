@@ -44,7 +44,7 @@ async fn taken_over(cluster: &Cluster, old: &str, places: &[Place]) -> BTreeMap<
     .await
 }
 
-/// Reads up to the next `$redirect`. Returns the beats received before it, and its payload.
+/// Reads until the next `$redirect`. Returns the tick messages received so far and the redirect's payload.
 async fn until_redirected(player: &mut Player) -> (Vec<Value>, Value) {
     let mut beats = Vec::new();
     loop {

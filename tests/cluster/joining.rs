@@ -21,7 +21,7 @@ async fn registered(cluster: &Cluster) -> Result<BTreeMap<String, usize>, String
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn concurrent_joins_fill_rooms_exactly() {
+async fn concurrent_joins_fill_every_room_without_overfilling() {
     let cluster = Cluster::started(3, &["--lease-ms", "60000", "--room", "arena=relay,max_players=4"]).await;
     let mut joins = crowd(&cluster.gateways(), PLAYERS);
     let mut players = Vec::new();
@@ -96,7 +96,7 @@ async fn joins_succeed_or_fail_cleanly_on_leader_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn join_and_reconnect_redirect_to_the_owner() {
+async fn joins_and_reconnects_are_redirected_to_the_room_owner() {
     let cluster = Cluster::started(3, &["--room", "arena=relay,max_players=4"]).await;
     let (mut first, room) = Player::join(&cluster.nodes[0].gateway, "arena").await.expect("the first player");
     first.say("$set", json!({ "key": "score", "value": 7 })).await.expect("a connection");

@@ -49,7 +49,7 @@ pub(crate) struct Line {
 /// The event that a journal entry records.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Deed {
-    /// The room was restored here.
+    /// The room was restored on the server that wrote the entry.
     Restored,
     /// The room ticked.
     Beat,
@@ -195,7 +195,7 @@ async fn write_for_ever(adapter: Arc<dyn DistributedAdapter>, manager: Distribut
 }
 
 struct View {
-    /// `None` on Redis.
+    /// The Raft adapter; `None` if the backend is Redis.
     raft: Option<Arc<RaftAdapter>>,
     manager: DistributedRoomManager,
 }

@@ -86,7 +86,7 @@ impl Drop for Prometheus {
 async fn generate_metrics(cluster: &Cluster) {
     let (_player, place) = seated(&cluster.nodes[0], 1).await;
     for node in &cluster.nodes[..2] {
-        // At least one of the two players is relayed. Only one message in 64 is timed.
+        // At least one of the two players is relayed. The latency metric samples only one message in 64.
         let player = Player::connect(&node.gateway).await.expect("a connection");
         let (mut player, _) = player.join_with(json!({ "roomId": place.room_id })).await.expect("a seat");
         for number in 0..65 {
@@ -137,7 +137,7 @@ async fn prometheus_evaluates_every_alert_and_panel() {
     let metrics = expressions.iter().flat_map(|expression| expression.split(word));
     let metrics: BTreeSet<_> = metrics.filter(|name| name.starts_with("roomraft_")).collect();
     assert!(metrics.len() > 5, "{metrics:?}");
-    // These nodes have no certificate files; `tests/cli/pem_files.rs` checks those metrics.
+    // Skip the certificate metrics: these nodes have no certificate files. `tests/cli/pem_files.rs` covers them.
     for metric in metrics.into_iter().filter(|name| !name.starts_with("roomraft_certificate_")) {
         assert_eq!(prometheus.shows(metric).await, Ok(true), "an alert waits for what does not exist: {metric}");
     }

@@ -1,10 +1,10 @@
-//! With a low open-file limit, listeners leave descriptors for storage, and exhaustion is reported as such.
+//! Tests a low open-file limit: listeners leave descriptors for storage, and running out produces a clear error.
 
 use serde_json::json;
 use test_support::{player::Player, process::Cluster, wait::until};
 use tokio::net::TcpStream;
 
-/// A node that takes frequent room and Raft snapshots. Both need new files.
+/// Creates a one-node cluster that takes frequent room snapshots and Raft snapshots, so it keeps opening new files.
 fn alone(open_files: u32) -> Cluster {
     let arguments = ["--bootstrap-expect", "1", "--snapshot-log-bytes", "65536", "--snapshot-interval-ms", "50"];
     let mut cluster = Cluster::new(1, &arguments);
@@ -22,7 +22,7 @@ async fn idle_connections(address: &str, count: usize) -> Vec<TcpStream> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn idle_connections_do_not_starve_disk_or_readyz() {
+async fn idle_connections_leave_descriptors_for_storage_and_health_checks() {
     let mut cluster = alone(256);
     cluster.start().await;
     let node = cluster.any();

@@ -12,7 +12,7 @@ use test_support::{
 
 use crate::relay::{comes_back, saved, seated};
 
-/// Frequent snapshots, and a reconnect grace period longer than the test.
+/// Node flags that set frequent snapshots and a reconnect grace period longer than the test.
 const ARGUMENTS: [&str; 4] =
     ["--snapshot-interval-ms", "100", "--room", "arena=relay,max_players=1,reconnect_grace_ms=60000"];
 

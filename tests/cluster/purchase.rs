@@ -1,4 +1,4 @@
-//! A shop room saves each purchase before confirming it. One of its three servers is then killed.
+//! Tests that a purchase, which a shop room saves before confirming, survives when one of three servers is killed.
 
 use std::{
     env,

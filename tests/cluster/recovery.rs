@@ -36,12 +36,12 @@ pub(crate) fn done(told: Ended) -> String {
     told.stdout
 }
 
-/// A cluster with some rooms whose state is saved, and their players.
+/// Starts a cluster, fills some rooms and waits until they are saved. Returns the cluster and the players.
 async fn played() -> (Cluster, Vec<(Player, Place)>) {
     let cluster = Cluster::started(3, &ROOM).await;
     let mut players = Vec::new();
     for number in 0..6 {
-        // Each room has two players, and the second overwrites the first one's number.
+        // Each room gets two players. The second player overwrites the number that the first stored in the state.
         players.push(seated(&cluster.nodes[number / 2], number).await);
     }
     for seat in players.iter_mut().skip(1).step_by(2) {
@@ -111,7 +111,7 @@ async fn cluster_recovers_from_one_surviving_node() {
     let busy = command(&cluster, &["recover", "--data-dir", text(&folder), "--yes"]).await;
     assert!(busy.code == Some(1) && busy.stderr.contains("used by another process"), "{}", busy.stderr);
     cluster.nodes[0].kill();
-    // The survivor misses these commands.
+    // Make changes that the node later used for recovery never receives.
     cluster.leader().await;
     let lost = until("a room of the remaining majority", || Player::join(&cluster.nodes[1].gateway, "arena")).await;
     let lost_epoch = epochs(&cluster.nodes[1]).await.into_iter().max().expect("rooms");

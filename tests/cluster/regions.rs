@@ -12,7 +12,7 @@ use test_support::{player::Player, process::Cluster, wait::until};
 /// Locations of `s1`, `s2` and `s3`: Frankfurt, Tokyo and Ashburn.
 const PLACES: [(&str, &str); 3] = [("europe", "50.11,8.68"), ("asia", "35.68,139.77"), ("america", "39.04,-77.49")];
 
-/// Three servers in three regions; each runs `capacity` rooms of one seat.
+/// Starts three servers in three regions. Each server can run `capacity` one-seat rooms.
 async fn continents(capacity: &str) -> Cluster {
     let common =
         ["--lease-ms", "8000", "--strategy", "geo", "--capacity", capacity, "--room", "arena=relay,max_players=1"];

@@ -19,7 +19,7 @@ pub(crate) async fn seated(node: &Node, number: usize) -> (Player, Place) {
 pub(crate) async fn saved(node: &Node, (player, place): &mut (Player, Place)) {
     let before = until("a first snapshot", || node.snapshot_version(&place.room_id)).await;
     for stir in 0.. {
-        // A room is saved when it has changed.
+        // Change the state, because only changed rooms are saved.
         player.say("$set", json!({ "key": "stir", "value": stir })).await.expect("a connection");
         player.heard("$state").await.expect("an acknowledged write");
         if node.snapshot_version(&place.room_id).await.expect("a snapshot") >= before + 2 {

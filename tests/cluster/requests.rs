@@ -1,4 +1,4 @@
-//! A payment goes from a player to its shop and from there to the bank exactly once, while their servers are killed.
+//! Tests that each payment passes from a player through a shop room to a bank room exactly once, despite crashes.
 
 use std::{
     sync::atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -89,7 +89,7 @@ async fn pay_through_kill(client: &Client, cluster: &mut Cluster, room: &str) ->
     tokio::join!(join_all((0..4).map(pay)), kill).0.concat()
 }
 
-/// Waits for 10 more answers, which is more than can be in flight.
+/// Waits for 10 more responses. Fewer than 10 requests are in flight, so at least one new request must succeed.
 async fn more_answers(answered: &AtomicUsize) {
     let wanted = answered.load(Ordering::SeqCst) + 10;
     until("more answers", async || if answered.load(Ordering::SeqCst) >= wanted { Ok(()) } else { Err(wanted) }).await;

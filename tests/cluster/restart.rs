@@ -91,7 +91,7 @@ async fn full_restart_restores_saved_rooms_and_players() {
     let mut cluster = Cluster::started(3, &["--snapshot-interval-ms", "100", "--room", room]).await;
     let mut players = Vec::new();
     for number in 0..12 {
-        // Each room has two players, and the second overwrites the first one's number.
+        // Each room gets two players. The second player overwrites the number that the first stored in the state.
         players.push(seated(&cluster.nodes[number / 2 % 3], number).await);
     }
     for (number, seat) in players.iter_mut().enumerate() {

@@ -27,7 +27,7 @@ async fn in_saved_room(node: &Node) -> (Client, Events, String) {
     (client, events, host.1.room_id)
 }
 
-/// How many rollbacks the client reports until it has reconnected and has a state again.
+/// Counts the rollbacks that the client reports until it has reconnected and received a state.
 async fn rollbacks_of_client(events: &mut Events) -> usize {
     let (mut rollbacks, mut is_back) = (0, false);
     loop {

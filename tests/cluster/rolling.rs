@@ -109,13 +109,13 @@ async fn rolling_restart_loses_no_rooms_players_or_writes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
-async fn update_and_rollback_work_from_last_release() {
+async fn cluster_on_last_release_can_upgrade_and_roll_back() {
     updated_twice(Release::Last).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the release before the last"]
-async fn update_and_rollback_work_from_before_last_release() {
+async fn cluster_older_than_last_release_can_upgrade_and_roll_back() {
     updated_twice(Release::BeforeLast).await;
 }
 

@@ -14,7 +14,7 @@ use crate::relay::{comes_back, seated};
 const OLD: &str = "the secret that has leaked";
 const NEW: &str = "a secret that nobody else knows";
 
-/// Writes the secret file, and waits until both sockets of each node use certificates derived from it.
+/// Writes the secret file, and waits until every node's Raft and relay sockets use the new secret.
 async fn change(cluster: &Cluster, secret: &str, times: usize) {
     fs::write(cluster.folder.path().join("secret"), secret).expect("written");
     for node in &cluster.nodes {
@@ -34,7 +34,7 @@ async fn registrations(cluster: &Cluster) -> Vec<Value> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn secret_rotation_keeps_players_connected() {
-    // The players answer no pings while the secret changes.
+    // Use a long ping interval, because the test players do not answer pings during the rotation.
     let mut cluster =
         Cluster::new(3, &["--lease-ms", "60000", "--ping-interval-ms", "60000", "--room", "arena=relay,max_players=1"]);
     fs::write(cluster.folder.path().join("secret"), OLD).expect("written");

@@ -48,7 +48,7 @@ async fn session_resumes_on_any_server_after_failover() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn absent_player_leaves_once_after_the_grace_period() {
+async fn absent_player_is_removed_exactly_once_after_the_grace_period() {
     let mut cluster = metronome::cluster().await;
     let victim = cluster.follower().await;
     let players = seated(&cluster, victim, 2).await;

@@ -89,7 +89,7 @@ async fn node_with_a_hung_disk_exits_within_25_seconds() {
     cluster.nodes[0].failpoints = "log::flush=20*off->sleep(600000)".to_owned();
     cluster.start().await;
     let node = &mut cluster.nodes[0];
-    // Each join needs a flush.
+    // Trigger log flushes by joining players.
     let mut players = Vec::new();
     until("the disk hangs", async || {
         players.push(timeout(Duration::from_millis(500), Player::join(&node.gateway, "relay")).await);

@@ -7,7 +7,7 @@ use test_support::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn room_keeps_its_last_move_after_a_leader_crash() {
+async fn room_keeps_its_latest_state_change_after_a_leader_crash() {
     let mut cluster = Cluster::started(3, &ARENA).await;
     let leader = cluster.leader().await;
     a_kill_loses_no_copied_move(&mut cluster, leader, (leader + 1) % 3).await;
@@ -47,7 +47,7 @@ async fn copies_tolerate_a_node_from_before_last_release() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
-async fn copy_fetch_is_compatible_with_last_release() {
+async fn fetching_a_standby_copy_is_compatible_with_last_release() {
     // Id hashing makes node 2 the standby of node 0. Disable failover there, so that node 1 must fetch the copy.
     let (taker, standby) = (1, 2);
     for older in [taker, standby] {

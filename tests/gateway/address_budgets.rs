@@ -11,7 +11,7 @@ use super::{
 const GREEDY: &str = "192.0.2.1";
 const OTHER: &str = "192.0.2.2";
 
-/// A server with a low `connections_per_address`, so that the limits derived from it are at their minimum.
+/// Starts a server with minimal per-address limits, by setting a low `connections_per_address`.
 async fn server() -> Server {
     let trusted_proxies = vec!["127.0.0.1".parse().expect("a range")];
     limited(GatewayConfig { trusted_proxies, connections_per_address: 100, ..GatewayConfig::default() }).await

@@ -83,7 +83,7 @@ async fn rejoin_through_another_server_replaces_the_seat() {
 }
 
 #[tokio::test]
-async fn second_tab_joining_sends_left_to_the_first() {
+async fn first_tab_is_notified_when_a_second_tab_takes_its_seat() {
     let server = guarded().await;
     let mut first = Raw::open(&server, "/play?token=let-in-ada").await.expect("let in");
     let seat = first.call("JoinRoom", json!({ "roomType": RELAY })).await[2].clone();
@@ -124,7 +124,7 @@ async fn user_can_spectate_and_play_in_separate_tabs() {
 }
 
 #[tokio::test]
-async fn reject_policy_still_allows_reconnects() {
+async fn reconnect_works_even_if_duplicate_joins_are_rejected() {
     let policy = DuplicateJoinPolicy::Reject;
     let strict = builder(MemoryAdapter::default(), "strict").authentication(Guard).duplicate_join_policy(policy);
     let server = run(strict).await;

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 
 /// Relay rooms with 4 seats and a reconnect grace period.
 pub(crate) const RELAY: &str = "relay";
-/// Like [`RELAY`], with 2 seats.
+/// A room type like [`RELAY`], but with 2 seats.
 pub(crate) const DUEL: &str = "duel";
 /// Relay rooms without a reconnect grace period.
 pub(crate) const FLEETING: &str = "fleeting";
@@ -29,7 +29,7 @@ pub(crate) const BROKEN: &str = "broken";
 /// Rooms that broadcast `tick` at the server's tick rate.
 pub(crate) const CLOCKWORK: &str = "clockwork";
 
-/// Rooms that check that each player's sequence numbers arrive once and in order. Their state survives migration.
+/// A room type that verifies that each player's sequence numbers arrive once and in order, even across migrations.
 pub(crate) const LEDGER: &str = "ledger";
 
 struct Broken;
@@ -146,7 +146,7 @@ pub(crate) fn relay() -> RelayOptions {
     RelayOptions::new(([127, 0, 0, 1], 0).into(), ClusterSecurity::Secret(SECRET.clone()))
 }
 
-/// Three servers `a`, `b` and `c` of one cluster that relay players.
+/// Starts a cluster of three servers, `a`, `b` and `c`, with relaying enabled.
 pub(crate) async fn relaying() -> [Server; 3] {
     let memory = MemoryAdapter::default();
     let gateway = GatewayConfig { packets_per_second: 100_000, packets_burst: 100_000, ..GatewayConfig::default() };

@@ -80,7 +80,7 @@ async fn malformed_json_gets_an_error_response() {
 }
 
 #[tokio::test]
-async fn token_allows_lone_surrogates_except_in_sub() {
+async fn token_may_contain_lone_surrogates_except_in_its_subject() {
     const SECRET: &str = "a secret of the game's own accounts";
     let login = async |claims: &str| {
         let signed = [r#"{"alg":"HS256"}"#, claims].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");

@@ -22,7 +22,7 @@ async fn documented_exchanges_match_the_server() {
 }
 
 #[tokio::test]
-async fn documented_room_requests_match_the_server() {
+async fn server_answers_room_requests_as_documented() {
     let server = alone().await;
     with_shops(&server).await;
     let lines = page::play(&[address(&server)], "json").await.unwrap_or_else(|problem| panic!("{problem}"));

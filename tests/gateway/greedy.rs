@@ -52,7 +52,7 @@ async fn deeply_nested_player_data_is_rejected() {
     server.manager().save_snapshot(room.id()).await.expect("it can be saved");
 }
 
-/// `serde_json` parses the string under this key as JSON, which would bypass all limits.
+/// `serde_json` has a private key whose string value it parses as JSON. Accepting that key would bypass all limits.
 #[tokio::test]
 async fn serde_json_raw_value_key_is_rejected() {
     let server = alone().await;

@@ -91,7 +91,7 @@ async fn null_origin_is_subject_to_the_allow_list() {
     }
 }
 
-/// Rejects every connection, with its `Cookie` header as the reason.
+/// An authenticator that rejects every connection, and returns the request's `Cookie` header as the reason.
 #[derive(Debug)]
 struct EchoCookies;
 

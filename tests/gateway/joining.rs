@@ -63,7 +63,7 @@ async fn a_second_join_leaves_the_first_room() {
 }
 
 #[tokio::test]
-async fn reject_policy_refuses_a_second_join() {
+async fn second_join_fails_under_the_reject_policy() {
     let policy = DuplicateJoinPolicy::Reject;
     let server = run(builder(MemoryAdapter::default(), "strict").duplicate_join_policy(policy)).await;
     let (mut ada, first) = Player::join(&address(&server), RELAY).await.expect("a seat");

@@ -69,7 +69,7 @@ async fn packet_rate_limit_rejects_without_disconnecting() {
 }
 
 #[tokio::test]
-async fn byte_rate_limit_delays_reads_and_sends_busy() {
+async fn exceeding_the_byte_rate_delays_reading_and_sends_a_busy_notice() {
     let server = limited(GatewayConfig {
         packets_per_second: 32,
         message_bytes_max: 64 * 1024,
@@ -125,7 +125,7 @@ async fn send_queue_overflow_drops_only_the_slow_player() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_reader_gets_messages_intact_and_in_order() {
-    /// Larger than the kernel's socket buffer, to force partial writes.
+    /// A message size that exceeds the kernel's socket buffer, to force partial writes.
     const LARGE: usize = 900 * 1024;
     let config = GatewayConfig { send_queue_bytes: 256 * 1024 * 1024, ..GatewayConfig::default() };
     let server = limited(config).await;

@@ -26,7 +26,7 @@ use crate::{
 
 const SNAPSHOT_BYTES_MAX: usize = 1024 * 1024;
 
-/// An optional login. A token is the profile as JSON, with the player's id in `sub`.
+/// An authenticator that makes login optional. It parses the token as a JSON profile, with the player id in `sub`.
 #[derive(Debug)]
 pub(crate) struct AnyProfile;
 
@@ -122,8 +122,8 @@ async fn move_to(to: &Server, from: &Server, room: &RoomHandle) -> RoomHandle {
     to.manager().room(room.id()).expect("it runs there")
 }
 
-/// The players are away during the move, so only the snapshot has their logins.
-async fn logins_arrive_and_move_with_the_room(adapters: [Arc<dyn DistributedAdapter>; 2]) {
+/// The players are disconnected during the migration, so their logins can only come from the snapshot.
+async fn room_receives_logins_and_keeps_them_after_migration(adapters: [Arc<dyn DistributedAdapter>; 2]) {
     let [a, b] = pair(adapters).await;
     let room = hall(&a, 0).await;
     let mut expected = Vec::new();
@@ -151,7 +151,7 @@ async fn logins_arrive_and_move_with_the_room(adapters: [Arc<dyn DistributedAdap
     assert_known(&moved);
 }
 
-on_every_backend!(logins_arrive_and_move_with_the_room);
+on_every_backend!(room_receives_logins_and_keeps_them_after_migration);
 
 #[tokio::test]
 async fn standby_copy_preserves_logins_across_a_crash() {
@@ -181,7 +181,7 @@ async fn standby_copy_preserves_logins_across_a_crash() {
 #[cfg(feature = "cli")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the release before the last"]
-async fn redis_node_before_last_release_yields_unknown_login() {
+async fn login_is_unknown_via_a_redis_node_older_than_last_release() {
     use roomraft::redis::{RedisAdapter, RedisOptions};
 
     use test_support::{process::Node, redis::RedisServer, releases::Release};
@@ -249,7 +249,7 @@ impl Room for Backstage {
 }
 
 #[test]
-fn login_as_errors_name_the_cause() {
+fn failure_to_deserialize_a_login_reports_the_cause() {
     let mut room = TestRoom::<Backstage>::new().strict();
     assert!(room.try_join("eve", profile("eve")).is_err_and(|error| error.to_string().contains("needs a login")));
     for (login, words) in [

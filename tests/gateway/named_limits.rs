@@ -64,7 +64,7 @@ async fn an_oversize_request_is_not_retried() {
 }
 
 #[tokio::test]
-async fn oversized_state_closes_the_client_with_too_large() {
+async fn oversized_state_closes_the_client_with_a_size_error() {
     let server = alone().await;
     let (mut host, _) = Player::join(&address(&server), RELAY).await.expect("a seat");
     let config = ClientConfig { message_bytes_max: 500, connect_timeout: DEADLINE, ..ClientConfig::default() };
@@ -87,7 +87,7 @@ async fn oversized_state_closes_the_client_with_too_large() {
 }
 
 #[tokio::test]
-async fn client_pages_through_an_oversized_room_list() {
+async fn client_fetches_an_oversized_room_list_in_pages() {
     let server = alone().await;
     let mut hosts = Vec::new();
     for number in 0..70 {

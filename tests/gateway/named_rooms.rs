@@ -66,7 +66,7 @@ async fn start(builder: ServerBuilder, has_guilds: bool) -> Server {
     server
 }
 
-/// Joins, and returns the connection and the room's welcome.
+/// Joins the room named `key`. Returns the connection and the room's welcome message.
 async fn visit(server: &Server, key: &str, profile: Option<Value>) -> Result<(Client, Value), String> {
     let mut client = Client::connect(&address(server)).await.expect("connected");
     if let Some(profile) = profile {
@@ -97,7 +97,7 @@ async fn unicode_equivalent_keys_share_one_room([first, second]: [Arc<dyn Distri
 on_every_backend!(unicode_equivalent_keys_share_one_room);
 
 #[tokio::test]
-async fn check_create_sees_the_login_through_any_gateway() {
+async fn room_creation_check_receives_the_login_through_any_gateway() {
     let memory = MemoryAdapter::default();
     let (host, gateway) = (start(on(Arc::new(memory.sibling())), true).await, start(on(Arc::new(memory)), false).await);
     for (server, key) in [(&host, "royal-1"), (&gateway, "royal-2")] {

@@ -52,7 +52,7 @@ async fn only_online_public_servers_are_announced() {
 }
 
 #[tokio::test]
-async fn redirect_never_disables_address_announcements() {
+async fn server_with_redirects_disabled_announces_no_addresses() {
     let memory = MemoryAdapter::default();
     let usual = run(public(&memory, "usual").relay(relay())).await;
     let config = GatewayConfig { redirect: RedirectPolicy::Never, ..GatewayConfig::default() };

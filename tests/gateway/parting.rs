@@ -46,7 +46,8 @@ impl RoomHooks for Witness {
     }
 }
 
-/// A player sends `sell` and runs `go` while the room migrates from `a` to `b`. The journal must become `expected`.
+/// Migrates a room while a player sends `sell` and then departs by calling `go`. Asserts that the room's journal
+/// becomes `expected`.
 async fn assert_journal(of_a: bool, go: impl AsyncFnOnce(Raw, &Server), expected: &[&str]) {
     let (memory, witness) =
         (MemoryAdapter::default(), Witness { journal: Arc::default(), gate: Arc::new(Semaphore::new(0)) });
@@ -89,17 +90,17 @@ async fn leave(mut bob: Raw, _: &Server) {
 }
 
 #[tokio::test]
-async fn message_before_leave_survives_migration() {
+async fn migration_keeps_message_sent_before_leaving() {
     Box::pin(assert_journal(true, leave, &["wait", "sell", "left"])).await;
 }
 
 #[tokio::test]
-async fn relayed_message_before_leave_survives_migration() {
+async fn migration_keeps_relayed_message_sent_before_leaving() {
     Box::pin(assert_journal(false, leave, &["wait", "sell", "left"])).await;
 }
 
 #[tokio::test]
-async fn message_before_disconnect_survives_migration() {
+async fn migration_keeps_message_sent_before_disconnecting() {
     let hang_up = async |bob: Raw, gateway: &Server| {
         drop(bob);
         until("the end of its connection", async || match gateway.connections() {

@@ -107,7 +107,7 @@ fn generated<S: Strategy>(strategy: &S) -> Vec<S::Value> {
     (0..AT_ONCE).map(|_| strategy.new_tree(&mut runner).expect("a value").current()).collect()
 }
 
-/// `None` if the gateway has refused the input.
+/// Returns the call's result, or `None` if the gateway rejected the input as invalid. Panics on any other error.
 fn accepted<T>(outcome: Result<T, CallError>, input: &Value) -> Option<T> {
     outcome.inspect_err(|error| assert_eq!(error.code(), "INVALID_REQUEST", "{input}: {error:?}")).ok()
 }
@@ -136,7 +136,7 @@ async fn visit_room(gateway: &Server, (sent, round_trips, message): (Value, Valu
 on_every_backend!(accepted_input_is_forwarded_unchanged);
 async fn accepted_input_is_forwarded_unchanged([first, second]: [Arc<dyn DistributedAdapter>; 2]) {
     let start = async |adapter, name: &str| {
-        // Matches that nobody joins occupy capacity for a minute.
+        // Use a large capacity, because a match that nobody joins keeps its room for a minute.
         let options =
             ManagerOptions { server_id: name.parse().expect("a name"), capacity: 100_000, ..ManagerOptions::default() };
         let builder = builder(MemoryAdapter::default(), name).adapter(adapter).distributed(options).relay(relay());

@@ -16,7 +16,7 @@ use crate::backends::on_every_backend;
 
 type Adapters = [Arc<dyn DistributedAdapter>; 2];
 
-/// Two servers with rooms for four players, of the type `quad`.
+/// Starts two servers that serve the four-player room type `quad`.
 async fn start(adapters: &Adapters, strategy: Strategy) -> [DistributedRoomManager; 2] {
     let [a, b] = [("a", &adapters[0]), ("b", &adapters[1])].map(|(name, adapter)| {
         let router = Arc::new(LoadBalancedRouter::new(strategy).prefer_local(false));
@@ -42,7 +42,8 @@ async fn join_any(manager: &DistributedRoomManager, number: usize) -> JoinOutcom
     manager.join_or_create(&"quad".parse().expect("a type"), id, connection, Value::Null).await.expect("a seat")
 }
 
-/// Returns how many of 20 new rooms the server gets through which all players join, `at_once` at a time.
+/// Fills 20 new rooms by joining through one server, `at_once` players at a time. Returns how many of the rooms that
+/// server owns.
 async fn own_share(adapters: &Adapters, strategy: Strategy, at_once: usize) -> usize {
     let [a, _b] = start(adapters, strategy).await;
     stream::iter(0..80).map(|number| join_any(&a, number)).buffer_unordered(at_once).count().await;
@@ -51,31 +52,31 @@ async fn own_share(adapters: &Adapters, strategy: Strategy, at_once: usize) -> u
     rooms.iter().filter(|room| room.server_id.as_ref() == Some(&a.options().server_id)).count()
 }
 
-on_every_backend!(round_robin_alternates_by_room);
-async fn round_robin_alternates_by_room(adapters: Adapters) {
+on_every_backend!(round_robin_places_each_new_room_on_the_next_server);
+async fn round_robin_places_each_new_room_on_the_next_server(adapters: Adapters) {
     assert_eq!(own_share(&adapters, Strategy::RoundRobin, 1).await, 10);
 }
 
-on_every_backend!(least_rooms_counts_rooms_just_created);
-async fn least_rooms_counts_rooms_just_created(adapters: Adapters) {
+on_every_backend!(least_rooms_strategy_includes_newly_created_rooms);
+async fn least_rooms_strategy_includes_newly_created_rooms(adapters: Adapters) {
     assert_eq!(own_share(&adapters, Strategy::LeastRooms, 1).await, 10);
 }
 
-// Concurrent joins can reach the registry in another order than they were planned in, so the spread is not exact.
-on_every_backend!(round_robin_spreads_a_burst);
-async fn round_robin_spreads_a_burst(adapters: Adapters) {
+// Concurrent joins can reach the registry out of order, so the rooms are not spread exactly evenly.
+on_every_backend!(round_robin_spreads_concurrent_joins_over_servers);
+async fn round_robin_spreads_concurrent_joins_over_servers(adapters: Adapters) {
     let share = own_share(&adapters, Strategy::RoundRobin, 80).await;
     assert!((3..=17).contains(&share), "{share} of 20");
 }
 
-on_every_backend!(least_rooms_spreads_a_burst);
-async fn least_rooms_spreads_a_burst(adapters: Adapters) {
+on_every_backend!(least_rooms_strategy_spreads_concurrent_joins_over_servers);
+async fn least_rooms_strategy_spreads_concurrent_joins_over_servers(adapters: Adapters) {
     let share = own_share(&adapters, Strategy::LeastRooms, 80).await;
     assert!((3..=17).contains(&share), "{share} of 20");
 }
 
-on_every_backend!(a_redirect_followed_by_room_id_takes_one_seat);
-async fn a_redirect_followed_by_room_id_takes_one_seat(adapters: Adapters) {
+on_every_backend!(joining_by_room_id_after_a_redirect_takes_only_one_seat);
+async fn joining_by_room_id_after_a_redirect_takes_only_one_seat(adapters: Adapters) {
     let [owner, other] = start(&adapters, Strategy::LeastRooms).await;
     let room = owner.create(&"quad".parse().expect("a type"), Value::Null).await.expect("a room");
     for number in 1..=4 {

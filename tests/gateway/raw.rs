@@ -19,9 +19,9 @@ use tokio_tungstenite::{
 /// How a connection ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Ending {
-    /// With a close frame of this code.
+    /// The server sent a close frame with this code.
     Code(u16),
-    /// Without a close code.
+    /// The connection ended without a close code.
     Silence(String),
 }
 
@@ -65,7 +65,7 @@ impl Raw {
         timeout(DEADLINE, self.socket.next()).await.expect("something in time")
     }
 
-    /// The next packet.
+    /// Receives the next protocol packet as JSON.
     pub(crate) async fn packet(&mut self) -> Value {
         loop {
             match self.next().await {
@@ -108,7 +108,7 @@ pub(crate) fn code(packet: &Value) -> &str {
     packet[2].as_str().expect("a code is text")
 }
 
-/// A text message in `count` fragments of the same content.
+/// Builds a fragmented text message of `count` frames, each containing `content`.
 pub(crate) fn fragments(content: &str, count: usize) -> Vec<Frame> {
     let fragment = |place| {
         let code = OpCode::Data(if place == 0 { Data::Text } else { Data::Continue });

@@ -70,7 +70,7 @@ async fn relay_preserves_order_and_binary_messages() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn redirect_depends_on_policy_client_and_address() {
+async fn policy_and_client_and_address_decide_whether_to_redirect() {
     let memory = MemoryAdapter::default();
     let start = async |name: &str, host: &str, redirect| {
         let distributed = roomraft::room::ManagerOptions {
@@ -202,7 +202,7 @@ async fn players_stay_connected_across_a_room_panic() {
     ann.say("panic", Value::Null).await.expect("connected");
     room.wait_until_ended().await;
     let saved = ledger(&mut bob, Value::Null).await;
-    // A join triggers an automatic save, which may have happened while bob was counting.
+    // A join triggers an automatic save, so the snapshot may include some of Bob's numbers.
     let kept = a.manager().adapter().load_snapshot(room.id()).await.expect("connected").expect("it was saved");
     assert_eq!(saved, kept.state[&bobs.player_id], "it goes on from what was saved");
     assert!(saved[0].as_u64() >= Some(10) && saved[1] == json!([]), "nothing is lost that was saved: {saved}");

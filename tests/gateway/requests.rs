@@ -21,7 +21,7 @@ async fn join(client: &Client, room_type: &str) -> RoomId {
     client.join(JoinOptions::room_type(room_type.parse().expect("a type"))).await.expect("a seat").room_id
 }
 
-/// Defines shops on a running server, and waits until the registry knows that.
+/// Defines the room type `shop` on a running server, and waits until the registry lists the type.
 pub(crate) async fn with_shops(server: &Server) {
     server.room::<Shop>("shop").expect("a valid type");
     until("the type is announced", async || {
@@ -65,7 +65,7 @@ async fn relayed_requests_run_once_during_migration() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn request_errors_distinguish_handled_from_unhandled() {
+async fn error_shows_whether_the_room_handled_the_request() {
     let server = alone().await;
     with_shops(&server).await;
     let client = connected(&server).await;
@@ -96,7 +96,7 @@ async fn request_errors_distinguish_handled_from_unhandled() {
 }
 
 #[tokio::test]
-async fn requests_succeed_before_leave_and_fail_after() {
+async fn requests_succeed_until_the_player_leaves_and_then_fail() {
     let server = alone().await;
     with_shops(&server).await;
     let client = connected(&server).await;

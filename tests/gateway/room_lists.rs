@@ -17,7 +17,7 @@ use crate::{
     cluster::{RELAY, address, alone, builder, relay, run},
 };
 
-/// A client's list: the number of players by room id.
+/// A client that watches the room list, with its current view: the player count by room id.
 struct Watcher(Player, BTreeMap<String, u64>);
 
 impl Watcher {
@@ -80,7 +80,7 @@ async fn filtered_lists_track_rooms_on_other_servers([first, second]: [Arc<dyn D
 on_every_backend!(filtered_lists_track_rooms_on_other_servers);
 
 #[tokio::test]
-async fn watchers_and_filters_share_registry_reads() {
+async fn more_watchers_or_filters_cause_no_extra_registry_reads() {
     let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
     // The test is single-threaded, so a thread-local recorder sees all of the server's metrics.
     let _recording = metrics::set_default_local_recorder(&recorder);
@@ -123,7 +123,7 @@ async fn unknown_room_type_or_field_is_reported() {
     assert_eq!(player.call("WatchRooms", json!({ "limit": 5 })).await, Ok(json!({ "unknownFields": ["limit"] })));
 }
 
-async fn watched_list_converges_to_list_rooms(adapters: [Arc<dyn DistributedAdapter>; 2]) {
+async fn watched_room_list_eventually_equals_the_queried_list(adapters: [Arc<dyn DistributedAdapter>; 2]) {
     let [a, b] = adapters.map(|adapter| {
         let builder = builder(MemoryAdapter::default(), "unused").adapter(adapter).relay(relay());
         Box::pin(run(builder.distributed(ManagerOptions::default())))
@@ -166,4 +166,4 @@ async fn watched_list_converges_to_list_rooms(adapters: [Arc<dyn DistributedAdap
         }
     }
 }
-on_every_backend!(watched_list_converges_to_list_rooms);
+on_every_backend!(watched_room_list_eventually_equals_the_queried_list);

@@ -18,7 +18,7 @@ use super::{
 
 const SCHOOL: &str = "192.0.2.1";
 
-/// Two servers behind a proxy that allow two rooms per address.
+/// Starts two servers that trust a proxy and allow two rooms per client address.
 async fn servers() -> [Server; 2] {
     let memory = MemoryAdapter::default();
     let config =
@@ -49,7 +49,7 @@ async fn enter(server: &Server, address: &str, map: usize) -> Result<Raw, Value>
     if response[0] == 1 { Ok(raw) } else { Err(response) }
 }
 
-/// Matches two players from `address` who never join.
+/// Queues two players from `address` until they are matched. Neither player joins the match.
 async fn abandon_match(server: &Server, address: &str) {
     let pair = [enter(server, address, 0).await, enter(server, address, 0).await];
     for mut raw in pair.map(|raw| raw.expect("a ticket")) {
@@ -65,7 +65,7 @@ fn table(number: usize) -> Value {
 async fn quota_blocks_creating_rooms_but_not_joining() {
     let [a, _b] = servers().await;
     let private = json!({ "roomType": RELAY, "private": true });
-    // The connections end, but the rooms wait for their players.
+    // The connections are dropped, but the rooms remain during the reconnect grace period.
     let (_, first) = join(&a, SCHOOL, private.clone()).await;
     assert_eq!(join(&a, SCHOOL, table(1)).await.1[2]["relayed"], true);
     for new in [private, table(2)] {
@@ -90,7 +90,7 @@ async fn concurrent_joins_cannot_exceed_the_quota() {
 }
 
 #[tokio::test]
-async fn ended_remote_room_frees_its_quota() {
+async fn quota_is_freed_when_a_room_on_another_server_ends() {
     let [a, _b] = servers().await;
     let new = || join(&a, SCHOOL, json!({ "roomType": FLEETING, "private": true, "preferredServerId": "b" }));
     let (first, _second) = (new().await, new().await);

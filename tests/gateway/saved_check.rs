@@ -29,7 +29,7 @@ struct Careful {
     laps: u32,
 }
 
-/// Starts a server, and returns it with the errors that it has logged meanwhile.
+/// Starts a server, and returns it with the errors logged during startup.
 async fn start<R: Room>(memory: &MemoryAdapter, name: &str) -> (Server, String) {
     let log = tempfile::NamedTempFile::new().expect("a file");
     let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::ERROR).with_ansi(false);

@@ -14,7 +14,7 @@ use super::{
 };
 
 #[tokio::test]
-async fn port_zero_registers_the_assigned_port() {
+async fn server_bound_to_port_zero_registers_its_actual_port() {
     let server = alone().await;
     let servers = server.manager().servers().await.expect("a list");
     assert_ne!(server.address().port(), 0);
@@ -45,7 +45,7 @@ async fn wildcard_bind_registers_a_reachable_address() {
 }
 
 #[tokio::test]
-async fn connection_hooks_provide_an_id_for_sending() {
+async fn server_can_send_to_the_connection_id_passed_to_its_hooks() {
     let (heard, mut events) = mpsc::unbounded_channel::<(&str, ConnectionInfo)>();
     let ended = heard.clone();
     let hooked = builder(MemoryAdapter::default(), "hooked")

@@ -54,7 +54,7 @@ async fn start(adapter: Arc<dyn DistributedAdapter>, singles: &[&str]) -> Server
     server
 }
 
-/// Joins, and returns the connection and the room's welcome.
+/// Joins a room. Returns the connection and the room's welcome message.
 async fn visit(server: &Server, input: Value) -> Result<(Client, Value), String> {
     let client = Client::connect(&address(server)).await.expect("connected");
     let (mut client, _) = client.join_with(input).await.map_err(|error| error.code().to_owned())?;

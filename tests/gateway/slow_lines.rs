@@ -1,5 +1,5 @@
-//! Large messages on slow connections. To outlast the ping timeout, each transfer continues until a newer, idle
-//! connection has timed out.
+//! Large messages on slow connections. Each transfer must outlast the ping timeout, so the tests open a second, idle
+//! connection and keep transferring until that one times out.
 
 use std::time::Duration;
 

@@ -12,7 +12,7 @@ enum Input {
     Score,
 }
 
-/// A room for one player of each team.
+/// A room that admits only one player per team.
 #[derive(Default, Serialize, Deserialize)]
 struct Derby {
     teams: BTreeMap<PlayerId, Value>,

@@ -33,7 +33,7 @@ use super::{
     raw::Raw,
 };
 
-/// Larger than the kernel's socket buffer.
+/// A message size that exceeds the kernel's socket buffer, so that the write blocks.
 const BLOCKING_SIZE: usize = 6_000_000;
 /// Sizes near the boundaries of a frame header, a TLS record and the gateway's buffer.
 const SIZES: [usize; 7] = [0, 1, 100, 1_000, 16_370, 65_500, 70_000];
@@ -109,7 +109,7 @@ async fn message_being_written_is_exempt_from_queue_limit() {
     player.assert_alive().await;
 }
 
-/// Keeps its thread busy, for 10 ms or until it is released.
+/// A room that blocks its thread, either for 10 ms or until the test releases it.
 struct Busy(Arc<Mutex<mpsc::Receiver<()>>>);
 
 #[async_trait]

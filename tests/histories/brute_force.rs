@@ -48,7 +48,8 @@ fn fate() -> impl Strategy<Value = Fate> {
     })
 }
 
-/// Applies the calls in order of `moment_ms`. Each known answer is valid unless `lies` is set.
+/// Builds a history by applying the calls in order of `moment_ms`. A call's answer is valid unless its `lies` flag is
+/// set.
 fn play<M: Model>(object: Object, answers: &[Answer], mut made: Vec<(Request, Fate)>) -> Vec<Call> {
     made.sort_by_key(|(_, fate)| fate.moment_ms);
     let mut state = M::default();
@@ -96,7 +97,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn lock_verdicts_match_brute_force(made in made(prop_oneof![
+    fn checker_agrees_with_brute_force_on_locks(made in made(prop_oneof![
         (1_u64..10).prop_map(|ttl_ms| Request::Acquire { ttl_ms }),
         (TOKENS, 1_u64..10).prop_map(|(token, ttl_ms)| Request::Extend { token, ttl_ms }),
         TOKENS.prop_map(|token| Request::Release { token }),
@@ -108,7 +109,7 @@ proptest! {
     }
 
     #[test]
-    fn snapshot_verdicts_match_brute_force(made in made(prop_oneof![
+    fn checker_agrees_with_brute_force_on_snapshots(made in made(prop_oneof![
         VERSIONS.prop_map(|version| Request::Save { version }),
         Just(Request::Load),
         Just(Request::Delete),
@@ -121,7 +122,7 @@ proptest! {
     }
 
     #[test]
-    fn seat_verdicts_match_brute_force(made in made(prop_oneof![
+    fn checker_agrees_with_brute_force_on_seats(made in made(prop_oneof![
         (0_u32..6, any::<bool>()).prop_map(|(seat, joined)| Request::Reserve { seat, joined }),
         (0_u32..6).prop_map(|seat| Request::Join { seat }),
         (0_u32..6).prop_map(|seat| Request::Leave { seat }),

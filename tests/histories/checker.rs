@@ -17,8 +17,8 @@ use crate::history::{Answer, Call, Request};
 
 /// The sequential specification of an object. `Default` is its initial state.
 pub trait Model: Clone + Default + Ord + Debug {
-    /// Returns the state after `call`, or `None` if the call's answer is impossible in this state. An unanswered call
-    /// matches any answer, and may also return `None` if it has no relevant effect.
+    /// Returns the state after `call`, or `None` if the call's answer is impossible in this state. For an unanswered
+    /// call, any answer is allowed, and the model may return `None` if the call has no relevant effect.
     fn after(&self, call: &Call) -> Option<Self>;
 }
 
@@ -31,7 +31,7 @@ pub enum Verdict {
     Wrong {
         /// Number of the first call, in completion order, that cannot be linearized.
         call: u32,
-        /// The possible states before that call.
+        /// The possible states before the call that cannot be linearized.
         before: BTreeSet<String>,
     },
     /// The search reached its effort limit.
@@ -88,7 +88,7 @@ struct Past<M> {
 #[derive(Debug)]
 struct Partial<M> {
     explained: usize,
-    /// Calls linearized ahead of the next call to return.
+    /// Concurrent calls that are linearized before the call that returns next.
     before: Vec<usize>,
     order: Reverse<usize>,
     /// The state without the calls in `before`.
@@ -176,7 +176,7 @@ impl<'a> Search<'a> {
         Self { open: open.collect(), older: previous_equal_calls(&calls), by_end, calls }
     }
 
-    /// Returns the successors of `partial`, which linearize either `ending` or another open call.
+    /// Returns all ways to extend `partial` by one call: either `ending`, which returns next, or a concurrent call.
     fn next<M: Model>(&self, partial: &Partial<M>, ending: usize) -> Vec<Partial<M>> {
         let Partial { explained, before, from, past, .. } = partial;
         let mut all = Vec::new();
@@ -199,8 +199,8 @@ impl<'a> Search<'a> {
         all
     }
 
-    /// Whether a call in `before` could move after `ending` with the same result. If so, it is deferred until an answer
-    /// requires it.
+    /// Whether a call in `partial.before` could instead take effect after `ending` with the same result. The search
+    /// defers such a call until an answer depends on it.
     fn could_wait<M: Model>(&self, partial: &Partial<M>, ending: usize, ended: &Past<M>) -> bool {
         let Partial { explained, before, from, .. } = partial;
         let leads_there = |order: [&[usize]; 4]| {
@@ -233,7 +233,7 @@ impl<'a> Search<'a> {
         Some(self.with_reads(explained, next))
     }
 
-    /// Linearizes every open read that matches the state. This is always safe, because reads change nothing.
+    /// Linearizes every pending read whose answer matches the state. This is always safe, because reads change nothing.
     fn with_reads<M: Model>(&self, explained: usize, mut past: Past<M>) -> Past<M> {
         for at in self.open.get(explained).into_iter().flatten() {
             let call = self.calls[*at];

@@ -38,7 +38,7 @@ pub struct Recorder {
 
 #[derive(Default)]
 struct Record {
-    /// Indexed by call number.
+    /// All recorded calls, indexed by call number.
     calls: Vec<Call>,
     /// The newest token of each lock.
     tokens: BTreeMap<Object, u64>,
@@ -53,7 +53,7 @@ impl Recorder {
         self.start.elapsed()
     }
 
-    /// The calls so far; those without an answer are of unknown outcome.
+    /// Returns the calls recorded so far. A call without an answer has an unknown outcome.
     pub fn calls(&self) -> Vec<Call> {
         self.record.lock().calls.clone()
     }

@@ -22,7 +22,7 @@ use crate::{
     process::{Order, Registered, SETTINGS, Said, Settings},
 };
 
-/// Call timeout of each node. Only some are long enough to outlast an election.
+/// The call timeout for each of the three nodes. Only some of the timeouts outlast an election.
 const CALL_MAX: [Duration; 3] = [Duration::from_secs(3), Duration::from_secs(1), Duration::from_millis(400)];
 
 /// A call's end time, and its answer if the outcome is known.
@@ -175,7 +175,7 @@ impl Answers {
                 }
                 Said::Ended { number, answer } => {
                     if let Some(waiting) = self.calls.lock().remove(&number) {
-                        // The history may have ended meanwhile.
+                        // The receiver is gone if the test round has already ended.
                         let _ = waiting.send((Instant::now(), answer));
                     }
                 }

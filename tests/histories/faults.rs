@@ -18,9 +18,9 @@ pub struct Fault {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// SIGKILL, followed by a restart when the fault ends.
+    /// Kills the node with SIGKILL, and restarts it when the fault ends.
     Killed,
-    /// SIGSTOP and SIGCONT.
+    /// Pauses the node with SIGSTOP, and resumes it with SIGCONT when the fault ends.
     Paused,
     /// Drops all packets to and from the node.
     CutOff,
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fault_plan_is_deterministic_without_overlaps() {
+    fn planned_faults_are_deterministic_and_do_not_overlap_on_a_node() {
         let time = Duration::from_mins(1);
         for seed in 0..100 {
             let chosen = plan(seed, 3, time);

@@ -65,9 +65,9 @@ pub enum Answer {
     Held,
     /// The token does not hold the lock.
     NotHeld,
-    /// The stored snapshot's version is at least the requested version.
+    /// The save was rejected, because the stored version `kept` is at least as new.
     Outdated { kept: u64 },
-    /// The snapshot: its version, and the call that saved it.
+    /// The loaded snapshot, if any: its version, and the number of the call that saved it.
     Loaded(Option<(u64, u32)>),
     /// The number of taken seats, and how many of their players have joined.
     Seats { taken: u32, joined: u32 },
@@ -80,7 +80,7 @@ pub enum Answer {
 /// One call. Times are microseconds since the start of the history, by one clock for all clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Call {
-    /// Unique in the history.
+    /// Identifies the call within the history.
     pub number: u32,
     /// The node that received the call.
     pub node: usize,
@@ -152,7 +152,7 @@ pub fn read(path: &Path) -> Vec<Call> {
 #[cfg(test)]
 pub type Made = (u64, Request, Option<(u64, Answer)>);
 
-/// The calls of one object, numbered.
+/// Expands the shorthand in `made` into numbered calls on `object`.
 #[cfg(test)]
 pub fn calls(object: Object, made: &[Made]) -> Vec<Call> {
     let call = |(number, (begin_ms, request, answer)): (u32, &Made)| Call {

@@ -24,7 +24,7 @@ use crate::{
 
 /// Environment variable that holds the [`Settings`] as JSON.
 pub const SETTINGS: &str = "ROOMRAFT_TEST_HISTORY_NODE";
-/// Longer than a run, so that no reservation or lease expires.
+/// A timeout longer than any test run, so that no reservation or lease expires.
 pub const LONG: Duration = Duration::from_mins(5);
 
 /// Startup settings of a node process.
@@ -39,14 +39,14 @@ pub struct Settings {
     pub peers: Vec<SocketAddr>,
 }
 
-/// A line on a node's standard input.
+/// A command from the test to a node, sent as one line on the node's stdin.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Order {
     /// Register the servers and `rooms` rooms, and reply with [`Registered`].
     Prepare {
         rooms: u32,
     },
-    /// The servers and rooms that another node has registered.
+    /// Use the servers and rooms that another node has registered.
     Know(Registered),
     Call(Call),
     /// Delay each log flush by `ms` milliseconds.
@@ -55,7 +55,7 @@ pub enum Order {
     },
 }
 
-/// A line on a node's standard output.
+/// A reply from a node to the test, printed as one line on the node's stdout.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Said {
     Prepared(Registered),
@@ -69,7 +69,7 @@ pub enum Said {
 /// The servers and rooms on which all calls act.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Registered {
-    /// Owns the rooms.
+    /// The server that owns all rooms.
     pub owner: ServerEpoch,
     /// A second server, which reserves seats but owns no rooms.
     pub other: ServerEpoch,
@@ -111,21 +111,21 @@ async fn node_process() {
     }
 }
 
-/// Also runs a game server with fast failover, so that a killed leader is replaced before the election timeout.
+/// Runs a game server with fast failover, so that a killed leader is replaced before the election timeout.
 async fn serve_game(adapter: Arc<RaftAdapter>, node: RaftConfig) {
     let relay = RelayOptions::new(SocketAddr::new(node.listen.ip(), 0), node.security);
     let builder = Server::builder().bind_address(node.listen.ip()).port(0).adapter(adapter).relay(relay);
     let options = ManagerOptions { server_id: node.server_id, ..ManagerOptions::default() };
     let server = builder.distributed(options).fast_failover(true).build().await.unwrap();
     server.define("lobby", RoomConfig::default(), RelayRoom::default).unwrap();
-    // Each attempt needs a quorum, which faults may prevent for a long time.
+    // Retry indefinitely: starting needs a quorum, and faults may prevent one for a long time.
     while server.start().await.is_err() {}
-    // Ignore failure without a quorum. The room only adds load through standby copies and takeovers.
+    // Creating the room fails without a quorum. Ignore that: the room only adds standby and failover load.
     let _ = server.manager().create(&RoomType::new("lobby").unwrap(), serde_json::Value::Null).await;
     std::future::pending::<()>().await;
 }
 
-/// Prints on a new line, because the test harness also writes to stdout.
+/// Prints a reply on a line of its own, because the test harness also writes to stdout.
 fn say(said: &Said) {
     println!("\n{}", serde_json::to_string(said).unwrap());
 }
@@ -138,7 +138,7 @@ fn options(settings: Settings) -> RaftOptions {
     config.advertise = Some(settings.peers[0].to_string());
     config.peers = settings.peers.iter().map(ToString::to_string).collect();
     config.lease = LONG;
-    // Slower than the defaults, so that machine load does not cause spurious elections.
+    // Use longer timeouts than the defaults, so that machine load does not cause spurious elections.
     config.timing.heartbeat = Duration::from_millis(150);
     config.timing.election_min = Duration::from_millis(500);
     config.timing.election_max = Duration::from_millis(700);

@@ -125,7 +125,7 @@ async fn use_seats(
     }
 }
 
-/// Seat ids are unique in the whole registry.
+/// Derives a seat id from the room's epoch and the seat number, because seat ids must be unique across rooms.
 fn seat_id(room: &RoomEpoch, seat: u32) -> SeatId {
     SeatId(u128::from(room.epoch.0) << 32 | u128::from(seat))
 }

@@ -16,9 +16,9 @@ use crate::{
 };
 
 const CLIENTS: u64 = 8;
-/// Longer than any node's call timeout.
+/// How long to wait for an answer after the faults have ended. Exceeds every node's call timeout.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Search limit for one object's history, which takes a few seconds at most.
+/// Search limit for checking one object's history. Reaching the limit takes a few seconds at most.
 const EFFORT: usize = 300_000;
 
 /// The result of a round.

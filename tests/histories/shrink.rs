@@ -9,8 +9,8 @@ use crate::{
 /// Search limit for each candidate history.
 const EFFORT: usize = 30_000;
 
-/// Removes calls for as long as the same call fails and no new state becomes possible before it. If the failing call
-/// loaded a snapshot, keeps the call that saved it.
+/// Shrinks a non-linearizable history by removing calls. A removal must not change which call fails, or allow new
+/// states before that call. If the failing call is a load, the matching save is kept.
 pub fn shrink(calls: &[Call]) -> Vec<Call> {
     let Verdict::Wrong { call: wrong, before } = check_object(calls, usize::MAX) else { return calls.to_vec() };
     let answer = calls.iter().find(|call| call.number == wrong).and_then(Call::answer);
@@ -58,7 +58,7 @@ mod tests {
     use crate::history::{Answer, Object, Request, calls};
 
     #[test]
-    fn stale_read_shrinks_to_the_read_and_two_saves() {
+    fn history_with_a_stale_read_shrinks_to_that_read_and_two_saves() {
         let done = |end_ms| Some((end_ms, Answer::Done));
         let loaded = |end_ms, version, call| Some((end_ms, Answer::Loaded(Some((version, call)))));
         let save = |version| Request::Save { version };

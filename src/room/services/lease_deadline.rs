@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub(crate) struct LeaseDeadline {
     clock: Clock,
-    /// In nanoseconds; [`NO_LEASE`] until the first lease: no room runs before that.
+    /// Expiry time of the lease, in nanoseconds. Holds [`NO_LEASE`] until the first lease; no room runs earlier.
     deadline: AtomicU64,
     extended: Notify,
     /// Heartbeats sent before this time do not extend the lease. The mutex also guards changes of `deadline`.
@@ -47,13 +47,13 @@ impl LeaseDeadline {
         self.extended.notify_waiters();
     }
 
-    /// Extends the lease: a heartbeat that was sent at `sent` was acknowledged.
+    /// Extends the lease after a heartbeat is acknowledged. `sent` is the time at which the heartbeat was sent.
     pub(crate) fn extend(&self, sent: Duration, lease: Duration) {
         let revoked_at = self.revoked_at.lock();
         if sent < *revoked_at {
             return;
         }
-        // One tenth is a margin for the difference between two machines' clocks.
+        // Use only 90% of the lease, as a margin for clock drift between machines.
         let until = u64::try_from((sent + lease / 10 * 9).as_nanos()).unwrap_or(NO_LEASE - 1);
         let later = |deadline| (deadline == NO_LEASE || deadline < until).then_some(until);
         if self.deadline.fetch_update(Ordering::AcqRel, Ordering::Acquire, later).is_ok() {

@@ -40,9 +40,9 @@ pub(crate) struct Services {
     pub(crate) rollout: Rollout,
     pub(crate) tally: RoomTally,
     pub(crate) shared: Arc<SharedValues>,
-    /// Not set on a server without a relay.
+    /// Sends copies of rooms to the standby server. Unset if this server has no relay.
     pub(crate) standby: OnceLock<Arc<dyn Standby>>,
-    /// Set only under `dev`.
+    /// State of development mode. Set only by the `dev` command.
     pub(crate) dev: OnceLock<DevMode>,
     /// Time between periodic snapshots; zero = none.
     pub(crate) snapshot_interval: Duration,

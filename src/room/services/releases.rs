@@ -1,8 +1,8 @@
 //! Queue of seats that players have left; written to the registry in batches.
 //!
-//! This is the only write that may be late, so the releases of all rooms are collected for a short
-//! time and written together. Each one names its seat id, so it is harmless to write it twice.
-//! A request whose response says that a seat is free flushes the queue first.
+//! A seat release is the only registry write that may be delayed, so the releases of all rooms are collected briefly
+//! and written together. Each release includes its seat id, so writing it twice is harmless. The queue is flushed
+//! before any response that reports a seat as free.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
@@ -35,14 +35,14 @@ enum Order {
     Flush(oneshot::Sender<()>),
 }
 
-/// Queues the releases of all rooms. Cheap to clone; the writing task ends with the last clone.
+/// Queues the seat releases of all rooms. Cheap to clone; the writer task ends when the last clone is dropped.
 #[derive(Debug, Clone)]
 pub(crate) struct Releases {
     orders: mpsc::UnboundedSender<Order>,
 }
 
 impl Releases {
-    /// Both ends of the queue; `server` is the registration under which releases are written.
+    /// Creates the queue and its writer. `server` is the registration under which releases are written.
     pub(crate) fn new(
         adapter: Arc<dyn DistributedAdapter>,
         server: watch::Receiver<Option<ServerEpoch>>,
@@ -56,15 +56,15 @@ impl Releases {
         let _ = self.orders.send(Order::Release(SeatRelease { room_id, seat_id, away_ms }));
     }
 
-    /// Call before a reconnect. Cancels a queued release that marks the seat as away, and waits for any in-flight
-    /// release of the seat. Returns `false`, without cancelling, if the player has left permanently.
+    /// Prepares a seat for a reconnect: cancels its queued "away" release and waits for any release in flight. Returns
+    /// `false`, without cancelling, if the player has left permanently.
     pub(crate) async fn cancel(&self, seat_id: SeatId) -> bool {
         self.order(|done| Order::Cancel(seat_id, done)).await.unwrap_or(false)
     }
 
     /// Writes the queued releases; returns after one attempt, even if it fails.
     pub(crate) async fn flush(&self) {
-        // Without an answer the writer is gone, and there is nothing to wait for.
+        // A missing reply means that the writer task has stopped, so there is nothing to wait for.
         let _ = self.order(Order::Flush).await;
     }
 
@@ -78,7 +78,7 @@ impl Releases {
 /// The releases that are not written yet, oldest first.
 #[derive(Debug, Default)]
 struct Queue {
-    /// Keyed by sequence number. A newer release of a seat replaces the older one in place.
+    /// The queued releases, by sequence number. A newer release of a seat replaces the older one in place.
     releases: BTreeMap<u64, SeatRelease>,
     numbers: HashMap<SeatId, u64>,
     next: u64,
@@ -185,13 +185,13 @@ impl ReleaseWriter {
         }
     }
 
-    /// Writes the oldest releases; the next ones are due at once.
+    /// Writes the oldest batch of releases, and schedules the next write if any remain.
     async fn write_batch(&mut self) {
         self.due = None;
         let server = self.server.borrow().clone();
         let batch = self.queue.oldest();
         match server {
-            // Not registered: the registry frees the seats of this server's rooms by itself.
+            // This server is not registered, so the registry frees the seats of its rooms automatically.
             None => self.queue.clear(),
             Some(server) if !batch.is_empty() => {
                 match self.adapter.release_seats(&server, batch.clone()).await {
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn only_away_releases_can_be_cancelled() {
+    fn seat_release_can_be_cancelled_only_if_the_player_is_away() {
         let mut queue = Queue::default();
         let [away, gone] = [(); 2].map(|()| SeatId::random());
         queue.put(release(away, 5));

@@ -10,11 +10,11 @@ use tokio::time::Instant;
 
 use crate::model::RoomId;
 
-/// Backoff before each restart within [`PERIOD`]. A dependency such as a database may be briefly unavailable.
+/// Delay before each restart within [`PERIOD`]. Gives a dependency, such as a database, time to recover.
 const PAUSES: [Duration; 3] = [Duration::ZERO, Duration::from_secs(2), Duration::from_secs(10)];
 const PERIOD: Duration = Duration::from_mins(10);
 
-/// This server's room restarts within the last `PERIOD`.
+/// Tracks which rooms this server has restarted within the last `PERIOD`.
 #[derive(Debug, Default)]
 pub(crate) struct Restarts(Mutex<Recent>);
 
@@ -39,7 +39,7 @@ impl Restarts {
         Some(pause)
     }
 
-    /// Whether this start is a restart that `admit` allowed. Clears the mark.
+    /// Consumes the restart permission that `admit` granted to a room. Returns `false` if the room has none.
     pub(crate) fn take_admission(&self, room_id: &RoomId) -> bool {
         self.0.lock().admitted.remove(room_id)
     }

@@ -1,5 +1,4 @@
-//! Checks whether all servers support timers, named rooms and sleep. During a rolling upgrade, these features stay off
-//! until then.
+//! Keeps timers, named rooms and sleep disabled during a rolling upgrade, until all servers support them.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -9,7 +8,7 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// The metadata key that announces support for these features. The value is reserved for later features.
+/// The metadata key that announces support for timers, named rooms and sleep. Its value is reserved for future use.
 const FEATURES: &str = "$features";
 
 /// Adds the `FEATURES` key to a server's metadata.
@@ -17,7 +16,7 @@ pub(in crate::room) fn announced(metadata: &Metadata) -> Metadata {
     metadata.with(FEATURES, Some(1.into()))
 }
 
-/// Whether all servers that run rooms have the features.
+/// Whether all servers that run rooms support timers, named rooms and sleep.
 pub(in crate::room) fn is_complete(servers: &[ServerRegistration]) -> bool {
     let older =
         servers.iter().find(|server| !server.room_types.is_empty() && server.metadata.value(FEATURES).is_none());

@@ -35,7 +35,7 @@ pub(crate) enum Occupied {
     InRoom(RoomId),
 }
 
-/// Guard of a join under way. If it is dropped before the player is in a room, the player may join again.
+/// Guard that marks a join as in progress. Dropping it before the join completes lets the player try again.
 #[derive(Debug)]
 pub(crate) struct Joining {
     sessions: Arc<Sessions>,
@@ -87,13 +87,13 @@ impl Sessions {
         self.side_seats.lock().get(player_id).cloned().unwrap_or_default()
     }
 
-    /// The room with this id, if the player has a seat of either kind in it.
+    /// Returns the room with this id, if the player has a regular seat or a side seat in it.
     pub(crate) fn room_by_id(&self, player_id: &PlayerId, room_id: &RoomId) -> Option<RoomHandle> {
         let is_meant = |room: &RoomHandle| room.id() == room_id;
         self.room(player_id).filter(is_meant).or_else(|| self.side_rooms(player_id).into_iter().find(is_meant))
     }
 
-    /// The player's room, apart from its side seats.
+    /// Returns the room in which the player has its regular seat. Ignores side seats.
     pub(crate) fn room(&self, player_id: &PlayerId) -> Option<RoomHandle> {
         match self.players.lock().get(player_id) {
             Some(PlayerState::In(room)) => Some(room.clone()),
@@ -101,7 +101,7 @@ impl Sessions {
         }
     }
 
-    /// Records that the player has left this room. Nothing changes if it is in another room by now.
+    /// Records that the player has left this room. Does nothing if the player has already moved to another room.
     pub(crate) fn remove(&self, player_id: &PlayerId, core: &RoomCore) {
         if let Entry::Occupied(mut rooms) = self.side_seats.lock().entry(player_id.clone()) {
             rooms.get_mut().retain(|room| !std::ptr::eq(room.core(), core));

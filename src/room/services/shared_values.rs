@@ -13,7 +13,7 @@ use parking_lot::RwLock;
 pub(crate) struct SharedValues(RwLock<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>);
 
 impl SharedValues {
-    /// Replaces an older value of the same type.
+    /// Stores `value`, replacing any earlier value of the same type.
     pub(crate) fn insert<T: Send + Sync + 'static>(&self, value: T) {
         self.0.write().insert(TypeId::of::<T>(), Arc::new(value));
     }

@@ -1,6 +1,6 @@
 //! The rooms' interface to their standby, another server that keeps a copy of each room's state.
 //!
-//! A copy is valid only on top of a snapshot that it lists, so any later save by any server invalidates it.
+//! Each copy lists the snapshots that it may be applied to, so a later save by any server invalidates the copy.
 
 use std::{fmt, time::Duration};
 
@@ -22,17 +22,17 @@ pub(crate) trait Standby: fmt::Debug + Send + Sync {
     fn exists(&self) -> bool;
     /// Returns the time of a room's next copy. Times are aligned across rooms, so that their copies share a write.
     fn next_moment(&self, room_id: &RoomId, period: Duration, earliest: Instant) -> Instant;
-    /// Replaces a room's copy. Returns `false` if it is the same as the last one.
+    /// Replaces a room's copy. Returns `false` if the new copy equals the previous one.
     fn put(&self, room: &RoomEpoch, copy: NewCopy) -> bool;
     /// Deletes a room's copy from the standby.
     fn withdraw(&self, room: &RoomEpoch);
-    /// This server no longer runs the room. The copy stays for a while, for the next owner.
+    /// Records that this server no longer runs the room. The standby keeps the copy for a while, for the next owner.
     fn release(&self, room: &RoomEpoch);
-    /// The content of the newest copy on top of this snapshot. Each copy is handed out only once.
+    /// Fetches the content of the newest copy that is based on `snapshot`. Each copy can be fetched only once.
     async fn fetch(&self, room_id: &RoomId, snapshot: SnapshotId) -> Option<Bytes>;
 }
 
-/// A room's state at one moment.
+/// A copy of a room's state, to be sent to the standby.
 #[derive(Debug, Clone)]
 pub(crate) struct NewCopy {
     /// The snapshots that this copy may be based on. The registry holds one of them.
@@ -57,7 +57,7 @@ impl SnapshotId {
     }
 }
 
-/// A player in a copy. Older releases ignore its login.
+/// A player's entry in a standby copy. Older releases ignore the login field.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct CopiedPlayer {
     #[serde(flatten)]
@@ -75,7 +75,7 @@ impl CopiedPlayer {
             .collect()
     }
 
-    /// The logins in a copy; none if they cannot be read.
+    /// Extracts the players' logins from a copy. Returns no logins if the copy cannot be parsed.
     pub(crate) fn logins(content: &[u8]) -> SavedLogins {
         let read = serde_json::from_slice::<(IgnoredAny, Vec<Self>, IgnoredAny)>(content);
         let players = read.map(|(_, players, _)| players).unwrap_or_default();
@@ -108,7 +108,7 @@ impl Formatter for AsValue<'_> {
         writer.write_all(b"null")
     }
 
-    /// Writes an `f64`: the reader parses `f64`, and would round the shorter text of an `f32` a second time.
+    /// Writes an `f32` as an `f64`. The reader parses `f64`, so the shorter `f32` text would yield a different value.
     fn write_f32<W: ?Sized + std::io::Write>(&mut self, writer: &mut W, value: f32) -> std::io::Result<()> {
         self.write_f64(writer, value.into())
     }

@@ -1,4 +1,4 @@
-//! Summarizes room starts and ends in one log line. Individual rooms are logged at DEBUG.
+//! Logs one summary line for the rooms that have started or ended. Individual rooms are logged at DEBUG.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -35,7 +35,7 @@ impl RoomTally {
         count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Writes one line for all that happened since the last call; none if nothing did.
+    /// Logs the room counts since the last call in one line, unless they are all zero.
     pub(crate) fn summarise(&self) {
         let counts =
             [&self.started, &self.disposed, &self.moved, &self.restarted, &self.parked, &self.lost, &self.failed];

@@ -11,19 +11,19 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-/// Periodic snapshots are written in slots at most `MOMENTS_MAX` apart, with at least `MOMENTS_EACH` slots per snapshot
-/// interval.
+/// Maximum interval between the time slots in which periodic snapshots are written. Each snapshot interval also has at
+/// least `MOMENTS_EACH` slots.
 const MOMENTS_MAX: Duration = Duration::from_millis(200);
 const MOMENTS_EACH: u32 = 10;
 /// Size limit of the periodic snapshots in flight, in KiB. Saves requested by the game are not throttled.
 const SNAPSHOTS_KIB: u32 = 1_024;
 /// Minimum size charged for a snapshot, to cover the fixed cost of its command.
 const SNAPSHOT_KIB_MIN: u32 = 4;
-/// Maximum number of concurrent vacancy checks and room removals. This many rooms can end per commit, even on a disk
-/// that takes 400 ms to commit.
+/// Maximum number of concurrent registry calls that check whether a room is empty or remove it. The calls can share one
+/// commit, so rooms end quickly even if a commit takes 400 ms.
 const ENDINGS_MAX: usize = 128;
 
-/// The permits shared by one server's rooms.
+/// The permits that throttle periodic snapshots and room removals on one server.
 #[derive(Debug)]
 pub(crate) struct Turns {
     began: Instant,
@@ -69,7 +69,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns how many of the snapshots get a permit in the next slot.
+    /// Requests permits for `snapshots` snapshots, and returns how many are granted in the next time slot.
     async fn at_once(turns: &Turns, snapshots: usize, bytes: usize) -> usize {
         let mut waiting: FuturesUnordered<_> = (0..snapshots).map(|_| turns.snapshot(bytes)).collect();
         let mut held = Vec::new();
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn snapshots_in_one_slot_are_written_together() {
+    async fn snapshots_in_the_same_time_slot_are_written_together() {
         let turns = Turns::new(Duration::from_secs(30));
         let turn = async |after: u64| {
             tokio::time::sleep(Duration::from_millis(after)).await;

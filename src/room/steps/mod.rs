@@ -1,4 +1,4 @@
-//! The fixed step of a room: its tick, and each player's numbered inputs. Pure: time is passed in.
+//! Fixed-timestep input handling: a room's tick counter and each player's numbered inputs. Pure: time is passed in.
 //!
 //! ```text
 //! client ─ `$step` 7, 8, 9 ─► queue ─ one for each tick ─► `on_step` ─► state, then `$tick`: "7 is applied, 2 wait"
@@ -71,7 +71,7 @@ impl Steps {
     )]
     pub(crate) fn advance(&mut self, dt: f32, rate: u32) -> Vec<(PlayerId, Step)> {
         self.tick += 1;
-        // Clients do not skip the ticks that a busy server skips.
+        // Count the ticks that a busy server has skipped, because clients still send inputs for them.
         self.behind = (self.behind + dt * rate as f32 - 1.0).max(-1.0);
         let skipped = self.behind as u32;
         self.behind -= skipped as f32;
@@ -85,13 +85,13 @@ impl Steps {
         due
     }
 
-    /// The data of `$tick`, for a player or a spectator.
+    /// Builds the payload of the `$tick` message for a player or a spectator.
     pub(crate) fn report(&self, player: Option<&PlayerId>, rate: u32, now_ms: u64) -> Value {
         let queue = player.and_then(|player| self.queues.get(player));
         [self.tick, rate.into()].into_iter().chain(queue.into_iter().flat_map(|queue| queue.report(now_ms))).collect()
     }
 
-    /// The number of a player's next input.
+    /// Returns the sequence number expected for a player's next input.
     pub(crate) fn next_number(&self, player: &PlayerId) -> u64 {
         self.queues.get(player).map_or(0, Queue::received) + 1
     }

@@ -9,9 +9,9 @@ use crate::protocol::json_bytes;
 
 /// Number of inputs that may stay queued after a tick, as a jitter buffer. Clients slow down while inputs are queued.
 pub(super) const SLACK: usize = 2;
-/// A player can catch up on ticks without input, for at most `1 / CREDIT_DIVISOR` seconds.
+/// Limits catching up after a gap in a player's input to `1 / CREDIT_DIVISOR` seconds' worth of extra inputs.
 pub(super) const CREDIT_DIVISOR: u32 = 4;
-/// The seconds of input that clients keep, and may repeat at once after a restore.
+/// How many seconds of input a client keeps, and may resend in one burst after a restore.
 pub(super) const BURST_SECONDS: u32 = 2;
 /// Size limit of one input. Queued inputs are saved, and must not fill the snapshot.
 const INPUT_BYTES_MAX: usize = 256;
@@ -30,10 +30,10 @@ pub(super) struct Sent {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Queue {
-    /// The number of the last input that was applied. The waiting ones follow it without a gap.
+    /// Sequence number of the last applied input. The inputs in `waiting` are numbered consecutively after it.
     applied: u64,
     waiting: VecDeque<Sent>,
-    /// The last input received. A step with only a number repeats this input.
+    /// The last input received. It is repeated when a `$step` message contains only a sequence number.
     last: Sent,
     /// Number of extra inputs that may be applied, beyond one per tick.
     credit: u32,
@@ -61,8 +61,8 @@ impl Queue {
         self.burst = rate * BURST_SECONDS;
     }
 
-    /// Queues `[number]` or `[number, input, seen?, repeated?]`. Ignores the step if it is out of sequence, or a second
-    /// of input is already queued. The client resends unacknowledged steps.
+    /// Queues a step, given as `[number]` or `[number, input, seen?, repeated?]`. Ignores the step if it is out of
+    /// sequence, or if one second's worth of input is already queued. The client resends unacknowledged steps.
     pub(super) fn receive(&mut self, mut data: Value, rate: u32, now_ms: u64) -> Result<(), String> {
         let number = data[0].as_u64().ok_or("a step is [number, input, seen, repeated]")?;
         if number != self.received() + 1 || self.waiting.len() >= (rate + self.credit) as usize {

@@ -10,7 +10,7 @@ const RATE: u32 = 20;
 const CREDIT: u64 = (RATE / CREDIT_DIVISOR) as u64;
 const BURST: u64 = (RATE * BURST_SECONDS) as u64;
 
-/// A room with one player, whose state is the list of inputs that it has applied.
+/// A one-player room whose state is the list of applied inputs.
 #[derive(Default, Serialize, Deserialize)]
 struct Log {
     steps: Steps,
@@ -54,7 +54,7 @@ impl Log {
 enum Event {
     /// Sends consecutive steps: the offset from the next expected number, and the count.
     Send(i64, u64),
-    /// A tick after this many periods.
+    /// Runs a tick after this many tick periods have elapsed.
     Tick(u8),
     Copy,
     Crash,
@@ -72,7 +72,7 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
     prop::collection::vec(event, 0..200)
 }
 
-/// Calls `check` after each event, with the periods that it took.
+/// Applies `events` to a new room. After each event, calls `check` with the number of tick periods that elapsed.
 fn play(events: &[Event], mut check: impl FnMut(&Event, &Log, u64)) {
     let mut room = Log::default();
     let mut copy = room.copy();
@@ -101,7 +101,7 @@ proptest! {
 
     #[test]
     fn input_rate_is_bounded_by_credit_and_burst(events in events()) {
-        // `lead` is the largest excess of applied inputs over ticks, in any interval that ends now.
+        // `lead` is the maximum of (inputs applied - ticks elapsed) over all intervals that end now.
         let (mut lead, mut applied, mut allowed) = (0, 0, CREDIT);
         play(&events, |event, room, periods| {
             let now_applied = room.inputs.len() as u64;
@@ -150,7 +150,7 @@ fn skipped_ticks_do_not_slow_a_player_down() {
 }
 
 #[test]
-fn restore_allows_one_burst_that_cannot_be_hoarded() {
+fn input_burst_allowed_after_restore_cannot_be_saved_for_later() {
     let mut room = Log::default();
     room.send_next(1);
     room.tick(1);
@@ -171,7 +171,7 @@ fn restore_allows_one_burst_that_cannot_be_hoarded() {
 }
 
 #[test]
-fn bare_number_repeats_last_input_across_restore() {
+fn step_without_input_repeats_the_last_input_even_after_restore() {
     let mut room = Log::default();
     (0..10).for_each(|_| drop(room.tick(1)));
     room.send(json!([1, "left", 4.5, true]));

@@ -16,7 +16,7 @@ pub(crate) fn first_pem_block(text: &str) -> Option<Vec<u8>> {
     base64(&body.flat_map(str::chars).filter(|c| is_base64(*c)).collect::<String>())
 }
 
-/// Every run of base64 or hexadecimal digits, decoded. A run may span lines.
+/// Decodes every sequence of base64 or hexadecimal digits in `text`. A sequence may span lines.
 pub(crate) fn encoded_values(text: &str) -> Vec<Vec<u8>> {
     let joined: String = text.split_whitespace().collect();
     let runs = [joined.as_str(), text].into_iter().flat_map(|text| text.split(|c| !is_base64(c)));

@@ -9,14 +9,14 @@ pub(crate) const UNEXPANDED: &str = "has shell syntax ($ or ~) that was not expa
 /// Checks one line of a secret or password file. `is_only_word` is whether the whole file is a single word.
 pub(crate) fn of_secret_line(line: &str, is_only_word: bool) -> Option<&'static str> {
     let visible = line.trim_start_matches('\u{feff}');
-    // Generated passwords may begin with `#`, and base64 with two slashes.
+    // Avoid false positives: a generated password may begin with `#`, and base64 may begin with `//`.
     if !is_only_word && ["#", ";", "// "].iter().any(|mark| visible.starts_with(mark)) {
         return Some(COMMENT);
     }
     of_value(line).or_else(|| is_assignment(line).then_some(ASSIGNMENT))
 }
 
-/// Checks a setting that is used without trimming.
+/// Detects stray text in a setting whose value is used untrimmed.
 #[cfg(feature = "cli")]
 pub(crate) fn of_setting(value: &str) -> Option<&'static str> {
     if value.contains("-----BEGIN") {
@@ -69,7 +69,7 @@ pub(crate) fn is_invisible(c: char) -> bool {
     (c.is_control() && c != '\t') || matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
 }
 
-/// `$NAME`, `${NAME}` or `$(command)`.
+/// Whether `value` is an unexpanded shell reference: `$NAME`, `${NAME}` or `$(command)`.
 fn is_reference(value: &str) -> bool {
     let Some(name) = value.strip_prefix('$') else { return false };
     is_variable(name) || matches!(name.as_bytes(), [b'{', .., b'}'] | [b'(', .., b')'])

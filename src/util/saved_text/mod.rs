@@ -13,13 +13,13 @@ pub(crate) mod text_file;
 
 use std::path::Path;
 
-/// Drops byte order marks and zero bytes. Keys are ASCII, so this reads UTF-16 too.
+/// Converts bytes to text, dropping byte order marks and NUL bytes. Keys are ASCII, so this also decodes UTF-16.
 pub(crate) fn normalize(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).replace(['\0', '\u{feff}', '\u{200b}', char::REPLACEMENT_CHARACTER], "")
 }
 
 pub(crate) fn without_comments(text: &str) -> String {
-    // A line of base64 may begin with two slashes.
+    // Two slashes alone do not mark a comment, because a line of base64 may begin with them.
     let is_comment = |line: &str| ["#", ";", "// ", "//--"].iter().any(|mark| line.trim_start().starts_with(mark));
     text.split_inclusive(['\n', '\r']).filter(|line| !is_comment(line)).collect()
 }
@@ -42,7 +42,7 @@ pub(crate) fn shown_path(path: &Path) -> String {
     text
 }
 
-/// Distinguishes a path from base64 with slashes, which mixes cases and does not start with an existing directory.
+/// Whether `text` looks like a path rather than base64: it is not mixed-case, or its first component exists on disk.
 fn is_likely_path(text: &str) -> bool {
     let has_both_cases = text.contains(char::is_uppercase) && text.contains(char::is_lowercase);
     let first_component = Path::new(text).ancestors().filter(|part| part.file_name().is_some()).last();

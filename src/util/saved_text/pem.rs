@@ -9,7 +9,7 @@ use super::{normalize, unescape, without_comments};
 const BEGIN: &str = "-----BEGIN ";
 const DAMAGED: &str = "its PEM text is damaged or incomplete";
 
-/// Pairs of a substring and the error to report if an unparsable file contains it. The first match wins.
+/// Maps a substring of an unparsable certificate file to the error to report. The first match wins.
 const CERTIFICATE_CAUSES: &[(&str, &str)] = &[
     ("BEGIN CERTIFICATE-", DAMAGED),
     ("CERTIFICATE REQUEST", "it is a signing request: give the certificate that the authority issued for it"),
@@ -25,7 +25,7 @@ const KEY_CAUSES: &[(&str, &str)] = &[
     ("CERTIFICATE", "it holds a certificate, but no private key"),
 ];
 
-/// A value, and the text from which rustls read it.
+/// A parsed certificate list or key, with the PEM text that it came from.
 #[derive(Clone)]
 pub(crate) struct Parsed<T> {
     pub(crate) value: T,
@@ -62,7 +62,7 @@ fn repair(bytes: &[u8]) -> String {
 
 fn markers_on_own_lines(line: &str) -> String {
     let prefix = line.split_once(BEGIN).map_or("", |(prefix, _)| prefix.trim_end());
-    // Leave lines with any other prefix alone: it may be there to disable a CA certificate.
+    // Keep a line with an unrecognised prefix unchanged: the prefix may be meant to disable a CA certificate.
     if !(prefix.is_empty() || prefix.ends_with(['"', '\'', '=']) || prefix.ends_with("-----")) {
         return line.to_owned();
     }

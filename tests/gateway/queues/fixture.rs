@@ -18,10 +18,10 @@ use crate::cluster::{address, builder};
 
 pub(super) type Adapters = [Arc<dyn DistributedAdapter>; 2];
 
-/// Rooms with eight seats.
+/// A room type with eight seats.
 pub(super) const ARENA: &str = "arena";
 
-/// Greets each player with its team, its data and the room's settings.
+/// A room that sends each joining player their team, their data and the room's settings.
 #[derive(Default)]
 struct Arena(Value);
 
@@ -72,7 +72,7 @@ pub(super) fn memory() -> Adapters {
 }
 
 impl Fixture {
-    /// Uses a long ping interval, because test players answer pings only while they read.
+    /// Starts the servers with a long ping interval, because test players answer pings only while they read.
     pub(super) async fn start(adapters: Adapters, queue: Queue) -> Self {
         Self::pinging(adapters, queue, Duration::from_mins(10)).await
     }
@@ -115,7 +115,7 @@ impl Fixture {
         self.try_enter(gateway, Some(login), input).await.expect("a ticket")
     }
 
-    /// A player without a login.
+    /// Enters the queue as a player without a login.
     pub(super) async fn guest(&self, gateway: usize, input: Value) -> Seeker {
         self.try_enter(gateway, None, input).await.expect("a ticket")
     }
@@ -126,7 +126,7 @@ impl Fixture {
         record.expect("the backend is there").expect("the room exists")
     }
 
-    /// A room, and the index of its server.
+    /// Finds a room by id. Returns the room and the index of the server that runs it.
     pub(super) async fn room(&self, room_id: &str) -> (RoomHandle, usize) {
         let room_id = RoomId::new(room_id).expect("a valid id");
         let running = |index: usize| Some((self.servers[index].manager().room(&room_id)?, index));

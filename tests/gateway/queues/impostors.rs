@@ -71,7 +71,7 @@ async fn room_options_cannot_spoof_the_queue_name() {
 }
 
 #[tokio::test]
-async fn exclusive_queue_rooms_reject_direct_joins() {
+async fn rooms_of_an_exclusive_queue_cannot_be_joined_directly() {
     let fixture = Fixture::start(memory(), Queue::new(ARENA).exclusive()).await;
     let (ada, _ben) = (fixture.guest(0, json!({})).await, fixture.guest(1, json!({})).await);
     let (_ada, place) = ada.play().await;

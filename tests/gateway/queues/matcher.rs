@@ -15,7 +15,7 @@ fn running(team_sizes: Vec<usize>, free_seats: usize, skill: f64) -> RunningMatc
     RunningMatch::new("s1".parse().expect("a valid id"), team_sizes, free_seats, skill)
 }
 
-/// The teams of each match, sorted.
+/// Runs the matcher on `tickets`, and returns the sorted teams of each match.
 fn found(teams: Teams, tickets: Vec<Ticket>) -> Vec<Vec<Vec<usize>>> {
     let sorted = |Match { mut teams, .. }| {
         for team in &mut teams {
@@ -32,7 +32,7 @@ fn meet(one: Ticket, other: Ticket) -> bool {
 }
 
 #[test]
-fn ranges_widen_with_the_waiting_time() {
+fn matching_criteria_widen_as_a_ticket_waits() {
     assert!(meet(ticket(1, 1000.0, 0), ticket(1, 1100.0, 0)));
     assert!(!meet(ticket(1, 1000.0, 7), ticket(1, 1300.0, 0)));
     assert!(meet(ticket(1, 1000.0, 8), ticket(1, 1300.0, 0)));
@@ -65,7 +65,7 @@ fn oldest_tickets_go_first_and_partial_matches_wait() {
 }
 
 #[test]
-fn teams_are_balanced_and_parties_are_packed() {
+fn matcher_balances_teams_and_fits_parties_into_them() {
     let singles = [0.0, 10.0, 20.0, 30.0, 40.0, 100.0].map(|skill| ticket(1, skill, 0));
     assert_eq!(found(Teams::new(2, 3), singles.to_vec()), [[[0, 1, 5], [2, 3, 4]]]);
     let single_between_pairs = vec![ticket(2, 0.0, 0), ticket(1, 1.0, 0), ticket(2, 5.0, 0)];
@@ -75,7 +75,7 @@ fn teams_are_balanced_and_parties_are_packed() {
 }
 
 #[test]
-fn backfill_goes_first_and_picks_the_smallest_team() {
+fn backfill_precedes_new_matches_and_picks_the_smallest_team() {
     let mut pool = Pool::new(Teams::new(2, 1..=2), vec![ticket(1, 0.0, 6), ticket(1, 10.0, 9), ticket(1, 900.0, 20)]);
     pool.running = vec![running(vec![2, 1], 1, 0.0)];
     assert_eq!(SkillMatcher::new().find_matches(&pool), [Match::filling(0, vec![vec![], vec![1]])]);
@@ -105,7 +105,7 @@ fn backfill_avoids_former_players_and_uneven_teams() {
     assert_eq!(SkillMatcher::new().find_matches(&pool)[0].teams.concat().len(), 2);
 }
 
-/// Brute-force oracle: whether a subset of `rest` completes `chosen` to a match under the documented rules.
+/// Checks by brute force whether adding some tickets from `rest` to `chosen` forms a match under the documented rules.
 fn allow_match<'a>(teams: Teams, chosen: &mut Vec<(&'a Ticket, usize)>, rest: &[&'a Ticket]) -> bool {
     let size = |team| chosen.iter().filter(|it| it.1 == team).map(|it| it.0.players().len()).sum::<usize>();
     let sizes: Vec<_> = (0..teams.count).map(size).collect();
@@ -184,7 +184,7 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(32), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_match_is_valid_and_within_its_ranges(pool in any_pool()) {
+    fn every_match_is_valid_and_meets_the_matching_criteria(pool in any_pool()) {
         let matches = SkillMatcher::new().find_matches(&pool);
         prop_assert_eq!(&matches, &SkillMatcher::new().find_matches(&pool));
         prop_assert!(pool.check(&matches).iter().all(Result::is_ok), "{:?}", pool.check(&matches));
@@ -206,7 +206,7 @@ proptest! {
     }
 
     #[test]
-    fn long_wait_matches_as_many_singles_as_possible(pool in any_pool()) {
+    fn as_many_solo_players_as_possible_are_matched_after_a_long_wait(pool in any_pool()) {
         let patient = |old: &Ticket| ticket(1, old.skill(), 60).with_region(old.region().map(str::to_owned));
         let pool = Pool::new(pool.teams, pool.tickets.iter().map(patient).collect());
         let matched: usize = SkillMatcher::new().find_matches(&pool).iter().flat_map(|it| &it.teams).map(Vec::len).sum();

@@ -46,8 +46,8 @@ async fn a_party_from_two_servers_plays_in_one_team(adapters: Adapters) {
     }
 }
 
-on_every_backend!(no_show_player_is_replaced);
-async fn no_show_player_is_replaced(adapters: Adapters) {
+on_every_backend!(matched_player_who_never_joins_is_replaced);
+async fn matched_player_who_never_joins_is_replaced(adapters: Adapters) {
     let fixture = Fixture::start(adapters, Queue::new(ARENA).teams(2, 1).seat_hold(Duration::from_secs(4))).await;
     let (ada, mut absent) = (fixture.guest(0, json!({})).await, fixture.guest(1, json!({})).await);
     let ((_ada, place), lost) = tokio::join!(ada.play(), absent.matched());
@@ -88,8 +88,8 @@ async fn player_is_not_rematched_into_a_former_room(adapters: Adapters) {
     assert_eq!(fixture.guest(0, json!({})).await.matched().await["roomId"], place.room_id);
 }
 
-on_every_backend!(fill_timeout_ends_match_but_keeps_waiting_time);
-async fn fill_timeout_ends_match_but_keeps_waiting_time(adapters: Adapters) {
+on_every_backend!(unfilled_match_times_out_and_players_keep_their_waiting_time);
+async fn unfilled_match_times_out_and_players_keep_their_waiting_time(adapters: Adapters) {
     let fixture = Fixture::start(adapters, Queue::new(ARENA).fill_timeout(Duration::from_secs(5))).await;
     let mut ada = fixture.guest(0, json!({})).await;
     let before = ada.progress(|progress| progress["resume"].is_string()).await;
@@ -203,7 +203,7 @@ async fn free_seats_are_filled_until_the_room_locks() {
 }
 
 #[tokio::test]
-async fn a_match_runs_on_the_server_that_is_best_for_all() {
+async fn a_match_runs_on_the_best_server_for_all_its_players() {
     let fixture = Fixture::start(memory(), Queue::new(ARENA)).await;
     let trips = |a: u32, b: u32| json!({ "roundTrips": { "a": a, "b": b } });
     let cases = [

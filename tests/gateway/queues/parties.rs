@@ -30,7 +30,7 @@ async fn mismatched_party_settings_are_rejected() {
 }
 
 #[tokio::test]
-async fn party_progress_tracks_joins_resizes_and_leaves() {
+async fn progress_is_updated_when_party_members_or_size_change() {
     let fixture = Fixture::start(memory(), Queue::new(ARENA).players(8)).await;
     let (mut ada, mut ben) = (fixture.guest(0, party(2)).await, fixture.guest(1, party(2)).await);
     sees(&mut ada, 2, 2).await;

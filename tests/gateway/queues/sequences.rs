@@ -22,13 +22,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-/// Players 0 and 1 are a party, and so are 2 and 3.
+/// Number of simulated players. Players 0 and 1 form one party; players 2 and 3 form another.
 const PLAYERS: usize = 9;
 const STEP: Duration = Duration::from_millis(50);
-/// Longer than an `Action::Rest`, so that leaked seats are still held when it checks.
+/// How long a seat is held for a matched player. Outlasts `Action::Rest`, so that its checks can see leaked seats.
 const SEAT_HOLD: Duration = Duration::from_secs(12);
 const FILL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Ping interval + pong timeout + two heartbeats.
+/// Maximum time to detect an unresponsive player: ping interval + pong timeout + two heartbeats.
 const SILENCE_MAX: Duration = Duration::from_secs(3 + 5 + 1);
 /// The time the queue may take to react to an action.
 const SOON: Duration = Duration::from_secs(3);
@@ -47,7 +47,7 @@ impl roomraft::game::Room for Pitch {
 
 #[derive(Debug, Clone, Copy)]
 enum Action {
-    /// Enters the queue. A repeat models a double click, a reload or a second tab.
+    /// Enters the queue. Entering twice simulates a double click, a reload or a second tab.
     Enter(usize, usize),
     Cancel(usize),
     Close(usize),
@@ -89,11 +89,11 @@ struct Ticket {
 struct Seeker {
     id: PlayerId,
     ticket: Option<Ticket>,
-    /// Matches that this player has joined or was refused by.
+    /// The match rooms that this player has tried to join, successfully or not.
     visited: BTreeSet<RoomId>,
     /// Keeps the connection to the match open.
     seat: Option<SendQueue>,
-    /// A seat may stay held for this disconnected player until this time.
+    /// The time until which a seat may stay held after this player has disconnected.
     absent_until: Instant,
 }
 

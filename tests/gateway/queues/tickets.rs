@@ -10,7 +10,7 @@ use super::fixture::{ARENA, Adapters, Fixture, memory};
 use crate::{backends::on_every_backend, cluster::address};
 
 #[tokio::test]
-async fn the_server_sets_skills_from_the_login() {
+async fn server_takes_the_skill_rating_from_the_login() {
     let check = |mut entrant: Entrant| async move {
         entrant.skill =
             entrant.profile.as_ref().and_then(|profile| profile["rating"].as_f64()).ok_or("log in first")?;

@@ -1,4 +1,4 @@
-//! Test cases that run on every backend and route.
+//! Seat test cases that run on every backend, for direct, relayed and redirected players.
 
 use futures_util::{SinkExt, StreamExt, future::join_all};
 use roomraft::{
@@ -15,7 +15,7 @@ use tokio_tungstenite::tungstenite::Message;
 use super::fixture::{Fixture, PICKY, Route};
 use crate::cluster::{DUEL, RELAY};
 
-pub(super) async fn seat_is_freed_before_leave_or_switch_returns(fixture: &Fixture, route: Route) {
+pub(super) async fn leaving_or_switching_rooms_frees_the_seat_before_the_response(fixture: &Fixture, route: Route) {
     let (room, mut ada, _ben) = fixture.room_of_two(DUEL, route).await;
     ada.leave().await;
     assert_eq!(fixture.seats_taken(&room).await, 1);
@@ -146,7 +146,7 @@ pub(super) async fn leaving_frees_the_seat_of_a_broken_connection(fixture: &Fixt
     ada.join(&room).await.expect("a seat");
 }
 
-pub(super) async fn refusal_reason_is_full_locked_or_unknown(fixture: &Fixture, route: Route) {
+pub(super) async fn refusal_reports_whether_the_room_is_full_or_locked_or_unknown(fixture: &Fixture, route: Route) {
     let (full, _ada, _ben) = fixture.room_of_two(DUEL, route).await;
     let (locked, _cy, _dee) = fixture.room_of_two(RELAY, route).await;
     locked.set_locked(true);

@@ -1,4 +1,4 @@
-//! Two servers with a login. Rooms run on the first one.
+//! A fixture of two servers that authenticate players. Rooms run on the first server.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use test_support::player::{CallError, Player};
 
 use crate::cluster::{address, builder, built, relay};
 
-/// Rooms with three seats that refuse their first 15 players.
+/// A three-seat room type that refuses its first 15 players.
 pub(super) const PICKY: &str = "picky";
 
 #[derive(Default)]
@@ -83,7 +83,7 @@ impl Fixture {
         self.owner.manager().create(&room_type.parse().expect("a valid type"), Value::Null).await.expect("capacity")
     }
 
-    /// Creates a room with two players: one on `route` and one direct.
+    /// Creates a room with two players. One connects via `route`, the other directly.
     pub(super) async fn room_of_two(&self, room_type: &str, route: Route) -> (RoomHandle, Tab, Tab) {
         let room = self.room(room_type).await;
         let (mut ada, mut ben) = (self.stranger(route).await, self.stranger(Route::Direct).await);
@@ -93,7 +93,7 @@ impl Fixture {
         (room, ada, ben)
     }
 
-    /// How many seats of a room the registry counts.
+    /// Returns the number of taken seats in a room, according to the registry.
     pub(super) async fn seats_taken(&self, room: &RoomHandle) -> u32 {
         let record = self.other.manager().adapter().room(room.id(), Consistency::Linearizable).await;
         record.expect("the backend is there").expect("the room exists").seat_count

@@ -42,7 +42,7 @@ macro_rules! cases {
 
 cases! {
     AutoLeave: [
-        seat_is_freed_before_leave_or_switch_returns,
+        leaving_or_switching_rooms_frees_the_seat_before_the_response,
         a_friend_gets_the_seat_of_a_kicked_player,
         rejoining_the_same_room_takes_no_extra_seat,
         reloaded_page_rejoins_a_full_or_locked_room,
@@ -51,7 +51,7 @@ cases! {
         reconnecting_on_the_same_connection_sends_the_state,
         shared_token_causes_no_endless_reconnect_loop,
         room_info_lists_the_players,
-        refusal_reason_is_full_locked_or_unknown,
+        refusal_reports_whether_the_room_is_full_or_locked_or_unknown,
     ],
     Reject: [leaving_frees_the_seat_of_a_broken_connection],
 }

@@ -9,7 +9,7 @@ use crate::{
     history::{Answer, Call, Request},
 };
 
-/// Cluster time counts whole milliseconds, so a lock may end this much sooner.
+/// How much earlier than its TTL a lock may expire, because cluster time is in whole milliseconds.
 const ROUNDING_US: u64 = 1000;
 
 /// The state of a lock.
@@ -55,7 +55,7 @@ impl Lock {
         }
     }
 
-    /// Applies an extend or release call, which results in `next` if `token` holds the lock.
+    /// Applies an `Extend` or `Release` call. `next` is the resulting state if `token` holds the lock.
     fn used(&self, call: &Call, token: u64, next: Self) -> Option<Self> {
         let is_holder = match self.holder {
             Holder::Nobody => false,

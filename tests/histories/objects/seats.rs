@@ -74,7 +74,7 @@ mod tests {
         history::{Made, Object, calls},
     };
 
-    /// A successful reservation made while `others` seats are taken.
+    /// Builds a successful `Reserve` call. `others` is the number of seats that were already taken.
     fn reserved(begin_ms: u64, seat: u32, others: u32) -> Made {
         let counts = Answer::Seats { taken: others + 1, joined: 0 };
         (begin_ms, Request::Reserve { seat, joined: false }, Some((begin_ms + 5, counts)))

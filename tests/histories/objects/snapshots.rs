@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn unanswered_save_may_apply_late_but_not_revert() {
+    fn unanswered_save_may_take_effect_late_but_is_never_undone() {
         let loads = |first, second| {
             [
                 (0, Request::Save { version: 5 }, None),
