@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use test_support::soak::{Backend, Resource, Setting, Soak};
 
-/// Runs two rounds. The first kills a server.
+/// Runs two rounds of player load. If failover is enabled, a server is killed in the first round.
 async fn two_rounds(backend: Backend, setting: Setting) {
     let mut soak = Soak::start(backend, setting, env!("CARGO_BIN_EXE_roomraft").as_ref()).await.expect("servers");
     for _ in 0..2 {

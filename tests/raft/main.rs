@@ -1,4 +1,4 @@
-//! The Raft backend without rooms or players: its storage, consensus and adapter.
+//! Tests the Raft backend's storage, consensus and adapter, without rooms or players.
 #![allow(unreachable_pub, reason = "a test program exports nothing")]
 #![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests report failures by panicking")]
 

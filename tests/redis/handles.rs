@@ -58,7 +58,7 @@ pub(crate) fn authority() -> CertifiedIssuer<'static, KeyPair> {
     CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
 
-/// The arguments of a server that speaks only TLS, with a certificate for `localhost`.
+/// Returns the arguments for a TLS-only `redis-server` with a certificate for `localhost`.
 pub(crate) fn tls_arguments(authority: &CertifiedIssuer<'_, KeyPair>, folder: &Path, port: u16) -> Vec<String> {
     let key = KeyPair::generate().unwrap();
     let certificate = CertificateParams::new(vec!["localhost".to_owned()]).unwrap().signed_by(&key, authority).unwrap();

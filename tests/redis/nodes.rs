@@ -7,7 +7,7 @@ use test_support::{
     wait::until,
 };
 
-/// The nodes' ops token.
+/// Token that authorizes operator requests to the test nodes.
 pub(crate) const TOKEN: &str = "a token of these tests alone";
 
 /// Configures `count` nodes on Redis without starting them.

@@ -1,4 +1,4 @@
-//! The Redis cost of a join by metadata.
+//! Tests how much work Redis does to find a room by its metadata.
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use roomraft::{
@@ -41,7 +41,7 @@ impl Lobby {
         Self { redis, handle, server: ServerEpoch { server_id: server.server_id, epoch }, rooms: Vec::new() }
     }
 
-    /// Creates rooms up to `count`, each with a unique `table` attribute. Every second room has many attributes.
+    /// Creates rooms until there are `count`, each with a unique `table` attribute. Half have many attributes.
     async fn fill_to(&mut self, count: usize) {
         let made = (self.rooms.len()..count).map(|table| {
             let attributes = match table % 2 {
@@ -75,7 +75,7 @@ impl Lobby {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn metadata_join_cost_is_independent_of_room_count() {
+async fn cost_of_joining_by_metadata_is_independent_of_room_count() {
     let mut lobby = Lobby::start().await;
     let mut costs = Vec::new();
     for count in [100_u32, 2000] {
@@ -99,7 +99,7 @@ async fn metadata_join_cost_is_independent_of_room_count() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn lost_index_is_rebuilt_and_deleted_when_empty() {
+async fn attribute_index_is_rebuilt_if_lost_and_deleted_once_empty() {
     let mut lobby = Lobby::start().await;
     lobby.fill_to(600).await;
     let index = "dist:{arena#0}:attributes";

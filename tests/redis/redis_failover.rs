@@ -1,4 +1,4 @@
-//! A replica becomes the master, behind one address or under Sentinels.
+//! Tests promotion of a Redis replica to master, both behind a fixed address and with Redis Sentinel.
 
 use roomraft::{
     adapter::{DistributedAdapter, EventItem},

@@ -26,7 +26,7 @@ async fn fleet(count: usize, redis: &RedisServer) -> Vec<DistributedRoomManager>
         join_all((0..count).map(|number| start_manager(number, redis(), ManagerOptions::default(), &["arena"])));
     let fleet = fleet.await;
     for manager in &fleet {
-        // The heartbeat reply carries the fleet size.
+        // Send a heartbeat, so that the server learns the number of servers from the reply.
         manager.adapter().heartbeat(&manager.server_epoch().unwrap()).await.unwrap();
     }
     fleet
@@ -68,11 +68,11 @@ async fn fast_failover_without_secret_logs_a_warning() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn server_reachable_via_redis_survives_death_reports() {
+async fn server_reported_dead_stays_online_if_it_responds_via_redis() {
     let redis = RedisServer::start(&[]);
     let fleet = fleet(3, &redis).await;
-    // This round trip is long enough for a loaded machine to reply, and short enough for both reports to count
-    // together.
+    // 500 ms is long enough for a loaded machine to reply, and short enough that the first death report is still valid
+    // when the second arrives.
     let (server, round_trip) = (fleet[0].server_epoch().unwrap(), Duration::from_millis(500));
     tokio::join!(report(&fleet[1], &server, round_trip), report(&fleet[2], &server, round_trip));
     assert_eq!(status(fleet[1].adapter().as_ref(), &server).await, ServerStatus::Online);

@@ -14,7 +14,7 @@ use test_support::{
 
 use crate::nodes::{nodes, servers, started, write};
 
-/// A short lease and a short snapshot interval.
+/// Node arguments that set a short lease and a short snapshot interval.
 const TIMES: [&str; 6] = [
     "--server-ttl-ms",
     "1500",
@@ -71,7 +71,7 @@ async fn flushall_ends_rooms_and_servers_reregister() {
     assert_eq!(refused.expect_err("its room is gone").code(), "NOT_FOUND");
 }
 
-/// Kills and restarts Redis while a player is in a room. `keeps` is whether Redis persists its data.
+/// Kills and restarts Redis while a player is in a room. Set `keeps` if Redis persists its data.
 async fn redis_is_killed(redis: &mut RedisServer, keeps: bool) {
     let cluster = started(3, &[redis.url()], &TIMES).await;
     let (mut player, place) = Player::join(&cluster.nodes[0].gateway, "arena").await.expect("a seat");
@@ -151,7 +151,7 @@ async fn rooms_survive_redis_pause_longer_than_lease() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn redis_eviction_policy_logs_a_warning() {
+async fn node_warns_if_redis_has_an_eviction_policy() {
     let redis = RedisServer::start(&["--maxmemory-policy", "volatile-lru"]);
     let cluster = started(1, &[redis.url()], &TIMES).await;
     let log = cluster.nodes[0].log();
@@ -181,7 +181,7 @@ async fn full_redis_rejects_joins_until_memory_is_free() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn wrong_password_is_fatal_and_not_logged() {
+async fn wrong_password_is_fatal_and_the_password_is_not_logged() {
     let redis = RedisServer::start(&["--requirepass", "sesame-open"]);
     let wrong = format!("redis://:hunter2@127.0.0.1:{}", redis.port);
     for urls in [[wrong], [redis.url()]] {

@@ -27,7 +27,7 @@ async fn fleet(
     let redis = || RedisOptions { server_ttl: lease, ..RedisOptions::new(urls) };
     let fleet = join_all((0..count).map(|number| start_manager(number, redis(), options.clone(), &["arena"]))).await;
     for manager in &fleet {
-        // The heartbeat reply carries the fleet size.
+        // Send a heartbeat, so that the server learns the number of servers from the reply.
         manager.adapter().heartbeat(&manager.server_epoch().unwrap()).await.unwrap();
     }
     fleet
@@ -46,13 +46,13 @@ async fn next(events: &mut EventStream) -> EventItem {
     tokio::time::timeout(DEADLINE, events.next()).await.expect("an event in time").unwrap()
 }
 
-/// Bytes that Redis sends and commands that it runs for a join.
+/// Measures the cost of one join, as [bytes sent by Redis, commands run by Redis].
 async fn cost_of_a_join(servers: usize, router: LoadBalancedRouter) -> [f64; 2] {
     let redis = RedisServer::start(&[]);
     let options = ManagerOptions { router: Arc::new(router), ..ManagerOptions::default() };
     let fleet = fleet(servers, &[redis.url()], DEADLINE, &options).await;
     join_players(&fleet, 0..60).await;
-    // The median of short rounds filters out heartbeats and other periodic work, which weigh more on a slow machine.
+    // Take the median of several short rounds, to exclude heartbeats and other periodic work on slow machines.
     let mut rounds = [Vec::new(), Vec::new()];
     for first in (0..108).step_by(12) {
         redis.cli(&["config", "resetstat"]);
@@ -69,7 +69,7 @@ async fn cost_of_a_join(servers: usize, router: LoadBalancedRouter) -> [f64; 2] 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
 async fn join_cost_grows_little_with_fleet_size() {
-    // The second router needs the loads of all servers, and has eight candidates instead of three.
+    // Without `prefer_local`, a join costs more: the router reads all server loads and has eight candidates, not three.
     for (prefers_local, factor) in [(true, 2.0), (false, 3.5)] {
         let router = LoadBalancedRouter::default().prefer_local(prefers_local);
         let (few, many) = (cost_of_a_join(3, router.clone()).await, cost_of_a_join(60, router).await);
@@ -149,7 +149,7 @@ async fn custom_router_sees_current_servers_and_loads() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn resuming_from_a_missed_revision_reports_lag() {
+async fn subscribing_from_a_missed_revision_yields_a_lagged_event() {
     let redis = RedisServer::start(&[]);
     let fleet = fleet(2, &[redis.url()], DEADLINE, &ManagerOptions::default()).await;
     saved_room(&fleet[0], "arena").await;
@@ -159,7 +159,7 @@ async fn resuming_from_a_missed_revision_reports_lag() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn redis_cluster_broadcasts_joins_only_if_subscribed() {
+async fn redis_cluster_publishes_join_events_only_if_there_is_a_subscriber() {
     let redis = RedisCluster::start();
     redis.never_fails_over();
     let fleet = fleet(3, &redis.urls(), DEADLINE, &ManagerOptions::default()).await;

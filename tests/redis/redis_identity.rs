@@ -1,4 +1,4 @@
-//! A copied data directory on Redis.
+//! Tests two nodes on Redis that have the same server id because a data directory was copied.
 
 use std::fs;
 

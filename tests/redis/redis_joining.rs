@@ -1,4 +1,4 @@
-//! Joins, failover and drain on three servers, mirroring the Raft backend's tests.
+//! Tests joining, failover and draining with three servers on Redis. Mirrors the Raft backend's tests.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -53,7 +53,7 @@ fn seats(room: &Value) -> (String, usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn concurrent_joins_fill_rooms_exactly() {
+async fn concurrent_joins_fill_every_room_without_overfilling() {
     let redis = RedisServer::start(&[]);
     a_thousand_players(&[redis.url()]).await;
 }
@@ -67,7 +67,7 @@ async fn concurrent_joins_fill_rooms_on_redis_cluster() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn rooms_of_killed_server_restore_from_snapshots() {
+async fn rooms_of_a_killed_server_are_restored_from_snapshots() {
     let redis = RedisServer::start(&[]);
     let times = ["--server-ttl-ms", "1200", "--snapshot-interval-ms", "100"];
     let mut cluster = started(3, &[redis.url()], &[&ARENA[..], &times].concat()).await;

@@ -95,7 +95,7 @@ async fn calls_time_out_while_redis_is_paused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn redis_restart_reconnects_and_reports_lag() {
+async fn adapter_reconnects_and_reports_missed_events_after_redis_restarts() {
     let mut redis = RedisServer::start(&[]);
     let handle = Arc::new(handle(&[redis.url()]));
     handle.connect().await.expect("connected");
@@ -238,7 +238,7 @@ async fn paused_cluster_node_does_not_block_other_slots() {
         let answered = until("an answer of the others", || handle.extend_lock(other, held, TTL));
         let (refused, answered) = tokio::join!(refused, answered);
         assert!(refused.is_err() && answered, "{refused:?}");
-        // The connection is about to be replaced.
+        // Retry, because the adapter is about to replace its connection.
         assert!(until("an answer of the others", || handle.extend_lock(other, held, TTL)).await);
     }
 }

@@ -13,7 +13,7 @@ use crate::{
     nodes::started,
 };
 
-/// Creates the user that the manual describes, applies further rules, and returns its URL.
+/// Creates the Redis user described in the manual, with extra ACL `rules`. Returns a URL that logs in as this user.
 fn documented_user(redis: &RedisServer, rules: &[&str]) -> String {
     let manual = std::fs::read_to_string("src/guide/redis_setup.md").unwrap();
     let command = manual.lines().find(|line| line.starts_with("ACL SETUSER")).unwrap();
@@ -50,7 +50,7 @@ async fn assert_waits(options: RedisOptions, words: &str) {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn documented_acl_works_and_errors_list_commands() {
+async fn documented_acl_suffices_and_acl_errors_list_the_missing_commands() {
     let redis = RedisServer::start(&[]);
     let cluster = started(1, &[documented_user(&redis, &["-info", "-unsubscribe"])], &[]).await;
     Player::join(&cluster.nodes[0].gateway, "relay").await.expect("a seat");
@@ -82,7 +82,7 @@ async fn cluster_discovery_handles_acls_and_bad_addresses() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn tls_cluster_uses_url_hosts_for_announced_ips() {
+async fn tls_uses_the_url_host_name_when_cluster_nodes_announce_ips() {
     let authority = authority();
     let announcing = |ip: &str| {
         let more = ["--tls-cluster", "yes", "--bind", "127.0.0.1", "127.0.0.2", "--cluster-announce-ip", ip];
@@ -100,7 +100,7 @@ async fn tls_cluster_uses_url_hosts_for_announced_ips() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn error_names_the_missing_tls_setting() {
+async fn error_mentions_the_missing_tls_setting() {
     let authority = authority();
     let redis = RedisServer::start_with(|folder, port| tls_arguments(&authority, folder, port));
     assert_waits(RedisOptions::new([redis.url()]), "write rediss://").await;
@@ -138,7 +138,7 @@ async fn failed_bgsave_is_reported_until_next_save() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn wildcard_announced_host_falls_back_to_node_host() {
+async fn known_host_is_used_when_a_node_announces_a_wildcard_address() {
     let redis = cluster_of_one(|_, _| Vec::new());
     let settings = [
         ["cluster-announce-ip", "0.0.0.0"],

@@ -1,4 +1,4 @@
-//! Failure and data loss in single shards, and their isolation from other shards and from leases.
+//! Tests that a shard that fails or loses data affects neither other shards nor leases.
 
 use std::{sync::Arc, time::Duration};
 
@@ -71,7 +71,7 @@ async fn register(handle: &RedisAdapter, name: &str) -> ServerEpoch {
     ServerEpoch { server_id, epoch: handle.register_server(server).await.expect("registered") }
 }
 
-/// A live room with a snapshot.
+/// Registers a live room and saves a snapshot of it.
 async fn room(handle: &RedisAdapter, server: &ServerEpoch, room_type: &RoomType) -> RoomId {
     let new = NewRoom::new(room_type.clone(), RoomTypeSpec::default());
     let room = handle.register_room(server, new).await.expect("capacity");
@@ -133,7 +133,7 @@ async fn claimed(handle: &RedisAdapter, claimant: &ServerEpoch, expected: usize)
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn broken_shard_delays_only_its_own_failovers() {
+async fn broken_shard_delays_failover_only_for_its_own_rooms() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let [broken, whole] = types();
     let (mut in_broken, mut in_whole) = (Vec::new(), Vec::new());
@@ -209,11 +209,11 @@ async fn orphans_are_reclaimed_after_shard_rollback() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn new_process_expires_no_leases_after_an_outage() {
+async fn newly_started_process_does_not_expire_leases_after_an_outage() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::system() };
     let handle = registry.handle().await;
     let server = register(&handle, "alive").await;
-    // Backdate the last call and the lease expiry to simulate an outage.
+    // Simulate an outage by backdating the stored times of the last registry call and of the lease expiry.
     handle.disconnect().await.expect("disconnected");
     registry.redis.cli(&["set", "dist:{servers}:called", "1"]);
     registry.redis.cli(&["zadd", "dist:{servers}:leases", "1", "alive"]);
@@ -246,7 +246,7 @@ async fn heartbeats_and_cleanup_work_while_redis_is_full() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn failed_restores_do_not_block_other_claims() {
+async fn rooms_that_fail_to_restore_do_not_block_claiming_other_rooms() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let handle = registry.handle().await;
     let [room_type, _] = types();
@@ -302,7 +302,7 @@ async fn unused_custom_room_ids_are_cleaned_up() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn room_keeps_its_id_after_name_key_loss() {
+async fn custom_room_id_stays_taken_after_its_lookup_key_is_lost() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let handle = registry.handle().await;
     let server = register(&handle, "alive").await;
@@ -318,7 +318,7 @@ async fn room_keeps_its_id_after_name_key_loss() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn private_room_code_works_after_name_key_loss() {
+async fn private_room_code_works_after_its_lookup_key_is_lost() {
     let redis = RedisServer::start(&[]);
     let cluster = started(1, &[redis.url()], &[]).await;
     let (node, registry) = (&cluster.nodes[0], Registry { redis, clock: Clock::system() });
@@ -337,7 +337,7 @@ async fn private_room_code_works_after_name_key_loss() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn failover_waits_one_lease_after_server_keys_vanish() {
+async fn failover_is_delayed_by_one_lease_period_after_server_keys_are_lost() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let handle = registry.handle().await;
     let dying = register(&handle, "dying").await;
@@ -376,7 +376,7 @@ async fn joins_for_unknown_types_create_no_shards() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn lease_expiry_is_delayed_if_many_servers_are_late() {
+async fn lease_expiry_is_delayed_if_many_servers_miss_heartbeats() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let handle = registry.handle().await;
     let mut servers = Vec::new();
@@ -411,7 +411,7 @@ async fn generated_ids_need_no_escaping_and_old_ones_stay_valid() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn per_address_reservation_limit_spans_shards() {
+async fn reservation_limit_per_address_applies_across_shards() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::manual(1_000_000) };
     let handle = registry.handle().await;
     let (near, far) = (register(&handle, "near").await, register(&handle, "far").await);

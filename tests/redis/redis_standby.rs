@@ -1,4 +1,5 @@
-//! After `kill -9` of its server, a room resumes from its standby's copy. All timings but the lease are defaults.
+//! Tests that a room resumes from its standby's copy after `kill -9` of its server. Only the lease length differs from
+//! the default timings.
 
 use test_support::{
     process::Cluster,
@@ -12,7 +13,7 @@ async fn fleet(size: usize, redis: &RedisServer) -> Cluster {
     started(size, &[redis.url()], &[&ARENA[..], &["--server-ttl-ms", "2000"]].concat()).await
 }
 
-/// With five servers, some that may claim the room are not connected to its standby.
+/// Uses five servers, so that the room's new owner may have no connection to the standby.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
 async fn standby_preserves_the_last_move_after_a_kill() {

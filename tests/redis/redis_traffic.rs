@@ -94,7 +94,8 @@ async fn joins_use_indexes_and_never_scan() {
     }
 }
 
-/// Allows HGETALL and unbounded ranges only on per-room and server keys, which do not grow with the room count.
+/// Asserts that HGETALL and unbounded range reads touch only per-room keys and server keys. The size of these keys does
+/// not depend on the number of rooms.
 fn assert_read_is_bounded(line: &str) {
     let Some((name, _)) = command(line) else { return };
     let words: Vec<&str> = line.split('"').skip(1).step_by(2).collect();

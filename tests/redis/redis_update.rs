@@ -12,7 +12,7 @@ use test_support::{
 
 use crate::nodes::{TOKEN, nodes, write};
 
-/// Two nodes, of which the second runs an earlier release.
+/// Configures two nodes: the first runs the current build, and the second runs `release`.
 fn mixed_fleet(urls: &[String], release: Release) -> Cluster {
     let arena = "arena=relay,max_players=4,reconnect_grace_ms=60000";
     let times = ["--server-ttl-ms", "2000", "--snapshot-interval-ms", "200"];
@@ -68,7 +68,8 @@ async fn both_releases_work_together(urls: &[String], release: Release) {
     }
 }
 
-/// The old release does not maintain the index of attributes.
+/// Checks that joins by metadata find the same room on both releases, although the old release does not maintain the
+/// attribute index.
 async fn joins_by_metadata_meet(release: Release) {
     let redis = RedisServer::start(&[]);
     let mut cluster = mixed_fleet(&[redis.url()], release);
@@ -81,14 +82,14 @@ async fn joins_by_metadata_meet(release: Release) {
         if clock.starts_with('0') { Ok(()) } else { Err(clock) }
     })
     .await;
-    // The old server fills one room and opens another, so the index has as many rooms as are open.
+    // The old server fills one room and opens another. The index is now stale, although its size is still correct.
     guests.push(join(old, at_table(1)).await);
     assert!(guests.iter().all(|(_, place)| place.room_id == first.room_id));
     let (_second, second) = join(old, at_table(2)).await;
     assert_eq!(join(new, at_table(2)).await.1.room_id, second.room_id);
 }
 
-/// The old server is killed before a new one has ever run.
+/// Checks that the current build restores rooms saved by `release`. The old server is killed before the new one starts.
 async fn saved_rooms_go_on(release: Release) {
     let redis = RedisServer::start(&[]);
     let mut cluster = mixed_fleet(&[redis.url()], release);
@@ -141,7 +142,7 @@ async fn last_release_interoperates_on_redis_cluster() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the release before the last"]
-async fn metadata_join_finds_rooms_of_second_last_release() {
+async fn joining_by_metadata_finds_rooms_created_by_second_last_release() {
     Box::pin(joins_by_metadata_meet(Release::BeforeLast)).await;
 }
 

@@ -11,7 +11,7 @@ use proc_macro2::{Ident, TokenStream, TokenTree};
 
 const FRONT_PAGE: &str = include_str!("../../src/lib.rs");
 
-/// The names in each row of the map, from the top.
+/// Returns the module names in each row of the code map in `src/lib.rs`, top row first.
 fn rows() -> Vec<Vec<&'static str>> {
     let map =
         FRONT_PAGE.split("# Code map").nth(1).and_then(|rest| rest.split("```").nth(1)).expect("a map in a fence");
@@ -25,10 +25,10 @@ fn source_files(folder: &Path) -> Vec<PathBuf> {
     files.filter(|path| path.extension().is_some_and(|extension| extension == "rs")).collect()
 }
 
-/// A module as its path from the crate's root.
+/// A module's path segments, starting at the crate root.
 type Module = Vec<String>;
 
-/// Every file of the crate, by its module.
+/// Maps each module of the crate to its source file.
 fn modules() -> BTreeMap<Module, PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let module = |file: &Path| {

@@ -1,4 +1,4 @@
-//! The repository's own files: the code map, the manual with its commands, and the SDK packages.
+//! Checks the repository's own files: the code map, the manual and its example commands, and the SDK packages.
 #![expect(clippy::expect_used, reason = "tests report failures by panicking")]
 
 mod code_map;

@@ -63,7 +63,7 @@ fn links_and_source_paths_resolve() {
 }
 
 #[test]
-fn readme_and_guide_module_list_every_page() {
+fn every_page_is_listed_in_the_readme_and_the_guide_module() {
     let pages = files("src/guide", "md");
     let names = || pages.iter().filter_map(|page| page.file_stem()?.to_str());
     let (readme, module) = (read("README.md"), read("src/guide/mod.rs"));
@@ -95,7 +95,7 @@ fn pages() -> impl Iterator<Item = PathBuf> {
     pages.chain([Path::new(ROOT).join("README.md")])
 }
 
-/// A version such as `1.2.3` is one word.
+/// Splits `text` into words. A version such as `1.2.3` counts as one word.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|letter: char| !letter.is_alphanumeric() && letter != '.');
     words.map(|word| word.trim_matches('.')).filter(|word| !word.is_empty())

@@ -26,7 +26,7 @@ fn the_unity_manifest_requires_unity_2021_2() {
     assert_eq!(manifest["unity"], "2021.2");
 }
 
-/// Git packages are read-only in Unity, so it ignores any asset without a `.meta` file.
+/// Unity ignores assets without a `.meta` file in a Git package, because the package is read-only.
 #[test]
 fn unity_assets_have_meta_files_with_unique_guids() {
     let (metas, assets): (BTreeSet<_>, BTreeSet<_>) =
@@ -57,7 +57,7 @@ fn unity_scripts_are_under_the_assembly_definition() {
     }
 }
 
-/// The files and folders at any depth, without the hidden ones, which Unity skips.
+/// Lists files and directories recursively. Skips hidden ones, as Unity does.
 fn contents(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry"));
     let mut paths = Vec::new();

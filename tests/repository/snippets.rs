@@ -1,4 +1,4 @@
-//! The documented commands start clusters that keep the README's promises about a crash.
+//! Starts clusters with the documented commands, and checks that they survive a crash as the README promises.
 
 use std::{
     fmt::Write,
@@ -24,27 +24,27 @@ use test_support::{
 };
 
 #[tokio::test]
-async fn the_readme_nodes_survive_a_kill() {
+async fn cluster_started_as_in_the_readme_survives_a_killed_node() {
     survives_a_kill(&snippet("README.md", "Nodes with peers", "sh"), 0).await;
 }
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn the_readme_redis_servers_survive_a_kill() {
+async fn nodes_on_redis_started_as_in_the_readme_survive_a_kill() {
     let redis = RedisServer::start(&[]);
     survives_a_kill(&with_redis_port(&snippet("README.md", "Redis", "sh"), "6379", redis.port), 0).await;
 }
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn the_manual_redis_servers_survive_a_kill() {
+async fn nodes_on_redis_started_as_in_the_guide_survive_a_kill() {
     let script = snippet("src/guide/backends.md", "Running on Redis", "sh");
     survives_a_kill(&with_redis_port(&script, "6380", free_port()), 1).await;
 }
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn redis_servers_without_a_secret_warn_of_no_standby() {
+async fn nodes_on_redis_warn_that_standbys_need_a_secret() {
     let (redis, folder) = (RedisServer::start(&[]), tempfile::tempdir().expect("a folder"));
     let mut nodes = ["s1", "s2"].map(|name| Node::new(folder.path(), name).with(&["--redis-url", &redis.url()]));
     let warns = |node: &Node| node.log().contains("this server has no standby");
@@ -55,10 +55,11 @@ async fn redis_servers_without_a_secret_warn_of_no_standby() {
     until("a warning from both", async || nodes.iter().all(warns).then_some(()).ok_or_else(|| nodes[0].log())).await;
 }
 
-/// Runs a script that starts three nodes, numbered from `first`. A player knows only the address of the one that is killed.
+/// Runs a script that starts three nodes, numbered from `first`. Kills the only node whose address the player was
+/// given, and checks that the player reconnects with the room's state intact.
 async fn survives_a_kill(script: &str, first: usize) {
     let folder = tempfile::tempdir().expect("a folder");
-    // These only provide addresses and HTTP calls: the script starts the processes.
+    // The script starts the processes, so the `Node` values serve only to provide addresses and make HTTP calls.
     let numbered: Vec<_> = (0..first + 3).map(|n| Node::new(folder.path(), &format!("s{n}"))).collect();
     let (_shell, nodes) = (Shell::run(&with_ports(script, &numbered), folder.path()), &numbered[first..]);
     for node in nodes {
@@ -93,7 +94,7 @@ fn with_redis_port(script: &str, documented: &str, port: u16) -> String {
     format!("redis_port={port}\n{}", script.replace(documented, "$redis_port"))
 }
 
-/// Replaces documented ports, such as `:740$n` and `:7401`, by elements of shell arrays with the nodes' ports.
+/// Rewrites `script` to use the test nodes' ports. Ports such as `:740$n` and `:7401` become shell array lookups.
 fn with_ports(script: &str, nodes: &[Node]) -> String {
     let (mut arrays, mut script) = (String::new(), script.to_owned());
     for (n, node) in nodes.iter().enumerate() {
@@ -108,7 +109,7 @@ fn with_ports(script: &str, nodes: &[Node]) -> String {
     arrays + &script
 }
 
-/// A shell and its background jobs, whose process ids it writes to the file `jobs`. All are killed on drop.
+/// A shell that writes the process ids of its background jobs to the file `jobs`. Dropping it kills shell and jobs.
 struct Shell(Child, PathBuf);
 
 impl Shell {

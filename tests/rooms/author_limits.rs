@@ -26,7 +26,7 @@ fn nested(depth: usize) -> Value {
 }
 
 #[tokio::test(start_paused = true)]
-async fn unrelayable_message_still_reaches_direct_players() {
+async fn message_too_large_to_relay_still_reaches_direct_players() {
     let mut table = Table::new(RoomConfig::new()).await;
     table.run([Binary(32 * MIB), Broadcast(json!(1))]).await;
     while table.ann.next().await != json!({ "binary": 32 * MIB }) {}
@@ -68,7 +68,7 @@ fn a_room_type_with_oversized_metadata_is_invalid() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn oversized_snapshot_is_reported_once_per_episode() {
+async fn oversized_snapshot_is_reported_once_each_time_it_outgrows_the_limit() {
     let mut table = Table::new(RoomConfig::new()).await;
     for _ in 0..2 {
         table.run([Hide(MIB)]).await;

@@ -73,7 +73,7 @@ async fn player_handle_can_remove_the_player() {
 }
 
 #[tokio::test]
-async fn lock_and_metadata_reach_the_registry() {
+async fn room_lock_and_metadata_are_written_to_the_registry() {
     let backend = backend();
     let manager = serving(&backend, "s1", seats(4), &Script::default()).await;
     let ann = Guest::new("ann");

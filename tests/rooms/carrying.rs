@@ -1,4 +1,4 @@
-//! A game that moves from one backend to another.
+//! Tests moving a game's rooms from one backend to another.
 
 use roomraft::{
     adapter::{CarriedOver, carry_over},
@@ -12,7 +12,7 @@ use crate::fixtures::{
 };
 
 #[tokio::test]
-async fn carry_over_keeps_id_state_and_metadata() {
+async fn room_moved_to_another_backend_keeps_its_id_state_and_metadata() {
     let (old, new) = (backend(), backend());
     let script = Script::saving();
     let source = serving(&old, "s1", seats(4), &script).await;

@@ -47,7 +47,8 @@ impl<'a> MakeWriter<'a> for Log {
 }
 
 fn logged() -> (Log, tracing::subscriber::DefaultGuard) {
-    // With only one subscriber, `tracing` permanently disables a callsite that another test's thread reaches first.
+    // Register a second subscriber. With only one, `tracing` permanently disables any log statement that another test's
+    // thread reaches first.
     let _ = tracing::subscriber::set_global_default(tracing::subscriber::NoSubscriber::new());
     let log = Log::default();
     let lines = tracing_subscriber::fmt().with_max_level(tracing::Level::INFO).with_ansi(false);
@@ -68,7 +69,7 @@ async fn large_server(snapshots: Duration, script: &Script) -> (Arc<Flaky>, Dist
 }
 
 #[tokio::test]
-async fn mass_leave_batches_writes_and_log_lines() {
+async fn writes_and_log_lines_are_batched_when_many_players_leave() {
     let (log, _guard) = logged();
     let (flaky, manager) = large_server(Duration::ZERO, &Script::default()).await;
     let guests: Vec<Guest> = (0..ROOMS).map(|number| Guest::new(&format!("guest-{number}"))).collect();
@@ -128,7 +129,7 @@ async fn slow_hook_is_logged_by_name() {
     let ann = Guest::new("ann");
     ann.enter(&manager).await;
     say(&manager, &ann, "compute", json!(1)).await;
-    // Retry, because this line is limited to one per second per process and another test may have triggered it.
+    // Retry, because the slow-hook warning is logged at most once a second per process, and other tests trigger it too.
     let is_logged = async || {
         say(&manager, &ann, "compute", json!(120)).await;
         log.lines("a hook took long") > 0

@@ -18,7 +18,8 @@ fn configs() -> [RoomConfig; 5] {
     [new(), new().tick_rate(20), new().tick_rate(50), new().patch_rate(1), new().tick_rate(1).patch_rate(1)]
 }
 
-/// Reads events up to `last`, asserting that none is lost or ahead of the state. Returns the number of patches.
+/// Reads events up to number `last`, and returns the number of state patches received. Asserts that no event is lost or
+/// arrives before its state change.
 async fn read_events(guest: &mut Guest, last: u64) -> usize {
     let (mut state, mut heard, mut patches) = (0, 0, 0);
     while heard < last {
@@ -36,7 +37,7 @@ async fn read_events(guest: &mut Guest, last: u64) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_event_follows_its_state_within_100_ms() {
+async fn event_arrives_after_its_state_change_and_within_100_ms() {
     for config in configs() {
         let mut table = Table::new(config).await;
         let start = Instant::now();
@@ -78,7 +79,7 @@ async fn response_flushes_the_pending_patch() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn request_flood_causes_a_bounded_patch_rate() {
+async fn patch_rate_stays_bounded_under_a_flood_of_requests() {
     for (others, patches_max) in [(1, 150), (49, 50)] {
         let mut table = Table::new(RoomConfig::new().max_players(50)).await;
         let mut guests: Vec<Guest> = (0..others).map(|number| Guest::new(&format!("guest-{number}"))).collect();
@@ -118,7 +119,7 @@ async fn event_arrives_after_the_private_view() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn event_does_not_wait_for_other_players_views() {
+async fn event_is_not_delayed_by_the_views_of_other_players() {
     let (mut table, mut ben) = (Table::new(RoomConfig::new().tick_rate(20)).await, Guest::new("ben"));
     ben.enter(&table.manager).await;
     ben.next_of("joined").await;
@@ -164,7 +165,7 @@ async fn large_state_is_not_diffed_for_every_message() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn pending_events_are_flushed_on_leave_or_room_exit() {
+async fn pending_events_are_sent_when_the_player_leaves_or_the_room_stops() {
     for end in ["leave", "dispose", "move", "stop"] {
         let mut table = Table::new(RoomConfig::new()).await;
         table.run([Put(json!(1)), Broadcast(json!(1))]).await;
@@ -182,7 +183,7 @@ async fn pending_events_are_flushed_on_leave_or_room_exit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn same_connection_reconnect_gets_the_full_state() {
+async fn reconnecting_on_the_same_connection_resends_the_full_state() {
     let mut table = Table::new(RoomConfig::new()).await;
     table.ann.reconnect(&table.manager, &table.token).await.expect("her seat");
     assert_eq!(received(&mut table.ann).await, json!([["$state", { "value": null }]]));

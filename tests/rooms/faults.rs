@@ -35,7 +35,7 @@ async fn panic_ends_only_its_own_room() {
 }
 
 #[tokio::test]
-async fn hook_error_calls_on_error_and_room_continues() {
+async fn hook_error_is_passed_to_the_error_hook_and_the_room_continues() {
     let backend = backend();
     let script = Script::default();
     let manager = serving(&backend, "s1", seats(1), &script).await;
@@ -123,7 +123,7 @@ async fn crash_looping_room_waits_for_a_newer_release() {
     assert_eq!(ann.next_of("welcome-back").await["written"], "kept");
 }
 
-/// Confirms its second sale, panics, and then tries to save the inconsistent state in `on_error`.
+/// A room that panics right after confirming its second sale. Its `on_error` tries to save the inconsistent state.
 struct Shop {
     sold: u32,
 }
@@ -165,7 +165,7 @@ impl RoomHooks for Shop {
 }
 
 #[tokio::test]
-async fn panic_rolls_back_state_messages_and_lock() {
+async fn panic_rolls_back_the_state_the_messages_and_the_room_lock() {
     let backend = backend();
     let manager = bare(&backend, "s1", |_| {});
     manager.define("probe", seats(1), || Shop { sold: 0 }).expect("a valid type");

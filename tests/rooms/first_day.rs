@@ -48,7 +48,7 @@ fn rounding_applies_to_views_but_not_to_snapshots() {
 }
 
 #[test]
-fn data_as_parses_or_names_the_invalid_field() {
+fn parsing_player_data_returns_the_value_or_reports_the_invalid_field() {
     let mut race = TestRoom::<Race>::new();
     race.try_join("ada", json!({ "name": "Ada", "lane": 3.0 })).unwrap();
     assert_eq!(race.runners[0].name, "Ada");
@@ -71,7 +71,7 @@ impl Room for Stadium {
 }
 
 #[tokio::test(start_paused = true)]
-async fn test_cluster_supports_many_types_and_player_data() {
+async fn test_cluster_supports_several_room_types_and_player_data() {
     let game = TestGame::new().room::<Race>("race").single::<Stadium>("stadium").share("faster");
     let mut cluster = game.clone().start(2).await;
     let mut fan = cluster.join_type("fan", "stadium", Value::Null).await;
@@ -86,7 +86,7 @@ async fn test_cluster_supports_many_types_and_player_data() {
 }
 
 #[test]
-fn from_saved_accepts_every_snapshot_format() {
+fn test_room_loads_every_snapshot_format() {
     let fields = json!({ "runners": [{ "name": "Ada", "x": 1.25 }] });
     let saved = TestRoom::<Race>::from_saved(&fields).saved();
     assert_eq!(saved["state"], fields);
@@ -100,6 +100,6 @@ fn from_saved_accepts_every_snapshot_format() {
 
 #[test]
 #[should_panic(expected = "runners[0]: missing field `x`")]
-fn from_saved_panics_on_a_missing_field() {
+fn test_room_panics_when_loading_a_snapshot_with_a_missing_field() {
     TestRoom::<Race>::from_saved(json!({ "runners": [{ "name": "Ada" }] }));
 }

@@ -16,11 +16,11 @@ use tokio::{runtime::Runtime, sync::Semaphore};
 
 use crate::fixtures::cluster::{bare, eventually, record};
 
-/// Number of worker threads. One room blocks each.
+/// Number of worker threads. The tests block each thread with one room.
 const THREADS: usize = 2;
 const LEASE: Duration = Duration::from_millis(1_200);
 
-/// Blocks threads until it is opened.
+/// A latch that blocks threads until the test opens it.
 #[derive(Default)]
 struct Gate {
     opened: Mutex<bool>,
@@ -39,7 +39,7 @@ impl Gate {
     }
 }
 
-/// A room whose hook does not return before the gate is open.
+/// A room whose hook blocks its thread until the test opens `gate`.
 struct Stubborn {
     gate: Arc<Gate>,
     begun: Arc<Semaphore>,
@@ -140,7 +140,7 @@ fn stubborn(
 }
 
 #[tokio::test]
-async fn lease_survives_hooks_blocking_for_three_seconds() {
+async fn lease_is_renewed_while_hooks_block_for_three_seconds() {
     let busy = Busy::new().await;
     let before = busy.registration().await.expect("it is registered");
     eventually("it is renewed for three seconds", async || {

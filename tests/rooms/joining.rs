@@ -108,7 +108,7 @@ async fn cancelled_join_leaks_no_room_or_seat() {
 }
 
 #[tokio::test]
-async fn failed_on_create_leaks_no_room() {
+async fn failing_create_hook_leaks_no_room() {
     let backend = backend();
     let script = Script::default();
     script.fail_create.store(true, Ordering::SeqCst);
@@ -200,7 +200,7 @@ async fn a_player_is_in_one_room_at_a_time() {
 }
 
 #[tokio::test]
-async fn join_response_precedes_on_join_messages() {
+async fn join_response_arrives_before_messages_from_the_join_hook() {
     let backend = backend();
     let manager = serving(&backend, "s1", seats(4), &Script::default()).await;
     let mut guest = Guest::new("p1");

@@ -52,14 +52,14 @@ impl Server {
         self.clock.advance(Duration::from_secs(15));
         let before = self.script.journal();
         gate.add_permits(1);
-        // The rooms run on this thread.
+        // The rooms run on this thread, so yield to give them a chance to start a hook.
         for _ in 0..1_000 {
             tokio::task::yield_now().await;
         }
         assert_eq!(self.script.journal(), before, "another server may have the room by now");
     }
 
-    /// Expires the lease during a hook, which then performs `action`.
+    /// Expires the lease while a hook is blocked, then lets the hook continue and perform `action`.
     async fn lose_lease_before(&self, player: &Guest, action: &str) {
         say(&self.manager, player, "wait, then", json!(action)).await;
         self.await_hook("waiting").await;
@@ -119,7 +119,7 @@ async fn no_hooks_run_after_ownership_is_lost() {
 }
 
 #[tokio::test]
-async fn stop_without_a_lease_does_not_dispose_rooms() {
+async fn stopping_with_an_expired_lease_does_not_dispose_of_rooms() {
     let (server, _ann) = Server::with_player().await;
     server.lose_lease(&server.gate).await;
     server.clock.advance(Duration::from_mins(1));

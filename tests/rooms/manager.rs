@@ -27,7 +27,7 @@ fn options_have_the_documented_defaults() {
 }
 
 #[tokio::test]
-async fn invalid_room_type_error_names_the_cause() {
+async fn error_for_an_invalid_room_type_explains_the_cause() {
     let manager = bare(&backend(), "s1", |_| {});
     let script = Script::default();
     let probe = || Probe::new(&Script::default());

@@ -40,7 +40,7 @@ impl Pair {
         Self { backend, source, target, script }
     }
 
-    /// A pair whose rooms save state and block on the message `wait` until they get a permit.
+    /// Starts two servers whose rooms save state. A `wait` message blocks a room on the returned semaphore.
     async fn gated(config: RoomConfig) -> (Self, Arc<Semaphore>) {
         let (mut script, gate) = Script::gated();
         script.saves = true;
@@ -134,7 +134,7 @@ async fn messages_are_buffered_for_migrating_players() {
     for number in 0..4 {
         assert_eq!(second.next_of("said").await, json!(number), "each once, in order");
     }
-    // After the first reconnect, messages to a disconnected player are dropped as usual.
+    // Once a player has reconnected after the migration, messages are no longer buffered if it disconnects again.
     second.drop_connection(&target);
     say(&target, &first, "say", json!(4)).await;
     say(&target, &first, "say", json!(5)).await;

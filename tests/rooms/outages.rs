@@ -20,7 +20,7 @@ use crate::fixtures::{
     probe::Script,
 };
 
-/// Returns a backend, a fault-injecting wrapper around it, and that wrapper as an adapter.
+/// Returns a backend and a fault-injecting wrapper around it, both as `Flaky` and as a trait object.
 fn flaky() -> (Arc<dyn DistributedAdapter>, Arc<Flaky>, Arc<dyn DistributedAdapter>) {
     let backend = backend();
     let flaky = Arc::new(Flaky::new(Arc::clone(&backend)));
@@ -29,7 +29,7 @@ fn flaky() -> (Arc<dyn DistributedAdapter>, Arc<Flaky>, Arc<dyn DistributedAdapt
 }
 
 #[tokio::test]
-async fn retry_after_a_lost_response_takes_one_seat() {
+async fn join_retried_after_a_lost_response_takes_only_one_seat() {
     let (backend, flaky, adapter) = flaky();
     let manager = serving(&adapter, "s1", seats(4), &Script::default()).await;
     flaky.lost_answers.store(2, Ordering::SeqCst);
@@ -48,7 +48,7 @@ async fn server_reregisters_if_lease_expires_at_startup() {
 }
 
 #[tokio::test]
-async fn seat_grant_from_an_old_epoch_starts_no_room() {
+async fn seat_granted_in_an_old_epoch_does_not_start_a_room() {
     let (backend, flaky, adapter) = flaky();
     flaky.grant_gate.set(Semaphore::new(0)).expect("not set before");
     // Drop events, because the creation event would also start the room.
@@ -73,7 +73,7 @@ async fn seat_grant_from_an_old_epoch_starts_no_room() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn seat_is_freed_if_all_grant_responses_are_lost() {
+async fn granted_seat_is_freed_if_every_registry_response_is_lost() {
     let (backend, flaky, adapter) = flaky();
     let manager = serving(&adapter, "s1", seats(4), &Script::default()).await;
     let room = manager.create(&probe_type(), Value::Null).await.expect("capacity");
@@ -85,7 +85,7 @@ async fn seat_is_freed_if_all_grant_responses_are_lost() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn outage_rejects_joins_and_defers_updates() {
+async fn joins_are_rejected_and_updates_deferred_during_an_outage() {
     let (backend, flaky, adapter) = flaky();
     let script = Script::saving();
     let manager = serving(&adapter, "s1", seats(4), &script).await;
@@ -142,7 +142,7 @@ async fn reconciliation_recovers_from_a_missed_event() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn hanging_on_create_times_out_and_leaks_no_room() {
+async fn hanging_create_hook_times_out_and_leaks_no_room() {
     let backend = backend();
     let (script, gate) = Script::gated();
     let manager = serving(&backend, "s1", seats(4), &script).await;
@@ -185,7 +185,7 @@ async fn server_pauses_while_its_lease_is_expired() {
 }
 
 #[tokio::test]
-async fn stop_gives_up_after_the_lease_expires() {
+async fn shutdown_stops_waiting_for_the_registry_once_the_lease_expires() {
     let (_backend, flaky, adapter) = flaky();
     let clock = Clock::manual(1_000_000);
     let manager = bare(&adapter, "s1", |options| options.clock = clock.clone());
@@ -237,7 +237,7 @@ async fn stop_during_a_short_outage_loses_no_state() {
 }
 
 #[tokio::test]
-async fn failed_side_seat_lookup_returns_unavailable() {
+async fn joining_a_second_room_returns_unavailable_if_the_room_lookup_fails() {
     let (backend, flaky, adapter) = flaky();
     let (manager, script) = (serving(&adapter, "s1", seats(4), &Script::default()).await, Script::default());
     manager.set_beside_other_seats(RoomType::new("lobby").expect("a valid type"), true);

@@ -1,4 +1,4 @@
-//! Players whose room is on another server.
+//! Tests redirecting players whose room is on another server.
 
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ async fn a_redirect_carries_room_id_and_reservation() {
 }
 
 #[tokio::test]
-async fn a_join_by_id_redirects_too() {
+async fn joining_by_room_id_redirects_to_the_owner() {
     let backend = backend();
     let owner = serving(&backend, "s1", seats(2), &Script::default()).await;
     let other = serving(&backend, "s2", seats(2), &Script::default()).await;
@@ -73,7 +73,7 @@ async fn join_with_an_expired_reservation_gets_a_seat() {
     let later = Guest::new("later");
     let elsewhere = joined(later.join_room(&owner, &redirect.room_id, redirect.reservation).await);
     assert_ne!(elsewhere.room_id, *room.id());
-    // The fallback also applies if the room no longer exists.
+    // If the requested room no longer exists, the player gets another room of the same type.
     let gone = RoomId::new("probe-zzz").expect("a valid id");
     joined(Guest::new("last").join_room(&owner, &gone, Some(SeatId(1))).await);
     assert_eq!(owner.rooms().len(), 3);

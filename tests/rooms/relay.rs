@@ -1,4 +1,4 @@
-//! The built-in room.
+//! Tests the built-in relay room.
 
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ async fn message_is_relayed_to_others_with_the_sender_id() {
 }
 
 #[tokio::test]
-async fn set_updates_shared_state_and_null_deletes() {
+async fn set_message_updates_a_state_key_and_null_deletes_the_key() {
     let backend = backend();
     let manager = relaying(&backend).await;
     let (mut ann, mut bob) = (Guest::new("ann"), Guest::new("bob"));
@@ -67,7 +67,7 @@ async fn set_updates_shared_state_and_null_deletes() {
 }
 
 #[tokio::test]
-async fn invalid_set_is_reported_only_to_its_sender() {
+async fn invalid_set_message_is_reported_only_to_its_sender() {
     let backend = backend();
     let manager = relaying(&backend).await;
     let (mut ann, mut bob) = (Guest::new("ann"), Guest::new("bob"));

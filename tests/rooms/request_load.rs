@@ -17,7 +17,7 @@ use crate::fixtures::{
 
 const MINUTE: Duration = Duration::from_mins(1);
 
-/// Counts `add` requests.
+/// A room that counts the `add` requests it receives.
 #[derive(Default, Serialize, Deserialize)]
 struct Counter {
     count: u64,
@@ -32,7 +32,8 @@ impl Room for Counter {
     }
 }
 
-/// Sends `add` requests to the counter. Its creation options set how many, or when the room ends.
+/// A room that sends `add` requests to `Counter`. Its creation option is either the number of requests, or a string
+/// that selects when the room ends after a single request.
 #[derive(Default, Serialize, Deserialize)]
 struct Reporter {
     left: u64,

@@ -20,7 +20,7 @@ use crate::fixtures::{
 
 const MINUTE: Duration = Duration::from_mins(1);
 
-/// Starts a server with shops, and with the bank if `has_bank` is set.
+/// Starts a server that hosts `Shop` rooms, and also the `Bank` room if `has_bank` is set.
 async fn serving(backend: &Arc<dyn DistributedAdapter>, name: &str, has_bank: bool) -> DistributedRoomManager {
     let manager = bare(backend, name, |_| {});
     manager.define("probe", Shop::CONFIG, hosted::<Shop>).expect("a valid type");
@@ -31,7 +31,7 @@ async fn serving(backend: &Arc<dyn DistributedAdapter>, name: &str, has_bank: bo
     manager
 }
 
-/// A backend whose saves wait for a permit.
+/// Wraps `backend` so that each snapshot save waits for a semaphore permit.
 fn gated(backend: &Arc<dyn DistributedAdapter>) -> (Arc<dyn DistributedAdapter>, Arc<Flaky>) {
     let flaky = Arc::new(Flaky::new(Arc::clone(backend)));
     flaky.save_gate.get_or_init(|| Semaphore::new(0));
@@ -150,7 +150,7 @@ async fn outgoing_request_waits_for_the_save() {
     assert_eq!(ann.next_of("$response").await["data"], 1);
 }
 
-/// Sends a request to the bank from `on_create`.
+/// A room that sends a request to the `Bank` room from `on_create`.
 #[derive(Default, Serialize, Deserialize)]
 struct Founder {}
 
@@ -165,7 +165,7 @@ impl Room for Founder {
 }
 
 #[tokio::test(start_paused = true)]
-async fn request_from_on_create_waits_for_the_save() {
+async fn request_sent_by_the_create_hook_waits_for_the_save() {
     let backend = backend();
     let (slow, flaky) = gated(&backend);
     let (founders, banks) = (bare(&slow, "s1", |_| {}), serving(&backend, "s2", true).await);
@@ -214,7 +214,7 @@ async fn requests_from_empty_or_disposed_rooms_complete() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn manager_requests_run_once_during_migrations() {
+async fn requests_sent_by_a_manager_run_once_despite_migrations() {
     let backend = backend();
     let servers = [serving(&backend, "s1", true).await, serving(&backend, "s2", true).await];
     let (program, bank) = (serving(&backend, "s3", false).await, RoomId::new("bank").expect("an id"));
@@ -226,7 +226,7 @@ async fn manager_requests_run_once_during_migrations() {
     let keep_moving = async {
         loop {
             for (from, to) in [(&servers[0], &servers[1]), (&servers[1], &servers[0])] {
-                // This fails if the bank is on the other server.
+                // The migration fails if `from` does not currently own the bank room.
                 moves += usize::from(from.migrate_room(&bank, &to.options().server_id).await.is_ok());
                 sleep(Duration::from_millis(3)).await;
             }
@@ -243,7 +243,7 @@ async fn manager_requests_run_once_during_migrations() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn request_errors_distinguish_handled_from_unhandled() {
+async fn error_shows_whether_the_failed_request_was_handled() {
     let (backend, flaky) = gated(&backend());
     let manager = serving(&backend, "s1", true).await;
     manager.define_single("old", RoomConfig::new(), RelayRoom::default).expect("a valid name");

@@ -67,7 +67,7 @@ async fn player_missing_from_snapshot_rejoins_its_seat() {
 }
 
 #[tokio::test]
-async fn seat_taken_after_snapshot_replaces_the_old_one() {
+async fn restore_keeps_only_the_newer_seat_of_a_player_who_rejoined() {
     let lab = Lab::new().await;
     let (backend, handle) = (lab.backend(), lab.handle());
     let script = Script::saving();
@@ -133,7 +133,7 @@ async fn room_is_parked_until_a_server_can_restore_it() {
 }
 
 #[tokio::test]
-async fn stop_parks_rooms_and_join_by_id_restores_them() {
+async fn rooms_are_parked_on_shutdown_and_restored_when_joined_by_id() {
     let backend = backend();
     let script = Script::saving();
     let first = serving(&backend, "s1", graceful(), &script).await;

@@ -16,7 +16,7 @@ use crate::fixtures::{
     sandbox::received,
 };
 
-/// The hook that pays a prize, and whether it ends the room.
+/// Test parameters: the name of the hook that awards the prize, and whether this hook also ends the room.
 #[derive(Debug, Clone, Copy)]
 struct Payer(&'static str, bool);
 
@@ -134,7 +134,7 @@ fn close(gate: &std::sync::OnceLock<Semaphore>) -> &Semaphore {
     gate.get_or_init(|| Semaphore::new(0))
 }
 
-/// The kinds of output that have left the chest since the last call.
+/// Returns the kinds of output that the `Chest` room has emitted since the last call.
 async fn output(ledger: &Ledger, guest: &mut Guest) -> Vec<&'static str> {
     let messages = received(guest).await;
     let has_prize = messages.as_array().expect("a list").iter().any(|message| message[0] == "prize");

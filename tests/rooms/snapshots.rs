@@ -47,7 +47,7 @@ async fn periodic_snapshots_skip_unchanged_state() {
     let backend = backend();
     let script = Script::saving();
     let manager = bare(&backend, "s1", |options| options.snapshot_interval = Duration::from_secs(30));
-    // The ticks show how much time has passed.
+    // Tick once per second, so that the test can measure time by counting ticks.
     define(&manager, RoomConfig { tick_rate: 1, ..RoomConfig::default() }, &script);
     manager.start().await.expect("connected");
     let ann = Guest::new("ann");

@@ -21,7 +21,7 @@ use tokio::{
 
 use crate::fixtures::flaky::Flaky;
 
-/// A score at which the room cannot be restored.
+/// A score that makes restoring the room fail.
 const CURSED: u64 = 13;
 
 /// A room that is saved only at creation, after a join and on request.
@@ -98,7 +98,7 @@ impl Pair {
         room.expect("a room").id().clone()
     }
 
-    /// The player stays connected for the rest of the test.
+    /// Joins `player` to `room`, and keeps the connection open for the rest of the test.
     async fn join(&self, room: &RoomId, player: &str) {
         let (connection, mut inbox) = Connection::new(64);
         tokio::spawn(async move { while inbox.recv().await.is_some() {} });
@@ -106,7 +106,7 @@ impl Pair {
         self.owner.manager.join(request).await.expect("a seat");
     }
 
-    /// Creates a room with score 1 and waits for the post-join snapshot, which is the last automatic one.
+    /// Creates a room with score 1 and waits for the snapshot triggered by the join. No automatic snapshots follow.
     async fn settled(&self, room_type: &str) -> RoomId {
         let room = self.create(room_type).await;
         self.join(&room, room.as_str()).await;
@@ -184,7 +184,7 @@ async fn room_without_copies_rolls_back_to_its_snapshot() {
 }
 
 #[tokio::test]
-async fn save_of_unchanged_state_supersedes_older_copy() {
+async fn explicit_save_supersedes_the_standby_copy_even_if_state_is_unchanged() {
     let pair = Pair::start().await;
     let room = pair.settled("copied").await;
     let version = pair.stored(&room).await.expect("a snapshot").version;
@@ -227,7 +227,7 @@ async fn copy_from_before_a_panic_is_not_restored() {
 }
 
 #[tokio::test]
-async fn unrestorable_copy_falls_back_to_the_snapshot() {
+async fn snapshot_is_used_if_the_standby_copy_cannot_be_restored() {
     let pair = Pair::start().await;
     let room = pair.settled("copied").await;
     pair.set_and_copy(&room, CURSED).await;

@@ -73,7 +73,7 @@ fn input_queue_survives_restart_and_invalid_input() {
 }
 
 #[test]
-fn input_catch_up_is_faster_after_a_restore() {
+fn input_backlog_is_applied_faster_after_a_restore() {
     let applied_in_a_tick = |is_restored| {
         let mut room = TestRoom::<Typist>::new().strict();
         let ada = room.join("ada");
@@ -88,13 +88,14 @@ fn input_catch_up_is_faster_after_a_restore() {
         room.advance(TICK);
         room.text.matches('b').count()
     };
-    // Normally a tick catches up by at most 250 ms of inputs. After a restore it applies all but the input buffer.
+    // A tick normally applies at most 250 ms of backlogged inputs. After a restore, a tick applies the whole backlog
+    // except for the usual input buffer.
     assert_eq!([false, true].map(applied_in_a_tick), [6, 18]);
 }
 
 #[test]
 #[should_panic(expected = "needs a `tick_rate`")]
-fn steps_without_ticks_are_refused() {
+fn fixed_step_room_without_a_tick_rate_is_rejected() {
     #[derive(Default, Serialize, Deserialize)]
     struct Still;
 
@@ -125,7 +126,7 @@ async fn inputs_resent_after_a_crash_are_deduplicated() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn panicking_input_is_never_reapplied() {
+async fn input_that_caused_a_panic_is_never_reapplied() {
     let cluster = TestCluster::start::<Typist>("typist", 1).await;
     let mut ada = cluster.join("ada").await;
     for (number, letter) in (1..).zip(".a!".chars()) {

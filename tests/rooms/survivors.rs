@@ -35,7 +35,7 @@ fn keeping() -> RoomConfig {
     RoomConfig { reconnect_grace: Duration::from_hours(1), ..seats(1) }
 }
 
-/// Joins a room on `manager` and saves its state.
+/// Joins a new player to a room on `manager`, and saves the room's state.
 async fn kept(manager: &DistributedRoomManager, name: &str) -> Guest {
     let mut guest = Guest::new(name);
     guest.enter(manager).await;
@@ -108,7 +108,7 @@ async fn takeover_does_not_pause_between_batches() {
 }
 
 #[tokio::test]
-async fn reconnect_avoiding_dead_owner_waits_for_takeover() {
+async fn reconnect_waits_for_takeover_if_the_client_cannot_reach_the_owner() {
     let lab = Lab::new().await;
     let script = Script::saving();
     let (dying, other) = (server(&lab, "s1", 10, &script).await, server(&lab, "s2", 10, &script).await);
@@ -135,7 +135,7 @@ async fn reconnect_avoiding_dead_owner_waits_for_takeover() {
 }
 
 #[tokio::test]
-async fn rooms_are_restored_by_their_own_type_factory() {
+async fn each_room_is_restored_by_the_factory_for_its_type() {
     let lab = Lab::new().await;
     let (ranked, casual) = (Script::saving(), Script::saving());
     let serve = async |name: &str| {

@@ -24,7 +24,7 @@ impl Room for First {
     }
 }
 
-/// The next version, with one more field. Version 1 can still read its snapshots.
+/// Version 2 of the test room, with one more field. Version 1 can still read snapshots saved by version 2.
 #[derive(Default, Serialize, Deserialize)]
 struct Second {
     score: u32,
@@ -93,7 +93,7 @@ async fn partitioned_server_loses_rooms_and_later_rejoins() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn server_keeps_rooms_only_through_a_short_pause() {
+async fn server_keeps_its_rooms_after_a_short_pause_but_not_a_long_one() {
     let mut cluster = TestCluster::start::<First>("arena", 2).await;
     let mut ada = cluster.join("ada").await;
     ada.say("score", 3).await;
@@ -110,7 +110,7 @@ async fn server_keeps_rooms_only_through_a_short_pause() {
     }
 }
 
-/// Records the largest `dt` of any tick.
+/// A room that records the largest time step (`dt`) of any tick.
 #[derive(Default, Serialize, Deserialize)]
 struct Race {
     ticks: u32,
@@ -128,7 +128,7 @@ impl Room for Race {
 }
 
 #[tokio::test(start_paused = true)]
-async fn tick_delta_excludes_a_server_pause() {
+async fn tick_delta_excludes_the_time_the_server_was_paused() {
     let mut cluster = TestCluster::start::<Race>("race", 1).await;
     let mut ada = cluster.join("ada").await;
     ada.sees(|state| state["ticks"].as_u64() > Some(2)).await;
@@ -139,7 +139,7 @@ async fn tick_delta_excludes_a_server_pause() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn idle_player_follows_its_room_off_a_paused_server() {
+async fn idle_player_reconnects_when_its_room_moves_off_a_paused_server() {
     let mut cluster = TestCluster::start::<Race>("race", 2).await;
     let mut ada = cluster.join("ada").await;
     ada.sees(|state| state["ticks"].as_u64() > Some(10)).await;

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Times are in seconds.
+/// Player commands for the timer test room. All times are in seconds.
 #[derive(Deserialize)]
 enum Input {
     After(String, u32),
@@ -166,7 +166,7 @@ async fn timers_wait_until_all_servers_support_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn players_receive_only_shown_timers() {
+async fn players_receive_only_timers_marked_as_shown() {
     use crate::fixtures::cluster::{Guest, joined, say};
 
     async fn timers(guest: &mut Guest) -> Value {
@@ -184,7 +184,7 @@ async fn players_receive_only_shown_timers() {
     assert_eq!(timers(&mut ada).await, json!({}));
     sleep(SECOND).await;
     let due = Instant::now() + SECOND * 10;
-    // Timers are sent with the next patch, so compute the time left on arrival.
+    // Timers reach the player only with the next state patch, so compute the remaining time when the patch arrives.
     let left = || json!({ "egg": due.duration_since(Instant::now()).as_millis() });
     say(&manager, &ada, "after", json!(["egg", 10])).await;
     assert_eq!(timers(&mut ada).await, left());

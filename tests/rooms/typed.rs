@@ -26,7 +26,7 @@ enum Order {
     Wave,
     /// Looks up the price asynchronously.
     Ask,
-    /// Ends the shop.
+    /// Disposes of the room.
     Close,
 }
 
@@ -91,7 +91,7 @@ async fn serving(backend: &Arc<dyn DistributedAdapter>, name: &str) -> Distribut
     manager
 }
 
-/// The next `$state` that a player gets: its content, and whether it is the whole state.
+/// Waits for the player's next `$state` message. Returns its content, and `true` for a full state rather than a patch.
 async fn state(guest: &mut Guest) -> (Value, bool) {
     loop {
         let packet = guest.next().await;
@@ -124,7 +124,7 @@ async fn players_get_the_full_state_and_then_patches() {
 }
 
 #[tokio::test]
-async fn both_marker_is_sent_only_if_both_views_change() {
+async fn updates_are_marked_as_a_pair_only_if_shared_and_private_views_change() {
     let manager = serving(&backend(), "s1").await;
     let (mut ann, mut ben) = (Guest::new("ann"), Guest::new("ben"));
     let next = async |guest: &mut Guest, count| {
@@ -234,7 +234,7 @@ async fn migration_waits_for_pending_async_work() {
     assert!(other.room(&room).is_some());
 }
 
-/// Starts overlapping async work on every tick, so that some is always pending.
+/// A room that starts async work on every tick, so that some work is always pending.
 #[derive(Default, Serialize, Deserialize)]
 struct Curious;
 
@@ -307,7 +307,7 @@ impl Room for Bank {
 }
 
 #[tokio::test]
-async fn too_new_snapshot_parks_the_room_with_a_reason() {
+async fn room_is_parked_with_a_reason_if_its_snapshot_is_too_new() {
     let backend = backend();
     let new = bare(&backend, "new", |_| {});
     new.define("probe", Bank::CONFIG, hosted::<Bank>).expect("a valid type");
@@ -329,7 +329,7 @@ async fn too_new_snapshot_parks_the_room_with_a_reason() {
 #[derive(Default, Serialize, Deserialize)]
 struct Duel {
     lobby: Option<RoomId>,
-    /// Fails to serialize as JSON unless it is empty.
+    /// Makes saving fail when non-empty, because JSON cannot represent tuple keys.
     broken: BTreeMap<(u8, u8), u8>,
 }
 
@@ -456,7 +456,7 @@ impl Room for Cards {
 }
 
 #[tokio::test]
-async fn view_type_change_resends_both_views_in_full() {
+async fn both_views_are_resent_in_full_when_the_shared_view_changes_type() {
     let backend = backend();
     let manager = bare(&backend, "s1", |_| {});
     manager.define("probe", Cards::CONFIG, hosted::<Cards>).expect("a valid type");
@@ -473,7 +473,7 @@ async fn view_type_change_resends_both_views_in_full() {
 }
 
 #[tokio::test]
-async fn same_connection_rejoin_gets_the_full_state() {
+async fn rejoining_on_the_same_connection_resends_the_full_state() {
     let backend = backend();
     let manager = serving(&backend, "s1").await;
     let (mut ann, ben) = (Guest::new("ann"), Guest::new("ben"));

@@ -77,7 +77,7 @@ fn non_finite_numbers_are_replaced_at_any_depth() {
 }
 
 #[test]
-fn optional_infinity_becomes_none_with_a_warning() {
+fn infinity_in_an_option_becomes_none_with_a_warning() {
     let mut room = TestRoom::<World>::new();
     room.target = Some(f32::INFINITY);
     room.restart();
@@ -104,7 +104,7 @@ fn strict_mode_stays_on_after_a_restart() {
 
 #[test]
 #[should_panic(expected = "/target")]
-fn strict_mode_panics_on_earlier_warnings() {
+fn enabling_strict_mode_panics_if_there_are_already_warnings() {
     let mut room = TestRoom::<World>::new();
     room.target = Some(f32::INFINITY);
     room.advance(Duration::ZERO);
@@ -113,7 +113,7 @@ fn strict_mode_panics_on_earlier_warnings() {
 
 #[test]
 #[should_panic(expected = "floors[0]: ")]
-fn unserializable_view_error_names_the_field() {
+fn error_for_an_unserializable_view_identifies_the_field() {
     #[derive(Default, Serialize, Deserialize)]
     struct Maze {
         floors: Vec<BTreeMap<(u8, u8), u8>>,
@@ -127,7 +127,7 @@ fn unserializable_view_error_names_the_field() {
 }
 
 #[test]
-fn unsafe_javascript_integers_warn_once() {
+fn integers_too_large_for_javascript_cause_one_warning() {
     let safe = (1_i64 << 53) - 1;
     for (step, location) in [(Put as fn(_) -> _, "/value/1"), (Broadcast, r#"message "event""#)] {
         for number in [json!(safe + 1), json!(-safe - 1), json!(u64::MAX)] {
@@ -144,7 +144,7 @@ fn unsafe_javascript_integers_warn_once() {
 }
 
 #[test]
-fn exact_integers_and_keys_arrive_as_strings() {
+fn integer_keys_and_integers_wrapped_in_exact_arrive_as_strings() {
     let account = 76_561_198_000_000_123;
     let mut room = TestRoom::<World>::new();
     let ann = room.join("ann");

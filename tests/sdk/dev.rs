@@ -1,4 +1,4 @@
-//! The edit loop of `dev`, in a browser.
+//! Tests the edit-and-restart workflow of the `dev` command in a browser.
 
 use nix::sys::signal::Signal;
 use serde_json::json;
@@ -18,7 +18,7 @@ const SHOWN: &str = "[room.status, room.state, rollbacks]";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn seat_survives_restart_reload_and_crash_in_chromium() {
+async fn in_chromium_seat_survives_server_restart_page_reload_and_crash() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = Node::dev(folder.path()).with(&["--latency-ms", "50"]);
     node.start();

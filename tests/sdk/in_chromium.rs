@@ -1,4 +1,4 @@
-//! The JavaScript client in Chromium while servers fail.
+//! Tests the JavaScript client in Chromium while servers fail.
 
 use nix::sys::signal::Signal;
 use serde_json::json;
@@ -28,7 +28,7 @@ async fn page(browser: &Browser, cluster: &Cluster) -> Page {
     page_with_client(browser, cluster, &cluster.nodes[1].gateway).await
 }
 
-/// A page that imports the client from the gateway `source`.
+/// Opens a page that imports the JavaScript client from the gateway at `source`.
 pub(crate) async fn page_with_client(browser: &Browser, cluster: &Cluster, source: &str) -> Page {
     let gateways = cluster.gateways();
     let mut page = browser.open(&format!("http://{}/", gateways[0])).await;
@@ -45,7 +45,7 @@ pub(crate) async fn join(page: &mut Page, call: &str) {
     page.run(&script).await.expect("a seat");
 }
 
-/// The index of the node that `page` is connected to.
+/// Returns the index of the node that `page` is connected to.
 pub(crate) async fn server_of(page: &mut Page, cluster: &Cluster) -> usize {
     let address = page.run("room.address").await.expect("an address");
     let is_its = |gateway: &str| address == format!("ws://{gateway}/");

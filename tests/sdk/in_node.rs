@@ -1,4 +1,4 @@
-//! The client in Node.
+//! Tests the JavaScript client in Node.js.
 
 use std::process::Command;
 
@@ -66,25 +66,25 @@ fn every_limit_is_reported_by_name() {
 
 #[test]
 #[ignore = "needs node"]
-fn watched_list_updates_and_survives_a_server_crash() {
+fn watched_room_list_stays_up_to_date_across_a_server_crash() {
     run(&["client/room_lists.mjs"]);
 }
 
 #[test]
 #[ignore = "needs node"]
-fn request_is_retried_until_it_settles() {
+fn request_is_retried_until_it_has_a_final_result() {
     run(&["client/requests.mjs"]);
 }
 
 #[test]
 #[ignore = "needs node"]
-fn shared_and_own_state_update_atomically() {
+fn shared_and_private_state_are_updated_atomically() {
     run(&["client/moments.mjs"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs node"]
-async fn players_meet_through_a_queue() {
+async fn queued_players_are_matched_with_each_other() {
     run_with_server("matchmaking.mjs").await;
 }
 

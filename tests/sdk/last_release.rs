@@ -1,4 +1,4 @@
-//! Clients and servers of this release and the last two work together.
+//! Tests that clients and servers of this release work with those of the previous two releases.
 
 use std::path::PathBuf;
 
@@ -37,7 +37,8 @@ async fn new_client_plays_on_oldest_servers_in_chromium() {
     Box::pin(play_through_a_kill(None, Some(Release::BeforeLast.program()))).await;
 }
 
-/// The binary `client` serves `/roomraft.js`, and `servers` runs the cluster. `None` means the current build.
+/// Checks that a browser game continues after a server is killed. `client` is the binary that serves `/roomraft.js`,
+/// and `servers` is the binary that runs the cluster. `None` selects the current build.
 async fn play_through_a_kill(client: Option<PathBuf>, servers: Option<PathBuf>) {
     let browser = Browser::start();
     let mut cluster = Cluster::new(3, ARENA);

@@ -32,7 +32,7 @@ async fn asleep_after(cluster: &Cluster, version: u64) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn move_timer_survives_sleep_and_crash_in_chromium() {
+async fn in_chromium_turn_timer_survives_room_sleep_and_a_server_crash() {
     const SHOWN: &str = "document.body.innerText";
     let mut cluster = Cluster::new(3, &[]);
     for node in &mut cluster.nodes {
@@ -42,7 +42,7 @@ async fn move_timer_survives_sleep_and_crash_in_chromium() {
     }
     cluster.start().await;
     let browser = Browser::start();
-    // The browser stores one secret per origin, so each link is a different player.
+    // The browser stores one player secret per origin, so each gateway's URL acts as a different player.
     let links: Vec<String> = cluster.gateways().iter().map(|gateway| format!("http://{gateway}/#ours")).collect();
     for (cell, (own, other)) in [("X", "O"), ("O", "X")].into_iter().enumerate() {
         let mut page = browser.open(&links[cell]).await;

@@ -1,4 +1,4 @@
-//! The operators' web page while the cluster loses its leader.
+//! Tests the operators' web page while the cluster loses its leader.
 
 use roomraft::quic::ClusterSecret;
 use serde_json::json;
@@ -8,7 +8,7 @@ use crate::chromium::Browser;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn page_shows_failover_and_locks_a_room_in_chromium() {
+async fn in_chromium_page_shows_a_failover_and_can_lock_a_room() {
     let mut cluster = Cluster::started(3, &["--snapshot-interval-ms", "100"]).await;
     let watched = cluster.follower().await;
     let (_player, place) = Player::join(&cluster.nodes[watched].gateway, "relay").await.expect("a seat");

@@ -1,4 +1,4 @@
-//! Browser requests across a crash of the room's server.
+//! Tests requests sent from a browser while the room's server crashes.
 
 use serde_json::json;
 use test_support::{
@@ -21,7 +21,7 @@ fn serve() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn requests_run_once_across_a_crash_in_chromium() {
+async fn in_chromium_requests_run_once_despite_a_server_crash() {
     let mut cluster = Cluster::new(3, &[]);
     for node in &mut cluster.nodes {
         node.serve_by("requests::serve");

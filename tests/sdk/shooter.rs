@@ -30,13 +30,13 @@ fn serve() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_crash_does_not_rewind_direct_player() {
+async fn in_chromium_server_crash_does_not_rewind_a_directly_connected_player() {
     Box::pin(kill_while_running(&["--fast-failover", "true"], false)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_crash_does_not_rewind_relayed_player() {
+async fn in_chromium_server_crash_does_not_rewind_a_relayed_player() {
     Box::pin(kill_while_running(&["--redirect", "never"], true)).await;
 }
 

@@ -43,7 +43,7 @@ async fn submit(page: &mut Page, input: &str, text: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium and mono"]
-async fn queue_survives_a_crash_in_chromium_and_in_mono() {
+async fn in_chromium_and_in_mono_queue_survives_a_server_crash() {
     let program = Program::compile(Runtime::Mono, &[&served_client().await, include_str!("tag.cs")], &[]).await;
     let mut cluster = game(3, "tag::serve", &[]).await;
     let (browser, gateways) = (Browser::start(), cluster.gateways());
@@ -79,7 +79,7 @@ async fn queue_survives_a_crash_in_chromium_and_in_mono() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn valid_and_dead_links_are_handled_in_chromium() {
+async fn in_chromium_page_handles_valid_and_dead_room_links() {
     let mut cluster = game(1, "tag::serve", &["--bootstrap-expect", "1"]).await;
     let (browser, home) = (Browser::start(), format!("http://{}/", cluster.any().gateway));
     let mut ada = enter(&browser, &format!("{home}#tag-AAAAAAAA"), "Ada").await;

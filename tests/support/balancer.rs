@@ -6,7 +6,7 @@ use tokio::{
 };
 use tokio_util::task::AbortOnDropHandle;
 
-/// Forwards connections until dropped.
+/// A TCP load balancer that forwards connections until it is dropped.
 pub struct Balancer {
     /// The address that players connect to.
     pub address: String,

@@ -5,19 +5,19 @@ use std::{
     process::{Command, Output, Stdio},
 };
 
-/// The path of the `roomraft` binary that was built with this test or benchmark.
+/// Returns the path of the `roomraft` binary that was built with this test or benchmark.
 pub fn binary() -> PathBuf {
-    // Cargo sets the variable. A program that is started by hand is in `deps`, one level below the binary.
+    // Cargo sets `CARGO_BIN_EXE_roomraft`. Without Cargo, look one directory above this executable, which is in `deps`.
     let beside_deps = || std::env::current_exe().expect("this program").with_file_name("../roomraft");
     std::env::var_os("CARGO_BIN_EXE_roomraft").map_or_else(beside_deps, PathBuf::from)
 }
 
-/// A command for the built binary, with all `ROOMRAFT_*` variables removed.
+/// Builds a command that runs the `roomraft` binary without any `ROOMRAFT_*` environment variables.
 pub fn roomraft() -> Command {
     roomraft_through(&[])
 }
 
-/// Like `roomraft`, but started through a wrapper such as `env`.
+/// Builds a command that runs the `roomraft` binary through a wrapper program such as `env`.
 pub fn roomraft_through(wrapper: &[&str]) -> Command {
     let binary = binary().display().to_string();
     let words = [wrapper, &[&binary]].concat();

@@ -29,7 +29,7 @@ pub fn crowd(gateways: &[String], count: usize) -> JoinSet<(usize, Joined)> {
     joins
 }
 
-/// The players of each room.
+/// Groups the player ids in `places` by room id.
 ///
 /// # Panics
 /// If a player appears twice in a room.

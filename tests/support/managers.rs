@@ -37,8 +37,8 @@ pub async fn start_manager(
     manager
 }
 
-/// Joins a new player to the held seat if given, or else to a room of the type. The player stays connected. Returns
-/// `Some` for a redirect.
+/// Joins a new player, who stays connected. Uses the held seat if one is given, and otherwise any room of the given
+/// type. Returns the newly held seat if the player is redirected.
 pub async fn join(
     manager: &DistributedRoomManager,
     room_type: &str,

@@ -1,8 +1,8 @@
-//! Code blocks of the README and the manual.
+//! Extracts code blocks from the README and the manual.
 
 use std::{fs, path::Path};
 
-/// The first block in this language below a heading. `page` is relative to the repository's root.
+/// Returns the first `language` code block after `heading` in `page`, a path relative to the repository root.
 pub fn snippet(page: &str, heading: &str, language: &str) -> String {
     let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(page)).expect("the page");
     let (_, section) = text.split_once(&format!("# {heading}\n")).expect("the heading");

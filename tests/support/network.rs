@@ -16,7 +16,8 @@ use tokio::{net::UdpSocket, task::JoinSet, time::sleep};
 /// Larger than any datagram.
 const DATAGRAM_MAX: usize = 65_536;
 
-/// Where the proxies of a slow network listen. A node can advertise another host for its relay, but not another port.
+/// IP address of the proxies that add latency. They need their own address, because a node can advertise a different
+/// host for relay traffic but not a different port.
 pub const FAR_HOST: &str = "127.0.0.2";
 
 /// A set of proxies, which stop when this is dropped.
@@ -25,7 +26,7 @@ pub struct Network {
     proxies: JoinSet<()>,
 }
 
-/// Listen addresses of the nodes whose packets are dropped.
+/// The nodes whose packets are dropped, identified by their listening address.
 #[derive(Default)]
 struct Cuts {
     /// Nodes whose outgoing packets are dropped.
@@ -49,7 +50,8 @@ impl Network {
         (network, addresses)
     }
 
-    /// Starts a proxy for each node that adds `round_trip` of latency. Each listens on its node's port at [`FAR_HOST`].
+    /// Starts one proxy per node, adding `round_trip` of latency. Each proxy listens at [`FAR_HOST`] on its node's
+    /// port.
     pub async fn slow(nodes: &[SocketAddr], round_trip: Duration) -> Self {
         let mut network = Self { cuts: Arc::default(), proxies: JoinSet::new() };
         for node in nodes {
@@ -137,7 +139,7 @@ impl Proxy {
         }
     }
 
-    /// Errors are ignored: a datagram may be lost.
+    /// Sends a datagram after the configured delay. Ignores errors, because UDP may lose datagrams anyway.
     async fn send(&self, socket: &Arc<UdpSocket>, datagram: &[u8], to: SocketAddr) {
         if self.delay.is_zero() {
             let _ = socket.send_to(datagram, to).await;

@@ -29,7 +29,7 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// The protocol's error code, or `GONE`.
+    /// Returns the server's error code, or `GONE` if the connection failed.
     pub fn code(&self) -> &str {
         match self {
             Self::Refused { code, .. } => code,
@@ -69,7 +69,7 @@ pub struct Player {
     messages: VecDeque<(String, Value)>,
     /// The gateway address, as passed to `connect`.
     pub gateway: String,
-    /// How many redirects were followed to get here.
+    /// Number of redirects that the player followed to reach this gateway.
     pub redirects: usize,
 }
 
@@ -85,7 +85,7 @@ impl Player {
         source: Option<IpAddr>,
     ) -> Result<Self, CallError> {
         let url = if address.contains("://") { address.to_owned() } else { format!("ws://{address}/") };
-        // Many players in one process: the usual buffers would take 7 GB for fifty thousand.
+        // Use a small read buffer: with the default size, 50,000 players in one process would need 7 GB.
         let small = WebSocketConfig::default().read_buffer_size(4096);
         let connected = timeout(DEADLINE, async {
             match source {
@@ -157,7 +157,7 @@ impl Player {
         self.send_text(&json!([3, "RoomMessage", { "type": message_type, "data": data }]).to_string()).await
     }
 
-    /// The data of the next room message of this type; others before it are dropped.
+    /// Waits for the next room message of `message_type` and returns its data. Discards earlier messages.
     pub async fn heard(&mut self, message_type: &str) -> Result<Value, CallError> {
         loop {
             let data = self.message("RoomMessage").await?;
@@ -167,7 +167,7 @@ impl Player {
         }
     }
 
-    /// The next message, whatever its name.
+    /// Waits for the next message of any kind, and returns its name and data.
     pub async fn next_message(&mut self) -> Result<(String, Value), CallError> {
         let deadline = Instant::now() + DEADLINE;
         while self.messages.is_empty() {
@@ -177,7 +177,7 @@ impl Player {
         self.messages.pop_front().ok_or_else(|| CallError::Gone("no message".to_owned()))
     }
 
-    /// The data of the next message with this name; others before it are dropped.
+    /// Waits for the next message called `name` and returns its data. Discards earlier messages.
     pub async fn message(&mut self, name: &str) -> Result<Value, CallError> {
         let deadline = Instant::now() + DEADLINE;
         loop {

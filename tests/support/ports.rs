@@ -1,4 +1,4 @@
-//! Ports for the nodes of a test.
+//! Allocates free ports for test nodes.
 
 use std::{
     net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket},
@@ -9,7 +9,7 @@ use std::{
     sync::Mutex,
 };
 
-/// Abstract Unix sockets that act as system-wide locks on this process's ports until it exits.
+/// System-wide locks on the ports reserved by this process. Each lock is an abstract Unix socket, held until exit.
 static RESERVED: Mutex<Vec<UnixListener>> = Mutex::new(Vec::new());
 
 /// Returns a loopback port that is free for both TCP and UDP, reserved against all tests until this process exits. The

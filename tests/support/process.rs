@@ -19,26 +19,26 @@ use super::{
     wait::until,
 };
 
-/// Environment variable that passes arguments to a test running in place of the binary.
+/// Environment variable that carries the node's arguments when a test function runs in place of the `roomraft` binary.
 pub const ARGUMENTS: &str = "ROOMRAFT_TEST_NODE";
 
-/// One node: its addresses, its folder and, while it runs, its process.
+/// A test node with its addresses, its data directory and its process, if running.
 pub struct Node {
     pub server_id: String,
     pub listen: String,
     pub gateway: String,
     pub ops: String,
-    /// Empty for the default.
+    /// The node's data directory. An empty path selects the default directory.
     pub data_dir: PathBuf,
-    /// `node` or `dev`.
+    /// The `roomraft` subcommand to run: `node` or `dev`.
     command: &'static str,
     arguments: Vec<String>,
     variables: Vec<(String, String)>,
     /// Failpoint configuration in the syntax of the `fail` crate.
     pub failpoints: String,
-    /// Overrides the binary from the next start on.
+    /// Binary to run instead of the current build. Takes effect at the node's next start.
     pub program: Option<PathBuf>,
-    /// An ignored test in this test binary to run instead of `roomraft`.
+    /// Name of an `#[ignore]`d test function to run as the node's process instead of `roomraft`.
     stand_in: Option<&'static str>,
     /// Limit on open files. Inherited from the test by default.
     open_files: Option<u32>,
@@ -87,7 +87,7 @@ impl Node {
         self
     }
 
-    /// Sets an environment variable from the next start on.
+    /// Sets an environment variable, which takes effect at the node's next start.
     pub fn set_variable(&mut self, name: &str, value: &str) {
         self.variables.push((name.to_owned(), value.to_owned()));
     }
@@ -109,7 +109,8 @@ impl Node {
         self.stand_in = Some(test);
     }
 
-    /// Also passes the flags as environment variables, for games that read no flags. Each flag must have a value.
+    /// Copies the node's flags to environment variables, for games that do not parse flags. Each flag must have a
+    /// value.
     pub fn set_flags_as_variables(&mut self) {
         for pair in self.flags().chunks(2) {
             let name = pair[0].trim_start_matches('-').replace('-', "_").to_uppercase();
@@ -183,7 +184,7 @@ impl Node {
         .expect("the request does not panic")
     }
 
-    /// `GET /status`.
+    /// Returns the node's response to `GET /status`.
     pub async fn status(&self) -> Result<Value, String> {
         self.http("/status").await
     }
@@ -194,12 +195,12 @@ impl Node {
         answer["rooms"].as_array().cloned().ok_or_else(|| format!("no rooms in {answer}"))
     }
 
-    /// Whether the room runs in this process, regardless of the registry.
+    /// Whether this node is actually running the room, regardless of the owner recorded in the registry.
     pub async fn runs(&self, room_id: &str) -> Result<bool, String> {
         Ok(self.http(&format!("/rooms/{room_id}")).await?["runsHere"] == true)
     }
 
-    /// The version of a room's snapshot. A room without one is lost with its server.
+    /// Returns the version of a room's snapshot. A room that has no snapshot is lost if its server dies.
     pub async fn snapshot_version(&self, room_id: &str) -> Result<u64, String> {
         let rooms = self.rooms().await?;
         let room = rooms.iter().find(|room| room["roomId"] == room_id);
@@ -210,7 +211,7 @@ impl Node {
         self.child.is_some()
     }
 
-    /// The process id.
+    /// Returns the id of the node's process, if there is one.
     pub fn process(&self) -> Option<u32> {
         self.child.as_ref().map(Child::id)
     }
@@ -244,12 +245,12 @@ impl Node {
         status
     }
 
-    /// The node's output so far, including earlier runs.
+    /// Returns the node's output so far, including earlier runs.
     pub fn log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 
-    /// The last 20 lines of the log.
+    /// Returns the last 20 lines of the log.
     pub fn log_tail(&self) -> String {
         let log = self.log();
         let lines: Vec<&str> = log.lines().collect();
@@ -312,7 +313,7 @@ impl Cluster {
         std::fs::write(folder.path().join("secret"), "a secret of these tests alone\n").expect("a secret file");
         let secret = folder.path().join("secret").display().to_string();
         let mut common = vec!["--peers".to_owned(), peers.join(","), "--secret-file".to_owned(), secret];
-        // Players that follow redirects are redirected, others relayed.
+        // With a public address, nodes redirect the clients that support redirects, and relay for all other clients.
         if !arguments.contains(&"--public-address") {
             common.extend(["--public-address", "127.0.0.1"].map(str::to_owned));
         }
@@ -381,12 +382,12 @@ impl Cluster {
         (0..self.nodes.len()).find(|place| *place != leader && self.nodes[*place].is_running()).expect("a follower")
     }
 
-    /// The gateways of the running nodes.
+    /// Returns the gateway addresses of the running nodes.
     pub fn gateways(&self) -> Vec<String> {
         self.nodes.iter().filter(|node| node.is_running()).map(|node| node.gateway.clone()).collect()
     }
 
-    /// A running node.
+    /// Returns the first running node.
     pub fn any(&self) -> &Node {
         self.nodes.iter().find(|node| node.is_running()).expect("a running node")
     }

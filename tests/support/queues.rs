@@ -11,7 +11,7 @@ use super::{
     wait::until,
 };
 
-/// The arguments of the nodes for [`a_queue_outlives_its_server`].
+/// Node arguments that define the eight-player room type needed by [`a_queue_outlives_its_server`].
 pub const EIGHT_SEATS: [&str; 2] = ["--room", "relay=relay,max_players=8"];
 
 /// A connection that is waiting for a match.
@@ -43,7 +43,7 @@ impl Seeker {
         progress
     }
 
-    /// Returns once the queue's owner counts this many players.
+    /// Waits until the queue reports the given number of waiting players.
     pub async fn among(&mut self, players: usize) -> Value {
         self.progress(|progress| progress["players"] == players).await
     }
@@ -61,7 +61,7 @@ impl Seeker {
         self.outcome("$unmatched").await
     }
 
-    /// Waits for its match and takes its seat, following a redirect.
+    /// Waits for a match and joins its room, following any redirect.
     pub async fn play(mut self) -> (Player, Place) {
         let seat = self.matched().await;
         Box::pin(self.player.join_with(join_input(&seat))).await.expect("its seat")
@@ -82,7 +82,8 @@ pub fn join_input(seat: &Value) -> Value {
     json!({ "roomId": seat["roomId"], "reservation": seat["reservation"], "reservations": true })
 }
 
-/// Kills the queue's server while seven of a party of eight are waiting, then adds the eighth and expects a match.
+/// Kills the queue's server while seven members of an eight-player party are waiting. Then adds the last member and
+/// expects a match.
 pub async fn a_queue_outlives_its_server(cluster: &mut Cluster) {
     let ticket = json!({ "queue": "relay", "party": { "code": "eight friends", "size": 8 } });
     let mut seekers = Vec::new();

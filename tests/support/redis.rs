@@ -16,7 +16,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Limit on start attempts, since a port may already be in use.
 const STARTS_MAX: usize = 10;
 
-/// Whether there is a `redis-server` to start.
+/// Whether `redis-server` is installed.
 pub fn is_installed() -> bool {
     Command::new("redis-server").arg("--version").stdout(Stdio::null()).status().is_ok_and(|status| status.success())
 }
@@ -90,8 +90,8 @@ impl RedisServer {
         }
     }
 
-    /// A number from `INFO`, such as `total_commands_processed`, or the calls of `cmdstat_publish`; 0 if it is not
-    /// listed.
+    /// Returns a statistic from Redis's `INFO`, or 0 if it is not listed. For a command entry such as
+    /// `cmdstat_publish`, returns the number of calls.
     pub fn statistic(&self, name: &str) -> f64 {
         let info = self.cli(&["info", "stats", "cpu", "commandstats"]);
         let value = info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.split(',').next());

@@ -1,4 +1,4 @@
-//! The releases that today's code stays compatible with. `tests/last_release` builds their programs.
+//! The earlier releases that the current code must stay compatible with. `tests/last_release` builds their binaries.
 
 use std::path::PathBuf;
 

@@ -26,7 +26,7 @@ pub enum Order {
 #[derive(Default, Serialize, Deserialize)]
 pub struct Shop {
     pub bought: Vec<String>,
-    /// The requests that wait for the bank, by the id of their purchase.
+    /// Pending replies to players, keyed by purchase id. Each is sent once the bank has answered.
     pub paying: BTreeMap<String, Reply>,
 }
 

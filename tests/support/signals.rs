@@ -1,4 +1,4 @@
-//! Signals to the processes of a test.
+//! Sends signals to a test's child processes.
 
 use std::process::Child;
 

@@ -1,4 +1,5 @@
-//! Waits for specific snapshot content. Existence is not enough, because a new room is saved while still empty.
+//! Waits until a room's snapshot has specific content. Waiting for any snapshot is not enough, because a new room is
+//! saved while still empty.
 
 use serde_json::Value;
 
@@ -24,7 +25,7 @@ fn operators_token(cluster: &Cluster) -> String {
 }
 
 async fn read(ops: &str, token: &str, room_id: &str) -> Result<Value, ureq::Error> {
-    // Older releases take the id only in the path.
+    // Older releases accept the room id only in the URL path.
     let request = ureq::post(format!("http://{ops}/admin/state/{}", room_id.replace('#', "%23")));
     let request = request.header("authorization", format!("Bearer {token}"));
     let answer = tokio::task::spawn_blocking(move || request.send_empty()?.body_mut().read_json());

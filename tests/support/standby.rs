@@ -11,13 +11,14 @@ use super::{
 
 /// Node arguments for these tests. Standby copies and snapshots keep their defaults.
 pub const ARENA: [&str; 4] = ["--room", "arena=relay,max_players=4", "--redirect", "never"];
-/// Size of the last move, large enough to detect in `roomraft_standby_bytes`.
+/// Size of the player's last message before the kill. Large enough to show in the `roomraft_standby_bytes` metric.
 const LAST_MOVE_BYTES: usize = 10_000;
 
-/// Plays in a room on `owner` through `gateway`, and kills `owner` once a standby has the last move.
+/// Checks that no player move is lost if node `owner` is killed after a standby has copied the room. The player
+/// connects through node `gateway`.
 pub async fn a_kill_loses_no_copied_move(cluster: &mut Cluster, owner: usize, gateway: usize) {
     let (mut player, room_id) = Box::pin(seated(cluster, owner, gateway)).await;
-    // Wait for the snapshot that the joins trigger. The next one is up to 30 s away.
+    // Wait for the snapshot triggered by the players joining. The next snapshot is up to 30 s away.
     until_saved(cluster, &room_id, 2, |_| true).await;
     for number in 1..=20 {
         set(&mut player, "move", &json!(number)).await;
@@ -25,15 +26,15 @@ pub async fn a_kill_loses_no_copied_move(cluster: &mut Cluster, owner: usize, ga
     assert_eq!(kill_after_a_copied_move(cluster, owner, &mut player, &room_id).await["move"], 20);
 }
 
-/// Kills the server of a room right after the first move of its players.
+/// Checks that a new room survives if its server is killed right after the first player move.
 pub async fn a_kill_spares_a_new_room(cluster: &mut Cluster, owner: usize, gateway: usize) {
     let (mut player, room_id) = Box::pin(seated(cluster, owner, gateway)).await;
     kill_after_a_copied_move(cluster, owner, &mut player, &room_id).await;
     set(&mut player, "move", &json!(1)).await;
 }
 
-/// Makes a move that a standby has and the snapshot lacks, and kills the room's server. Returns the restored state,
-/// which must have that move.
+/// Makes a player move, and kills the room's server once the move is on a standby but not yet in a snapshot. Returns
+/// the restored state, which must include the move.
 async fn kill_after_a_copied_move(cluster: &mut Cluster, owner: usize, player: &mut Player, room_id: &str) -> Value {
     let version = async || cluster.nodes[owner].snapshot_version(room_id).await.expect("a snapshot from the start");
     let mut last = String::new();
@@ -61,7 +62,7 @@ async fn kill_after_a_copied_move(cluster: &mut Cluster, owner: usize, player: &
 }
 
 async fn seated(cluster: &Cluster, owner: usize, gateway: usize) -> (Player, String) {
-    // New rooms are placed by load, so a node gets one soon.
+    // Create rooms until one is placed on `owner`. Placement follows load, so few attempts are needed.
     let (creator, place) = until("a room on that node", async || {
         let creator = Player::connect(&cluster.nodes[owner].gateway).await.expect("a connection");
         let joined = creator.join_with(json!({ "roomType": "arena", "private": true })).await.expect("a room");

@@ -1,4 +1,4 @@
-//! A gateway's certificate, and players who trust it.
+//! Creates self-signed gateway certificates, and TLS connectors that trust them.
 
 use std::{path::PathBuf, sync::Arc};
 

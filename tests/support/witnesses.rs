@@ -11,7 +11,7 @@ use super::{
     wait::until,
 };
 
-/// These leases outlast any test, so a takeover can only come from fast failover.
+/// Node arguments with leases that outlast any test, so that only fast failover can cause a takeover.
 pub const ARGUMENTS: [&str; 10] = [
     "--lease-ms",
     "300000",
@@ -25,7 +25,7 @@ pub const ARGUMENTS: [&str; 10] = [
     "true",
 ];
 
-/// The value of a metric without labels.
+/// Fetches the value of the unlabelled metric `name` from `node`.
 pub async fn metric(node: &Node, name: &str) -> Result<u64, String> {
     let page = node.http("/metrics").await?;
     let value = page.as_str().unwrap_or_default().lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
@@ -43,7 +43,7 @@ pub async fn until_watched(node: &Node) {
     until_metric(node, "roomraft_witnesses", 2).await;
 }
 
-/// The record of a server that is online, as a node sees it.
+/// Fetches the registry record of `server_id` from the node `at`. Fails unless the server is online.
 pub async fn record(at: &Node, server_id: &str) -> Result<Value, String> {
     let status = at.status().await?;
     let found = status["servers"].as_array().into_iter().flatten().find(|server| server["serverId"] == server_id);
@@ -65,7 +65,7 @@ async fn saved_match(cluster: &Cluster, victim: usize) -> (Player, Player) {
     guest.say("$set", json!({ "key": "score", "value": 7 })).await.expect("a connection");
     while guest.heard("$state").await.expect("the room")["score"] != 7 {}
     let saved = until("a snapshot", || node.snapshot_version(&place.room_id)).await;
-    // Two more changes are saved, so that the score is in a snapshot and the guest is too.
+    // Wait for two more saves, so that the snapshot is sure to include both the score and the guest.
     until("later snapshots", async || {
         guest.say("$set", json!({ "key": "noise", "value": rand::random::<u32>() })).await.expect("a connection");
         let version = node.snapshot_version(&place.room_id).await?;

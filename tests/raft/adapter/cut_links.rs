@@ -85,7 +85,7 @@ impl Servers {
         until("silence", async || if deaf() >= time { Ok(()) } else { Err(deaf()) }).await;
     }
 
-    /// Waits for a new heartbeat from each server, and for another after a full lease period.
+    /// Waits until every server has a new heartbeat acknowledged, and another one a full lease period later.
     async fn heard_again(&self) {
         let healed = Instant::now();
         let heard_since = async |since: Instant| {

@@ -152,7 +152,7 @@ fn locks_survive_killing_all_nodes_at_once() {
         for process in &mut processes {
             granted.extend((0..count).map(|_| process.answer("granted")));
         }
-        // A token is the index of the command that granted it.
+        // A lock's token is the log index of the command that granted the lock.
         newest = granted.iter().map(|lock| lock[1].parse().unwrap()).max().unwrap();
         for process in &mut processes {
             process.child.kill().unwrap();

@@ -1,4 +1,4 @@
-//! Nodes with different lease lengths, as during a rolling configuration change.
+//! Tests nodes with different lease lengths, as during a rolling configuration change.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Stops and restarts in a three-node, in-process cluster.
+//! Tests stopping and restarting nodes in a three-node, in-process cluster.
 
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -28,7 +28,7 @@ async fn start(call_max: Duration) -> Nodes {
     nodes
 }
 
-/// Three nodes that are not connected yet.
+/// Configures three nodes without connecting them.
 pub(crate) fn place(change: impl Fn(&mut RaftOptions)) -> Nodes {
     let folder = tempfile::tempdir().unwrap();
     let addresses: [SocketAddr; 3] = std::array::from_fn(|_| free_address());

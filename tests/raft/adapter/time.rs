@@ -1,4 +1,4 @@
-//! Cluster time across leader changes.
+//! Tests how the cluster's clock behaves when the leader changes.
 
 use std::{sync::Arc, time::Duration};
 
@@ -55,14 +55,14 @@ async fn lock_keeps_its_ttl_when_former_leader_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lock_is_visible_when_cluster_time_lags() {
+async fn held_lock_stays_visible_when_cluster_time_lags_the_wall_clock() {
     let clock = Clock::manual(1_000_000);
     let nodes = place(|options| options.clock = clock.clone());
     nodes.connect().await;
     let handles = &nodes.handles;
     assert!(handles[0].acquire_lock("first", Duration::from_secs(9)).await.unwrap().is_some());
     let first = nodes.leader().expect("a write needs a leader");
-    // With no writes in these 5 s, the next leader resumes from the last timestamp in the log.
+    // Nothing is written for 5 s, so the next leader's cluster time lags: it resumes from the log's last timestamp.
     clock.advance(Duration::from_secs(5));
     lead(handles, (first + 1) % 3).await;
     assert!(handles[0].acquire_lock("held", Duration::from_secs(3)).await.unwrap().is_some());
@@ -73,7 +73,7 @@ async fn lock_is_visible_when_cluster_time_lags() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn wrong_founder_clock_does_not_skew_timestamps() {
+async fn wrong_clock_at_bootstrap_does_not_skew_later_timestamps() {
     const NOW_MS: u64 = 1_800_000_000_000;
     let security = ClusterSecurity::Secret(ClusterSecret::parse("the secret of these tests' nodes").unwrap());
     for wrong_ms in [5_000, NOW_MS * 2] {

@@ -1,4 +1,4 @@
-//! Test clusters on free ports, with temporary data directories.
+//! Helpers that start Raft clusters on free ports, with temporary data directories.
 
 use std::{
     net::SocketAddr,
@@ -28,7 +28,7 @@ pub(crate) struct Place {
     _folder: TempDir,
 }
 
-/// The secret shared by all test clusters. Cached because key stretching is slow.
+/// Returns the secret shared by all test clusters. Cached because key stretching is slow.
 fn common_security() -> ClusterSecurity {
     static COMMON: OnceLock<ClusterSecurity> = OnceLock::new();
     COMMON.get_or_init(|| security("the secret of the cluster tests")).clone()

@@ -127,7 +127,7 @@ async fn single_node_updates_its_changed_address() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn majority_at_new_addresses_elects_a_new_leader() {
+async fn leader_is_elected_after_a_majority_changes_address() {
     let mut places = places(3);
     let mut nodes = start_all(&places).await;
     let leader = leader_of(&nodes).await;
@@ -150,7 +150,7 @@ async fn majority_at_new_addresses_elects_a_new_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn election_succeeds_when_lagging_voter_has_moved() {
+async fn election_succeeds_after_a_lagging_voter_changes_address() {
     let mut places = places(3);
     let mut nodes = start_all(&places).await;
     nodes.remove(1).stop().await;
@@ -168,7 +168,7 @@ async fn election_succeeds_when_lagging_voter_has_moved() {
 async fn interrupted_bootstrap_forms_only_one_cluster() {
     let places = places(3);
     for round in 0..4_u64 {
-        // Each round gets further than the one before; the last may have founded the cluster already.
+        // Each round lets the bootstrap run longer before stopping the nodes. The last round may complete it.
         let mut nodes = Vec::new();
         for place in &places {
             nodes.push(place.start().await);

@@ -63,7 +63,7 @@ async fn learner_is_promoted_to_replace_a_dead_voter() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leaders_can_leave_until_one_node_remains() {
+async fn successive_leaders_can_leave_until_one_node_remains() {
     let places = places(3);
     let mut nodes = start_all(&places).await;
     let mut index = write(&nodes.iter().collect::<Vec<_>>()).await;
@@ -86,7 +86,7 @@ async fn leaders_can_leave_until_one_node_remains() {
     let why = nodes[0].leave().await.expect_err("somebody must keep what there is");
     assert!(why.contains("only voter"), "{why}");
 
-    // The data directory of a node that left is unusable. Once it is deleted, the server joins as a new node.
+    // A node that has left cannot reuse its data directory. With the directory deleted, it joins as a new node.
     let first_gone = first_gone.expect("one has left");
     let place = places.iter().find(|place| place.config.server_id.as_str() == first_gone).expect("its place");
     let again = RaftNode::start(place.config.clone(), roomraft::adapter::EventHub::default()).await;
@@ -105,7 +105,7 @@ async fn leave_is_rejected_if_it_would_break_quorum() {
     let places = places(3);
     let mut nodes = start_all(&places).await;
     nodes.remove(follower_of(&nodes).await).stop().await;
-    // The leader transfers leadership first, and its successor has not yet noticed that a node stopped.
+    // Before leaving, the leader transfers leadership. The new leader does not yet know that a node has stopped.
     let leader = leader_of(&nodes).await;
     let why = nodes[leader].leave().await.expect_err("one of two decides nothing");
     assert!(why.contains("no majority"), "{why}");

@@ -1,4 +1,4 @@
-//! Whole nodes in one process: real QUIC over loopback, real files, real fsync.
+//! Consensus tests that run complete nodes in one process, with real QUIC over loopback, files and fsync.
 
 mod cluster;
 mod failures;

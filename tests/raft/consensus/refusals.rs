@@ -1,4 +1,4 @@
-//! Rejected nodes and their error messages.
+//! Tests that misconfigured nodes are rejected with a clear error.
 
 use std::net::UdpSocket;
 
@@ -7,7 +7,7 @@ use test_support::ports::free_address;
 use super::cluster::{DEADLINE, Place, joined, places, security, start_all, stop_all, until, write};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn new_node_with_wrong_secret_fails_with_reason() {
+async fn new_node_with_wrong_secret_reports_why_it_cannot_join() {
     let member = Place::new("s1", free_address(), &[]);
     let node = member.joined().await;
     let mut stranger = Place::new("s2", free_address(), &[member.config.listen]);
@@ -52,7 +52,7 @@ async fn duplicate_server_id_cannot_join() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn mismatched_bootstrap_expect_forms_one_cluster() {
+async fn only_one_cluster_forms_when_nodes_disagree_on_bootstrap_size() {
     let mut places = places(4);
     for (at, place) in places.iter_mut().enumerate() {
         place.config.bootstrap_expect = Some(if at < 2 { 3 } else { 4 });
@@ -96,7 +96,7 @@ async fn cluster_ignores_random_udp_packets() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bind_error_names_port_and_keeps_store_clean() {
+async fn bind_failure_reports_the_port_and_keeps_the_clean_shutdown_marker() {
     let place = Place::new("s1", free_address(), &[]);
     place.joined().await.stop().await;
     let mark = place.config.data_dir.join("sled.clean");

@@ -1,4 +1,4 @@
-//! Catch-up of nodes that need entries already purged from the log.
+//! Tests how a node catches up when the log entries it needs are already purged.
 
 use std::{
     fs, io,
@@ -25,8 +25,8 @@ use roomraft::{
 
 use super::cluster::{DEADLINE, Place, leader_of, places, start_all, stop_all, until, write};
 
-/// Stops one of three nodes, then writes, snapshots and purges on the others. Returns all configurations, the running
-/// nodes, the stopped node's index and the last log index.
+/// Makes one of three nodes lag: stops it while the others write entries, take a snapshot and purge their logs. Returns
+/// all configurations, the running nodes, the stopped node's index and the last log index.
 async fn one_far_behind() -> (Vec<Place>, Vec<RaftNode>, usize, u64) {
     let mut places = places(3);
     for place in &mut places {

@@ -78,7 +78,7 @@ async fn acknowledged_entries_survive_process_kills() {
         let applied = storage.registry().last_applied().expect("something is applied").index;
         assert!(applied + 1 >= last, "the commit index lags behind by one entry at most: {applied}, {last}");
 
-        // The same entries in an empty folder give the same registry, byte for byte.
+        // Replaying the entries in an empty data directory must produce a byte-identical registry.
         let other = tempfile::tempdir().expect("a folder");
         let reference = open(other.path()).await.expect("opened");
         run(&reference, 0, applied).await;
@@ -87,7 +87,7 @@ async fn acknowledged_entries_survive_process_kills() {
 }
 
 #[tokio::test]
-async fn live_copy_contains_all_acknowledged_entries() {
+async fn copy_of_an_open_data_directory_has_all_acknowledged_entries() {
     let folder = tempfile::tempdir().expect("a folder");
     let storage = open(folder.path()).await.expect("opened");
     for index in 0..=60 {

@@ -1,4 +1,4 @@
-//! First start: a node id is never used without its log, and the data directory is private.
+//! Tests a node's first start: the node id is never used without its log, and the data directory is private.
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
@@ -7,7 +7,7 @@ use roomraft::raft::internals::StorageError;
 use super::helpers::{copy, files, open, run};
 
 #[tokio::test]
-async fn missing_log_is_an_error_after_first_run_crash() {
+async fn open_fails_if_the_log_is_missing_after_a_crash_in_the_first_run() {
     let (folder, crashed) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
     let storage = open(folder.path()).await.expect("opened");
     run(&storage, 0, 3).await;

@@ -26,7 +26,8 @@ pub(crate) fn log_id(index: u64) -> LogId {
     LogId { leader_id: LEADER, index }
 }
 
-/// The command at `index`: 1 registers a server, 2 registers its room, and the rest save snapshots or acquire locks.
+/// Builds the command for log entry `index`. Entry 1 registers a server, entry 2 registers a room, and later entries
+/// save snapshots or acquire locks.
 pub(crate) fn command(index: u64) -> Command {
     let server_id = ServerId::new("alpha").expect("an id");
     let server = ServerEpoch { server_id: server_id.clone(), epoch: Epoch(1) };
@@ -66,14 +67,15 @@ pub(crate) fn command(index: u64) -> Command {
 fn batch(index: u64) -> Batch {
     let Command { time_ms, id, operation } = command(index);
     let proposal = Proposal::new(&operation).expect("plain data").by(id.expect("an author"));
-    // The registrations get an entry each, which keeps their epochs predictable. Later entries hold two commands.
+    // The server and the room are registered in separate entries, so their epochs are predictable. Later entries hold
+    // two commands each.
     let key = format!("second-{}", index % 3);
     let second = Proposal::new(&Operation::AcquireLock { key, ttl_ms: 2 }).expect("plain data");
     let proposals = [proposal, second];
     Batch::new(&proposals[..if index < 3 { 1 } else { 2 }]).expect("plain data").at(time_ms)
 }
 
-/// The content of the room snapshot saved by entry `index`. The snapshot's version is also `index`.
+/// Returns the content of the room snapshot saved by entry `index`. The snapshot's version is also `index`.
 pub(crate) fn room_bytes(index: u64) -> Bytes {
     Bytes::from(format!("state-{index}-").repeat(50))
 }
@@ -82,13 +84,13 @@ pub(crate) async fn open(folder: &Path) -> Result<Storage, StorageError> {
     Storage::open(folder, EventHub::default()).await
 }
 
-/// Entry 0 carries no command, as in a real cluster.
+/// Builds the log entry at `index`. Entry 0 carries no command, as in a real cluster.
 pub(crate) fn entry(index: u64) -> Entry {
     let payload = if index == 0 { EntryPayload::Blank } else { EntryPayload::Normal(batch(index)) };
     Entry { log_id: log_id(index), payload }
 }
 
-/// Appends the entries `from..=to`; they are durable once it returns.
+/// Appends the entries `from..=to` and waits until they are durable.
 pub(crate) async fn append(storage: &Storage, from: u64, to: u64) {
     let (callback, durable) = TypeConfig::oneshot();
     let mut log = storage.log();
@@ -96,7 +98,7 @@ pub(crate) async fn append(storage: &Storage, from: u64, to: u64) {
     durable.await.expect("told").expect("durable");
 }
 
-/// Votes, appends, commits and applies the entries `from..=to`.
+/// Saves a vote, then appends, commits and applies the entries `from..=to`.
 pub(crate) async fn run(storage: &Storage, from: u64, to: u64) {
     storage.log().save_vote(&Vote { leader_id: LEADER, committed: true }).await.expect("saved");
     append(storage, from, to).await;
@@ -117,7 +119,7 @@ pub(crate) async fn start(storage: &Storage) {
     StorageHelper::new(&mut log, &mut state_machine).with_id(7).get_initial_state().await.expect("restored");
 }
 
-/// The whole registry as bytes.
+/// Returns all records of the registry in serialized form.
 pub(crate) fn image(storage: &Storage) -> Vec<Record> {
     storage.registry().view().records().collect()
 }

@@ -1,4 +1,4 @@
-//! The storage of a node, against openraft's own suite, crashes, damage and restarts.
+//! Tests a node's storage with openraft's test suite, and under crashes, corruption and restarts.
 
 mod crash;
 mod first_start;

@@ -52,7 +52,7 @@ async fn store_is_reused_after_a_clean_shutdown() {
 }
 
 #[tokio::test]
-async fn unclean_or_missing_store_is_rebuilt() {
+async fn store_is_rebuilt_if_missing_or_not_closed_cleanly() {
     let folder = tempfile::tempdir().expect("a folder");
     let expected = stopped(folder.path()).await;
     fs::remove_file(folder.path().join("sled.clean")).expect("removed");
@@ -70,7 +70,7 @@ async fn crash_leftovers_are_deleted_before_any_write() {
     fs::remove_file(folder.path().join("sled.clean")).expect("removed");
     let half_written = folder.path().join("snapshots/half.tmp");
     fs::write(&half_written, b"half").expect("written");
-    // As on a full disk, the first file cannot be written.
+    // Block the first file write, to simulate a full disk.
     let obstacle = folder.path().join("identity.tmp");
     fs::create_dir(&obstacle).expect("created");
     open(folder.path()).await.expect_err("no identity");
@@ -107,7 +107,7 @@ async fn corrupt_store_is_rebuilt() {
 }
 
 #[tokio::test]
-async fn corrupt_snapshot_with_purged_log_is_an_error() {
+async fn open_fails_if_the_snapshot_is_corrupt_and_the_log_is_purged() {
     let folder = tempfile::tempdir().expect("a folder");
     stopped(folder.path()).await;
     fs::remove_file(folder.path().join("sled.clean")).expect("removed");
@@ -142,14 +142,14 @@ async fn interrupted_purge_is_completed_on_open() {
     let removed = before.iter().filter(|file| !file.exists()).count();
     assert!(removed > 2 && removed + 3 < before.len(), "{removed} of {} files are gone", before.len());
 
-    // Restore only the oldest purged file, which leaves a gap.
+    // Put back only the oldest purged file, so that the sequence of log files has a gap.
     fs::write(&before[0], &oldest).expect("written");
     let storage = open().await.expect("nothing is missing");
     assert_eq!(storage.log().try_get_log_entries(..).await.expect("read").len(), 10);
     storage.close().await.expect("closed");
     assert!(!before[0].exists());
 
-    // Repeat with a new log file that was created before the previous one was fully written.
+    // Put the purged file back again. Also add an empty log file, as if a crash had interrupted log rotation.
     fs::write(&before[0], &oldest).expect("written");
     let last = logs().pop().expect("a file");
     let digits: String =
@@ -213,7 +213,7 @@ async fn installed_snapshot_replaces_state_durably() {
 }
 
 #[tokio::test]
-async fn snapshot_excludes_entries_applied_meanwhile() {
+async fn snapshot_excludes_entries_applied_while_it_is_built() {
     let folder = tempfile::tempdir().expect("a folder");
     let storage = open(folder.path()).await.expect("opened");
     run(&storage, 0, 30).await;
@@ -241,7 +241,7 @@ async fn snapshot_excludes_entries_applied_meanwhile() {
 }
 
 #[tokio::test]
-async fn data_directory_is_locked_and_keeps_identity() {
+async fn data_directory_is_locked_while_open_and_keeps_the_node_identity() {
     let folder = tempfile::tempdir().expect("a folder");
     let storage = open(folder.path()).await.expect("opened");
     let first = storage.identity();
@@ -279,7 +279,7 @@ async fn installed_snapshot_survives_immediate_crash() {
     let received = incoming.finish().expect("whole");
     target.state_machine().install_snapshot(&snapshot.meta, received).await.expect("installed");
 
-    // The log is not purged yet, and nothing is closed.
+    // Simulate a crash before the log is purged, by copying the data directory while it is open.
     let crashed = tempfile::tempdir().expect("a folder");
     copy(follower.path(), crashed.path());
     let again = open(crashed.path()).await.expect("opened");

@@ -14,7 +14,7 @@ use roomraft::{
 use super::helpers::{command, files, log_id, open};
 
 const MB: u64 = 1024 * 1024;
-/// The store's share of the 100 MB that the manual allows beside the log.
+/// Disk overhead allowed for the store. Part of the 100 MB that the manual budgets in addition to the log.
 const SPARE_BYTES: u64 = 34 * MB;
 
 /// A store with equally sized rooms. Entries are applied directly, bypassing the log.

@@ -1,4 +1,4 @@
-//! openraft's suite for log stores and state machines.
+//! Runs openraft's test suite for log stores and state machines.
 
 use openraft::testing::log::{StoreBuilder, Suite};
 use roomraft::{

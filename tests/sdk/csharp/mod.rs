@@ -39,21 +39,21 @@ on_both_runtimes! {
     threadless_client_handles_failures_and_limits
     decoded_state_matches_the_server
     prediction_matches_the_client_in_node
-    players_meet_through_redirects
+    players_are_redirected_to_the_same_room
     a_player_logs_in
     client_fails_over_without_update_calls
-    messages_to_a_hung_server_are_reported_uncertain
+    messages_to_a_hung_server_are_reported_as_possibly_lost
     player_follows_its_room_after_a_graceful_stop
     player_and_spectator_see_state_and_rollback
     requests_run_once_across_a_server_crash
-    a_list_stays_current_and_refusals_have_reasons
+    room_list_stays_current_and_refusals_include_a_reason
     party_is_matched_despite_a_gateway_crash
     guide_samples_compile_and_the_first_one_runs
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs dotnet"]
-async fn a_new_project_in_dotnet_gets_no_warnings() {
+async fn in_dotnet_client_compiles_without_warnings_in_a_new_project() {
     let program =
         r#"System.Console.WriteLine(Roomraft.JsonValue.Parse("{\"by_id\": 3}").As<Hit>()); record Hit(int ById);"#;
     let client = served_client().await;
@@ -89,7 +89,7 @@ async fn prediction_matches_the_client_in_node(runtime: Runtime) {
     run(runtime, &["Stepping", path]).await;
 }
 
-async fn players_meet_through_redirects(runtime: Runtime) {
+async fn players_are_redirected_to_the_same_room(runtime: Runtime) {
     play(runtime, "PlayersMeetThroughRedirectsAndHearEachOtherInUpdate", Cluster::started(3, ARENA).await).await;
 }
 
@@ -110,7 +110,7 @@ async fn client_fails_over_without_update_calls(runtime: Runtime) {
     play(runtime, "AGameThatDoesNotUpdateKeepsItsSeatWhenItsServerIsKilled", Cluster::started(3, ARENA).await).await;
 }
 
-async fn messages_to_a_hung_server_are_reported_uncertain(runtime: Runtime) {
+async fn messages_to_a_hung_server_are_reported_as_possibly_lost(runtime: Runtime) {
     play(runtime, "WhatASilentServerWasSentIsUncertain", Cluster::started(3, ARENA).await).await;
 }
 
@@ -127,7 +127,7 @@ async fn requests_run_once_across_a_server_crash(runtime: Runtime) {
     play(runtime, "EachRequestIsHandledOnceWhileTheServerIsKilled", game(3, "requests::serve", &[]).await).await;
 }
 
-async fn a_list_stays_current_and_refusals_have_reasons(runtime: Runtime) {
+async fn room_list_stays_current_and_refusals_include_a_reason(runtime: Runtime) {
     let cluster = Cluster::started(3, &["--room", "duel=relay,max_players=2,snapshot_interval_ms=100"]).await;
     play(runtime, "AListStaysCurrentWhenItsServerIsKilledAndRefusalsHaveReasons", cluster).await;
 }
@@ -142,7 +142,8 @@ async fn guide_samples_compile_and_the_first_one_runs(runtime: Runtime) {
     let stubs = read("tests/csharp/engines/Stubs.cs");
     let client = served_client().await;
     for engine in ["-define:UNITY_5_3_OR_NEWER;UNITY_WEBGL;ENABLE_LEGACY_INPUT_MANAGER", "-define:GODOT"] {
-        // `-doc` makes the compiler check the client's XML comments. Warning 1591 is off because the samples have none.
+        // `-doc` makes the compiler check the client's XML comments. Warning 1591 (missing XML comment) is disabled for
+        // the sake of the samples.
         let flags = [engine, "-doc:program.xml", "-nowarn:1591"];
         Program::compile(runtime, &[&samples[..], &[&stubs, &client]].concat(), &flags).await;
     }
@@ -173,7 +174,8 @@ pub(crate) async fn game(count: usize, test: &'static str, arguments: &[&str]) -
     cluster
 }
 
-/// Runs a scenario from `Live.cs` and executes the server commands that it prints.
+/// Runs a scenario from `Live.cs`. The scenario controls the servers by printing commands, which this function
+/// executes.
 async fn play(runtime: Runtime, scenario: &str, mut cluster: Cluster) {
     let arguments = [vec![format!("Live.{scenario}")], cluster.gateways()].concat();
     let mut program = scenarios(runtime).await.start(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
@@ -201,7 +203,7 @@ async fn scenarios(runtime: Runtime) -> Program {
     let subfolders = entries(&client).into_iter().filter(|path| path.is_dir());
     let folders = subfolders.chain([client, Path::new(ROOT).join("tests/csharp")]);
     let files = folders.flat_map(|folder| entries(&folder)).filter(|path| path.extension() == Some("cs".as_ref()));
-    // With this directive, errors name the real file.
+    // The `#line` directive makes compiler errors refer to the original file.
     let sources: Vec<_> = files.map(|path| format!("#line 1 \"{}\"\n{}", path.display(), read(&path))).collect();
     Program::compile(runtime, &sources.iter().map(String::as_str).collect::<Vec<_>>(), &[]).await
 }

@@ -1,4 +1,4 @@
-//! Compiles C#, and runs it.
+//! Compiles and runs C# test programs.
 
 use std::{
     fs::{self, File},
@@ -16,14 +16,15 @@ use tokio::{
 
 const RUNTIME_CONFIG: &str =
     r#"{"runtimeOptions":{"rollForward":"Major","framework":{"name":"Microsoft.NETCore.App","version":"6.0.0"}}}"#;
-/// Longer than the programs' own timeouts, which give better error messages.
+/// Timeout for a C# program's next output line. Exceeds the program's own timeouts, which give better error messages.
 const SILENCE_MAX: Duration = Duration::from_mins(2);
 
 #[derive(Debug, Clone, Copy, Hash)]
 pub(crate) enum Runtime {
     /// Compiles as C# 7.
     Mono,
-    /// Compiles as C# 8 against .NET Standard 2.0, because the SDK has no reference assembly for its superset 2.1.
+    /// Compiles as C# 8 against .NET Standard 2.0. The SDK has no reference assembly for 2.1, which is a superset of
+    /// 2.0.
     Dotnet,
     /// Compiles with the SDK's newest language and libraries, as a new project does.
     NewestDotnet,
@@ -35,7 +36,7 @@ pub(crate) struct Program {
 }
 
 impl Program {
-    /// Compiles these source texts; warnings are errors. Test processes share the result.
+    /// Compiles `sources` with warnings as errors. The compiled program is cached and shared between test processes.
     pub(crate) async fn compile(runtime: Runtime, sources: &[&str], flags: &[&str]) -> Self {
         let mut hasher = DefaultHasher::new();
         (runtime, sources, flags).hash(&mut hasher);
@@ -96,7 +97,8 @@ impl Running {
     }
 }
 
-/// For .NET, the compiler is called directly: `dotnet build` would download packages, and leave servers running.
+/// Returns the C# compiler command for `runtime`. Avoids `dotnet build`, which would download packages and leave build
+/// servers running.
 async fn compiler(runtime: Runtime) -> Command {
     if matches!(runtime, Runtime::Mono) {
         return Command::new("mcs");
@@ -118,7 +120,7 @@ async fn compiler(runtime: Runtime) -> Command {
     command
 }
 
-/// The sorted entries of a directory.
+/// Returns the sorted entries of a directory.
 pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
     let mut paths: Vec<_> =
         fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path()).collect();

@@ -1,4 +1,4 @@
-//! The program and the web page of the manual's first game.
+//! Tests the server program and the web page from the manual's first-game tutorial.
 
 use test_support::{manual::snippet, process::ARGUMENTS, snapshots::until_saved};
 
@@ -9,7 +9,7 @@ const PAGE: &str = "src/guide/first_game.md";
 mod program {
     include!("game.rs");
 
-    /// Shadows the prelude's `Game`, because the command line belongs to the test harness.
+    /// Replaces the prelude's `Game`, which would try to parse the test harness's command-line arguments.
     struct Game;
 
     impl Game {
@@ -34,7 +34,7 @@ fn the_tested_program_is_the_one_in_the_manual() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn the_page_plays_through_a_kill_in_chromium() {
+async fn in_chromium_game_continues_after_a_server_is_killed() {
     let (mut cluster, browser) = (game(3, "first_game::program::serve", &[]).await, Browser::start());
     let file = cluster.folder.path().join("page.html");
     let html = snippet(PAGE, "Run it", "html").replace("127.0.0.1:3000", &cluster.nodes[0].gateway);

@@ -82,7 +82,7 @@ pub(crate) fn play(options: &Options) -> bool {
     failed.is_empty()
 }
 
-/// Campaign totals. Time and events include every run of each seed.
+/// Totals over all seeds. A seed that runs twice adds its time and events twice.
 #[derive(Debug, Default)]
 struct Tally {
     seeds: u64,
@@ -134,20 +134,20 @@ fn program() -> PathBuf {
     std::env::current_exe().unwrap_or_else(|_| "simulation".into())
 }
 
-/// The number before a word in the last line of a report.
+/// Parses the number that precedes `word` in the last line of `report`.
 fn number(report: &str, word: &str) -> u64 {
     let words: Vec<&str> = report.lines().last().unwrap_or_default().split(' ').collect();
     let number = words.windows(2).find(|pair| pair[1] == word).and_then(|pair| pair[0].parse().ok());
     number.unwrap_or_default()
 }
 
-/// The arguments of one run.
+/// Builds the command-line arguments for running one seed in a child process.
 fn arguments(seed: u64, game: Option<Game>, only: Option<&[usize]>) -> Vec<String> {
     let game = game.and_then(|game| game.to_possible_value()).map(|game| format!("--game={}", game.get_name()));
     ["run".to_owned(), seed.to_string()].into_iter().chain(game).chain(only.into_iter().flat_map(chosen)).collect()
 }
 
-/// The arguments that choose some of a seed's faults.
+/// Builds the command-line arguments that restrict a run to the given fault indexes.
 fn chosen(faults: &[usize]) -> Vec<String> {
     let numbers: Vec<String> = faults.iter().map(ToString::to_string).collect();
     ["--only".to_owned()].into_iter().chain((!numbers.is_empty()).then(|| numbers.join(","))).collect()

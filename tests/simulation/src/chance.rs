@@ -30,7 +30,7 @@ pub(crate) fn dice(seed: u64, purpose: &str) -> StdRng {
     StdRng::seed_from_u64(purpose)
 }
 
-/// One step of the generator `SplitMix64`.
+/// Computes one step of the `SplitMix64` random number generator.
 fn mix(state: u64) -> u64 {
     let state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let state = (state ^ (state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -41,7 +41,7 @@ fn mix(state: u64) -> u64 {
 /// Fills `buffer` from this thread's random stream.
 ///
 /// # Safety
-/// `length` bytes from `buffer` on must be writable.
+/// `buffer` must be writable for `length` bytes.
 unsafe fn fill(buffer: *mut u8, length: usize) {
     let seed = SEED.load(Ordering::Relaxed);
     for at in 0..length {
@@ -91,7 +91,7 @@ unsafe extern "C" fn syscall(
     }
     let mut original = ORIGINAL.load(Ordering::Relaxed);
     if original == 0 {
-        // SAFETY: the name ends with a zero byte.
+        // SAFETY: the symbol name is a NUL-terminated string.
         original = unsafe { libc::dlsym(libc::RTLD_NEXT, c"syscall".as_ptr()) } as usize;
         ORIGINAL.store(original, Ordering::Relaxed);
     }

@@ -1,4 +1,4 @@
-//! The main loop of a run. Steps nodes, players and faults until the cluster has recovered from the last fault.
+//! The simulation's main loop. Advances nodes, players and faults until the cluster has recovered from the last fault.
 
 use std::sync::Arc;
 
@@ -43,7 +43,7 @@ pub(crate) struct Outcome {
     pub(crate) passed_ms: u64,
     /// The hash and count of all traced events.
     pub(crate) trace: (u64, u64),
-    /// The first rule that was broken.
+    /// Description of the run's first invariant violation, if any.
     pub(crate) broken: Option<String>,
 }
 
@@ -154,7 +154,7 @@ impl Cluster {
         }
     }
 
-    /// Advances one millisecond and checks the rules.
+    /// Advances the simulation by one millisecond and checks the invariants.
     pub(crate) fn step(&mut self) {
         let now_ms = self.world.now_ms() + 1;
         self.world.set_now_ms(now_ms);
@@ -211,7 +211,7 @@ impl Cluster {
         }
     }
 
-    /// Describes the first unmet recovery condition, if any.
+    /// Returns the reason why the cluster has not recovered yet, or `None` if it has.
     fn unfinished(&self, calm_ms: u64) -> Option<String> {
         for node in &self.nodes {
             let name = node.number;

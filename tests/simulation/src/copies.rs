@@ -1,4 +1,5 @@
-//! Standbys in random runs: picks nodes without them, adds faults that lose copies, and tracks expected copies.
+//! Covers standbys in randomized runs. Disables standbys on some nodes, injects faults that lose standby copies, and
+//! tracks which copies a takeover must restore.
 
 use rand::{Rng, rngs::StdRng};
 
@@ -17,7 +18,8 @@ pub(crate) fn choose_older(cluster: &Cluster, dice: &mut StdRng) {
     cluster.world.rules(|rules| rules.timelines.older.extend(older));
 }
 
-/// Generates extra faults: partner partitions around some of `others`, and one kill after all faults have ended.
+/// Generates extra faults. Cuts nodes off from their partners around the time of some faults in `others`, and kills one
+/// node after all faults have ended.
 pub(crate) fn draw(dice: &mut StdRng, others: &[Fault], nodes: usize) -> Vec<Fault> {
     let (mut faults, share) = (Vec::new(), if dice.random_bool(0.5) { 0.5 } else { 0.0 });
     for other in others {

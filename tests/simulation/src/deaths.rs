@@ -15,9 +15,9 @@ use crate::{
     witnesses,
 };
 
-/// How long witnesses may take to connect, also after many resets.
+/// Time limit for witnesses to connect, even after many connection resets.
 const CONNECT_MS: u64 = 40_000;
-/// Less than an election timeout, and far less than a lease.
+/// Time limit for a fast failover. Shorter than an election timeout, and far shorter than a lease.
 const FAST_MS: u64 = 300;
 /// Time allowed for lease expiry plus takeover.
 const LEASE_MS: u64 = 3_000;
@@ -156,7 +156,8 @@ fn false_alarms(cluster: &mut Cluster) -> Checked {
     expect(registration(cluster) == before, "a live server has lost its registration")
 }
 
-/// The server also receives the reset, so it pauses its rooms before other servers take them over.
+/// Makes a live server look dead by firewalling it and resetting its witness connections. The server sees the reset
+/// too, and must pause its rooms before other servers take them over.
 fn imitation(cluster: &mut Cluster) -> Checked {
     let has_rooms = |node: &&Node| node.server().is_some_and(|server| !server.manager.rooms().is_empty());
     let node = cluster.nodes.iter().find(has_rooms).ok_or("there is no room")?.number;
@@ -180,7 +181,8 @@ fn imitation(cluster: &mut Cluster) -> Checked {
     await_witnesses(cluster, node)
 }
 
-/// A node learns of a new leader only once its vote is on disk. Its server must keep its lease until then.
+/// Checks that a follower with a slow disk keeps its lease during an election. The follower cannot learn of the new
+/// leader until it has written its vote to disk.
 fn slow_follower(cluster: &mut Cluster) -> Checked {
     let leader = leader(cluster)?;
     let slow = (leader + 1) % cluster.nodes.len();
@@ -205,7 +207,7 @@ fn kill_leader(cluster: &mut Cluster, limit_ms: u64) -> Checked {
     kill(cluster, leader(cluster)?, limit_ms)
 }
 
-/// Kills a process; its witnesses must end its registration.
+/// Kills a node's process, and checks that witnesses end the node's registration.
 fn kill(cluster: &mut Cluster, node: usize, limit_ms: u64) -> Checked {
     await_witnesses(cluster, node)?;
     let before = witnessed(cluster);
@@ -213,7 +215,7 @@ fn kill(cluster: &mut Cluster, node: usize, limit_ms: u64) -> Checked {
     expect(witnessed(cluster) == before + 1, "the registration was not ended by witnesses")
 }
 
-/// Kills a process or its machine, waits until other servers have its rooms, and starts it again.
+/// Kills a node's process (or cuts its power), waits until other servers take over its rooms, and restarts the node.
 fn fail_over(cluster: &mut Cluster, node: usize, power: bool, limit_ms: u64) -> Checked {
     let crash = Kind::Crash { node, power };
     crash.switch(true, &mut cluster.nodes);
@@ -246,7 +248,7 @@ fn leader(cluster: &Cluster) -> Result<usize, String> {
     in_role(cluster, RaftRole::Leader).first().copied().ok_or_else(|| "nobody leads".to_owned())
 }
 
-/// Number of registrations ended by witnesses.
+/// Returns how many server registrations have been ended by witness reports.
 fn witnessed(cluster: &Cluster) -> usize {
     cluster.world.rules(|rules| rules.witnesses.ended.len())
 }

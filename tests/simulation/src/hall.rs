@@ -1,4 +1,4 @@
-//! The default workload's room: a saved counter whose hooks report to the rules.
+//! The room used by the default workload. It saves a counter and reports its hook calls to the invariant checkers.
 
 use std::sync::{Arc, Weak};
 
@@ -26,7 +26,7 @@ impl Hall {
         Self { server, count: 0, moment: 0 }
     }
 
-    /// Reports a running hook to the rules. Returns the room's server and ownership epoch.
+    /// Reports a running hook to the invariant checkers. Returns the room's server and ownership epoch.
     fn act(&self, context: &RoomContext, hook: &str) -> Option<(Arc<Server>, u64)> {
         let server = self.server.upgrade()?;
         let epoch = server.room_acts(context.id(), hook)?;
@@ -117,7 +117,8 @@ impl RoomHooks for Hall {
         if let Some((server, epoch)) = self.act(context, "restore") {
             server.world.check(|rules, _| rules.rooms.restored(context.id().as_str(), epoch, self.count));
             let stored = server.adapter.load_snapshot(context.id()).await.ok().flatten();
-            // A new owner may have taken over and saved during the read.
+            // Recheck the epoch: a new owner may have taken over the room and saved it while the snapshot was being
+            // read.
             let record = server.adapter.room(context.id(), Consistency::Linearizable).await.ok().flatten();
             let stored = stored.filter(|_| record.is_some_and(|record| record.epoch.0 == epoch));
             let stored = stored.and_then(|stored| stored.state["moment"].as_u64());

@@ -14,7 +14,7 @@ use crate::{
 
 /// How long a cluster may take to form, or to adapt to a change.
 const SETTLE_MS: u64 = 30_000;
-/// How long the cluster must then stay stable.
+/// How long a cluster must run without an election or an expired lease to count as stable.
 const STEADY_MS: u64 = 10_000;
 
 /// A network topology and its scripted faults.
@@ -89,7 +89,7 @@ fn slow_route(cluster: &mut Cluster) -> Checked {
     fail_over(cluster, 2_500)
 }
 
-/// Sets the round trip between each of these nodes and all others. Jitter adds up to a tenth.
+/// Sets the round-trip time between each of `nodes` and all other nodes. Jitter adds at most 10 %.
 pub(crate) fn set_distance(cluster: &Cluster, nodes: &[usize], round_trip_ms: u64) {
     let wanted = link_with(round_trip_ms);
     for (node, other) in nodes.iter().flat_map(|node| (0..cluster.nodes.len()).map(|other| (*node, other))) {
@@ -114,7 +114,7 @@ pub(crate) fn settle(cluster: &mut Cluster) -> Checked {
 fn adapt_to_distance(cluster: &mut Cluster) -> Checked {
     let short_ms = leases_ms(cluster).into_iter().max().unwrap_or_default();
     wait_for(cluster, "longer leases", SETTLE_MS, |cluster| leases_ms(cluster).iter().all(|lease| *lease > 3_000))?;
-    // Servers may still hold a short lease.
+    // Wait out the short leases that were granted before the latency rose.
     (0..short_ms).for_each(|_| cluster.step());
     settle(cluster)
 }
@@ -131,7 +131,7 @@ fn stay_steady(cluster: &mut Cluster) -> Checked {
     if term(cluster) == first_term { Ok(()) } else { Err("there was an election without a fault".to_owned()) }
 }
 
-/// Kills the leader, waits until other servers have its rooms, and starts it again.
+/// Kills the leader, waits until other servers take over its rooms, and restarts the killed node.
 fn fail_over(cluster: &mut Cluster, limit_ms: u64) -> Checked {
     let leader = *in_role(cluster, RaftRole::Leader).first().ok_or("nobody leads")?;
     let name = format!("s{leader}");
@@ -179,7 +179,7 @@ fn term(cluster: &Cluster) -> Option<u64> {
     cluster.nodes.iter().filter_map(status).map(|status| status.term).max()
 }
 
-/// The longest lease that may be granted, as each node knows it.
+/// Returns the maximum lease length according to each node's copy of the registry.
 fn leases_ms(cluster: &Cluster) -> Vec<u64> {
     cluster.nodes.iter().filter_map(Node::registry).map(|registry| registry.lease_max_ms()).collect()
 }

@@ -32,7 +32,7 @@ pub(crate) struct Condition {
 
 pub(crate) const HEALTHY: Condition = Condition { sync_ms: 3, full: false };
 
-/// The machine of one process. The next process of the same node gets another one.
+/// The simulated socket and disk of one process. A node gets a new `Machine` each time it restarts.
 #[derive(Debug)]
 pub(crate) struct Machine {
     node: usize,
@@ -66,7 +66,8 @@ impl Machine {
         self.disk.lock().condition = condition;
     }
 
-    /// Copies the post-crash disk contents to `folder`. With `power`, any part of the unsynced log may be lost.
+    /// Copies the disk contents left by a crash to `folder`. If `power` is set, simulates a power cut, which may lose
+    /// any unsynced part of the log.
     pub(crate) fn crash(&self, power: bool, folder: &Path) -> io::Result<()> {
         copy(&self.folder, folder, &["lock", "sled", "sled.clean"])?;
         if !power {
@@ -101,7 +102,7 @@ fn tear(bytes: &mut Vec<u8>, synced: usize, dice: &mut StdRng) {
     }
 }
 
-/// The lengths of the log files in a data directory.
+/// Returns the lengths of the log files in a data directory.
 fn lengths(folder: &Path) -> BTreeMap<OsString, u64> {
     let Ok(entries) = fs::read_dir(folder.join("log")) else { return BTreeMap::new() };
     let length = |entry: fs::DirEntry| Some((entry.file_name(), entry.metadata().ok()?.len()));
@@ -127,7 +128,7 @@ fn copy(from: &Path, to: &Path, left_out: &[&str]) -> io::Result<()> {
 
 impl Seam for Machine {
     fn socket(&self, _: SocketAddr) -> Arc<dyn AsyncUdpSocket> {
-        // The log was just opened, which syncs all of it.
+        // Opening the log has just synced every log file.
         self.disk.lock().synced = lengths(&self.folder);
         self.network.socket(address(self.node))
     }

@@ -21,7 +21,7 @@ use crate::world::World;
 /// Receive buffer limit of a socket, in datagrams.
 const WAITING_MAX: usize = 2_000;
 
-/// The ports of a node: for Raft, and for its server's partners.
+/// The ports on which each node listens for Raft traffic and for partner traffic.
 const RAFT_PORT: u16 = 7400;
 const PARTNERS_PORT: u16 = 7401;
 
@@ -43,7 +43,7 @@ pub(crate) struct Link {
 
 /// The shortest delay in microseconds.
 const DELAY_MIN_US: u64 = 100;
-/// A local network.
+/// A healthy link with the delay of a local network.
 pub(crate) const GOOD: Link = Link { cuts: 0, lost: 0.0, doubled: 0.0, delay_us: 900, latency_us: 0, slowed_ms: None };
 
 #[derive(Debug)]
@@ -54,7 +54,7 @@ struct Datagram {
     bytes: Vec<u8>,
 }
 
-/// The network. Nodes are numbered from 0.
+/// The simulated UDP network that connects all nodes. Nodes are numbered from 0.
 #[derive(Debug)]
 pub(crate) struct Network {
     world: Arc<World>,
@@ -73,13 +73,13 @@ struct State {
     sockets: BTreeMap<SocketAddr, Arc<Socket>>,
 }
 
-/// The address of a node.
+/// Returns the address at which `node` listens for Raft traffic.
 pub(crate) fn address(node: usize) -> SocketAddr {
     let host = u8::try_from(node + 1).unwrap_or(u8::MAX);
     SocketAddr::from(([10, 0, 0, host], RAFT_PORT))
 }
 
-/// The address of a node's server, for its partners.
+/// Returns the address at which `node` listens for its partners.
 pub(crate) fn partners_address(node: usize) -> SocketAddr {
     SocketAddr::new(address(node).ip(), PARTNERS_PORT)
 }
@@ -174,7 +174,7 @@ impl Network {
     }
 }
 
-/// One socket of a node.
+/// A simulated UDP socket.
 #[derive(Debug)]
 pub(crate) struct Socket {
     address: SocketAddr,

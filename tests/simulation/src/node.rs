@@ -21,12 +21,12 @@ use crate::{
     world::World,
 };
 
-/// Longer gaps advance a node's clock in a single jump.
+/// If a node's clock is behind by more than this, as after a pause, it catches up in a single jump.
 const JUMP_MS: u64 = 20;
 /// Maximum clock drift in parts per million.
 const DRIFT_MAX: i64 = 10_000;
 
-/// A node may exit for up to this long after its disk was full without failing the run.
+/// How long after a full-disk fault a node's exit still counts as expected.
 const FULL_NOTICED_MS: u64 = 10_000;
 
 /// Configuration shared by all nodes.
@@ -52,7 +52,7 @@ pub(crate) struct Node {
     condition: Condition,
     /// The last time at which the disk was full.
     full_ms: u64,
-    /// Number of process starts so far.
+    /// How many times this node's process has been started.
     processes: u32,
     /// The Raft node id. Must never change, because no simulated fault loses synced data.
     raft_id: Option<u64>,
@@ -106,12 +106,12 @@ impl Node {
         }
     }
 
-    /// The game server, while its process runs and is not paused.
+    /// Returns the game server, or `None` if its process is down or paused.
     pub(crate) fn server(&self) -> Option<&Arc<Server>> {
         self.process.as_ref().filter(|_| self.pauses == 0).map(|process| &process.server)
     }
 
-    /// The node's copy of the registry, while it is a running member.
+    /// Returns the node's copy of the registry, or `None` unless the node is a running cluster member.
     pub(crate) fn registry(&self) -> Option<Registry> {
         let node = self.server()?.adapter.node()?;
         Some(node.registry().view())
@@ -231,7 +231,7 @@ impl Node {
         self.start_at_ms = now_ms + self.dice.random_range(100..1_000);
     }
 
-    /// Kills the process. With `power`, simulates a power cut.
+    /// Kills the process. If `power` is set, also simulates a power cut.
     pub(crate) fn crash(&mut self, power: bool) {
         let Some(process) = self.process.take() else { return };
         self.common.world.trace("crash", &[self.number as u64, u64::from(power)]);

@@ -1,4 +1,4 @@
-//! Players: they join, play, lose their connections, come back, and follow redirects, as clients do.
+//! Simulated players that join, play, disconnect, reconnect and follow redirects like real clients.
 
 use std::{sync::Arc, time::Duration};
 
@@ -35,7 +35,7 @@ pub(crate) struct Player {
     room_type: RoomType,
     dice: StdRng,
     shared: Arc<Shared>,
-    /// Node and process number of the current connection.
+    /// The server process that the player is connected to, as (node index, process sequence number).
     connected: Option<(usize, u32)>,
 }
 
@@ -138,7 +138,8 @@ impl Visit {
         manager.join(JoinRequest { reservation: next.reservation, ..request }).await
     }
 
-    /// Reports a confirmed purchase to the rules, which require it to be durable.
+    /// If `message` confirms a purchase, reports it to the invariant checkers, which require the purchase to be
+    /// durable.
     fn read(&self, message: &Outgoing) {
         let Outgoing::Text(text) = message else { return };
         let packet: Value = serde_json::from_str(text).expect("a packet is JSON");

@@ -17,7 +17,7 @@ use crate::{
     network::{Link, address},
 };
 
-/// The time of one step while the link works, and while it is cut.
+/// Simulation step sizes: [while the link is up, while the link is cut].
 const STEPS_MS: [u64; 2] = [5, 100];
 /// Limit on the p95 reconnect time: about half a lease, leaving time for an election and a heartbeat.
 const LOCAL_MAX_MS: u64 = 700;
@@ -78,7 +78,7 @@ impl StreamHandler for NoStreams {
 
 async fn keep_dialling(peer: Peer) {
     loop {
-        // Dials fail while the link is cut.
+        // Ignore the error: connection attempts fail while the link is cut.
         let _ = peer.hello().await;
         sleep(Duration::from_millis(20)).await;
     }

@@ -1,4 +1,4 @@
-//! The game server that runs in a node, as a program that embeds the library would start it.
+//! The game server of a simulated node, set up the way an application would embed the library.
 
 use std::{
     path::PathBuf,
@@ -55,7 +55,7 @@ pub(crate) struct Server {
     pub(crate) world: Arc<World>,
     pub(crate) adapter: Arc<RaftAdapter>,
     pub(crate) manager: DistributedRoomManager,
-    /// `None` if the server emulates the last release.
+    /// The server's connections to its partners. `None` if the server emulates the previous release.
     pub(crate) partners: Option<Partners>,
     pub(crate) queue: Option<QueueEntrance>,
     pub(crate) seed: u64,
@@ -77,7 +77,7 @@ impl Server {
         let mut config = RaftConfig::new(name.clone(), data_dir, security);
         config.listen = address(node);
         config.peers = (0..common.nodes).map(|node| address(node).to_string()).collect();
-        // The minimum log size, so that lagging nodes receive Raft snapshots.
+        // Use the smallest log size limit, so that lagging nodes have to catch up from Raft snapshots.
         config.snapshots = SnapshotLimits { log_bytes: 64 * 1024, entries_kept: 100, ..SnapshotLimits::default() };
         config.machine = Some(machine);
         let adapter = Arc::new(RaftAdapter::new(RaftOptions { clock: clock.clone(), ..RaftOptions::new(config) }));
@@ -157,7 +157,7 @@ impl Server {
         self.manager.server_epoch().is_some()
     }
 
-    /// Reports a running hook to the rules. Returns the room's ownership epoch.
+    /// Reports a running hook to the invariant checkers. Returns the room's ownership epoch.
     pub(crate) fn room_acts(&self, room: &RoomId, hook: &str) -> Option<u64> {
         let epoch = self.manager.room(room)?.epoch().0;
         self.world.check(|rules, now_ms| {
@@ -176,7 +176,7 @@ impl Server {
         self.locked_ms.store(self.world.now_ms(), Ordering::Relaxed);
     }
 
-    /// The exit reason, once the server has exited.
+    /// Returns why the server exited, or `None` if it is still running.
     pub(crate) fn ended(&self) -> Option<String> {
         self.ended.lock().clone()
     }

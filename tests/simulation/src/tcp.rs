@@ -33,13 +33,13 @@ enum Segment {
     Reset,
 }
 
-/// The connection number, and `true` for the accepting side.
+/// Identifies one end of a connection, as (connection number, whether this is the accepting end).
 type EndId = (u64, bool);
 
 #[derive(Debug)]
 struct End {
     node: usize,
-    /// `None` unless a process has the socket.
+    /// Delivers incoming segments to the process that owns the socket. `None` if no process owns it.
     process: Option<UnboundedSender<Segment>>,
     /// Segments in flight, with their arrival times.
     sent: VecDeque<(u64, Segment)>,
@@ -84,7 +84,8 @@ impl Tcp {
         Arc::new(Process { tcp: Arc::clone(self), node })
     }
 
-    /// Closes a killed process's connections after `delay_ms`. `None` means a power cut, which sends nothing.
+    /// Closes a killed process's connections after `delay_ms`. Pass `None` for a power cut, where peers are not
+    /// notified.
     pub(crate) fn kill(&self, node: usize, delay_ms: Option<u64>) {
         let mut state = self.state.lock();
         let host = state.hosts.entry(node).or_default();
@@ -122,7 +123,7 @@ impl Tcp {
         self.state.lock().hosts.get(&node).is_some_and(|host| host.firewalls > 0)
     }
 
-    /// The nodes that have an open connection to this one.
+    /// Returns the nodes that have an open witness connection to `node`.
     pub(crate) fn witnesses(&self, node: usize) -> Vec<usize> {
         let state = self.state.lock();
         let open = |id| state.ends.get(&id).filter(|end| end.process.is_some());

@@ -1,4 +1,4 @@
-//! Fast failover in random runs: picks the nodes that use it, and adds faults that delay or fake a process death.
+//! Enables fast failover on random nodes, and injects faults that fake a process death or delay its detection.
 
 use rand::{Rng, rngs::StdRng};
 
@@ -14,7 +14,7 @@ pub(crate) fn choose_watched(cluster: &mut Cluster, dice: &mut StdRng) {
     let watched: Vec<usize> = (0..cluster.nodes.len()).filter(|_| dice.random_bool(share)).collect();
     watch(cluster, watched);
     for node in &mut cluster.nodes {
-        // A kernel closes the sockets only after it has freed the memory.
+        // The kernel closes a killed process's sockets only after freeing its memory, which can take a while.
         node.close_delay_ms = [0, 0, 20, 200, 1_500][dice.random_range(0..5)];
     }
 }
@@ -24,7 +24,7 @@ pub(crate) fn watch(cluster: &Cluster, nodes: impl IntoIterator<Item = usize>) {
     cluster.world.rules(|rules| rules.witnesses.watched.extend(nodes));
 }
 
-/// Generates connection resets, each shortly after the start of one of `others`.
+/// Generates connection resets. Each reset happens shortly after a fault in `others` begins.
 pub(crate) fn draw(dice: &mut StdRng, others: &[Fault], nodes: usize) -> Vec<Fault> {
     let share = [0.0, 0.3, 1.0][dice.random_range(0..3)];
     let mut faults = Vec::new();
@@ -42,7 +42,7 @@ pub(crate) fn draw(dice: &mut StdRng, others: &[Fault], nodes: usize) -> Vec<Fau
     faults
 }
 
-/// Resets a node's witness connections. With `refuses`, also refuses new ones, which makes the process look dead.
+/// Resets a node's witness connections. If `refuses` is set, new connections fail too, so the process looks dead.
 pub(crate) fn switch_reset(node: &Node, begins: bool, both_ends: bool, refuses: bool) {
     if begins {
         node.tcp().reset(node.number, both_ends);
@@ -52,7 +52,7 @@ pub(crate) fn switch_reset(node: &Node, begins: bool, both_ends: bool, refuses: 
     }
 }
 
-/// Reports current registrations and firewalled nodes to the rules.
+/// Reports current server registrations and firewalled nodes to the invariant checkers.
 pub(crate) fn observe(cluster: &Cluster, now_ms: u64) {
     for node in &cluster.nodes {
         if let Some(registration) = node.server().and_then(|server| server.manager.server_epoch()) {

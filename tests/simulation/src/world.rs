@@ -8,7 +8,7 @@ use crate::rules::{
     witnesses::Witnesses,
 };
 
-/// Shared by all parts of a run.
+/// Global state of a simulation run: the clock, the event trace and the invariant checkers.
 #[derive(Debug)]
 pub(crate) struct World {
     state: Mutex<State>,
@@ -35,7 +35,7 @@ pub(crate) struct Rules {
     pub(crate) games: GameRules,
 }
 
-/// The rules that only runs with a game have.
+/// The invariant checkers that are used only when the simulation runs a game.
 #[derive(Debug, Default)]
 pub(crate) struct GameRules {
     pub(crate) moments: Moments,
@@ -61,7 +61,7 @@ impl World {
         Self { state: Mutex::new(state) }
     }
 
-    /// The simulation clock, which the nodes cannot read.
+    /// Returns the global simulation time. Nodes see only their own clocks.
     pub(crate) fn now_ms(&self) -> u64 {
         self.state.lock().now_ms
     }
@@ -82,7 +82,7 @@ impl World {
         tracing::trace!(what, ?traced);
     }
 
-    /// The trace's hash, and how many events are in it.
+    /// Returns the hash of the event trace and the number of traced events.
     pub(crate) fn traced(&self) -> (u64, u64) {
         let state = self.state.lock();
         (state.trace, state.events)
@@ -97,7 +97,7 @@ impl World {
         }
     }
 
-    /// Gives access to the rules' state.
+    /// Calls `access` with the state of the invariant checkers.
     pub(crate) fn rules<T>(&self, access: impl FnOnce(&mut Rules) -> T) -> T {
         access(&mut self.state.lock().rules)
     }
@@ -107,7 +107,7 @@ impl World {
         broken(&mut self.state.lock(), problem);
     }
 
-    /// The first rule that was broken.
+    /// Returns the run's first invariant violation, if any.
     pub(crate) fn broken(&self) -> Option<String> {
         self.state.lock().broken.clone()
     }

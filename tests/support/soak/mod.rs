@@ -35,7 +35,7 @@ pub struct Soak {
 #[derive(Debug, Clone, Copy)]
 pub struct Round {
     pub in_play: Usage,
-    /// Idle usage. Exceeds the bounds only if the wait for cleanup timed out.
+    /// Resource usage after all players have left. Exceeds the limits only if waiting for cleanup timed out.
     pub at_rest: Usage,
 }
 
@@ -72,7 +72,7 @@ impl Soak {
 
     /// Checks that no resource keeps growing, and returns a summary.
     pub async fn finish(self) -> Result<String, String> {
-        // Some things are removed only after a minute, such as the names of rooms in Redis.
+        // Retry, because some data, such as room names in Redis, is deleted only after a minute.
         within("the usage to fall", async || usage::check_rise(&self.rests, self.usage().await?)).await?;
         let bounded = Resource::ALL.into_iter().filter(|resource| resource.bound(self.backend) > 0);
         let most = |resource| self.rests.iter().map(|usage| usage.of(resource)).max().unwrap_or_default();
@@ -105,7 +105,7 @@ impl Soak {
         Ok(())
     }
 
-    /// Waits until only the queue's own room is left, and then until the usage is within its bounds.
+    /// Waits until all rooms except the matchmaking queue's have ended, and resource usage is within its limits.
     async fn rest(&self) -> Result<Usage, String> {
         within("all rooms to end", async || {
             let rooms = self.cluster.any().rooms().await?;

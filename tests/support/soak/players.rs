@@ -1,4 +1,5 @@
-//! The player load of a round. Each visit uses unique names, which exposes leaks in maps keyed by name.
+//! Generates player load as a series of short sessions, called visits. Each visit uses unique names, which exposes
+//! leaks in maps keyed by name.
 //!
 //! Visits may fail, because servers are killed. In successful visits, about half of the players disconnect without
 //! leaving.
@@ -14,11 +15,11 @@ use tokio::time::{Instant, sleep, timeout};
 use super::PATIENCE;
 use crate::{player::Player, queues::join_input};
 
-/// The time between a room's moves.
+/// Interval between player moves in a room.
 const PACE: Duration = Duration::from_millis(500);
-/// Timeout for a visit, whose room may have been lost.
+/// Timeout for one player session ([`Visit`]), which could otherwise hang if its room is lost.
 const VISIT_MAX: Duration = Duration::from_secs(15);
-/// Player data size that makes a two-player room large.
+/// Size of each player's data in the large-room scenario.
 const PLAYER_DATA_BYTES: usize = 120_000;
 
 #[derive(Debug, Clone, Copy)]
@@ -30,11 +31,11 @@ enum Visit {
     List,
 }
 
-/// Number of successful visits of each kind.
+/// Number of successful player sessions for each kind of [`Visit`].
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Visits([usize; Visit::ALL.len()]);
 
-/// Runs one loop per kind of visit concurrently, until `time` has passed and each kind has succeeded once.
+/// Repeats every kind of [`Visit`] concurrently, until `time` has passed and each kind has succeeded at least once.
 pub(super) async fn play(gateways: Vec<String>, time: Duration) -> Result<Visits, String> {
     let (began, gateways) = (Instant::now(), Gateways(gateways));
     let mut visits = Visits::default();
@@ -66,7 +67,7 @@ impl Visit {
     }
 }
 
-/// Plays with three players. The last does not request redirects.
+/// Plays a session with three players in a small room. The third player joins without redirect support.
 async fn small_room(gateways: &Gateways, create: Value) -> Option<()> {
     let (host, place) = gateways.connect().await?.join_with(create).await.ok()?;
     let mut players = vec![host];
@@ -77,7 +78,7 @@ async fn small_room(gateways: &Gateways, create: Value) -> Option<()> {
     play_and_go(players).await
 }
 
-/// Two players with the Rust client, which returns to its room after a kill.
+/// Plays a session with two players in a large room. Uses the Rust client, which reconnects if the server is killed.
 async fn large_room(gateways: &Gateways, table: Value) -> Option<()> {
     let join = JoinOptions::room_type("large".parse().ok()?).metadata(serde_json::from_value(table).ok()?);
     let join = join.player_data(json!("x".repeat(PLAYER_DATA_BYTES)));

@@ -20,7 +20,7 @@ impl Backend {
         }
     }
 
-    /// The settings that are relevant to this backend.
+    /// Returns the settings that are relevant to this backend.
     pub fn settings(self) -> &'static [Setting] {
         if self == Self::Memory { &[Setting::Usual, Setting::NoSnapshots] } else { &Setting::ALL }
     }
@@ -64,7 +64,7 @@ impl Setting {
         }
     }
 
-    /// Without failover, the rooms of a killed server stay parked by design.
+    /// Whether this setting enables failover. Without failover, the rooms of a killed server stay parked by design.
     pub(super) fn has_failover(self) -> bool {
         !matches!(self, Self::NoFailover | Self::AllOff)
     }
@@ -81,7 +81,8 @@ impl Setting {
         }
     }
 
-    /// Room definitions with a short reconnect grace and frequent saves, so that short rounds do a lot of work.
+    /// Returns room definitions with a short reconnect grace period and frequent saves, so short rounds do a lot of
+    /// work.
     fn rooms(self) -> [String; 2] {
         let copies = if matches!(self, Self::NoCopies | Self::AllOff) { ",copy_rate=0" } else { "" };
         let saves = if matches!(self, Self::NoSnapshots | Self::AllOff) { "" } else { ",snapshot_interval_ms=1000" };
@@ -96,7 +97,8 @@ impl Setting {
 pub(super) fn cluster(backend: Backend, setting: Setting, redis: Option<&RedisServer>) -> Cluster {
     let ([small, large], url) = (setting.rooms(), redis.map(RedisServer::url));
     let mut flags = vec!["--adapter", backend.name(), "--room", &small, "--room", &large];
-    // The built-in room's own state is limited to 64 KiB, so the players' data make a room large.
+    // Allow large player data. The test needs it to build large rooms, because a relay room's state is limited to 64
+    // KiB.
     flags.extend(["--player-data-bytes-max", "200000"]);
     flags.extend(setting.flags());
     if let Some(url) = &url {

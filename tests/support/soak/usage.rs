@@ -7,7 +7,7 @@ use crate::{process::Node, redis::RedisServer};
 
 const MB: u64 = 1_000_000;
 
-/// Counts the keys that outlast the next two minutes, and the members of those that are collections.
+/// Lua script that counts Redis keys and collection members. Ignores keys that expire within two minutes.
 const COUNT_KEYS: &str = "
     local sizes, keys, members = { hash = 'HLEN', set = 'SCARD', zset = 'ZCARD', list = 'LLEN' }, 0, 0
     for _, key in ipairs(redis.call('KEYS', '*')) do
@@ -25,7 +25,7 @@ pub enum Resource {
     /// Open file descriptors, excluding Raft log files.
     Descriptors,
     Tasks,
-    /// The data directory without the Raft log.
+    /// Size of the data directory, excluding the Raft log.
     Disk,
     Log,
     RedisKeys,
@@ -48,7 +48,7 @@ impl Resource {
         }
     }
 
-    /// Usage limit of an idle server. `bench/README.md` has the same table.
+    /// Returns how much of this resource an idle server may use. `bench/README.md` lists the same limits.
     pub fn bound(self, backend: Backend) -> u64 {
         let [memory, raft, redis] = match self {
             Self::Memory => [40, 200, 120],
@@ -66,13 +66,13 @@ impl Resource {
         }
     }
 
-    /// Allowed growth after the first rounds. Unlimited for the log, which takes many rounds to reach its purge
-    /// threshold.
+    /// Returns how much this resource's usage may grow after warm-up. Unlimited for the Raft log, which takes many
+    /// rounds to reach its purge threshold.
     fn rise_max(self) -> u64 {
         match self {
             // The caches of the log and the store fill slowly.
             Self::Memory => 40,
-            // The store and the Raft snapshot are replaced only when they waste this much together.
+            // The store and the Raft snapshot are compacted only once their combined wasted space reaches this size.
             Self::Disk => 48,
             Self::Descriptors | Self::Tasks | Self::RedisKeys | Self::RedisMembers => 4,
             Self::Log => u64::MAX,
@@ -136,8 +136,8 @@ impl Usage {
     }
 }
 
-/// Fails if `now` and all samples of the last quarter exceed the second quarter's peak by more than `rise_max`. The
-/// first quarter is cache warm-up.
+/// Checks for steady growth in resource usage. The baseline is the peak in the second quarter of `rests`; the first
+/// quarter is cache warm-up. Fails if `now` and the whole last quarter exceed the baseline by more than `rise_max`.
 pub(super) fn check_rise(rests: &[Usage], now: Usage) -> Result<(), String> {
     let quarter = rests.len() / 4;
     for resource in Resource::ALL {
@@ -168,7 +168,7 @@ fn bytes(path: &Path) -> u64 {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn leak_check_flags_only_steady_growth() {
+    fn only_steady_growth_is_reported_as_a_leak() {
         let check = |tasks: fn(u64) -> u64| {
             let rests: Vec<_> = (0..40).map(|round| super::Usage([0, 0, tasks(round), 0, 0, 0, 0])).collect();
             super::check_rise(&rests, rests[39])

@@ -16,14 +16,14 @@ pub(crate) fn recorded(program: &Path, recording: &Path) -> Command {
     command
 }
 
-/// The entry to or exit from a system call.
+/// A trace event that marks the start or the end of a system call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Call<'a> {
     pub(crate) thread: &'a str,
     pub(crate) name: &'a str,
-    /// The input arguments.
+    /// The system call's arguments, as printed by `strace`.
     pub(crate) arguments: &'a str,
-    /// The return value, negative on error. `None` for the entry event.
+    /// The system call's return value, negative on error. `None` if this event marks the start of the call.
     pub(crate) result: Option<i64>,
 }
 

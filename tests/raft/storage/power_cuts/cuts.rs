@@ -1,4 +1,4 @@
-//! Simulates power cuts on a recording, and minimizes any cut that fails.
+//! Simulates power cuts at points in a system call trace, and reduces any failure to a minimal case.
 
 use std::{fs, path::Path};
 
@@ -15,30 +15,30 @@ pub(crate) trait Moment {
 
     fn play(&self) -> &Play<'_>;
 
-    /// Starts the program on a disk that a power cut has left.
+    /// Starts the program under test on the disk image left by a power cut.
     ///
     /// # Errors
     /// Fails if the program does not start or acknowledged data is missing.
     async fn start(&self, disk: &Path) -> Result<(), String>;
 }
 
-/// A power cut.
+/// A simulated power cut: when it happens and which data it loses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Cut {
-    /// Number of recorded calls before the cut.
+    /// Number of system calls recorded before the power cut.
     calls: usize,
     loss: Loss,
 }
 
 impl Cut {
-    /// Name of the file that stores a failing cut, in the recording's directory.
+    /// Name of the file in the recording's directory that describes the power cut that failed the test.
     const FILE: &str = "cut";
 
     pub(crate) fn load(folder: &Path) -> Self {
         serde_json::from_slice(&fs::read(folder.join(Self::FILE)).expect("read")).expect("a cut")
     }
 
-    /// Replays only this cut.
+    /// Reproduces this power cut and checks that the program recovers.
     pub(crate) async fn repeat(&self, mut moment: impl Moment) -> Result<(), String> {
         go_to(&mut moment, self.calls);
         let disk = scratch();
@@ -53,14 +53,15 @@ pub(crate) fn scratch() -> TempDir {
     tempfile::tempdir().expect("a folder")
 }
 
-/// Advances until `calls` calls have been replayed.
+/// Advances the replay until the given number of system calls has been replayed.
 pub(crate) fn go_to(moment: &mut impl Moment, calls: usize) {
     while moment.play().passed < calls {
         assert!(moment.next_change(), "the recording ends before call {calls}");
     }
 }
 
-/// Samples about `count` disk changes, in order. Oversamples the rare points where directory updates can be reordered.
+/// Picks about `count` points in the recording for power cuts, in order. Favours the rare points where directory
+/// updates can be reordered.
 pub(crate) fn moments<M: Moment>(begin: impl Fn() -> M, count: usize, chance: &mut StdRng) -> Vec<usize> {
     let mut moment = begin();
     let (mut changes, mut of_names) = (Vec::new(), Vec::new());
@@ -75,10 +76,10 @@ pub(crate) fn moments<M: Moment>(begin: impl Fn() -> M, count: usize, chance: &m
     chosen
 }
 
-/// Tests `count` random cuts in the recording in `folder`. Returns the disk image left by one of them.
+/// Simulates `count` random power cuts on the recording in `folder`. Returns one of the resulting disk images.
 ///
 /// # Panics
-/// On the first failing cut. The directory is then kept, with a minimized version of the cut.
+/// If recovery from a power cut fails. `folder` is kept, with a minimal case that reproduces the failure.
 pub(crate) async fn try_cuts<M: Moment>(
     folder: TempDir,
     begin: impl Fn() -> M,

@@ -101,12 +101,12 @@ impl<C: Change> Cached<C::State, C> {
         self.unsynced.push(change);
     }
 
-    /// Total number of changes so far. A sync that starts now covers all of them.
+    /// Returns the total number of changes so far, synced or not. A sync that starts now makes all of them durable.
     pub(crate) fn changes(&self) -> usize {
         self.settled + self.unsynced.len()
     }
 
-    /// Completes a sync that covers the first `changes` changes.
+    /// Completes a sync, which makes the oldest changes durable. `changes` is the change count when the sync began.
     pub(crate) fn sync(&mut self, changes: usize) {
         let covered = changes.saturating_sub(self.settled);
         for change in self.unsynced.drain(..covered) {
@@ -159,8 +159,8 @@ impl Disk {
         }
     }
 
-    /// Whether any directory has several unsynced updates, which a power cut could reorder. Ignores the store, which is
-    /// rebuilt.
+    /// Whether any directory has several unsynced updates, which a power cut could reorder. Ignores the sled store,
+    /// which is rebuilt after a crash.
     pub(crate) fn may_reorder_names(&self, number: Number) -> bool {
         let Node::Folder(folder) = &self.nodes[number] else { return false };
         let mut below = folder.present.iter().filter(|(name, _)| *name != "sled").map(|(_, below)| *below);
@@ -176,7 +176,7 @@ impl Disk {
     }
 }
 
-/// The last part of a path.
+/// Returns the last component of `path`.
 pub(crate) fn name(path: &Path) -> String {
     path.file_name().and_then(|name| name.to_str()).expect("a plain name").to_owned()
 }

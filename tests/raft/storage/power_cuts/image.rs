@@ -11,25 +11,25 @@ use serde::{Deserialize, Serialize};
 
 use super::disk::{CachedFile, CachedFolder, Change, Disk, Node, Number, SECTOR};
 
-/// Selects the lost data deterministically from a seed.
+/// Determines from a seed which unsynced data a power cut loses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Loss {
     pub(crate) seed: u64,
-    /// Files and folders that lose nothing.
+    /// Files and directories that keep all their data in the power cut.
     pub(crate) spared: Vec<Number>,
 }
 
 /// Which sectors of a file were written to the disk.
 #[derive(Debug, Clone, Copy)]
 enum Written {
-    /// Each sector, with this probability.
+    /// Each sector reached the disk with the given probability.
     Any(f64),
-    /// All sectors before this offset.
+    /// Only the sectors before the given offset reached the disk.
     Before(usize),
 }
 
 impl Loss {
-    /// No power cut at all: everything reaches the disk.
+    /// Creates a `Loss` in which all data survives, as if there were no power cut.
     pub(crate) fn nothing(disk: &Disk) -> Self {
         Self { seed: 0, spared: (0..disk.nodes.len()).collect() }
     }
@@ -70,8 +70,8 @@ impl Loss {
         }
     }
 
-    /// Minimizes a failing cut by sparing one file or directory at a time. Returns the minimized cut and the paths that
-    /// still lose data.
+    /// Reduces a failure to a minimal data loss, by leaving one more file or directory intact at a time. Returns the
+    /// reduced `Loss` and the paths that still lose data.
     pub(crate) async fn smallest(
         mut self,
         disk: &Disk,
@@ -89,7 +89,7 @@ impl Loss {
         (self, needed)
     }
 
-    /// Returns a separate RNG for each file, so that sparing one file does not affect the others.
+    /// Returns a separate RNG for each file, so that leaving one file intact does not change what other files lose.
     fn chance(&self, number: Number) -> Option<StdRng> {
         let own = self.seed.wrapping_mul(0x9E37_79B9_7F4A_7C15).wrapping_add(number as u64);
         (!self.spared.contains(&number)).then(|| StdRng::seed_from_u64(own))

@@ -68,7 +68,7 @@ async fn state(storage: &Storage) -> State {
     }
 }
 
-/// Compares the registry with one to which the same commands were applied without any storage.
+/// Asserts that the stored registry equals a reference registry built in memory from the same commands.
 async fn assert_registry(storage: &Storage, applied: Option<u64>) {
     let mut expected = Registry::default();
     let mut snapshot = None;

@@ -31,7 +31,7 @@ use self::{
     round::Round,
 };
 
-/// The process that is recorded.
+/// Child process that writes to the storage while `strace` records its system calls.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a child process of other tests"]
 async fn storage_process() {
@@ -39,7 +39,7 @@ async fn storage_process() {
     writer::follow(Path::new(&folder)).await;
 }
 
-/// The node that is recorded.
+/// Child process that runs a whole node while `strace` records its system calls.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a child process of other tests"]
 async fn node_process() {
@@ -59,7 +59,7 @@ async fn survived_by_storage_without_data_loss() {
     let (mut disk, mut refused) = (None, 0);
     for round in 0..number("POWER_CUT_ROUNDS", 8) {
         let folder = tempfile::tempdir().expect("a folder");
-        // Every fifth round starts with an empty disk. The others start from the previous cut's image.
+        // Every fifth round starts with an empty disk. Other rounds use the disk image left by the last round.
         let before = disk.as_ref().filter(|_| !round.is_multiple_of(5)).map(tempfile::TempDir::path);
         let recorded = Round::record(folder.path(), before, &mut chance).await;
         refused += damage::try_damage(&recorded, 10, &mut chance).await;
@@ -81,7 +81,7 @@ async fn survived_by_node_without_losing_locks() {
     }
 }
 
-/// Replays a failure found by one of the tests above.
+/// Reproduces a failure that a power cut test saved to disk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the folder of a power cut"]
 async fn repeated() {

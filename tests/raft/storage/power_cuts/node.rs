@@ -1,5 +1,5 @@
-//! Power cuts on a whole node, which bootstraps a cluster, grants locks and compacts its log. After any cut, the node
-//! must restart in the same cluster with every granted lock.
+//! Simulates power cuts on a whole node that bootstraps a cluster, grants locks and compacts its log. The node must
+//! always restart in the same cluster with every granted lock.
 
 use std::{
     fs::{self, File},
@@ -46,7 +46,7 @@ fn node(disk: &Path, address: &str) -> RaftAdapter {
     RaftAdapter::new(RaftOptions::new(config))
 }
 
-/// The body of the recorded process.
+/// Entry point of the traced child process. Starts a node and acquires locks.
 pub(crate) async fn run(folder: &Path) {
     let address = fs::read_to_string(folder.join("address")).expect("read");
     let mut report = File::create(folder.join("report")).expect("made");
@@ -67,7 +67,7 @@ fn cluster(node: &RaftAdapter) -> String {
     node.node().expect("connected").status().cluster_id.expect("a cluster")
 }
 
-/// Records a node on an empty disk.
+/// Runs a node on an empty disk and records its system calls.
 pub(crate) fn record(folder: &Path) -> Recording {
     Recording::prepare(folder, None);
     fs::write(folder.join("address"), test_support::ports::free_address().to_string()).expect("written");

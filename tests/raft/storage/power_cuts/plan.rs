@@ -12,7 +12,7 @@ pub(crate) enum Step {
         term: u64,
         committed: bool,
     },
-    /// Appends entries of one term in a single call or, if `apart` is set, in one pipelined call each.
+    /// Appends entries of one term. Uses one pipelined call per entry if `apart` is set, and a single call otherwise.
     Append {
         term: u64,
         from: u64,
@@ -46,7 +46,7 @@ pub(crate) enum Step {
 /// The content of the log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Log {
-    /// Term, and whether it is committed.
+    /// The stored vote: its term, and whether the vote is committed.
     pub(crate) vote: Option<(u64, bool)>,
     /// Term and index of the last entry that was purged.
     pub(crate) purged: Option<(u64, u64)>,
@@ -73,9 +73,9 @@ impl Log {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct State {
     pub(crate) log: Log,
-    /// The last entry that is applied.
+    /// Index of the last applied log entry.
     pub(crate) applied: Option<u64>,
-    /// The last entry that the newest Raft snapshot covers.
+    /// Index of the last log entry in the newest Raft snapshot.
     pub(crate) snapshot: Option<u64>,
     pub(crate) cluster: Option<String>,
 }
@@ -123,7 +123,7 @@ impl State {
         Some(step)
     }
 
-    /// The states that the log passes through in this step, in order.
+    /// Returns the successive states of the log during `step`.
     pub(crate) fn logs_within(&self, step: &Step) -> Vec<Log> {
         let mut log = self.log.clone();
         match step {

@@ -38,7 +38,8 @@ pub(crate) struct Promises {
 }
 
 impl Promises {
-    /// `found` is the state right after opening the storage, and `started` is the state after openraft's startup.
+    /// Creates the initial guarantees from the storage's state right after opening (`found`) and after openraft's
+    /// startup (`started`).
     pub(crate) fn new(found: &State, started: &State) -> Self {
         Self {
             state: started.clone(),
@@ -57,12 +58,12 @@ impl Promises {
         self.cluster.states.push(self.state.cluster.clone());
     }
 
-    /// Marks the first `entries` entries of the current append as acknowledged.
+    /// Records how many entries of the current append have been acknowledged.
     pub(crate) fn acknowledge_entries(&mut self, entries: usize) {
         self.log.certain = self.logs_before + entries - 1;
     }
 
-    /// Marks the writes that a completed step guarantees as durable.
+    /// Records that `step` has completed, and which writes must now be durable.
     pub(crate) fn end(&mut self, step: &Step) {
         match step {
             // Commits and purges become durable with the next write.
@@ -77,17 +78,19 @@ impl Promises {
         }
     }
 
+    /// Checks that the recovered state `found` contains all acknowledged writes.
+    ///
     /// # Errors
-    /// Describes the missing data.
+    /// Returns a description of the missing data.
     pub(crate) fn check(&self, found: &State) -> Result<(), String> {
         self.snapshot.expect("snapshot", &found.snapshot)?;
         self.check_damaged(found)
     }
 
-    /// Like `check`, but for a corrupted disk. Losing a snapshot is allowed if the log is complete.
+    /// Checks the state recovered from a corrupted disk. A snapshot may be missing if the log is complete.
     ///
     /// # Errors
-    /// Describes the missing data.
+    /// Returns a description of the missing data.
     pub(crate) fn check_damaged(&self, found: &State) -> Result<(), String> {
         self.log.expect("log", &found.log)?;
         self.cluster.expect("cluster", &found.cluster)?;

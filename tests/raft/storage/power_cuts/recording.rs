@@ -1,4 +1,4 @@
-//! The recording of a process that works on a disk of its own.
+//! Records the system calls of a child process. A dedicated directory stands in for the process's disk.
 //!
 //! ```text
 //! FOLDER/before   the disk when the process began
@@ -38,8 +38,8 @@ impl Recording {
         }
     }
 
-    /// Records the test `process` of this binary until it exits. Passes `folder` in the environment variable
-    /// `variable`.
+    /// Runs the test named `process` as a child process and records its system calls until it exits. The child receives
+    /// `folder` in the environment variable named by `variable`.
     pub(crate) fn run(folder: &Path, process: &str, variable: &str) {
         let program = std::env::current_exe().expect("this program");
         let mut command = calls::recorded(&program, &folder.join("calls"));
@@ -103,7 +103,7 @@ impl Play<'_> {
                 let mut names: Vec<String> = entries.collect();
                 names.sort();
                 assert_eq!(names, folder.present.keys().cloned().collect::<Vec<_>>(), "{}", path.display());
-                // The store's own threads were writing when the process ended.
+                // Skip the sled store, whose background threads were still writing when the process exited.
                 for (name, below) in folder.present.iter().filter(|(name, _)| *name != "sled") {
                     self.assert_same(*below, &path.join(name));
                 }

@@ -20,7 +20,7 @@ pub(crate) struct Replay<'a> {
     /// Maps descriptors to indexes in `opened`. Duplicated descriptors share a file position.
     descriptors: HashMap<i64, usize>,
     opened: Vec<Opened>,
-    /// Syncs in progress, by thread: the file or directory, and its change count when the sync started.
+    /// The sync that each thread has in progress, as (file or directory, number of changes when the sync started).
     syncs: HashMap<&'a str, (Number, usize)>,
 }
 

@@ -1,4 +1,4 @@
-//! One recorded run of the storage, on which power cuts are tested.
+//! Records one run of the storage, so that power cuts can be simulated at any point of the run.
 
 use std::{fs, path::Path};
 
@@ -74,7 +74,7 @@ async fn found_in(folder: &Path, log_file_bytes: usize) -> Found {
     look(&scratch.path().join(DATA), log_file_bytes).await.expect("it was opened before")
 }
 
-/// Saves the snapshot that a leader sends, which covers the entries up to `index`.
+/// Builds and saves a snapshot of the entries up to `index`, to stand in for a snapshot sent by a leader.
 async fn save_snapshot(folder: &Path, term: u64, index: u64) {
     let scratch = tempfile::tempdir().expect("a folder");
     let leader = crate::storage::helpers::open(scratch.path()).await.expect("opened");
@@ -106,7 +106,7 @@ impl StorageMoment<'_> {
         }
     }
 
-    /// The outer error is a panic. The inner error means that the storage refused to open.
+    /// Opens the storage on `disk` and reads its state. The outer error reports a panic, the inner one a failed open.
     async fn look(&self, disk: &Path) -> Result<Result<Found, StorageError>, String> {
         let (data, log_file_bytes) = (disk.join(DATA), self.orders.log_file_bytes);
         let found = tokio::spawn(async move { look(&data, log_file_bytes).await }).await;

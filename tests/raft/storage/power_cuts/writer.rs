@@ -1,4 +1,4 @@
-//! The recorded process, which executes a plan and reports its progress.
+//! The traced child process, which executes planned storage operations and reports its progress.
 
 use std::{
     fs::{self, File},
@@ -27,7 +27,7 @@ pub(crate) const FOLDER: &str = "ROOMRAFT_TEST_POWER_CUT_FOLDER";
 /// Name of the data directory on the recorded disk.
 pub(crate) const DATA: &str = "data";
 
-/// The plan passed to the process.
+/// The settings and storage operations that the test passes to the child process.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Orders {
     pub(crate) log_file_bytes: usize,
@@ -57,7 +57,7 @@ pub(crate) fn leaders_snapshot(folder: &Path, index: u64) -> PathBuf {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Report {
     Begin(usize),
-    /// Number of entries of the current append that are durable.
+    /// Reports how many entries of the current append are durable so far.
     Entries(usize),
     End(usize),
 }

@@ -1,5 +1,5 @@
-//! Alarms: players set a timer in a named room and leave, so the room sleeps. The rules treat a timer as a request from
-//! the room to itself.
+//! The alarms game: players set a timer in a named room and leave, so the room sleeps. The invariant checks treat a
+//! timer as a request from the room to itself.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,7 +15,7 @@ use crate::rules::moments::Moment;
 
 const TOWER: &str = "tower";
 const PLAYERS: usize = 3;
-/// Few keys, so that players race to create the same room.
+/// Keys of the named rooms. There are only three, so that players race to create the same room.
 const KEYS: [&str; 3] = ["north", "s\u{fc}d", "su\u{308}d"];
 
 #[derive(Default, Serialize, Deserialize)]

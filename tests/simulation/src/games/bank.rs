@@ -1,4 +1,5 @@
-//! A bank: players order payments, and the accounts pay each other coin by coin, with `ctx.save()` on both sides.
+//! The bank game: players request payments between account rooms. Coins are transferred one at a time, and both rooms
+//! call `ctx.save()`.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -17,20 +18,20 @@ use crate::{
     rules::{coins, moments::Moment, outputs::Output},
 };
 
-/// The account that is a single room.
+/// Name of the vault account, a room that exists only once in the cluster.
 pub(super) const VAULT: &str = "vault";
 const ACCOUNT: &str = "account";
 
-/// Just below a room's limit of unanswered requests.
+/// Maximum transfers in flight per account. Just below a room's limit of unanswered requests.
 const OPEN_MAX: u32 = 250;
 const TRANSFERS_EACH_TICK: usize = 25;
-/// Longer than any run, so that no transfer times out.
+/// Timeout of a transfer. Longer than any simulation run, so it never expires.
 const TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Size of a large payment, sent to an account whose node has just failed. Exceeds both the sender's limit of pending
 /// requests and the receiver's deduplication window.
 const LARGE_COINS: u32 = 500;
-/// Number of large payments per run. They dominate its CPU time.
+/// Number of large payments per run. Kept low, because large payments use most of a run's CPU time.
 const LARGE_PAYMENTS: usize = 2;
 
 #[derive(Default, Serialize, Deserialize)]
@@ -41,7 +42,7 @@ struct Account {
     due: VecDeque<(String, u32)>,
     /// Number of transfers in flight.
     open: u32,
-    /// Total coins in `due` and `open`.
+    /// Total number of coins that are waiting to be sent or in flight.
     unsettled: u32,
 }
 
@@ -50,7 +51,7 @@ enum Order {
     Pay { name: String, to: String, coins: u32 },
 }
 
-/// A transfer of one coin. The sender's `Moment` identifies it uniquely, even across crash rollbacks.
+/// A transfer of one coin. The sender's state version ([`Moment`]) serves as an id that stays unique across rollbacks.
 #[derive(Deserialize)]
 enum Transfer {
     Credit(Moment),
@@ -151,7 +152,7 @@ pub(super) fn define_vault(manager: &DistributedRoomManager) {
     manager.define_single(VAULT, Account::CONFIG, hosted::<Account>).expect("a valid name");
 }
 
-/// Start time, end time and node of each outage that has yet to trigger a large payment.
+/// Node outages that will each trigger a large payment, as (start time, end time, node).
 type Outages = Arc<Mutex<Vec<(u64, u64, usize)>>>;
 
 pub(super) fn start(shared: &Arc<Shared>) {
@@ -188,7 +189,7 @@ impl Customer {
         }
     }
 
-    /// Orders one payment. Returns `None` if the seat is lost.
+    /// Requests one payment and records the result. Returns `None` if the player loses its seat.
     async fn order(&mut self, seat: &mut Seat) -> Option<()> {
         self.orders += 1;
         let name = format!("order {} of {}", self.orders, self.client.id);

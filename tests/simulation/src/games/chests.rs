@@ -1,4 +1,4 @@
-//! Chests: each room holds one prize and disposes of itself in the hook that awards it. Players compete for it.
+//! The chests game: players compete for the one prize in each room. The hook that awards the prize also ends the room.
 
 use std::sync::Arc;
 

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::{Shared, socket::Socket};
 use crate::{chance::dice, rules::outputs::Output, server::Server};
 
-/// Lead time before a fault: roughly the duration of a bank order, including its saves.
+/// How long before a fault a player wakes up to act. Roughly the duration of a bank payment, including its saves.
 const BEFORE_FAULT_MS: Range<u64> = 1..30;
 
 pub(super) struct Client {
@@ -72,7 +72,7 @@ impl Client {
         self.enter(Entry::Join(target, reservation)).await.ok()
     }
 
-    /// Makes a request. `None` if the seat is lost before the answer comes.
+    /// Sends a request and waits for the answer. Returns `None` if the player loses its seat first.
     pub(super) async fn request(
         &mut self,
         seat: &mut Seat,
@@ -162,7 +162,7 @@ impl Entry {
     }
 }
 
-/// Any open room of a type, a new one, or the single room of that name.
+/// Returns a join target for `room_type`. It selects an open room, a new room, or the single room with this name.
 pub(super) fn any(room_type: &str) -> JoinTarget {
     let room_type = room_type.parse().expect("a valid type");
     JoinTarget::Type { room_type, options: Value::Null, metadata: Metadata::default() }

@@ -1,4 +1,4 @@
-//! Games made of `game::Room`s, and their players. A run with a game has the same faults as one without.
+//! Simulated games built on `game::Room`, and their players. A seed produces the same faults with or without a game.
 //!
 //! | to understand | read |
 //! |---|---|
@@ -78,7 +78,7 @@ struct Shared {
     world: Arc<World>,
     nodes: usize,
     faults: Vec<Fault>,
-    /// The game continues until every player has been served after this time.
+    /// The game continues until every player has completed an operation after this simulation time.
     last_ms: u64,
     records: Mutex<Records>,
     connections: mpsc::UnboundedSender<Incoming>,
@@ -128,7 +128,7 @@ impl Session {
         }
     }
 
-    /// Describes the first unmet completion condition, if any.
+    /// Returns the reason why the game cannot end yet, or `None` if it can.
     pub(crate) fn unfinished(&self) -> Option<String> {
         let waiting = self.shared.waiting();
         match self.game {
@@ -143,7 +143,7 @@ impl Session {
 }
 
 impl Shared {
-    /// A player who has not been served since the faults.
+    /// Returns a player who has not completed an operation since the faults ended, if any.
     fn waiting(&self) -> Option<String> {
         self.world.rules(|rules| rules.games.service.waiting(self.last_ms))
     }

@@ -1,4 +1,4 @@
-//! Reports the activity of room hooks to the rules.
+//! Reports the activity of room hooks to the invariant checkers.
 
 use std::sync::{Arc, Weak};
 
@@ -10,7 +10,7 @@ use crate::{
     world::{GameRules, World},
 };
 
-/// Shared with all rooms of a server.
+/// Gives room hooks access to the invariant checkers. All rooms of a server share one observer.
 pub(super) struct Observer {
     server: Weak<Server>,
     world: Arc<World>,
@@ -29,7 +29,7 @@ pub(super) fn acts(ctx: &RoomContext, hook: &str) {
     }
 }
 
-/// Records a state change by advancing `moment`, and requests a save.
+/// Records a state change by advancing the state version `moment`, and requests a save.
 pub(super) fn saves(ctx: &RoomContext, hook: &str, moment: &mut Moment) {
     acts(ctx, hook);
     let world = &ctx.shared::<Observer>().world;
@@ -38,12 +38,12 @@ pub(super) fn saves(ctx: &RoomContext, hook: &str, moment: &mut Moment) {
     ctx.save();
 }
 
-/// Records an event that cannot violate a rule.
+/// Lets `tell` record an event in the game's invariant checkers, without running a check.
 pub(super) fn note(ctx: &RoomContext, tell: impl FnOnce(&mut GameRules)) {
     ctx.shared::<Observer>().world.rules(|rules| tell(&mut rules.games));
 }
 
-/// Records that `request` was handled at `moment`.
+/// Records that the room handled `request` at state version `moment`.
 pub(super) fn handles(ctx: &RoomContext, request: &str, moment: Moment) {
     let world = &ctx.shared::<Observer>().world;
     world.check(|rules, _| rules.games.requests.handled(request, moment, &rules.games.moments));

@@ -1,4 +1,4 @@
-//! A queue for two teams of two. Parties and single players wait in it, play a short match, and wait again.
+//! The matchmaking game: parties and solo players queue for a two-versus-two match, play briefly, and queue again.
 
 use std::{sync::Arc, time::Duration};
 
@@ -29,7 +29,7 @@ const GROUPS: [&[usize]; 6] = [&[0, 1], &[2, 3], &[4], &[5], &[6], &[7]];
 const SEAT_HOLD: Duration = Duration::from_secs(3);
 /// How long a party waits for its second member, once the first has a seat or was refused.
 const PARTY_PATIENCE: Duration = Duration::from_secs(8);
-/// Interval between seat checks.
+/// Interval between checks that no player has two seats.
 const LOOK_EVERY_MS: u64 = 50;
 
 #[derive(Default, Serialize, Deserialize)]
@@ -93,12 +93,12 @@ async fn play(mut group: Vec<Member>) {
 struct Member {
     client: Client,
     seat: Option<Seat>,
-    /// The seat in the previous match, if left open as in a second browser tab. The queue must remove the player from
-    /// it.
+    /// The player's seat in the previous match, if still connected (like a forgotten browser tab). The queue must free
+    /// this seat.
     former_seat: Option<Seat>,
 }
 
-/// The content of `$match`.
+/// Payload of the `$match` message, which assigns a queued player to a room.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Found {
@@ -108,7 +108,7 @@ struct Found {
 }
 
 impl Member {
-    /// Returns with a seat, or when the queue has refused the player.
+    /// Queues repeatedly until the player has joined a match or is refused by the queue.
     async fn search(&mut self, party: &Party) {
         let mut resume = None;
         loop {

@@ -1,4 +1,4 @@
-//! The rooms and their snapshots in the newest registry that any node has.
+//! Reads rooms and their snapshots from the node with the most up-to-date registry.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::{node::Node, world::World};
 
 #[derive(Debug, Default)]
 pub(super) struct Records {
-    /// Index of the last command read.
+    /// Log index up to which the registry has been read.
     index: u64,
     rooms: BTreeMap<String, Record>,
 }
@@ -30,7 +30,7 @@ pub(super) struct Record {
     stored_by: Option<u64>,
 }
 
-/// One level of snapshot nesting. The game's state is at `state.state`.
+/// Deserializes the `state` field of a snapshot. Used twice, because the game's state is nested at `state.state`.
 #[derive(Default, Deserialize)]
 struct Saved<S> {
     #[serde(default)]
@@ -42,13 +42,13 @@ impl Records {
         self.rooms.contains_key(room)
     }
 
-    /// The rooms that have a snapshot.
+    /// Iterates over the rooms that have a snapshot.
     pub(super) fn saved(&self) -> impl Iterator<Item = (&str, &Record)> {
         self.rooms.iter().filter(|(_, record)| !record.state.is_null()).map(|(room, record)| (room.as_str(), record))
     }
 
-    /// Reads registry changes and reports new snapshots to the rules. A command has no visible effect before some node
-    /// applies it.
+    /// Reads registry changes and reports new snapshots to the invariant checkers. A command has no visible effect
+    /// until at least one node applies it.
     pub(super) fn read(&mut self, nodes: &[Node], world: &World) {
         for node in nodes.iter().filter_map(|node| node.server()?.adapter.node()) {
             if node.registry().read(Registry::last_index) > self.index {

@@ -18,13 +18,13 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 type Call = Box<dyn FnOnce(Arc<Server>, Connection) -> BoxFuture<'static, ()> + Send>;
 
-/// The player's end. The connection is closed when this is dropped.
+/// The player's end of a simulated connection. Dropping it closes the connection.
 pub(super) struct Socket {
     calls: mpsc::UnboundedSender<Call>,
     inbox: SendQueue,
 }
 
-/// The server's end.
+/// The server's end of a simulated player connection.
 pub(super) struct Incoming {
     node: usize,
     connection: Connection,
@@ -34,7 +34,7 @@ pub(super) struct Incoming {
 impl Socket {
     pub(super) fn connect(shared: &Shared, node: usize) -> Self {
         let ((connection, inbox), (calls, received)) = (Connection::new(1_024), mpsc::unbounded_channel());
-        // This fails only when the run is over.
+        // Sending fails only after the simulation has ended.
         let _ = shared.connections.send(Incoming { node, connection, calls: received });
         Self { calls, inbox }
     }
@@ -50,7 +50,7 @@ impl Socket {
         timeout(PATIENCE, replied).await.ok()?.ok()
     }
 
-    /// The type and the data of the next message, from a room or a queue. `None` if the connection is lost.
+    /// Receives the next message from a room or queue, as (type, data). Returns `None` if the connection is lost.
     pub(super) async fn receive(&mut self) -> Option<(String, Value)> {
         let message = tokio::select! {
             biased;

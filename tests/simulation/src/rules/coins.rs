@@ -1,4 +1,4 @@
-//! Every payment completes, and the balances sum to zero.
+//! Checks that every payment completes, and the balances sum to zero.
 
 use serde::Deserialize;
 
@@ -6,7 +6,7 @@ use serde::Deserialize;
 #[derive(Debug, Deserialize)]
 pub(crate) struct Balance {
     coins: i64,
-    /// Coins that are due or in flight.
+    /// Number of coins that are waiting to be sent or in flight.
     unsettled: u32,
 }
 

@@ -2,21 +2,22 @@
 
 use std::collections::VecDeque;
 
-/// Look-back window before an expiry: one lease plus commit time. Time without a quorum is excluded, because an expiry
-/// commits only once a quorum returns.
+/// How far back from a lease expiry to search for its cause: one lease plus commit time. Time without a quorum does not
+/// count, because the expiry cannot commit without one.
 const WINDOW_MS: u64 = 6_000;
-/// Minimum unreachable time that justifies an expiry. Less than a lease, because a connection needs time to recover
-/// after a cut.
+/// How long a server must have been unreachable to justify a lease expiry. Shorter than a lease, because a connection
+/// needs time to recover after a partition.
 const AWAY_MIN_MS: u64 = 500;
 
 /// Tracks when each server was unreachable from each potential leader.
 #[derive(Debug)]
 pub(crate) struct Leases {
-    /// `missed[leader][server]`: unreachable periods, oldest first. The times exclude `leaderless_ms`.
+    /// `missed[leader][server]` lists the periods in which `server` was unreachable from `leader`, oldest first. The
+    /// timestamps do not count time without a possible leader.
     missed: Vec<Vec<VecDeque<(u64, u64)>>>,
-    /// Total time without a possible leader.
+    /// Total time during which no node could have been leader.
     leaderless_ms: u64,
-    /// Index of the latest expiry checked. Other nodes report the same expiry later.
+    /// Log index of the last lease expiry that was checked. Used to skip duplicate reports from other nodes.
     newest: u64,
     /// Whether each server considers its lease valid.
     act: Vec<bool>,
@@ -42,7 +43,7 @@ impl Leases {
         Self { missed: vec![vec![VecDeque::new(); nodes]; nodes], leaderless_ms: 0, newest: 0, act: Vec::new() }
     }
 
-    /// Notes the situation from `from_ms` to `to_ms`.
+    /// Records which servers were reachable between `from_ms` and `to_ms`.
     pub(crate) fn pass(&mut self, from_ms: u64, to_ms: u64, now: &Situation) {
         let nodes = self.missed.len();
         self.act.clone_from(&now.acts);
@@ -76,7 +77,7 @@ impl Leases {
         }
     }
 
-    /// Checks a heartbeat timeout of `server`, committed by the command at `index`.
+    /// Checks that the lease expiry of `server`, committed at log index `index`, was justified.
     pub(crate) fn expired(&mut self, server: usize, index: u64, now_ms: u64) -> Result<(), String> {
         if index <= self.newest {
             return Ok(());

@@ -1,14 +1,14 @@
-//! A lock has one holder until it expires or is released.
+//! Checks that a lock has one holder until it expires or is released.
 
 use std::collections::BTreeMap;
 
-/// Divisor of the TTL that gives the margin for clock drift, which is at most 1 % per clock.
+/// A lock's TTL is divided by this number to get the margin for clock drift. Each clock drifts by at most 1 %.
 const CLOCKS_DIFFER: u64 = 50;
 
 /// The history of lock holders.
 #[derive(Debug, Default)]
 pub(crate) struct Locks {
-    /// Keyed by lock key and token. Later grants have larger tokens.
+    /// The recorded lock grants, indexed by (lock key, token). Later grants have larger tokens.
     held: BTreeMap<(String, u64), Held>,
 }
 
@@ -19,7 +19,7 @@ struct Held {
     until_ms: u64,
 }
 
-/// The earliest valid expiry, allowing for clock drift and the simulation's step size.
+/// Returns the earliest time at which a lock may expire, allowing for clock drift and the simulation's step size.
 fn certain(asked_ms: u64, ttl_ms: u64) -> u64 {
     (asked_ms + ttl_ms - ttl_ms / CLOCKS_DIFFER).saturating_sub(5)
 }
@@ -56,7 +56,8 @@ impl Locks {
         }
     }
 
-    /// Clears the guaranteed hold time while an extend or release is in flight. Returns the previous value.
+    /// Stops requiring the lock to be held, because it is about to be extended or released. Returns the time until
+    /// which the lock was guaranteed.
     pub(crate) fn changes(&mut self, key: &str, token: u64) -> u64 {
         let held = self.held.get_mut(&(key.to_owned(), token));
         held.map(|held| std::mem::take(&mut held.until_ms)).unwrap_or_default()

@@ -1,11 +1,11 @@
-//! A party plays in one team of one match, and a player has one seat in the queue's matches.
+//! Checks that all members of a party join the same match and team, and that no player is seated in two matches.
 
 use std::collections::BTreeMap;
 
-/// How long after a fault a player may have two seats: until the servers are back, and both matches are reported.
+/// How long after a fault a player may have two seats. Allows time for the servers to recover and report both matches.
 pub(crate) const TWO_SEATS_MS: u64 = 8_000;
 
-/// The room and the team of each party, by its code.
+/// Maps each party code to the party's room and team.
 #[derive(Debug, Default)]
 pub(crate) struct Matches(BTreeMap<String, (String, usize)>);
 

@@ -3,15 +3,15 @@
 
 use std::collections::BTreeMap;
 
-/// A moment's id, always greater than its parent's. Every room starts at 0.
+/// Identifies one version of a room's state. Always greater than the id of the parent version. Every room starts at 0.
 pub(crate) type Moment = u64;
 
-/// Maps each moment to its parent.
+/// The tree of room state versions. Maps each version to its parent.
 #[derive(Debug, Default)]
 pub(crate) struct Moments(BTreeMap<Moment, Moment>);
 
 impl Moments {
-    /// Creates a child of `before`.
+    /// Creates a new state version whose parent is `before`.
     pub(crate) fn after(&mut self, before: Moment) -> Moment {
         let moment = self.0.len() as u64 + 1;
         self.0.insert(moment, before);

@@ -1,4 +1,5 @@
-//! The outputs of a hook that requests a save must wait until the save is stored. Stored changes are never lost.
+//! Checks that when a hook requests a save, its output is held until the save is stored. Also checks that stored
+//! changes are never lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,9 +7,9 @@ use super::moments::{Moment, Moments};
 
 #[derive(Debug, Default)]
 pub(crate) struct Outputs {
-    /// The moments that a snapshot includes.
+    /// The state versions that are covered by a stored snapshot.
     stored: BTreeSet<Moment>,
-    /// The moment of each room's last snapshot.
+    /// The state version in each room's latest snapshot.
     newest: BTreeMap<String, Moment>,
     /// Outputs received since the registry was last read.
     unchecked: Vec<Output>,
@@ -23,7 +24,7 @@ pub(crate) struct Output {
 }
 
 impl Outputs {
-    /// Records a new snapshot, and checks that it includes the previous one.
+    /// Records a new snapshot, and checks that its state descends from the previous snapshot's state.
     pub(crate) fn stored(&mut self, room: &str, moment: Moment, moments: &Moments) -> Result<(), String> {
         let before = self.newest.insert(room.to_owned(), moment).unwrap_or_default();
         moments.check(room, "its snapshot before", before, moment)?;
@@ -39,7 +40,8 @@ impl Outputs {
         self.unchecked.push(output);
     }
 
-    /// Checks pending outputs after a registry read. Deleted rooms are exempt, because they cannot roll back.
+    /// Checks that each newly received output came from a saved state. Call after reading the registry. Deleted rooms
+    /// are exempt, because they cannot roll back.
     pub(crate) fn check(&mut self, exists: impl Fn(&str) -> bool) -> Result<(), String> {
         let arrived = std::mem::take(&mut self.unchecked);
         match arrived.iter().find(|output| !self.is_stored(output.moment) && exists(&output.room)) {

@@ -1,4 +1,4 @@
-//! A chest pays its prize once, and is gone afterwards.
+//! Checks that each room of the chests game awards its prize only once, and is deleted afterwards.
 
 use std::collections::BTreeMap;
 

@@ -1,16 +1,16 @@
-//! All nodes have the same registry after the same command, and no room has more players than seats.
+//! Checks that all nodes have the same registry after the same command, and no room has more players than seats.
 
 use std::collections::BTreeMap;
 
 use roomraft::{model::RoomQuery, registry::Registry};
 
-/// How many states are remembered.
+/// Number of recent registry states kept for comparison between nodes.
 const KEPT: usize = 4_096;
 
 /// Recent registry states, for comparison between nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Registries {
-    /// Hash of all records, by index of the last applied command.
+    /// Maps a log index to the hash of the whole registry at that index.
     states: BTreeMap<u64, u64>,
 }
 

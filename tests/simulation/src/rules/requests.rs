@@ -1,12 +1,12 @@
 //! Each accepted request is handled exactly once, unless its sender receives `NotHandled`.
 //!
-//! Each event is recorded with its `Moment`, so that events rolled back by a crash can be ignored.
+//! Each event is recorded with the room's state version ([`Moment`]), so that events undone by a crash can be ignored.
 
 use std::collections::BTreeMap;
 
 use super::moments::{Moment, Moments};
 
-/// All requests, by name.
+/// The observed history of each request, keyed by request name.
 #[derive(Debug, Default)]
 pub(crate) struct Requests(BTreeMap<String, Request>);
 
@@ -14,14 +14,14 @@ pub(crate) struct Requests(BTreeMap<String, Request>);
 struct Request {
     accepted: Option<Moment>,
     handled: Vec<Moment>,
-    /// The moments at which the sender received `NotHandled`.
+    /// The sender's state version each time it received `NotHandled`.
     declined: Vec<Moment>,
-    /// The last error that left the outcome unknown.
+    /// The last error after which the sender could not know whether the request was handled.
     doubt: Option<String>,
 }
 
 impl Requests {
-    /// Records that a room sent the request at `moment`, or that a player received its answer.
+    /// Marks a request as accepted: either a room sent it at state version `moment`, or a player received the answer.
     pub(crate) fn accepted(&mut self, name: String, moment: Moment) {
         self.0.entry(name).or_default().accepted = Some(moment);
     }

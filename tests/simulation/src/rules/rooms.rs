@@ -1,4 +1,4 @@
-//! A room acts on one server at a time, nothing that it has saved is lost, and no seat is taken twice.
+//! Checks that a room runs on one server at a time, that saved state is never lost, and that no seat is taken twice.
 
 use std::collections::BTreeMap;
 
@@ -12,9 +12,9 @@ pub(crate) struct Rooms {
 
 #[derive(Debug, Default)]
 struct RoomHistory {
-    /// The newest epoch that ran a hook, and its node.
+    /// The newest epoch in which the room ran a hook, and the node that ran the hook.
     acting: (u64, usize),
-    /// The restored state, by epoch.
+    /// The state from which the room was restored in each epoch.
     begun: BTreeMap<u64, u64>,
     /// The last state confirmed as saved, by epoch.
     saved: BTreeMap<u64, u64>,
@@ -75,7 +75,7 @@ impl Rooms {
         self.rooms.entry(room.to_owned()).or_default().over = true;
     }
 
-    /// The rooms that must still exist, since they have saved something and nobody has disposed of them.
+    /// Returns the rooms that must still exist, because they have been saved and not disposed of.
     pub(crate) fn kept(&self) -> Vec<String> {
         let kept = self.rooms.iter().filter(|(_, history)| !history.saved.is_empty() && !history.over);
         kept.map(|(room, _)| room.clone()).collect()

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// When each player was last served.
+/// The time at which each player last completed an operation.
 #[derive(Debug, Default)]
 pub(crate) struct Service(BTreeMap<String, u64>);
 
@@ -15,7 +15,7 @@ impl Service {
         self.0.insert(player.to_owned(), now_ms);
     }
 
-    /// Returns a player who has not been served since `since_ms`.
+    /// Returns a player who has not completed an operation since `since_ms`, if any.
     pub(crate) fn waiting(&self, since_ms: u64) -> Option<String> {
         self.0.iter().find(|(_, served_ms)| **served_ms <= since_ms).map(|(player, _)| player.clone())
     }

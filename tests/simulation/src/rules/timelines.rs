@@ -1,5 +1,5 @@
-//! A restored state must include the stored snapshot, all confirmed saves and, on the first takeover, a live standby's
-//! copy. It must not be a state that a panic rolled back.
+//! Checks the state from which a room is restored. The state must include the stored snapshot and all confirmed saves.
+//! On the first takeover, it must also include a live standby's copy. A state undone by a panic must never be restored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,17 +10,17 @@ pub(crate) struct Timelines {
     tree: Moments,
     rooms: BTreeMap<String, Timeline>,
     rolled_back: BTreeSet<Moment>,
-    /// The copies that the next takeovers must find.
+    /// For each room, the state version of the standby copy that the next takeover must restore.
     copies: BTreeMap<String, Moment>,
-    /// The nodes that act like the last release: they have no partners and no copies.
+    /// The nodes that emulate the previous release, which has no partners or standby copies.
     pub(crate) older: BTreeSet<usize>,
 }
 
 #[derive(Debug, Default)]
 struct Timeline {
-    /// The newest epoch and its last moment.
+    /// The room's newest epoch, and the latest state version in that epoch.
     head: (u64, Moment),
-    /// The first moment and the last confirmed save of each epoch.
+    /// For each epoch, the state version at its start (`begun`) and at its last confirmed save (`saved`).
     begun: BTreeMap<u64, Moment>,
     saved: BTreeMap<u64, Moment>,
 }
@@ -31,12 +31,12 @@ pub(crate) struct Restore {
     pub(crate) node: usize,
     pub(crate) epoch: u64,
     pub(crate) moment: Moment,
-    /// The registry's snapshot, if it could be read.
+    /// The state version of the snapshot in the registry, or `None` if no snapshot could be read.
     pub(crate) stored: Option<Moment>,
 }
 
 impl Timelines {
-    /// Records a state change and returns the new moment.
+    /// Records a state change and returns the new state version.
     pub(crate) fn step(&mut self, room: &str, epoch: u64, before: Moment) -> Moment {
         let moment = self.tree.after(before);
         let timeline = self.rooms.entry(room.to_owned()).or_default();
@@ -71,14 +71,16 @@ impl Timelines {
         if let Some(copy) = self.copies.remove(room).filter(|_| has_copies) {
             self.tree.check(room, "its standby's copy", copy, moment)?;
         }
-        // Skip restarts: a write from before the restart may land afterwards, since the epoch is unchanged.
+        // Skip this check if the room restarted in the same epoch: an earlier save may still complete after the
+        // restart.
         if let Some(stored) = stored.filter(|_| !is_restart) {
             self.tree.check(room, "the stored snapshot", stored, moment)?;
         }
         timeline.saved.values().try_for_each(|saved| self.tree.check(room, "a confirmed save", *saved, moment))
     }
 
-    /// Requires the next takeover to include `copy`. Called when the owner's kill is the only fault.
+    /// Requires the room's next takeover to restore at least the state version `copy`. Called when the owner is killed
+    /// while no other fault is active.
     pub(crate) fn expect_copy(&mut self, room: &str, copy: Moment) {
         if self.rooms.get(room).is_some_and(|timeline| self.tree.leads_to(copy, timeline.head.1)) {
             let expected = self.copies.entry(room.to_owned()).or_default();

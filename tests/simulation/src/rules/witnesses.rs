@@ -9,11 +9,11 @@ const OVERLAP_MS: u64 = 5_000;
 pub(crate) struct Witnesses {
     /// The nodes that have fast failover.
     pub(crate) watched: BTreeSet<usize>,
-    /// By node and epoch: whether that registration may be ended by witnesses.
+    /// Whether witnesses are allowed to end each server registration, keyed by (node, epoch).
     registrations: BTreeMap<(usize, u64), bool>,
     /// The last time at which a firewall made each node look dead.
     imitated_ms: BTreeMap<usize, u64>,
-    /// Command index and node of each registration ended by witnesses.
+    /// The server registrations that witnesses have ended, as (log index, node).
     pub(crate) ended: BTreeSet<(u64, usize)>,
 }
 
@@ -40,7 +40,7 @@ impl Witnesses {
         self.watched.contains(&node) && self.imitated_ms.get(&node).is_some_and(|at_ms| now_ms < at_ms + OVERLAP_MS)
     }
 
-    /// Checks a registration that the command at `index` ended after two witness reports.
+    /// Checks that witnesses were allowed to end the registration of `node`. `index` is the log index of the expiry.
     pub(crate) fn expired(&mut self, node: usize, index: u64) -> Result<(), String> {
         self.ended.insert((index, node));
         match self.registrations.range((node, 0)..(node, index)).next_back() {

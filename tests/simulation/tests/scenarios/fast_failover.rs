@@ -23,7 +23,7 @@ fn witnesses_work_between_distant_nodes() {
 }
 
 #[test]
-fn quick_restart_does_not_hide_a_crash() {
+fn crash_is_detected_even_if_the_process_restarts_quickly() {
     play(["--death", "quick-restart"]);
 }
 

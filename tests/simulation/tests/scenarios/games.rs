@@ -1,8 +1,9 @@
-//! Plays a few seeds of each game.
+//! Runs each simulated game with a few seeds.
 
 use crate::simulate;
 
-/// In a large payment, new transfers overtake hundreds of older ones that wait for a room whose server has failed.
+/// Covers reordering: while the recipient's server is down, hundreds of transfers queue up and newer ones overtake
+/// them.
 #[test]
 fn bank_transfers_apply_exactly_once() {
     for outage in ["pause", "kill"] {
@@ -13,7 +14,7 @@ fn bank_transfers_apply_exactly_once() {
 
 /// This seed runs twice, to check that games are deterministic.
 #[test]
-fn chest_pays_once_and_only_after_saving() {
+fn chest_room_awards_its_prize_once_and_only_after_saving() {
     simulate(&["play", "--from", "11", "--seeds", "1", "--jobs", "1", "--game", "chests"]);
 }
 

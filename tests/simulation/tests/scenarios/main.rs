@@ -6,7 +6,7 @@ mod seeds;
 
 use std::process::Command;
 
-/// Returns the report of a run that broke no rule.
+/// Runs the simulation binary and returns its report. Panics if the run fails.
 fn simulate(arguments: &[&str]) -> String {
     let played = Command::new(env!("CARGO_BIN_EXE_simulation")).args(arguments).output().expect("it was built");
     let [report, errors] = [&played.stdout, &played.stderr].map(|bytes| String::from_utf8_lossy(bytes));
