@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{Matcher, SkillMatcher, Teams};
 use crate::{
     model::{Metadata, Place, PlayerId, RoomId, RoomType, RoundTrips},
-    protocol::check_kept,
+    protocol::check_stored_size,
     room::DistributedRoomManager,
 };
 
@@ -191,7 +191,7 @@ impl Entrant {
             return Err(format!("skill must be from -{SKILL_MAX} to {SKILL_MAX}"));
         }
         Place::new(self.region.clone(), None).map_err(|error| error.to_string())?;
-        check_kept("attributes with roundTrips", &(&self.attributes, &self.round_trips), TICKET_BYTES_MAX)?;
+        check_stored_size("attributes with roundTrips", &(&self.attributes, &self.round_trips), TICKET_BYTES_MAX)?;
         match &self.party {
             Some(Party { code, .. }) if !(1..=PARTY_CODE_BYTES_MAX).contains(&code.len()) => {
                 Err(format!("a party's code has 1 to {PARTY_CODE_BYTES_MAX} bytes"))

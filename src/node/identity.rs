@@ -11,7 +11,7 @@ use std::{
 use super::NodeFault;
 use crate::{
     model::NodeId,
-    util::private_files::{close_to_others, create_file, create_folder, open_lock},
+    util::private_files::{create_file, create_folder, open_lock, restrict_to_owner},
 };
 
 /// Name of the file in the data directory that stores the node id.
@@ -41,7 +41,7 @@ impl Identity {
             }
             Err(TryLockError::Error(error)) => return Err(unusable(error)),
         }
-        if let Err(error) = close_to_others(folder, &["lock", FILE, CLEAN_MARK]) {
+        if let Err(error) = restrict_to_owner(folder, &["lock", FILE, CLEAN_MARK]) {
             tracing::warn!(folder = %folder.display(), %error, "other users may read this node's id: chmod it");
         }
         let path = folder.join(FILE);

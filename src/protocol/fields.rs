@@ -42,7 +42,7 @@ const NAME_CHARS_MAX: usize = 64;
 
 /// Renames field aliases to their canonical names, and returns the names of unknown fields. `JoinRoom` and the list
 /// calls accept both `type` and `roomType`. `JoinRoom` also accepts `metadata` outside of `query`.
-pub(crate) fn settle_names(call_name: &str, input: &mut Value) -> Vec<String> {
+pub(crate) fn normalize_names(call_name: &str, input: &mut Value) -> Vec<String> {
     let Some(fields) = input.as_object_mut() else { return Vec::new() };
     // Some serializers write every field. Drop empty ones, so that they do not shadow an alias that has a value.
     let is_unset =
@@ -76,7 +76,7 @@ pub(crate) fn settle_names(call_name: &str, input: &mut Value) -> Vec<String> {
 }
 
 /// Replaces a join's room type and key with the id of the named room, so that clients need not know the id format.
-pub(crate) fn settle_key(key: Option<Value>, input: &mut Value) -> Result<(), String> {
+pub(crate) fn resolve_room_key(key: Option<Value>, input: &mut Value) -> Result<(), String> {
     let Some((key, fields)) = key.filter(|key| !key.is_null()).zip(input.as_object_mut()) else { return Ok(()) };
     let room_type = fields.remove("roomType").unwrap_or_default();
     // Keep an existing `roomId`: after a redirect, clients send it along with the key.
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn accepts_aliases_and_reports_unknown_fields() {
         let settled = |call_name: &str, mut input: Value| {
-            let unknown = settle_names(call_name, &mut input);
+            let unknown = normalize_names(call_name, &mut input);
             (input, unknown)
         };
         let none = Vec::<String>::new;
@@ -168,7 +168,7 @@ mod tests {
     #[test]
     fn list_of_unknown_fields_has_a_size_limit() {
         let mut input = Value::Object((0..1000).map(|n| (format!("{n:0>999}"), json!(1))).collect());
-        let unknown = settle_names(call::JOIN_ROOM, &mut input);
+        let unknown = normalize_names(call::JOIN_ROOM, &mut input);
         assert_eq!(unknown.iter().map(String::len).sum::<usize>(), NAMED_MAX * NAME_CHARS_MAX);
     }
 }

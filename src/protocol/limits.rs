@@ -43,7 +43,7 @@ pub(crate) fn check_message(text: &[u8]) -> Result<Shape, String> {
 ///
 /// # Errors
 /// Returns an error message that names the field and the limit.
-pub(crate) fn check_kept(what: &str, value: &impl Serialize, bytes_max: usize) -> Result<(), String> {
+pub(crate) fn check_stored_size(what: &str, value: &impl Serialize, bytes_max: usize) -> Result<(), String> {
     let bytes = json_bytes(value);
     let bytes = bytes.map_err(|error| format!("{what} cannot be written as JSON ({error}): send plain values"))?;
     if bytes > bytes_max {
@@ -89,9 +89,9 @@ mod tests {
 
     #[test]
     fn size_error_names_the_field_and_the_limit() {
-        let told = check_kept("playerData", &json!("x".repeat(99)), 100).expect_err("101 bytes");
+        let told = check_stored_size("playerData", &json!("x".repeat(99)), 100).expect_err("101 bytes");
         assert!(told.contains("playerData") && told.contains("101") && told.contains("100"), "{told}");
-        assert_eq!(check_kept("playerData", &json!("x".repeat(98)), 100), Ok(()));
+        assert_eq!(check_stored_size("playerData", &json!("x".repeat(98)), 100), Ok(()));
     }
 
     proptest! {

@@ -35,12 +35,12 @@ pub use calls::{
 };
 pub use error_code::{ErrorCode, RefusalReason};
 #[cfg(feature = "gateway")]
-pub(crate) use fields::{ROOM_KEY, settle_key, settle_names};
+pub(crate) use fields::{ROOM_KEY, normalize_names, resolve_room_key};
 #[cfg(feature = "gateway")]
 pub(crate) use find_match::FindMatchInput;
 pub(crate) use json_bytes::json_bytes;
 #[cfg(feature = "gateway")]
-pub(crate) use limits::{check_kept, check_message, values};
+pub(crate) use limits::{check_message, check_stored_size, values};
 #[cfg(feature = "client")]
 pub(crate) use packet::refusal_reason;
 pub use packet::{Packet, PacketError};

@@ -101,7 +101,7 @@ impl RoomContext {
 
     /// The room's spectators. Spectators have no seats.
     pub fn watchers(&self) -> Vec<Player> {
-        self.core.watchers()
+        self.core.spectators()
     }
 
     /// The number of players in the room.

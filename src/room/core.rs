@@ -42,7 +42,7 @@ pub(crate) struct RoomCore {
     /// True while the room is frozen for a migration, during which only the room's task reacts to its registry record.
     moving: AtomicBool,
     /// Notified when the room's record may have changed.
-    pub(crate) stirred: Notify,
+    pub(crate) record_changed: Notify,
     pub(crate) config: RoomConfig,
     pub(crate) clock: Clock,
     pub(crate) shared: Arc<SharedValues>,
@@ -74,7 +74,7 @@ pub(crate) struct RoomStats {
 struct State {
     players: BTreeMap<PlayerId, Player>,
     /// The room's spectators. They have no seats and are not in the registry.
-    watchers: BTreeMap<ConnectionId, Player>,
+    spectators: BTreeMap<ConnectionId, Player>,
     /// Recently departed players whose seats came from a matchmaking queue, newest last.
     former: VecDeque<(PlayerId, SeatId)>,
     /// Whether a player has ever joined the room, on any server.
@@ -141,7 +141,7 @@ impl RoomCore {
     ) -> Self {
         let state = State {
             players: BTreeMap::new(),
-            watchers: BTreeMap::new(),
+            spectators: BTreeMap::new(),
             former: VecDeque::new(),
             was_joined: false,
             max_players: record.max_players,
@@ -159,7 +159,7 @@ impl RoomCore {
             },
             epoch: AtomicU64::new(record.epoch.0),
             moving: AtomicBool::new(false),
-            stirred: Notify::new(),
+            record_changed: Notify::new(),
             config,
             clock,
             shared,
@@ -190,6 +190,10 @@ impl RoomCore {
         self.saved_version.load(Ordering::Acquire)
     }
 
+    pub(crate) fn has_started(&self) -> bool {
+        self.begun.is_cancelled()
+    }
+
     pub(crate) fn set_saved(&self, version: u64) {
         self.saved_version.fetch_max(version, Ordering::AcqRel);
     }
@@ -198,7 +202,7 @@ impl RoomCore {
     pub(crate) fn returns_messages(&self) -> bool {
         match self.ended.get() {
             Some(Ended::Asleep) => true,
-            Some(Ended::Parked) => !self.begun.is_cancelled(),
+            Some(Ended::Parked) => !self.has_started(),
             _ => false,
         }
     }
@@ -269,37 +273,38 @@ impl RoomCore {
         self.state.lock().former.back().map(|(_, seat_id)| *seat_id)
     }
 
-    pub(crate) fn watchers(&self) -> Vec<Player> {
-        self.state.lock().watchers.values().cloned().collect()
+    pub(crate) fn spectators(&self) -> Vec<Player> {
+        self.state.lock().spectators.values().cloned().collect()
     }
 
     /// The connected players, followed by the spectators.
     pub(crate) fn audience(&self) -> Vec<Connected> {
         let state = self.state.lock();
-        let mut audience = Vec::with_capacity(state.players.len() + state.watchers.len());
+        let mut audience = Vec::with_capacity(state.players.len() + state.spectators.len());
         audience.extend(state.players.values().filter_map(|player| player.as_connected(false)));
-        audience.extend(state.watchers.values().filter_map(|watcher| watcher.as_connected(true)));
+        audience.extend(state.spectators.values().filter_map(|spectator| spectator.as_connected(true)));
         audience
     }
 
-    pub(crate) fn watcher_on(&self, connection: ConnectionId) -> Option<Player> {
-        self.state.lock().watchers.get(&connection).cloned()
+    pub(crate) fn spectator_on(&self, connection: ConnectionId) -> Option<Player> {
+        self.state.lock().spectators.get(&connection).cloned()
     }
 
     /// Adds a spectator; returns `false` if the spectator limit is reached.
-    pub(crate) fn insert_watcher(&self, connection: ConnectionId, watcher: Player) -> bool {
+    pub(crate) fn insert_spectator(&self, connection: ConnectionId, spectator: Player) -> bool {
         let mut state = self.state.lock();
-        let has_place = u32::try_from(state.watchers.len()).is_ok_and(|watchers| watchers < self.config.spectators);
+        let has_place =
+            u32::try_from(state.spectators.len()).is_ok_and(|spectators| spectators < self.config.spectators);
         if has_place {
-            state.watchers.insert(connection, watcher);
+            state.spectators.insert(connection, spectator);
         }
         has_place
     }
 
-    pub(crate) fn remove_watcher(&self, connection: ConnectionId) {
-        let removed = self.state.lock().watchers.remove(&connection);
-        if let Some(watcher) = removed {
-            watcher.set_left();
+    pub(crate) fn remove_spectator(&self, connection: ConnectionId) {
+        let removed = self.state.lock().spectators.remove(&connection);
+        if let Some(spectator) = removed {
+            spectator.set_left();
         }
     }
 
@@ -342,7 +347,7 @@ impl RoomCore {
         let connections: Vec<Connection> = {
             let state = self.state.lock();
             let wanted = state.players.iter().filter(|(player_id, _)| Some(*player_id) != exclude);
-            let wanted = wanted.map(|(_, player)| player).chain(state.watchers.values());
+            let wanted = wanted.map(|(_, player)| player).chain(state.spectators.values());
             wanted.filter_map(|player| player.connection_for(message)).collect()
         };
         self.outbox.send_all(connections, message);

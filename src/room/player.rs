@@ -248,8 +248,8 @@ impl Player {
     }
 
     /// Whether the gateway reconnects this player automatically after a migration or failover.
-    pub(crate) fn is_carried(&self) -> bool {
-        self.connection().is_some_and(|connection| connection.is_carried())
+    pub(crate) fn gateway_reconnects(&self) -> bool {
+        self.connection().is_some_and(|connection| connection.gateway_reconnects())
     }
 
     pub(crate) fn is_on(&self, connection: ConnectionId) -> bool {

@@ -25,7 +25,7 @@ pub(crate) fn open_lock(path: &Path) -> io::Result<File> {
 
 /// Sets owner-only permissions, recursively, on the entries named in `own`. `folder` itself may be shared, so it is
 /// restricted only if it has no other entries. Blocks.
-pub(crate) fn close_to_others(folder: &Path, own: &[&str]) -> io::Result<()> {
+pub(crate) fn restrict_to_owner(folder: &Path, own: &[&str]) -> io::Result<()> {
     let mut holds_others = false;
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
@@ -92,10 +92,10 @@ mod tests {
         }
         let all = [folder.path(), &log, &file, &other];
         all.into_iter().for_each(open_to_all);
-        close_to_others(folder.path(), &["log", "missing"]).unwrap();
+        restrict_to_owner(folder.path(), &["log", "missing"]).unwrap();
         assert_eq!(all.map(mode), [0o755, 0o700, 0o600, 0o644]);
         fs::remove_file(&other).unwrap();
-        close_to_others(folder.path(), &["log"]).unwrap();
+        restrict_to_owner(folder.path(), &["log"]).unwrap();
         assert_eq!(mode(folder.path()), 0o700);
     }
 }

@@ -15,7 +15,7 @@ use crate::{
     model::{KeptLogin, PlayerId, Public, RoomId, RoomType},
     protocol::{
         CallId, ErrorCode, JoinRoomInput, JoinRoomOutput, ReconnectRoomInput, RedirectMessage, RefusalReason,
-        check_kept, message, values,
+        check_stored_size, message, values,
     },
     registry::{METADATA_BYTES_MAX, OPTIONS_BYTES_MAX},
     room::{
@@ -210,7 +210,7 @@ impl Caller {
         let keeps_reservations = input.reservations || input.reservation.is_some();
         self.set_follows_redirects(keeps_reservations);
         // A relayed client needs no client hash, because this gateway keeps its reservation.
-        let is_known = keeps_reservations || self.connection.is_carried();
+        let is_known = keeps_reservations || self.connection.gateway_reconnects();
         let address_hash = if is_known { self.visitor.address_hash } else { self.visitor.client_hash };
         let query = input.query.unwrap_or_default();
         let by_type = input.room_type.map(|room_type| {
@@ -276,7 +276,7 @@ impl Caller {
         self.follows_redirects = follows;
         let relay = self.shared.relay.as_ref();
         let carried = relay.is_some_and(|relay| !self.shared.config.redirect.redirects(follows, relay.is_public()));
-        self.connection.set_carried(carried);
+        self.connection.set_gateway_reconnects(carried);
     }
 
     /// Sends a redirect or an error. The response to a successful join is sent by the room.
@@ -317,13 +317,13 @@ fn code_of(error: &JoinError) -> ErrorCode {
 
 /// Checks the size of the data that a join would store, before any request to the cluster.
 fn check_size(input: &JoinRoomInput, player_data_bytes_max: usize) -> Result<(), String> {
-    check_kept("playerData", &input.player_data, player_data_bytes_max)?;
+    check_stored_size("playerData", &input.player_data, player_data_bytes_max)?;
     let (count, most) = (values(&input.player_data), player_data_bytes_max / PLAYER_DATA_VALUE_BYTES);
     if count > most {
         return Err(format!("playerData has {count} values, at most {most} are allowed: send less, or a text"));
     }
-    check_kept("options", &input.options, OPTIONS_BYTES_MAX)?;
-    input.query.as_ref().map_or(Ok(()), |query| check_kept("metadata", &query.metadata, METADATA_BYTES_MAX))
+    check_stored_size("options", &input.options, OPTIONS_BYTES_MAX)?;
+    input.query.as_ref().map_or(Ok(()), |query| check_stored_size("metadata", &query.metadata, METADATA_BYTES_MAX))
 }
 
 fn responder(id: CallId) -> Responder {

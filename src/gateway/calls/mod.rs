@@ -39,7 +39,7 @@ use crate::{
     model::{Epoch, PlayerId, RoomId, RoomQuery},
     protocol::{
         AuthenticateInput, AuthenticateOutput, CallId, ErrorCode, LeaveRoomOutput, ListRoomsInput, RefusalReason,
-        RoomMessage, check_kept,
+        RoomMessage, check_stored_size,
     },
     registry::METADATA_BYTES_MAX,
     room::{Connection, PlayerMessage},
@@ -186,7 +186,7 @@ impl Caller {
 
     async fn watch_rooms(&mut self, id: CallId, input: ListRoomsInput) {
         let manager = &self.shared.manager;
-        if let Err(problem) = check_kept("metadata", &input.metadata, METADATA_BYTES_MAX) {
+        if let Err(problem) = check_stored_size("metadata", &input.metadata, METADATA_BYTES_MAX) {
             return self.fail(id, ErrorCode::InvalidRequest, &problem);
         }
         if !manager.is_serving() {

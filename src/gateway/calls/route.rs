@@ -49,7 +49,8 @@ impl<'c> Route<'c> {
             Entered::Redirected(redirect) => return Ok(Some(redirect)),
         };
         let Self { caller, host, .. } = self;
-        let bound = (host.is_none() && caller.connection.is_carried()).then(|| caller.shared.bound_here.token());
+        let bound =
+            (host.is_none() && caller.connection.gateway_reconnects()).then(|| caller.shared.bound_here.token());
         caller.player_id = joined.player_id.clone();
         caller.seat = Some(Seat::new(joined, session, host, bound));
         Ok(None)

@@ -9,7 +9,7 @@ use crate::{
     protocol::{
         AuthenticateInput, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput, JoinRoomInput, ListRoomsInput, Packet,
         PacketError, ROOM_KEY, ReconnectRoomInput, RoomMessage, WANTS_ADDRESSES, WANTS_REASONS, call, call_id,
-        is_message, lenient, message, settle_key, settle_names,
+        is_message, lenient, message, normalize_names, resolve_room_key,
     },
 };
 
@@ -124,10 +124,11 @@ fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
     let wants_addresses = fields.and_then(|fields| fields.remove(WANTS_ADDRESSES)) == Some(Value::Bool(true));
     let wants_reason = input.as_object_mut().and_then(|fields| fields.remove(WANTS_REASONS)) == Some(Value::Bool(true));
     let key = input.as_object_mut().filter(|_| name == call::JOIN_ROOM).and_then(|fields| fields.remove(ROOM_KEY));
-    let id = CallId { id, unknown_fields: settle_names(name, &mut input), wants_reason };
+    let id = CallId { id, unknown_fields: normalize_names(name, &mut input), wants_reason };
     Ok(match name {
         call::JOIN_ROOM => {
-            settle_key(key, &mut input).map_err(|problem| id.clone().error(ErrorCode::InvalidRequest, &problem))?;
+            resolve_room_key(key, &mut input)
+                .map_err(|problem| id.clone().error(ErrorCode::InvalidRequest, &problem))?;
             // Parse the preferences separately first, because serde errors omit the names of flattened fields.
             parse::<Preferences>(&id, &mut input)?;
             let input: Public<JoinRoomInput> = parse_public(&id, &mut input)?;

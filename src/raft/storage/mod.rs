@@ -50,7 +50,7 @@ use crate::{
     adapter::EventHub,
     util::{
         open_files,
-        private_files::{close_to_others, open_lock},
+        private_files::{open_lock, restrict_to_owner},
         threads,
     },
 };
@@ -119,7 +119,7 @@ impl Storage {
             create_folder_durably(folder).map_err(|error| StorageError::io("create", folder, &error))?;
         }
         let lock = lock(data_dir)?;
-        if let Err(error) = close_to_others(data_dir, &OWN_FILES) {
+        if let Err(error) = restrict_to_owner(data_dir, &OWN_FILES) {
             tracing::warn!(folder = %data_dir.display(), %error, "other users may read this node's data: chmod it");
         }
         let known = Identity::load(data_dir)?;

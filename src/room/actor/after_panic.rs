@@ -24,7 +24,7 @@ use crate::{
 impl RoomActor {
     /// Decides how the room's task ends after a hook has panicked. `reason` is the panic message.
     pub(super) async fn after_panic(&mut self, reason: String) -> Ended {
-        if !self.core().begun.is_cancelled() {
+        if !self.core().has_started() {
             return Ended::Failed(reason);
         }
         // Discard the failed hook's output along with its state.

@@ -16,7 +16,7 @@ impl RoomActor {
         self.collect_last_output();
         // Save to verify that this server still owns the room. Unregistering cannot verify ownership: it also succeeds
         // if a later owner has ended the room.
-        while self.gate.is_holding() && self.core().begun.is_cancelled() {
+        while self.gate.is_holding() && self.core().has_started() {
             match self.save_now().await {
                 Err(RoomError::Save(error)) if is_loss(&error) => return Err(Ended::Lost(error.to_string())),
                 Err(RoomError::Save(error)) if error.is_temporary() => {}

@@ -73,7 +73,7 @@ impl RoomActor {
                 self.notify_players_of_loss(reason);
             }
         }
-        self.dismiss_watchers(&ended);
+        self.dismiss_spectators(&ended);
         self.return_messages().await;
         self.forget_players();
     }
@@ -98,7 +98,7 @@ impl RoomActor {
     /// Saves the room and releases ownership.
     async fn park(&mut self) -> Ended {
         // Do not save a room that never started: its state was not restored.
-        if self.core().begun.is_cancelled()
+        if self.core().has_started()
             && let Err(error) = self.save_final_state().await
         {
             // Fall back to an older snapshot. If there is no snapshot, the registry refuses to park the room.
@@ -145,7 +145,8 @@ impl RoomActor {
     pub(super) fn tell_players(&self, reason: &str, can_reconnect: bool) {
         let told = left_message(&self.core().room_id, reason, can_reconnect);
         // Skip players whose gateway reconnects them transparently.
-        let players = self.core().players().into_iter().filter(|player| !(can_reconnect && player.is_carried()));
+        let players =
+            self.core().players().into_iter().filter(|player| !(can_reconnect && player.gateway_reconnects()));
         for player in players {
             player.send_outgoing(&told);
         }

@@ -12,7 +12,7 @@ use crate::{
 impl RoomActor {
     /// Handles a closed connection. Does nothing if the player has switched to another connection.
     pub(super) async fn disconnected(&mut self, player_id: &PlayerId, connection: ConnectionId) {
-        self.core().remove_watcher(connection);
+        self.core().remove_spectator(connection);
         let Some(player) = self.core().player(player_id).filter(|player| player.is_on(connection)) else { return };
         player.disconnect();
         let grace = self.core().config.reconnect_grace;
@@ -61,10 +61,10 @@ impl RoomActor {
     /// Removes the spectators with this id and sends them the reason.
     pub(super) fn kick_spectator(&self, player_id: &PlayerId, reason: &str) {
         let told = left_message(&self.core().room_id, reason, false);
-        for watcher in self.core().watchers().iter().filter(|watcher| watcher.id() == player_id) {
-            watcher.send_outgoing(&told);
-            if let Some(connection) = watcher.connection() {
-                self.core().remove_watcher(connection.id());
+        for spectator in self.core().spectators().iter().filter(|spectator| spectator.id() == player_id) {
+            spectator.send_outgoing(&told);
+            if let Some(connection) = spectator.connection() {
+                self.core().remove_spectator(connection.id());
             }
         }
     }

@@ -41,7 +41,7 @@ impl RoomActor {
     pub(super) fn notify_players_of_loss(&self, reason: &str) {
         let connected = |player: crate::room::Player| {
             let (connection, session_token) = player.connection().zip(player.session_token())?;
-            (!connection.is_carried()).then_some(ConnectedPlayer {
+            (!connection.gateway_reconnects()).then_some(ConnectedPlayer {
                 player_id: player.id().clone(),
                 connection,
                 session_token,

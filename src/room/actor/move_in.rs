@@ -109,7 +109,7 @@ pub(super) async fn park_failed(services: &Services, core: &RoomCore, reason: St
 /// Waits until another server owns the room. Returns `false` if the offer ends first.
 async fn went_back(services: &Services, core: &RoomCore, deadline: Instant) -> bool {
     loop {
-        let stirred = core.stirred.notified();
+        let record_changed = core.record_changed.notified();
         match services.adapter.room(&core.room_id, Consistency::Linearizable).await {
             Ok(Some(record)) if record.epoch == core.epoch() => {
                 if record.migration.is_none() || deadline <= Instant::now() {
@@ -120,7 +120,7 @@ async fn went_back(services: &Services, core: &RoomCore, deadline: Instant) -> b
             Err(_) => {}
         }
         tokio::select! {
-            () = stirred => {}
+            () = record_changed => {}
             () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
     }

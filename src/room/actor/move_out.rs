@@ -192,7 +192,7 @@ impl RoomActor {
         let mut reason = "it did not answer in time".to_owned();
         loop {
             let core = Arc::clone(self.handle.core_arc());
-            let stirred = core.stirred.notified();
+            let record_changed = core.record_changed.notified();
             let late = order.deadline <= Instant::now();
             let frozen_room = FrozenRoom { own: &order.server.server_id, offered, version, late };
             match self.services.adapter.room(&core.room_id, Consistency::Linearizable).await {
@@ -215,7 +215,7 @@ impl RoomActor {
                 Err(error) => tracing::debug!(room = %core.room_id, %error, "not known yet where the room continues"),
             }
             tokio::select! {
-                moved = timeout(POLL_INTERVAL, moved_by_events(&self.services, &core, &frozen_room, stirred)) => {
+                moved = timeout(POLL_INTERVAL, moved_by_events(&self.services, &core, &frozen_room, record_changed)) => {
                     if let Ok(Some(owner)) = moved {
                         return Ok(owner);
                     }
@@ -286,7 +286,7 @@ impl RoomActor {
         while let Some(command) = self.receivers.mailbox.recv().await {
             self.forward(command).await;
         }
-        for player in self.core().players().into_iter().filter(|player| !player.is_carried()) {
+        for player in self.core().players().into_iter().filter(|player| !player.gateway_reconnects()) {
             if let Some(token) = player.session_token() {
                 player.send_outgoing(&redirect_message(owner, token));
             }
@@ -345,11 +345,11 @@ async fn moved_by_events<'a>(
     services: &Services,
     core: &'a RoomCore,
     frozen_room: &FrozenRoom<'_>,
-    mut stirred: Notified<'a>,
+    mut record_changed: Notified<'a>,
 ) -> Option<RoomRegistration> {
     loop {
-        stirred.await;
-        stirred = core.stirred.notified();
+        record_changed.await;
+        record_changed = core.record_changed.notified();
         let record = services.adapter.room(&core.room_id, Consistency::Local).await.ok()??;
         match frozen_room.next_step(Some(&record)) {
             NextStep::Wait => {}

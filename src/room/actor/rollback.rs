@@ -48,7 +48,7 @@ impl RoomActor {
 
     /// Notifies a spectator of a rollback within the last `MOVE_GRACE`. New spectators are notified too, because the
     /// room does not remember who was watching.
-    pub(super) fn tell_watcher_of_rollback(&self, connection: &Connection) {
+    pub(super) fn tell_spectator_of_rollback(&self, connection: &Connection) {
         if self.absent.rollback.as_ref().is_some_and(|rollback| rollback.at.elapsed() < MOVE_GRACE) {
             connection.send(Outgoing::message(RESTORED, json!({ "epoch": self.core().epoch() })));
         }
@@ -58,7 +58,7 @@ impl RoomActor {
     /// whether the snapshot was final.
     pub(super) fn tell_of_last_save(&self) {
         let saved = Outgoing::message(SAVED, json!({}));
-        for player in self.core().players().into_iter().chain(self.core().watchers()) {
+        for player in self.core().players().into_iter().chain(self.core().spectators()) {
             player.send_outgoing(&saved);
         }
     }

@@ -104,7 +104,7 @@ impl RoomActor {
 
     /// Replaces a snapshot that the backend has lost. After a failure, the next reconciliation triggers a retry.
     pub(super) async fn save_again(&mut self) {
-        if !self.context.saves.is_writing() && self.core().begun.is_cancelled() {
+        if !self.context.saves.is_writing() && self.core().has_started() {
             log_limited!(warn, room = %self.core().room_id, "the backend has lost a room's snapshot: saving it again");
             let steps = self.context.saves.snapshot_lost();
             self.perform(steps).await;

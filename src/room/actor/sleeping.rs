@@ -42,7 +42,7 @@ impl RoomActor {
     /// Saves the room and puts it to sleep if it is idle. Called when the sleep timer fires.
     pub(super) async fn try_to_sleep(&mut self) {
         // Restart the timer: this task is not notified when a spectator leaves.
-        if !self.core().watchers().is_empty() {
+        if !self.core().spectators().is_empty() {
             return self.timers.sleep_at = None;
         }
         self.timers.sleep_at = Some(Instant::now() + LINGER);

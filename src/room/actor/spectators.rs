@@ -9,9 +9,9 @@ impl RoomActor {
         let PlayerJoin { player_id, data, entry } = join;
         let SeatEntry { seat_id, connection, respond, reply, .. } = entry;
         let core = self.handle.core();
-        let watcher = core.new_player(player_id.clone(), seat_id, data);
-        watcher.connect(connection.clone(), String::new());
-        if !core.insert_watcher(connection.id(), watcher.clone()) {
+        let spectator = core.new_player(player_id.clone(), seat_id, data);
+        spectator.connect(connection.clone(), String::new());
+        if !core.insert_spectator(connection.id(), spectator.clone()) {
             let refusal = match core.config.spectators {
                 0 => JoinError::NotFound("nobody can watch this room".to_owned()),
                 // Return a retryable error: this spectator's own dead connection may still count toward the limit.
@@ -29,20 +29,20 @@ impl RoomActor {
         if let Some(response) = respond(&joined) {
             connection.send(response);
         }
-        self.tell_watcher_of_rollback(&connection);
+        self.tell_spectator_of_rollback(&connection);
         let _ = reply.send(Ok(joined));
-        self.watch_connection(&watcher, connection);
+        self.watch_connection(&spectator, connection);
     }
 
     /// Notifies spectators that the room has ended here, unless their gateway reconnects them to the room's next owner.
-    pub(super) fn dismiss_watchers(&self, ended: &Ended) {
+    pub(super) fn dismiss_spectators(&self, ended: &Ended) {
         let goes_on = ended.goes_on();
-        for watcher in self.core().watchers() {
-            let Some(connection) = watcher.connection() else { continue };
-            if !(goes_on && connection.is_carried()) {
+        for spectator in self.core().spectators() {
+            let Some(connection) = spectator.connection() else { continue };
+            if !(goes_on && connection.gateway_reconnects()) {
                 connection.send(left_message(&self.core().room_id, &ended.to_string(), goes_on));
             }
-            self.core().remove_watcher(connection.id());
+            self.core().remove_spectator(connection.id());
         }
     }
 }

@@ -91,7 +91,7 @@ impl LocalSession {
         joined: &JoinedRoom,
         connection: &Connection,
     ) -> Self {
-        let unhandled = connection.is_carried().then(|| Unhandled::new(connection.clone()));
+        let unhandled = connection.gateway_reconnects().then(|| Unhandled::new(connection.clone()));
         Self { place: Place::find(services, running, joined, connection.id()), unhandled }
     }
 }
@@ -164,7 +164,7 @@ impl Place {
     ) -> Option<Self> {
         let (player, room) = if joined.is_watching() {
             let room = running?;
-            (room.core().watcher_on(connection)?, room)
+            (room.core().spectator_on(connection)?, room)
         } else {
             let room = services.sessions.room_by_id(&joined.player_id, &joined.room_id)?;
             (room.player(&joined.player_id)?, room)
@@ -199,7 +199,7 @@ impl Place {
     async fn leave(&self, reason: &str) {
         if self.player.is_watching() {
             let core = self.room.core();
-            core.remove_watcher(self.connection);
+            core.remove_spectator(self.connection);
             // Drop queued messages. If the client joins another room on this connection, they would appear to come from
             // the new room.
             if !core.players().iter().any(|player| player.is_on(self.connection)) {

@@ -237,7 +237,7 @@ pub(super) fn carry_out_kick(hosting: &Hosting, request: &Value) {
     for room in hosting.table.rooms() {
         let core = room.core();
         // The check includes disconnected players, who still have seats.
-        if core.player(&player_id).is_some() || core.watchers().iter().any(|watcher| *watcher.id() == player_id) {
+        if core.player(&player_id).is_some() || core.spectators().iter().any(|spectator| *spectator.id() == player_id) {
             room.kick(&player_id, reason.unwrap_or("removed by an operator"));
         }
     }

@@ -150,7 +150,7 @@ struct Load {
     written: Notify,
     overrun: AtomicBool,
     /// Whether the gateway reconnects the player automatically after a migration or failover.
-    carried: AtomicBool,
+    gateway_reconnects: AtomicBool,
 }
 
 /// The receiving end of a connection's send queue, for the task that writes to the socket.
@@ -179,7 +179,7 @@ impl Connection {
             oversized: AtomicUsize::new(0),
             written: Notify::new(),
             overrun: AtomicBool::new(false),
-            carried: AtomicBool::new(false),
+            gateway_reconnects: AtomicBool::new(false),
         });
         let sends = SendQueue { messages, load: Arc::clone(&load), writing: 0 };
         (Self::on(Queue::Own { messages: queue, load }), sends)
@@ -268,16 +268,16 @@ impl Connection {
 
     /// Sets whether the gateway reconnects this player automatically.
     #[cfg(feature = "gateway")]
-    pub(crate) fn set_carried(&self, carried: bool) {
+    pub(crate) fn set_gateway_reconnects(&self, gateway_reconnects: bool) {
         if let Some(load) = self.load() {
-            load.carried.store(carried, Ordering::Release);
+            load.gateway_reconnects.store(gateway_reconnects, Ordering::Release);
         }
     }
 
     /// Whether the gateway reconnects the player automatically after a migration or failover. If so, the room does not
     /// notify the player.
-    pub(crate) fn is_carried(&self) -> bool {
-        self.load().is_none_or(|load| load.carried.load(Ordering::Acquire))
+    pub(crate) fn gateway_reconnects(&self) -> bool {
+        self.load().is_none_or(|load| load.gateway_reconnects.load(Ordering::Acquire))
     }
 
     /// Sets whether the player's client reads the compact form of a room's state.

@@ -55,7 +55,7 @@ impl RoomActor {
                 Step::Show => return self.show_now().await,
                 Step::ShowEarly => {
                     self.show_now().await;
-                    let receivers = self.core().player_count() + self.core().watchers().len();
+                    let receivers = self.core().player_count() + self.core().spectators().len();
                     return self.gate.event_order.shown_early(now, receivers, now.elapsed());
                 }
                 Step::WaitUntil(time) => {

@@ -107,7 +107,7 @@ impl Hosting {
     /// Tells a room's task that the room's record may have changed.
     pub(crate) fn notify_room(&self, room_id: &RoomId) {
         if let Some(room) = self.table.room(room_id) {
-            room.core().stirred.notify_waiters();
+            room.core().record_changed.notify_waiters();
         }
     }
 }

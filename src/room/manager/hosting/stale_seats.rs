@@ -50,6 +50,6 @@ impl StaleSeats {
 fn room_with_fewer_players(table: &RoomTable, record: &RoomRegistration) -> Option<RoomHandle> {
     let room = table.room(&record.room_id)?;
     let has_fewer = room.core().player_count() < record.player_count as usize;
-    let is_settled = || room.core().begun.is_cancelled() && !room.core().is_moving();
+    let is_settled = || room.core().has_started() && !room.core().is_moving();
     (has_fewer && is_settled() && !table.waitlist(room.id())?.has_pending()).then_some(room)
 }

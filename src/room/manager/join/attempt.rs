@@ -35,7 +35,7 @@ impl DistributedRoomManager {
     pub async fn join(&self, request: JoinRequest) -> Result<JoinOutcome, JoinError> {
         let mut join = Join::parse(request)?;
         join.may_have_held_seat = true;
-        self.enter_to_the_end(EntryRequest::join(join)).await
+        self.enter_detached(EntryRequest::join(join)).await
     }
 
     /// Returns a redirect to a room on another server, without reserving a seat.

@@ -78,7 +78,7 @@ impl DistributedRoomManager {
     }
 
     /// Runs the join loop without a gateway in a spawned task, so that it completes even if this future is dropped.
-    async fn enter_to_the_end(&self, request: EntryRequest) -> Result<JoinOutcome, JoinError> {
+    async fn enter_detached(&self, request: EntryRequest) -> Result<JoinOutcome, JoinError> {
         let parts = Arc::clone(&self.parts);
         let task = spawn_detached(async move { parts.joins.enter(request, &mut NoGateway).await });
         match task.await.map_err(|error| JoinError::Internal(format!("the task of the join failed: {error}")))?? {

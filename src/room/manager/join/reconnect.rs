@@ -63,7 +63,7 @@ impl DistributedRoomManager {
     ) -> Result<JoinOutcome, JoinError> {
         let request =
             EntryRequest::reconnect(token.to_owned(), unreachable.map(ToOwned::to_owned), connection, respond);
-        self.enter_to_the_end(request).await
+        self.enter_detached(request).await
     }
 
     /// Returns once a room has another owner than `former`, or can be claimed, or is gone.

@@ -45,7 +45,7 @@ impl Joins {
     ) -> Option<Attempt> {
         let Goal::Join(join) = &request.goal else { return None };
         let JoinRequest { target, player_id, preferences, watches: false, .. } = &join.request else { return None };
-        if !request.player.connection.is_carried() {
+        if !request.player.connection.gateway_reconnects() {
             return None;
         }
         let room = self.guess(target, player_id, preferences).await?;
