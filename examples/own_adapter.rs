@@ -1,8 +1,8 @@
 //! An adapter of your own, checked by the contract suite.
 //!
-//! The short way is [`RegistryBackend`]: the library's [`Registry`] has all rules, and the backend only brings commands to
-//! it in one order. Here a mutex gives that order; in a real backend a replicated log would. A backend with rules of its own
-//! implements `DistributedAdapter` instead, and is checked by the same call.
+//! The easiest way is to implement [`RegistryBackend`]: the library's [`Registry`] contains all rules, and the backend
+//! only puts the commands in a total order. This example uses a mutex for that; a real backend would use a replicated
+//! log. A backend with its own rules implements `DistributedAdapter` instead, and runs the same suite.
 //!
 //! ```text
 //! $ cargo run --example own_adapter --features contract
@@ -44,7 +44,7 @@ async fn main() {
 }
 
 #[test]
-fn the_adapter_keeps_the_contract() {
+fn adapter_passes_the_contract_suite() {
     main();
 }
 
@@ -86,7 +86,7 @@ impl Store {
         applied.reply
     }
 
-    /// The registry has no clock: the backend tells it of ended leases and passed deadlines.
+    /// Notifies the registry of expired leases and deadlines, since the registry has no clock.
     fn expire(&mut self) {
         let now = self.clock.wall_ms();
         let is_silent = |server: &&ServerRegistration| {

@@ -30,9 +30,10 @@ use crate::{
 
 /// How long `register_server` waits for the rooms of the server's previous registration to be released.
 const LEAVING_MAX: Duration = Duration::from_secs(10);
-/// Retry interval during that wait.
+/// Retry interval of `register_server` while the previous registration's rooms are being released.
 const LEAVING_PAUSE: Duration = Duration::from_millis(20);
-/// A server picks at random among this many due rooms of each type, so that servers seldom claim the same room.
+/// Number of candidates per room type when waking rooms whose timer is due. Each server picks among the candidates at
+/// random, so that servers seldom claim the same room.
 const DUE_CHOICE: usize = 2_048;
 
 /// A backend that applies commands to a [`Registry`], in one order for all servers.
@@ -40,16 +41,16 @@ const DUE_CHOICE: usize = 2_048;
 pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     /// The name of the backend.
     fn backend_name(&self) -> &'static str;
-    /// Classifies this backend. The prefix avoids clashes with users' method names.
+    /// Returns whether this backend is built in or custom. The `roomraft_` prefix avoids clashes with users' methods.
     #[doc(hidden)]
     fn roomraft_backend_support(&self, _: Sealed) -> Support {
         Support::CustomBackend
     }
-    /// The lease length and renewal interval configured for this handle.
+    /// The lease length and renewal interval configured for this adapter.
     fn lease_terms(&self) -> Lease;
     /// How large snapshots may be, and how long they are kept.
     fn snapshot_terms(&self) -> SnapshotTerms;
-    /// The source of time for the timestamps of messages to rooms.
+    /// Returns the clock used to timestamp room messages.
     fn clock(&self) -> &Clock;
     /// The current time for the registry's deadlines, in milliseconds since 1970. `applied_ms` is the time of the last
     /// applied command; the result keeps advancing between commands.
@@ -61,14 +62,13 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     fn wall_ms_of(&self, stamp_ms: u64) -> u64 {
         stamp_ms
     }
-    /// The node that this handle belongs to.
+    /// The node that this adapter belongs to.
     fn node_id(&self) -> NodeId;
-    /// Opens the handle. On an open handle this does nothing, but returns an error if the backend has failed
-    /// permanently.
+    /// Connects the adapter. If it is already connected, this only checks that the backend has not failed permanently.
     async fn open(&self) -> AdapterResult<()>;
-    /// Stops the handle's work and ends its subscriptions; does nothing if it is closed.
+    /// Stops the adapter's work and ends its subscriptions; does nothing if it is closed.
     async fn close(&self) -> AdapterResult<()>;
-    /// Whether the handle accepts calls.
+    /// Whether the adapter accepts calls.
     fn is_open(&self) -> bool;
     /// Round-trip times to other servers, by server id, as far as they are known.
     fn round_trips_known(&self) -> BTreeMap<String, Duration> {
@@ -99,18 +99,18 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     async fn reads_second_format(&self) -> AdapterResult<bool> {
         self.look(Consistency::Local, |registry| registry.format() >= Format::Second).await
     }
-    /// The bytes of a room's last snapshot, by a linearizable read.
+    /// Loads a room's latest encoded snapshot with a linearizable read.
     async fn snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>>;
     /// Not called by this crate; kept for source compatibility.
     #[doc(hidden)]
     async fn snapshot_bytes_of(&self, record: &RoomRegistration) -> AdapterResult<Option<Bytes>> {
         self.snapshot_bytes(&record.room_id).await
     }
-    /// The hub from which this handle's subscribers get their events.
+    /// The hub from which this adapter's subscribers get their events.
     fn hub(&self) -> &EventHub;
-    /// Sends an event to the subscribers of every handle.
+    /// Sends an event to the subscribers of every adapter.
     async fn broadcast(&self, event: DistributedEvent) -> AdapterResult<()>;
-    /// Sends an event to the subscribers of one node's handle.
+    /// Sends an event to the subscribers of one node's adapter.
     async fn deliver(&self, node: NodeId, event: DistributedEvent) -> AdapterResult<()>;
 }
 
@@ -129,10 +129,11 @@ impl Default for SnapshotTerms {
     }
 }
 
-/// Encodes a snapshot as JSON. The logins that fit go into a further field, which older releases ignore.
+/// Encodes a snapshot as JSON. Player logins are added in an extra field as far as `bytes_max` allows; older releases
+/// ignore that field.
 ///
 /// # Errors
-/// [`AdapterError::TooLarge`] if the JSON is longer than `bytes_max`; [`Rejection::Invalid`] if it could not be read again.
+/// [`AdapterError::TooLarge`] if the JSON is longer than `bytes_max`; [`Rejection::Invalid`] if decoding it would fail.
 pub(crate) fn encode_snapshot(snapshot: &RoomSnapshot, logins: &SavedLogins, bytes_max: usize) -> AdapterResult<Bytes> {
     let unwritable =
         |error: serde_json::Error| Rejection::Invalid(format!("the snapshot cannot be written as JSON: {error}"));
@@ -351,7 +352,7 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     }
 
     async fn reserve_seat(&self, mut request: SeatRequest) -> AdapterResult<SeatGrant> {
-        // An odd hash means that the held seat must not be adopted, which format 1 cannot express.
+        // An odd address hash forbids other joins to take over the held seat. Data format 1 does not support this flag.
         if !request.address_hash.is_multiple_of(2) && !self.reads_second_format().await? {
             request.address_hash = 0;
         }
@@ -394,8 +395,8 @@ impl<B: RegistryBackend> DistributedAdapter for B {
                 .is_some_and(|server| server.epoch == claim.claimant.epoch && server.status != ServerStatus::Offline);
             is_present && !registry.has_work_for(&claim.claimant.server_id, &claim.room_types)
         };
-        // Every server calls this each second, and mostly there is nothing to claim: that must not add to the log.
-        // If the local copy shows orphans already, asking the leader first would only delay their takeover.
+        // Read before proposing, to keep empty claims out of the log: every server calls this once a second. Skip the
+        // linearizable read if the local registry already shows orphans, since it would delay their takeover.
         if has_nothing_to_claim(self.view(Consistency::Local).await?)
             && has_nothing_to_claim(self.view(Consistency::Linearizable).await?)
         {

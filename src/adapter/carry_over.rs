@@ -17,7 +17,7 @@ use crate::{
     util::{crash_point::crash_point, gather::Gather},
 };
 
-/// How many rooms a carrier may own at a time.
+/// The maximum number of rooms that a [`Carrier`] owns at a time.
 const CARRIER_CAPACITY: u32 = 1_000_000;
 
 /// The result of [`carry_over`].
@@ -71,7 +71,8 @@ pub(crate) struct Carrier<'a> {
 }
 
 impl<'a> Carrier<'a> {
-    /// The `old_servers` describe the room types that no server of the new backend serves yet.
+    /// Registers the temporary server in the new backend. Room type settings come from the new backend's servers, with
+    /// `old_servers` as a fallback.
     pub(crate) async fn register(
         to: &'a dyn DistributedAdapter,
         server_id: &str,
@@ -125,7 +126,7 @@ impl<'a> Carrier<'a> {
         Ok(true)
     }
 
-    /// Removes a room that an interrupted carrier left without a snapshot.
+    /// Removes a partly copied room, which has no snapshot because the copy was interrupted.
     async fn remove_unfinished(&self, room: &RoomRegistration) -> AdapterResult<()> {
         match self.to.claim_room(RoomClaim { claimant: self.server.clone(), room: room.room_epoch() }).await {
             Ok(claimed) => self.to.unregister_room(&claimed.room_epoch(), "its copy was interrupted").await,

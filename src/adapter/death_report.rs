@@ -10,7 +10,7 @@ use crate::model::{DistributedEvent, EventKind, EventPayload, ServerEpoch, Serve
 /// The reason in the `server:offline` event after reports from two witnesses.
 pub(crate) const WITNESSED: &str = "two witnesses saw its process end";
 
-/// How many witnesses must agree.
+/// How many witnesses must report a server's exit before its registration is ended.
 #[cfg(any(feature = "quic", feature = "redis"))]
 pub(crate) const WITNESSES: usize = 2;
 

@@ -52,7 +52,7 @@ impl AdapterError {
         matches!(self, Self::Unavailable(_) | Self::Timeout(_))
     }
 
-    /// Whether a room could not be registered because its server has changed since the list of servers was read.
+    /// Whether room registration failed because the server was chosen from an outdated server list.
     pub(crate) fn is_server_unfit(&self) -> bool {
         matches!(
             self,

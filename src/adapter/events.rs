@@ -15,7 +15,8 @@ use crate::model::{DistributedEvent, EventKind, EventPayload, Revision};
 /// How many events are kept for slow subscribers.
 pub const EVENTS_KEPT: usize = 65_536;
 
-/// The memory for kept events in bytes, approximately; above it the oldest are dropped. A single event may be larger.
+/// Approximate size limit of the event buffer in bytes. Above the limit, the oldest events are dropped. A single event
+/// may exceed it.
 pub const EVENT_BYTES_KEPT: usize = 64 * 1024 * 1024;
 
 /// Which events a subscriber wants.
@@ -58,7 +59,7 @@ struct Ring {
     /// The sequence number of `entries[0]`.
     first: u64,
     entries: VecDeque<Entry>,
-    /// The newest registry revision that is no longer kept.
+    /// The highest revision whose event is missing from the buffer.
     forgotten: Revision,
     capacity: usize,
     /// The approximate memory of the entries.
@@ -130,7 +131,7 @@ impl Ring {
 #[derive(Debug, Clone)]
 pub struct EventHub {
     ring: Arc<Mutex<Ring>>,
-    /// The ring's end; `None` once closed.
+    /// Wakes subscribers with the sequence number of the next entry; `None` once the hub is closed.
     end: watch::Sender<Option<u64>>,
 }
 

@@ -27,13 +27,13 @@ impl LeaseTable {
         Self { length, leases: BTreeMap::new() }
     }
 
-    /// Leases that are granted or renewed from now on last for `length`.
+    /// Sets the length of all leases that are granted or renewed from now on.
     #[cfg(feature = "raft")]
     pub(crate) fn set_length(&mut self, length: Duration) {
         self.length = length;
     }
 
-    /// Grants or renews a lease. It never makes one shorter.
+    /// Grants or renews a lease, but never shortens it.
     pub(crate) fn renew(&mut self, server: &ServerEpoch, now: Duration, seen_ms: u64) {
         let until = now + self.length;
         let entry = self.leases.entry(server.clone()).or_insert(LeaseEntry { until, seen_ms });
@@ -47,8 +47,8 @@ impl LeaseTable {
         self.leases.values_mut().for_each(|entry| entry.until = entry.until.max(until));
     }
 
-    /// Updates the table to the registered servers. Servers that are not in it get one full lease; after a change of
-    /// leader these are all servers. Servers that are no longer registered are removed.
+    /// Synchronizes the table with the `registered` servers. Each new server gets a full lease, and unregistered
+    /// servers are removed. After a leader change, all servers count as new.
     pub(crate) fn watch(&mut self, registered: impl IntoIterator<Item = ServerEpoch>, now: Duration) {
         let until = now + self.length;
         let mut before = std::mem::take(&mut self.leases);
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn watch_drops_old_servers_without_renewing() {
+    fn watch_removes_old_registrations_and_does_not_extend_other_leases() {
         let mut table = LeaseTable::new(LENGTH);
         table.watch([server("a", 1), server("b", 2)], at(0));
         table.watch([server("b", 2), server("a", 3)], at(600));

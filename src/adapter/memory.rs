@@ -1,6 +1,6 @@
 //! The memory backend: the registry in this process's memory.
 //!
-//! For tests, development and games that need only one server. Several handles of one backend
+//! For tests, development and games that need only one server. Several adapters of one backend
 //! behave like several servers of a cluster. Nothing survives the process.
 
 use std::{
@@ -35,9 +35,9 @@ use crate::{
 pub struct MemoryOptions {
     /// How long a server counts as alive after its last heartbeat; 15 s by default, more than zero.
     pub server_ttl: Duration,
-    /// Whether a background task takes servers offline whose lease has ended; `true` by default.
+    /// Whether a background task marks servers as offline when their leases expire; `true` by default.
     pub enable_ttl_check: bool,
-    /// The longest time between two checks by that task; 5 s by default, more than zero.
+    /// The maximum interval between background checks for expired leases; 5 s by default, more than zero.
     pub ttl_check_interval: Duration,
     /// How large snapshots may be, and how long they are kept.
     pub snapshots: SnapshotTerms,
@@ -57,7 +57,7 @@ impl Default for MemoryOptions {
     }
 }
 
-/// One handle of a registry in memory.
+/// An adapter for an in-memory registry.
 #[derive(Debug)]
 pub struct MemoryAdapter {
     shared: Arc<Shared>,
@@ -93,7 +93,7 @@ impl Default for MemoryAdapter {
 }
 
 impl MemoryAdapter {
-    /// The first handle of a new, empty registry.
+    /// Creates an empty registry and returns its first adapter.
     pub fn new(options: MemoryOptions) -> Self {
         let inner = Inner {
             registry: Registry::newest(),
@@ -107,14 +107,14 @@ impl MemoryAdapter {
         Self::handle(Arc::new(shared))
     }
 
-    /// Another handle of the same registry, like that of another server in a cluster.
+    /// Creates another adapter for the same registry, to act as another server of the cluster.
     #[must_use]
     pub fn sibling(&self) -> Self {
         Self::handle(Arc::clone(&self.shared))
     }
 
-    /// Takes servers with expired leases offline, and processes all passed deadlines. The background task does this
-    /// automatically; call it if that task is disabled, or if a test sets the clock.
+    /// Takes servers with expired leases offline, and processes all deadlines that are due. A background task does this
+    /// automatically. Call this method if the task is disabled, or if a test sets the clock.
     pub fn expire(&self) {
         self.shared.expire();
     }
@@ -124,7 +124,7 @@ impl MemoryAdapter {
         let node_id = {
             let mut inner = shared.inner.lock();
             inner.handles += 1;
-            // The new hub has no events from before now.
+            // Mark all earlier events as missed, since the new hub cannot replay them.
             hub.lag(Revision { index: inner.registry.last_index(), ordinal: u32::MAX });
             let node_id = NodeId(inner.handles);
             inner.hubs.insert(node_id, hub.clone());
@@ -139,7 +139,7 @@ impl MemoryAdapter {
 }
 
 impl Shared {
-    /// The wall clock at the start plus the time since then, in milliseconds: it never jumps.
+    /// Returns a monotonic time in milliseconds: the wall-clock time at startup plus the elapsed time.
     fn now_ms(&self) -> u64 {
         self.started_wall_ms + millis(self.options.clock.boot().saturating_sub(self.started_boot))
     }
@@ -155,7 +155,7 @@ impl Shared {
         reply
     }
 
-    /// Processes all passed deadlines, then reads the registry.
+    /// Processes all deadlines that are due, then reads the registry.
     fn look<T>(&self, read: impl FnOnce(&Registry) -> T) -> T {
         let time_ms = self.now_ms();
         let mut inner = self.inner.lock();
@@ -202,8 +202,8 @@ impl Shared {
         }
     }
 
-    /// Renews every lease if the check runs later than `latest`, because the whole process was then suspended. Skipped
-    /// with a manual clock, which jumps.
+    /// Renews every lease if the current time is past `latest`, which means that the process was suspended. Does
+    /// nothing with a manual clock, where jumps are expected.
     fn forgive_pause(&self, latest: Duration) {
         let now = self.options.clock.boot();
         if now > latest && self.options.clock.manual_ms().is_none() {
@@ -236,7 +236,7 @@ impl Inner {
         }
     }
 
-    /// Updates the lease table to the registered servers.
+    /// Synchronizes the lease table with the registered servers.
     fn watch(&mut self, boot: Duration) {
         let alive = self.registry.servers().filter(|server| server.status != ServerStatus::Offline);
         let alive = alive.map(ServerRegistration::server_epoch);
@@ -392,7 +392,7 @@ mod tests {
     use crate::{adapter::DistributedAdapter, model::NewServer};
 
     #[tokio::test(start_paused = true)]
-    async fn lease_survives_suspend_but_not_silence() {
+    async fn lease_survives_process_suspension_but_expires_without_heartbeats() {
         let adapter = MemoryAdapter::new(MemoryOptions { clock: Clock::runtime(), ..MemoryOptions::default() });
         adapter.connect().await.expect("memory");
         let registration = NewServer::new(ServerId::new("s1").expect("a name"), "game.example", 3000);

@@ -2,7 +2,7 @@
 //!
 //! [`DistributedAdapter`] states what a backend does; the contract suite (module and
 //! feature `contract`) tests every implementation. Rooms, gateway and operations reach a backend only through the trait.
-//! They distinguish one case: on Redis the registry is in another process, so they read less and repair lost writes.
+//! Only Redis gets special treatment: its registry is in another process, so callers read less and repair lost writes.
 //!
 //! To wrap an adapter, see [`DistributedAdapter::forward_defaults_to`].
 
@@ -29,7 +29,7 @@ pub(crate) use backend::{decode_snapshot, decode_with_logins, encode_snapshot};
 #[cfg(feature = "cli")]
 pub(crate) use carry_over::Carrier;
 pub use carry_over::{CarriedOver, carry_over};
-// For tests; it may change with any release.
+// Exported only for tests; this type may change with any release.
 #[cfg(feature = "internals")]
 #[doc(hidden)]
 pub use death_report::DeathReport;
@@ -79,7 +79,7 @@ pub type AdapterResult<T> = Result<T, AdapterError>;
 /// How fresh a read must be.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Consistency {
-    /// The read sees every write that was acknowledged before it began, through any handle.
+    /// The read sees every write that was acknowledged before it began, through any adapter.
     #[default]
     Linearizable,
     /// The read may be out of date. On Raft it needs no quorum and no network. For lobby lists and metrics.
@@ -97,7 +97,7 @@ pub struct Totals {
     pub players: u64,
     /// Rooms owned by the server passed to [`DistributedAdapter::totals`].
     pub own_rooms: u64,
-    /// Players in the rooms of that server.
+    /// Players in the rooms of the server passed to [`DistributedAdapter::totals`].
     pub own_players: u64,
 }
 
@@ -113,7 +113,8 @@ pub struct HeldLock {
 /// A server's lease: how long it counts as alive after a heartbeat, and how often to send one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Lease {
-    /// The server itself acts as an owner only for 0.9 × this length after it sent the last heartbeat.
+    /// The lease duration. As a safety margin, a server stops acting as an owner after 90 % of this time, counted from
+    /// when it sent its last heartbeat.
     pub length: Duration,
     /// Time between heartbeats.
     pub renewal: Duration,
@@ -138,9 +139,10 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     fn name(&self) -> &'static str;
     /// The adapter that this one wraps; `None` by default.
     ///
-    /// A wrapper returns `Some(&self.inner)`. The provided methods that it does not override then use that adapter, so
-    /// the wrapper keeps sleep, saved logins, fast failover and the backend's other features. Snapshots and events still
-    /// go through the wrapper's own methods. The [guide](crate::guide::own_adapter#wrapping-an-adapter) lists the rules.
+    /// A wrapper should return `Some(&self.inner)`. The trait's default methods then forward to the inner adapter,
+    /// which preserves room sleep, saved logins, fast failover and the backend's other features. Snapshots and events
+    /// still go through the wrapper's own methods. The [guide](crate::guide::own_adapter#wrapping-an-adapter) lists the
+    /// rules.
     fn forward_defaults_to(&self) -> Option<&dyn DistributedAdapter> {
         None
     }
@@ -149,7 +151,8 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     fn round_trips(&self) -> BTreeMap<String, Duration> {
         self.forward_defaults_to().map(DistributedAdapter::round_trips).unwrap_or_default()
     }
-    /// Classifies this adapter itself, not one that it wraps. The prefix avoids clashes with users' method names.
+    /// Returns whether this adapter is built in or custom, ignoring any adapter that it wraps. The `roomraft_` prefix
+    /// avoids clashes with users' methods.
     #[doc(hidden)]
     fn roomraft_adapter_support(&self, _: Sealed) -> Support {
         Support::CustomAdapter
@@ -193,7 +196,8 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
         inner.has_orphans_for(claim).await
     }
 
-    /// Parks a room until it is woken. `Rejected(Invalid)` if a seat is taken, or the snapshot has another version.
+    /// Parks a room until it is woken. Fails with `Rejected(Invalid)` if a seat is taken, or if the stored snapshot's
+    /// version differs from `version`.
     #[doc(hidden)]
     async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
         let Some(inner) = self.forward_defaults_to() else {
@@ -225,11 +229,11 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     /// Renews a server's lease, counted from the start of the call. Returns the granted lease, which may differ from
     /// the configured one. `Rejected(ServerUnknown)` or `Fenced` if the registration has ended: register again.
     async fn heartbeat(&self, server: &ServerEpoch) -> AdapterResult<Lease>;
-    /// The lease length and renewal interval configured for this handle.
+    /// The lease length and renewal interval configured for this adapter.
     fn lease(&self) -> Lease;
     /// The servers that are online, in order of their ids.
     async fn servers(&self, consistency: Consistency) -> AdapterResult<Vec<ServerRegistration>>;
-    /// One server, in any status.
+    /// Looks up a server by id, whatever its status.
     async fn server(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>>;
     /// Changes a server. Idempotent.
     async fn update_server(&self, server: &ServerEpoch, update: ServerUpdate) -> AdapterResult<()>;
@@ -240,9 +244,10 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     async fn unregister_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()>;
     /// Changes a room. Idempotent.
     async fn update_room(&self, room: &RoomEpoch, update: RoomUpdate) -> AdapterResult<()>;
-    /// Parks a room that its owner could not restore, and keeps the reason with it. A server may try once for each of its
-    /// registrations; after three attempts only a newer release of the game may, until [`retry_room`](Self::retry_room).
-    /// `Rejected(SnapshotMissing)` if there is nothing to keep. Idempotent.
+    /// Parks a room that its owner could not restore, and records the reason. Each server may attempt the restore once
+    /// per registration. After three attempts, only a newer release of the game may claim the room, unless
+    /// [`retry_room`](Self::retry_room) is called. Fails with `Rejected(SnapshotMissing)` if the room has no snapshot.
+    /// Idempotent.
     async fn park_failed_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
         if let Some(inner) = self.forward_defaults_to() {
             return inner.park_failed_room(room, reason).await;
@@ -250,8 +255,9 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
         tracing::debug!(room = %room.room_id, reason, "this backend keeps no reason with a parked room");
         self.update_room(room, RoomUpdate { state: Some(RoomState::Parked), ..RoomUpdate::default() }).await
     }
-    /// Parks a room that fails again and again while it runs, and keeps the reason with it. Only a newer release of the game
-    /// may try again, until [`retry_room`](Self::retry_room). Otherwise as [`park_failed_room`](Self::park_failed_room).
+    /// Parks a running room that fails repeatedly, and records the reason. Only a newer release of the game may claim
+    /// the room, unless [`retry_room`](Self::retry_room) is called. In other respects this behaves like
+    /// [`park_failed_room`](Self::park_failed_room).
     async fn give_up_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
         if let Some(inner) = self.forward_defaults_to() {
             return inner.give_up_room(room, reason).await;
@@ -268,11 +274,11 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
             .map(drop)
             .ok_or_else(|| Rejection::RoomUnknown(room_id.clone()).into())
     }
-    /// One room.
+    /// Looks up a room by id.
     async fn room(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomRegistration>>;
     /// The rooms that match a filter, oldest first.
     async fn rooms(&self, query: &RoomQuery, consistency: Consistency) -> AdapterResult<Vec<RoomRegistration>>;
-    /// The joined and away players of a room, by a local read. Empty if there is no such room.
+    /// Lists a room's players, including those who are away, by a local read. Empty if the room does not exist.
     async fn players(&self, room_id: &RoomId) -> AdapterResult<Vec<PlayerId>>;
     /// Counts all rooms and players, and those of one server, by a local read. Used for metrics. The default reads all
     /// rooms; a backend that keeps counters should override it.
@@ -306,18 +312,19 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
 
     /// Finds or creates a room and takes one seat in it, in one step. Idempotent for the same seat id.
     async fn reserve_seat(&self, request: SeatRequest) -> AdapterResult<SeatGrant>;
-    /// Turns a held or away seat into a joined one. Idempotent. `Rejected(SeatUnknown)` if the seat has expired.
+    /// Changes a seat's state from held or away to joined. Idempotent. Fails with `Rejected(SeatUnknown)` if the seat
+    /// has expired.
     async fn confirm_seat(&self, confirmation: SeatConfirmation) -> AdapterResult<SeatGrant>;
-    /// Frees seats in rooms that the server owns, or makes them away for a while. Idempotent; seats that no longer
-    /// exist are skipped.
+    /// Frees seats in the server's rooms, or marks them as away so that their players can reconnect. Idempotent; seats
+    /// that no longer exist are skipped.
     async fn release_seats(&self, server: &ServerEpoch, releases: Vec<SeatRelease>) -> AdapterResult<()>;
     /// Makes the claimant the owner of a room, by compare-and-set of the room's epoch.
     async fn claim_room(&self, claim: RoomClaim) -> AdapterResult<RoomRegistration>;
-    /// Offers a room to another server, which may claim it until the offer ends. It ends at its deadline, when either
-    /// server goes offline, when the target drains, or when the owner claims its own room again. The owner keeps the
-    /// room until it is claimed. Idempotent.
+    /// Offers a room to another server, which may then claim it. The offer ends at its deadline, when either server
+    /// goes offline, when the target drains, or when the owner reclaims the room. The owner keeps the room until it is
+    /// claimed. Idempotent.
     async fn offer_room(&self, offer: RoomOffer) -> AdapterResult<()>;
-    /// The rooms that other servers offer to a server, oldest first.
+    /// Lists the rooms that are offered to the given server, oldest first.
     async fn offered_rooms(
         &self,
         server_id: &ServerId,
@@ -331,7 +338,7 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()>;
     /// The last saved snapshot of a room.
     async fn load_snapshot(&self, room_id: &RoomId) -> AdapterResult<Option<RoomSnapshot>>;
-    /// Saves a snapshot with as many of its players' logins as fit.
+    /// Saves a snapshot together with its players' logins. Logins that would exceed the size limit are omitted.
     #[doc(hidden)]
     async fn save_with_logins(&self, epoch: Epoch, snapshot: &RoomSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
         let backend = self.forward_defaults_to().map(innermost);
@@ -342,8 +349,8 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     #[doc(hidden)]
     async fn load_with_logins(&self, room_id: &RoomId) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
         let Some(snapshot) = self.load_snapshot(room_id).await? else { return Ok(None) };
-        // The logins need a second read, which bypasses the wrappers. They are keyed by seat, so they also fit if a newer
-        // snapshot was saved in between.
+        // Load the logins with a second read that bypasses the wrappers. Logins are keyed by seat, so they remain valid
+        // even if a newer snapshot was saved between the two reads.
         let stored = match self.forward_defaults_to().map(innermost) {
             Some(backend) if !snapshot.players.is_empty() => backend.load_with_logins(room_id).await?,
             _ => None,
@@ -364,8 +371,8 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     /// Subscribes to events from now on, or to those after `since`. If these are no longer kept, the stream begins
     /// with `Lagged`. Events from shortly before the call may arrive too. Dropping the stream unsubscribes.
     ///
-    /// On Redis, a filter that passes changes of rooms or players makes this handle receive all events of the fleet, until
-    /// a minute after the stream is dropped. In a large fleet, use such a filter in few programs.
+    /// On Redis, if the filter matches room or player changes, this adapter receives all events of the cluster until a
+    /// minute after the stream is dropped. In a large cluster, only a few processes should use such a filter.
     async fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> AdapterResult<EventStream>;
     /// Sends a message to a room on any server. The owner's subscribers get it as `room:message`, at most once, in
     /// order per sender. `Rejected(RoomUnknown)` if there is no such room, `Rejected(RoomOrphaned)` if it has no owner.
@@ -381,8 +388,8 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     async fn acquire_lock(&self, key: &str, ttl: Duration) -> AdapterResult<Option<LockToken>>;
     /// The current holder of a lock; `None` if the lock is free.
     async fn lock_holder(&self, key: &str, consistency: Consistency) -> AdapterResult<Option<HeldLock>>;
-    /// Releases a lock; `false` if this token no longer has it.
+    /// Releases a lock. Returns `false` if `token` no longer holds the lock.
     async fn release_lock(&self, key: &str, token: LockToken) -> AdapterResult<bool>;
-    /// Extends a lock until `ttl` from now; `false` if this token no longer has it.
+    /// Extends a lock until `ttl` from now. Returns `false` if `token` no longer holds the lock.
     async fn extend_lock(&self, key: &str, token: LockToken, ttl: Duration) -> AdapterResult<bool>;
 }

@@ -51,7 +51,7 @@ pub(super) fn seat(reply: Reply) -> AdapterResult<SeatGrant> {
     }
 }
 
-/// `None` if somebody else has the lock.
+/// Extracts the lock token from a reply; `None` if another caller holds the lock.
 pub(super) fn lock(reply: Reply) -> AdapterResult<Option<LockToken>> {
     match reply {
         Reply::Rejected(Rejection::LockHeld) => Ok(None),
@@ -62,7 +62,7 @@ pub(super) fn lock(reply: Reply) -> AdapterResult<Option<LockToken>> {
     }
 }
 
-/// `false` if the token no longer has the lock.
+/// Converts the reply to a lock release or extension; `false` if the token no longer holds the lock.
 pub(super) fn still_held(reply: Reply) -> AdapterResult<bool> {
     match reply {
         Reply::Rejected(Rejection::LockNotHeld) => Ok(false),

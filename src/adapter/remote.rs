@@ -1,7 +1,7 @@
 //! Cheaper reads for a backend whose registry is in another process.
 //!
-//! On memory and Raft each server has a copy of the registry, so all servers and all events cost no request. On Redis
-//! their cost grows with the fleet. The types here are not exported: only this crate implements and calls them.
+//! With the memory and Raft backends, listing all servers and receiving all events are local operations. On Redis,
+//! their cost grows with the number of servers. The types here are not exported: only this crate uses them.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,12 +22,13 @@ pub(crate) const HEARTBEAT_REQUEST: &str = "roomraft:heartbeat";
 /// The servers that are online, in order of their ids. Their `last_heartbeat` may be old.
 pub(crate) type ServerList = Arc<Vec<ServerRegistration>>;
 
-/// How old the counts in a list of servers may be.
+/// How up to date the room and player counts in a server list must be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Freshness {
     /// Served from a cache whose maximum age grows with the fleet.
     Cached,
-    /// Read after the call began. While the fleet has servers of an older release, only as fresh as a local read.
+    /// The counts are read after the call begins. If any server runs an older release, they are only as fresh as a
+    /// local read.
     Current,
 }
 
@@ -42,9 +43,9 @@ pub trait RemoteRegistry: Send + Sync {
     fn failed_requests(&self) -> u64;
     /// The seats of a room whose players count as connected.
     async fn joined_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<SeatId>>;
-    /// The servers for a router.
+    /// Lists the online servers from which the router chooses.
     async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList>;
-    /// One server's addresses and attributes, without its counts.
+    /// Reads a server's addresses and attributes, without its room and player counts.
     async fn server_record(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>>;
 }
 
@@ -54,8 +55,9 @@ pub(crate) async fn own_events(adapter: &dyn DistributedAdapter) -> AdapterResul
     adapter.subscribe(filter, None).await
 }
 
-/// The filter that selects [`RemoteRegistry::own_events`]. As an empty prefix it matches every kind, so a wrapper can
-/// apply it to a hub of its own. [`EventFilter::from_pattern`] never returns it.
+/// Returns the special filter that makes `subscribe` use [`RemoteRegistry::own_events`]. Anywhere else, such as in a
+/// wrapper's own [`EventHub`](super::EventHub), it matches every event. [`EventFilter::from_pattern`] never returns
+/// this filter.
 pub(crate) fn own_events_filter() -> EventFilter {
     EventFilter::Kind(EventKind::from_name("*"))
 }
@@ -77,7 +79,7 @@ pub(crate) async fn is_served(
     Ok(server_list(adapter, freshness).await?.iter().any(|server| server.room_types.contains_key(room_type)))
 }
 
-/// One server's addresses and attributes.
+/// Reads a server's addresses and attributes.
 #[cfg(feature = "gateway")]
 pub(crate) async fn server_record(
     adapter: &dyn DistributedAdapter,

@@ -1,4 +1,4 @@
-//! Finds out which of the hidden adapter methods work on an adapter.
+//! Detects whether an adapter supports the features behind the `#[doc(hidden)]` trait methods.
 
 use super::{DistributedAdapter, wrapping::innermost};
 
@@ -18,7 +18,7 @@ pub enum Support {
 }
 
 impl Support {
-    /// Classifies an adapter, looking through the wrappers that forward their defaults.
+    /// Classifies the innermost adapter, found by following `forward_defaults_to` through any wrappers.
     pub(crate) fn of(adapter: &dyn DistributedAdapter) -> Self {
         innermost(adapter).roomraft_adapter_support(Sealed)
     }

@@ -1,7 +1,8 @@
-//! Carries arguments from a wrapper to its backend that the public adapter methods have no parameter for.
+//! Passes extra arguments (a snapshot's logins, an event's recipient) through a wrapper to its backend.
 //!
-//! Most default methods call the wrapped adapter directly. Snapshots and events cannot, because a wrapper may transform
-//! them. They go through the wrapper's own `save_snapshot` and `publish`, and the backend looks up the rest here.
+//! Most default methods call the wrapped adapter directly. Snapshots and events must go through the wrapper's
+//! `save_snapshot` and `publish`, because the wrapper may transform them. These methods have no parameters for the
+//! extra arguments, so the backend looks them up here.
 
 use std::{cell::RefCell, collections::BTreeMap};
 
@@ -17,7 +18,8 @@ type SaveKey = (usize, RoomId, Epoch, u64);
 static PENDING_LOGINS: Mutex<BTreeMap<SaveKey, SavedLogins>> = Mutex::new(BTreeMap::new());
 
 tokio::task_local! {
-    /// If a wrapper publishes from another task, the event is broadcast, which reaches the recipient too.
+    /// The recipient of the event that this task is publishing. If a wrapper publishes from another task, the event is
+    /// broadcast instead, and so still reaches the recipient.
     static RECIPIENT: RefCell<Option<Recipient>>;
 }
 
@@ -80,7 +82,7 @@ fn save_key(backend: &dyn DistributedAdapter, epoch: Epoch, snapshot: &RoomSnaps
     (address(backend), snapshot.room_id.clone(), epoch, snapshot.version)
 }
 
-/// Tells the adapters of one process apart.
+/// Returns the adapter's memory address, which identifies it within this process.
 fn address(backend: &dyn DistributedAdapter) -> usize {
     std::ptr::from_ref(backend).addr()
 }

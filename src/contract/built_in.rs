@@ -78,7 +78,7 @@ pub(super) async fn logins_are_saved_with_their_snapshot(cluster: &Cluster) {
         assert_eq!((&loaded, &logins.on_seat(seat.seat_id)), (&saved, &login));
         assert_eq!(handle.load_snapshot(&room.room_id).await.unwrap(), Some(loaded));
     }
-    // A rejected save must not leave its logins to the next save of that version.
+    // The logins of a rejected save must not leak into the next save with the same version.
     let next = RoomSnapshot { version: 3, ..saved };
     let too_large = RoomSnapshot { state: "x".repeat(1024 * 1024).into(), ..next.clone() };
     owner.handle.save_with_logins(room.epoch, &too_large, &logins).await.unwrap_err();

@@ -1,4 +1,4 @@
-//! The one list of all cases, from which both the table for [`run`](super::run) and single tests are made.
+//! The list of all contract cases, used to generate both the table for [`run`](super::run) and the individual tests.
 
 use futures_util::future::LocalBoxFuture;
 

@@ -25,7 +25,7 @@ use crate::{
     registry::Rejection,
 };
 
-/// One handle of a backend.
+/// A shared adapter for the backend under test.
 pub(super) type Handle = Arc<dyn DistributedAdapter>;
 
 /// The token hash of every test player.
@@ -48,7 +48,7 @@ impl Cluster {
         Self { backend, next: AtomicUsize::new(0), run: rand::random() }
     }
 
-    /// Picks handles round-robin, so that consecutive calls seldom use the same one.
+    /// Picks adapters round-robin, so that consecutive calls seldom use the same one.
     pub(super) fn any(&self) -> &Handle {
         let turn = self.next.fetch_add(1, Ordering::Relaxed);
         &self.backend.handles[turn % self.backend.handles.len()]
@@ -66,7 +66,7 @@ impl Cluster {
         &self.backend.spare
     }
 
-    /// Stops every handle, so that nothing writes to a folder that is being removed.
+    /// Stops every adapter, so that nothing writes to a folder that is being removed.
     pub(super) async fn stop(&self) {
         let all = self.backend.handles.iter().chain([&self.backend.spare]);
         for stopped in join_all(all.map(|handle| handle.disconnect())).await {
@@ -84,7 +84,8 @@ impl Cluster {
         RoomType::new(self.name("type")).unwrap()
     }
 
-    /// A server on the next handle that serves one type, with rooms of two seats, and lives until it is dropped.
+    /// Starts a server on the next adapter. The server hosts two-seat rooms of `room_type`, and runs until it is
+    /// dropped.
     pub(super) async fn server(&self, room_type: &RoomType, capacity: u32) -> Server {
         self.server_with(room_type, capacity, |_| {}).await
     }
@@ -119,7 +120,7 @@ impl Cluster {
     }
 }
 
-/// A server whose heartbeats go on until it crashes or is dropped.
+/// A test server that sends heartbeats until it crashes or is dropped.
 pub(super) struct Server {
     pub(super) handle: Handle,
     pub(super) registered: NewServer,
@@ -204,7 +205,7 @@ pub(super) fn new_room(room_type: &RoomType) -> NewRoom {
     }
 }
 
-/// Any room of a type, or a new one on one of these servers.
+/// Builds a join target that accepts any open room of the type, or creates a room on one of the `candidates`.
 pub(super) fn any_room(room_type: &RoomType, candidates: &[&Server]) -> SeatTarget {
     SeatTarget::Type {
         room_type: room_type.clone(),

@@ -1,4 +1,4 @@
-//! Rooms that no server could restore, and players who reserve and never come.
+//! Contract cases for rooms that cannot be restored, and for reserved seats that are never used.
 
 use super::cluster::{Cluster, Server, rejection, snapshot};
 use crate::{
@@ -11,7 +11,7 @@ async fn claim_orphans(claimant: &Server, room_type: &RoomType) -> Vec<RoomRegis
     claimant.handle.claim_orphans(claim).await.unwrap()
 }
 
-/// A saved room of a dead server, claimed by another one that cannot restore it.
+/// Creates a room that is parked after a failed restore. Returns the room and the server that reported the failure.
 async fn failed(cluster: &Cluster, room_type: &RoomType) -> (RoomRegistration, Server) {
     let (old, new) = (cluster.server(room_type, 7).await, cluster.server(room_type, 7).await);
     let room = old.room(room_type).await;

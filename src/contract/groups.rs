@@ -14,11 +14,11 @@ use crate::{
     },
 };
 
-/// Two servers on handles of their own that serve one type, with four seats in each room.
+/// Two servers, each with its own adapter. Both host four-seat rooms of the same type.
 struct Pair {
     room_type: RoomType,
     managers: [DistributedRoomManager; 2],
-    /// The players' ends of their connections, which must not close.
+    /// The players' send queues, kept here so that their connections stay open.
     queues: Vec<SendQueue>,
 }
 

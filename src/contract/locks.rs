@@ -1,4 +1,4 @@
-//! Locks, each with a token that only grows.
+//! Contract cases for locks and their increasing tokens.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{adapter::Consistency, model::LockToken, registry::Rejection};
 
-/// Far longer than any test.
+/// A lock TTL that never expires during a test.
 const LONG: std::time::Duration = std::time::Duration::from_mins(10);
 
 async fn take(cluster: &Cluster, key: &str, ttl: std::time::Duration) -> LockToken {
@@ -55,7 +55,7 @@ pub(super) async fn an_extended_lock_is_held_longer(cluster: &Cluster) {
     let (key, probe) = (cluster.name("lock"), cluster.name("lock"));
     let token = take(cluster, &key, ms(2000)).await;
     assert!(cluster.any().extend_lock(&key, token, LONG).await.unwrap());
-    // The probe has the lock's original TTL. Once the probe has expired, the extended lock must still be held.
+    // Use a second lock with the original TTL as a timer. When it expires, the extended lock must still be held.
     take(cluster, &probe, ms(2000)).await;
     until_free(cluster, &probe).await;
     assert_eq!(cluster.any().acquire_lock(&key, LONG).await.unwrap(), None);

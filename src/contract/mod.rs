@@ -19,7 +19,7 @@
 //!
 //! [`contract_tests!`](crate::contract_tests) makes a test of each case instead. `examples/own_adapter.rs` has a whole adapter.
 //!
-//! Cases spread their calls over all handles, and use names of their own. Later releases may add cases.
+//! Each case spreads its calls over all adapters, and uses unique names. Later releases may add cases.
 //!
 //! The cases in `built_in`, such as those of sleep, run only on the built-in adapters and on wrappers that
 //! [forward](DistributedAdapter::forward_defaults_to) to them. For other adapters they print `skipped`.
@@ -76,13 +76,13 @@ pub struct Backend {
 }
 
 impl Backend {
-    /// `handles` are adapters of one registry, as different servers would have them; the suite connects and disconnects them.
-    /// `spare` is one more, which is not connected yet.
+    /// Creates a test backend. `handles` are adapters that share one registry, one per simulated server; the suite
+    /// connects and disconnects them. `spare` is an additional adapter that is not connected yet.
     ///
-    /// Cases wait for leases to end, so choose about 2 s. Leave the limits of snapshots at their defaults.
+    /// Configure a lease of about 2 s, because cases wait for leases to expire. Keep the default snapshot limits.
     ///
     /// # Panics
-    /// If there is no handle, `spare` is connected, or the lease is longer than 15 s.
+    /// If `handles` is empty, `spare` is connected, or the lease is longer than 15 s.
     pub fn new<A: DistributedAdapter>(handles: impl IntoIterator<Item = A>, spare: A) -> Self {
         let handles: Vec<_> = handles.into_iter().map(|handle| Arc::new(handle) as Handle).collect();
         let lease = handles.first().expect("a backend needs at least one handle").lease().length;
@@ -102,7 +102,8 @@ impl Backend {
         self
     }
 
-    /// Runs every case, whatever the adapter supports. For this crate's tests; it may change with any release.
+    /// Disables skipping of cases that the adapter does not support. Only for this crate's tests; this method may
+    /// change with any release.
     #[cfg(feature = "internals")]
     #[doc(hidden)]
     pub fn without_skips(self) -> Self {
@@ -157,7 +158,7 @@ pub async fn run_case(name: &str, backend: Backend) {
             );
             return cluster.stop().await;
         }
-        // The handles of a failed case must not go on working beside the next one.
+        // Catch a panic so that the adapters are always stopped before the next case starts.
         let outcome = AssertUnwindSafe(case(&cluster)).catch_unwind().await;
         cluster.stop().await;
         outcome.unwrap_or_else(|panic| resume_unwind(panic));

@@ -18,7 +18,7 @@ fn claim(claimant: &Server, room: &RoomEpoch) -> RoomClaim {
     RoomClaim { claimant: claimant.epoch.clone(), room: room.clone() }
 }
 
-/// A source with a saved room, and a target.
+/// Starts a source and a target server, and creates a saved room on the source.
 async fn two_servers(cluster: &Cluster) -> (Server, Server, RoomRegistration) {
     let room_type = cluster.room_type();
     let (source, target) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);

@@ -1,4 +1,4 @@
-//! Ownership is lost, claimed and fenced.
+//! Contract cases for losing and claiming rooms, and for fencing former owners.
 
 use super::cluster::{Cluster, Server, TOKEN, by_id, is_fenced, next_event, rejection, snapshot};
 use crate::{

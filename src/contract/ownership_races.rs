@@ -1,4 +1,4 @@
-//! Many servers claim at once.
+//! Contract cases in which many servers claim rooms concurrently.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -10,7 +10,7 @@ use super::{
 };
 use crate::model::{OrphanClaim, RoomId, RoomRegistration, RoomType, ServerId};
 
-/// Rooms with snapshots whose server has crashed.
+/// Creates `count` saved rooms, then crashes their server.
 async fn orphans(cluster: &Cluster, room_type: &RoomType, count: u32) -> Vec<RoomRegistration> {
     let lost = cluster.server(room_type, count).await;
     let mut rooms = Vec::new();

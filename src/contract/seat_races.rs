@@ -1,4 +1,4 @@
-//! Many players at once.
+//! Contract cases in which many players join concurrently.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -11,7 +11,7 @@ use crate::{
     registry::Rejection,
 };
 
-/// One server per handle.
+/// Starts one server on each adapter.
 async fn servers(cluster: &Cluster, room_type: &RoomType, capacity: u32, seats: u32) -> Vec<Server> {
     let mut servers = Vec::new();
     for _ in cluster.handles() {

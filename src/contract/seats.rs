@@ -20,7 +20,7 @@ fn release(grant: &SeatGrant, away_ms: u64) -> Vec<SeatRelease> {
     vec![SeatRelease { room_id: grant.room.room_id.clone(), seat_id: grant.seat.seat_id, away_ms }]
 }
 
-/// Seats taken and players in a room.
+/// Returns the seat count and the player count of the granted room.
 async fn counts(cluster: &Cluster, grant: &SeatGrant) -> (u32, u32) {
     let room = cluster.present(&grant.room).await;
     (room.seat_count, room.player_count)
@@ -246,7 +246,7 @@ pub(super) async fn a_lost_reservation_is_taken_up_by_its_origin(cluster: &Clust
     let address_hash = (rand::random::<u64>() | 1) << 1;
     let redirected = a.handle.reserve_seat(from(&a, any_room(&room_type, &[&b]), address_hash)).await.unwrap();
     b.join(by_id(&redirected.room)).await.unwrap();
-    // The room is full and b has no capacity left, so a join can succeed only by adopting the held seat.
+    // The room is full and server `b` has no capacity left, so a join can succeed only by taking over the held seat.
     let stranger = b.handle.reserve_seat(from(&b, any_room(&room_type, &[&b]), address_hash ^ 2)).await;
     assert!(matches!(rejection(stranger), Rejection::NoCapacity(_)));
     let adopted = b.handle.reserve_seat(from(&b, any_room(&room_type, &[&b]), address_hash)).await.unwrap();
@@ -265,12 +265,13 @@ pub(super) async fn the_nearest_room_is_joined_or_made(cluster: &Cluster) {
         tiers: tiers.iter().map(|tier| tier.iter().map(|server| server.id().clone()).collect()).collect(),
         options: String::new(),
     };
-    // A new room in a near tier is preferred to an open room in a far one, even the caller's own.
+    // Creating a room on a near server is preferred to joining an open room on a far server, even if the far server is
+    // the caller.
     let distant = far.room(&room_type).await;
     let first = far.join(nearest(&[&[&near], &[&next], &[&far]])).await.unwrap();
     assert_eq!((first.created, first.room.server_id.as_ref()), (true, Some(near.id())));
     assert_eq!(first.seat.state, SeatState::Held);
-    // In one tier an open room comes before a new one, whichever server has it.
+    // Among equally near servers, joining an open room is preferred to creating one.
     let second = far.join(nearest(&[&[&next, &near], &[&far]])).await.unwrap();
     assert_eq!((second.created, &second.room.room_id), (false, &first.room.room_id));
     // The first tier is full, so the next one is used.

@@ -1,4 +1,4 @@
-//! Servers register, live, drain and die.
+//! Contract cases for server registration, heartbeats, draining and expiry.
 
 use std::sync::Arc;
 
@@ -89,8 +89,8 @@ pub(super) async fn a_crash_is_detected_and_announced_once(cluster: &Cluster) {
     let orphan = cluster.present(&room).await;
     assert_eq!((orphan.state, orphan.server_id), (RoomState::Orphaned, None));
     assert_eq!(cluster.any().find_available_room(&room_type).await.unwrap(), None);
-    // Register again to mark the end of the events; exactly one offline event must precede it. The online event from
-    // before the crash may arrive late.
+    // Register again, so that the new online event marks where to stop reading. Exactly one offline event must precede
+    // that marker. The online event from before the crash may arrive late.
     let again = Server::start(server.handle.clone(), server.registered.clone()).await;
     let mut offline = 0;
     loop {
@@ -150,14 +150,14 @@ pub(super) async fn counts_follow_the_seats(cluster: &Cluster) {
     for handle in cluster.handles() {
         let seen = handle.server(owner.id()).await.unwrap().expect("it is registered");
         assert_eq!((seen.room_count, seen.player_count, seen.seat_count), (1, 1, 2));
-        // `totals` is a local read; the read above has brought the handle up to date.
+        // `totals` is a local read; the read above has brought the adapter up to date.
         let totals = handle.totals(owner.id()).await.unwrap();
         assert_eq!((totals.own_rooms, totals.own_players), (1, 1));
         assert!(totals.rooms >= 1 && totals.players >= 1, "{totals:?}");
     }
 }
 
-/// Routing uses a local read of the servers. If that lacked the server itself, its first players would be turned away.
+/// A started server must appear in its own local server list, or routing would reject its first players.
 pub(super) async fn a_server_that_lets_players_in_knows_itself(cluster: &Cluster) {
     for handle in cluster.handles() {
         // Fill the backend's cache of servers, if it has one.

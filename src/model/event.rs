@@ -207,7 +207,7 @@ impl DistributedEvent {
     }
 }
 
-/// JSON that is not an event.
+/// The error returned when JSON does not describe a valid event.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("not an event: {0}")]
 pub struct InvalidEvent(String);
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn event_kinds_round_trip_through_names() {
+    fn event_kind_is_parsed_back_from_its_name() {
         for (kind, name) in &NAMES {
             assert_eq!(EventKind::from_name(name), *kind);
             assert_eq!(kind.name(), *name);

@@ -32,13 +32,13 @@ pub(super) struct Entry {
     server_id: Option<ServerId>,
     /// The room of the last merged event.
     room_id: Option<RoomId>,
-    /// The reason, or where a room went.
+    /// The event's reason, or the source and target servers of a room that moved.
     detail: String,
     /// The number of merged events.
     count: u64,
 }
 
-/// The newest entries.
+/// A bounded log of recent cluster events.
 #[derive(Debug, Default)]
 pub(super) struct Journal(Mutex<VecDeque<Entry>>);
 
@@ -111,7 +111,7 @@ fn entry(event: &DistributedEvent) -> Option<Entry> {
             let from = from_server.as_ref().map(|from| format!("from {from} ")).unwrap_or_default();
             ("room:migrated", format!("{from}to {to_server}"))
         }
-        // The registry gives a reason with this event only for a room that could not be restored.
+        // `RoomUpdated` carries a reason only if the room could not be restored.
         (EventKind::RoomUpdated, EventPayload::Reason(reason)) => ("room:failed", reason.clone()),
         (EventKind::RoomUpdated, EventPayload::Json(change)) => ("room:failed", change["reason"].as_str()?.to_owned()),
         _ => return None,
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn journal_merges_moves_and_evicts_old_entries() {
+    fn journal_merges_migration_events_and_evicts_old_entries() {
         let journal = Journal::default();
         for (room, at) in [("a", 1_000), ("b", 1_100), ("c", 9_000)] {
             journal.note(moved(room, at));

@@ -42,7 +42,7 @@ const COUNTERS: [(&str, &str); 19] = [
     ("roomraft_ops_refused_total", "Requests to the ops listener that were refused"),
 ];
 
-/// The counters that appear with their first event.
+/// Counters that are exported only after their first increment.
 const OTHER_COUNTERS: [(&str, &str); 6] = [
     ("roomraft_gateway_errors_total", "Refused calls of players, by their code"),
     ("roomraft_gateway_packets_dropped_total", "Packets of players that were dropped, and why"),
@@ -162,7 +162,7 @@ async fn refresh_sleeping(state: &OpsState) {
     }
 }
 
-/// If the registry cannot be read, the counts keep their old values.
+/// Updates the server, room and player gauges. They keep their old values if the registry cannot be read.
 async fn refresh_counts(state: &OpsState) {
     let (adapter, server_id) = (state.manager.adapter().as_ref(), &state.manager.options().server_id);
     let read = try_join(server_list(adapter, Freshness::Cached), adapter.totals(server_id));

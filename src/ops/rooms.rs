@@ -27,9 +27,9 @@ const LIVE_STATE_MAX: Duration = Duration::from_secs(1);
 pub(super) struct RoomsQuery {
     r#type: Option<RoomType>,
     server: Option<ServerId>,
-    /// Only rooms with this text in their ids or keys.
+    /// Filters for rooms whose id or key contains this text.
     search: Option<String>,
-    /// Only rooms that sleep, or only the others.
+    /// Filters for sleeping rooms if `true`, and excludes them if `false`.
     asleep: Option<bool>,
     limit: Option<usize>,
     offset: Option<usize>,
@@ -80,7 +80,7 @@ pub(super) struct IdQuery {
     id: String,
 }
 
-/// `GET /room?id=ID`, for ids that a proxy would change in a path.
+/// Handles `GET /room?id=ID`. This form exists because proxies may rewrite some ids in a URL path.
 pub(super) async fn room_by_query(state: State<OpsState>, query: Result<Query<IdQuery>, QueryRejection>) -> Response {
     match query {
         Ok(Query(IdQuery { id })) => room(state, Path(id)).await,
@@ -103,7 +103,7 @@ pub(super) async fn room(State(state): State<OpsState>, Path(name): Path<String>
         Ok((room, players)) => {
             let figures = stats_of(&state, &room_id);
             let mut body = json!({ "room": room, "players": players, "runsHere": figures.is_some(), "stats": figures });
-            // Reads need no token, so only a development server may expose state that is hidden from players.
+            // This endpoint needs no token, so only a development server may expose state that is hidden from players.
             if state.manager.is_dev() && figures.is_some() {
                 body["live"] = live_state(&state, &room_id).await;
             }
@@ -113,7 +113,7 @@ pub(super) async fn room(State(state): State<OpsState>, Path(name): Path<String>
     }
 }
 
-/// `{"state": …}` or `{"error": …}`.
+/// Fetches a running room's state as `{"state": …}`, or returns `{"error": …}`.
 async fn live_state(state: &OpsState, room_id: &RoomId) -> Value {
     match timeout(LIVE_STATE_MAX, state.manager.live_state(room_id)).await {
         Ok(Ok(live)) => json!({ "state": live }),
@@ -122,7 +122,7 @@ async fn live_state(state: &OpsState, room_id: &RoomId) -> Value {
     }
 }
 
-/// `None` unless the room runs on this server.
+/// Returns a room's statistics as JSON; `None` unless the room runs on this server.
 fn stats_of(state: &OpsState, room_id: &RoomId) -> Option<Value> {
     state.manager.room(room_id).map(|room| json!(*room.core().stats.lock()))
 }

@@ -1,7 +1,7 @@
 //! The Raft backend's adapter: the registry in a Raft cluster that the game servers form themselves.
 //!
-//! Each handle runs one node of the cluster. Connecting starts the node and waits until it is a member;
-//! disconnecting stops it cleanly. Every handle takes every call, whichever node leads.
+//! Each adapter runs one node of the cluster. Connecting starts the node and waits until it is a member; disconnecting
+//! stops it cleanly. Any adapter accepts any call, whether or not its node is the leader.
 
 use std::{collections::BTreeMap, io, time::Duration};
 
@@ -50,14 +50,14 @@ pub struct RaftOptions {
 }
 
 impl RaftOptions {
-    /// The defaults for a node.
+    /// Creates default options for the given node configuration.
     pub fn new(node: RaftConfig) -> Self {
         let snapshot_ttl = SnapshotTerms::default().ttl;
         Self { node, snapshot_ttl, call_max: Duration::from_secs(5), clock: Clock::system() }
     }
 }
 
-/// One node of a Raft cluster, as a backend.
+/// An adapter that runs one node of a Raft cluster.
 #[derive(Debug)]
 pub struct RaftAdapter {
     options: RaftOptions,
@@ -65,16 +65,16 @@ pub struct RaftAdapter {
     format_max: Format,
     hub: EventHub,
     calls: RwLock<Option<RaftCalls>>,
-    /// The node, from its start to its stop.
+    /// The running node; `None` before it starts and after it stops.
     node: watch::Sender<Option<RaftNode>>,
     /// Held while the node is started or stopped.
     changing: Mutex<()>,
-    /// Cancels a start that still looks for the cluster: the search has no time limit.
+    /// Cancels a startup that is still searching for the cluster, since the search has no timeout.
     starting: RwLock<Option<CancellationToken>>,
 }
 
 impl RaftAdapter {
-    /// A handle that is not connected yet.
+    /// Creates an adapter without connecting it.
     pub fn new(options: RaftOptions) -> Self {
         let (calls, starting) = (RwLock::new(None), RwLock::new(None));
         let (node, changing) = (watch::Sender::new(None), Mutex::new(()));
@@ -95,19 +95,19 @@ impl RaftAdapter {
         Self { fixed, ..self }
     }
 
-    /// Names the settings that are too short for the network, if there are any.
+    /// Returns a warning if any configured timeouts are too short for the network's latency.
     #[cfg(feature = "cli")]
     pub(crate) fn timing_warning(&self) -> Option<String> {
         self.running()?.timing().warning()
     }
 
-    /// The cluster as this node sees it; `None` unless the handle is connected or connects.
+    /// Returns this node's view of the cluster; `None` unless the adapter is connected or connecting.
     pub fn status(&self) -> Option<RaftStatus> {
         self.running().map(|node| node.status())
     }
 
     /// Removes this node from its cluster permanently, even if it is the leader. Its data directory cannot be used
-    /// afterwards; disconnect the handle.
+    /// afterwards; disconnect the adapter.
     ///
     /// # Errors
     /// A human-readable reason why the node is still a member. If no quorum answers within ten seconds, the outcome is
@@ -131,7 +131,7 @@ impl RaftAdapter {
     }
 
     /// Waits for a fatal error of the node, such as a disk failure, and returns the reason. The process should then
-    /// exit. Stays pending while the node works or the handle is not connected.
+    /// exit. Stays pending while the node works or the adapter is not connected.
     pub async fn failed(&self) -> String {
         let mut node = self.node.subscribe();
         let running = node.wait_for(Option::is_some).await.ok().and_then(|node| node.clone());
@@ -141,7 +141,7 @@ impl RaftAdapter {
         }
     }
 
-    /// The node, for the tests of consensus.
+    /// Returns the running node, for use in consensus tests.
     #[cfg(feature = "internals")]
     #[doc(hidden)]
     pub fn node(&self) -> Option<RaftNode> {
@@ -156,7 +156,7 @@ impl RaftAdapter {
         self.calls.read().clone().ok_or(AdapterError::Disconnected)
     }
 
-    /// Starts the node. If its data directory proves to be outdated, a second start makes it a new member.
+    /// Starts the node. If its data directory turns out to be outdated, restarts the node as a new member.
     async fn start(&self, cancel: &CancellationToken) -> AdapterResult<RaftCalls> {
         let started = self.start_once(cancel).await;
         let is_outdated = self.running().and_then(|node| node.gate().rejection()).is_some_and(|cause| !cause.is_copy());

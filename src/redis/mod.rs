@@ -2,9 +2,9 @@
 //!
 //! This process holds no registry: scripts inside Redis apply the registry's rules. Each script changes one *shard*,
 //! which has the rooms of one type or a part of them (`{type#k}`). A script runs atomically: nothing changes between
-//! its checks and its writes, and no handle sees a half-written room. All keys of a shard are in one slot of a cluster.
-//! A change of several slots, such as the end of a server, is done in steps that any handle can finish (`fleet::pending`).
-//! Each call may be repeated after a lost reply without doing its work twice.
+//! its checks and its writes, and no adapter sees a half-written room. All keys of a shard are in one slot of a
+//! cluster. A change of several slots, such as the end of a server, is done in steps that any adapter can finish
+//! (`fleet::pending`). Each call may be repeated after a lost reply without doing its work twice.
 //!
 //! ```text
 //! {servers}   records of servers, leases,          {name:…}  a room id that a server chose -> its shard
@@ -77,24 +77,24 @@ use crate::{
 /// The longest time between two heartbeats.
 const RENEWAL_MAX: Duration = Duration::from_secs(5);
 
-/// One handle of a registry in Redis. After `connect` it reconnects by itself when a connection is lost.
+/// An adapter for a registry stored in Redis. After `connect`, it reconnects automatically when a connection is lost.
 #[derive(Debug)]
 pub struct RedisAdapter {
     core: Arc<Core>,
     session: tokio::sync::Mutex<Option<Arc<Session>>>,
 }
 
-/// The subscriptions and background tasks of a connected handle.
+/// The subscriptions and background tasks of a connected adapter.
 #[derive(Debug)]
 struct Session {
     bus: Bus,
-    /// Only on a Redis Cluster.
+    /// The subscriptions to sharded channels; `None` unless the backend is a Redis Cluster.
     shard_bus: Option<ShardBus>,
     _tasks: [AbortOnDropHandle<()>; 2],
 }
 
 impl RedisAdapter {
-    /// A handle that is not connected yet.
+    /// Creates an adapter without connecting it.
     pub fn new(options: RedisOptions) -> Self {
         Self { core: Arc::new(Core::new(options)), session: tokio::sync::Mutex::new(None) }
     }
@@ -104,7 +104,7 @@ impl RedisAdapter {
     }
 
     async fn open_session(&self) -> AdapterResult<Session> {
-        // Only a warning, since a program may never need the command.
+        // A missing permission is only a warning, since the application may never use the forbidden Redis command.
         let missing = missing_permissions(&self.core).await.inspect(|problem| tracing::warn!("{problem}"));
         self.check_shard_count().await.map_err(|error| match (error, missing) {
             (AdapterError::Startup(problem), Some(missing)) => AdapterError::Startup(format!("{missing}; {problem}")),
@@ -119,7 +119,7 @@ impl RedisAdapter {
         })
     }
 
-    /// Records the room types of a local server, and subscribes to this node's sharded channels for them.
+    /// Records a local server's room types, and subscribes to this node's sharded channels for those types.
     async fn listen_to(&self, room_types: &BTreeMap<RoomType, RoomTypeSpec>) -> AdapterResult<()> {
         self.core.named_types.lock().extend(room_types.keys().filter(|room_type| room_type.is_named()).cloned());
         if let Some(shard_bus) = &self.session().await?.shard_bus {
@@ -129,7 +129,7 @@ impl RedisAdapter {
         Ok(())
     }
 
-    /// Fails unless this handle has the registry's number of shards; the first handle sets that number.
+    /// Checks that the configured shard count matches the one stored in Redis. The first adapter to connect stores it.
     async fn check_shard_count(&self) -> AdapterResult<()> {
         let own = self.core.options.shards;
         let call = arguments!({ "op": "agree", "shards_per_type": own.to_string() });

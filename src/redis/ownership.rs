@@ -30,7 +30,7 @@ use crate::{
 enum Standing {
     Orphaned,
     Parked,
-    /// Only a newer release may claim the room, so it is not part of any server's fair share.
+    /// The room has failed. Only a newer release may claim it, so it is not part of any server's fair share.
     Failed,
 }
 
@@ -40,14 +40,15 @@ const STANDINGS: [Standing; 3] = [Standing::Orphaned, Standing::Parked, Standing
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct OwnerlessRoom {
     standing: Standing,
-    /// When the room lost its owner, in milliseconds. For a failed room, the newest release that has failed.
+    /// Sort key: the time in milliseconds at which the room lost its owner. For a failed room, the key is instead the
+    /// newest game release on which it failed.
     rank: u64,
-    /// The room's number in 16 digits, then its id.
+    /// The room's entry in the Redis sorted set: its 16-digit number followed by its id.
     member: String,
     shard: ShardName,
 }
 
-/// The rooms without owners in some shards.
+/// The result of scanning shards for ownerless rooms.
 #[derive(Debug, Default)]
 struct Ownerless {
     now_ms: u64,
@@ -114,7 +115,7 @@ impl Core {
         Ok(Vec::new())
     }
 
-    /// `None` if other servers were first to claim all the rooms that were chosen.
+    /// Makes one attempt to claim ownerless rooms. Returns `None` if other servers claimed all the chosen rooms first.
     async fn claim_once(&self, claim: &OrphanClaim) -> AdapterResult<Option<Vec<RoomRegistration>>> {
         let is_large = self.census().is_large();
         let ownerless = self.ownerless(claim, if is_large { 1 } else { CLAIMED_ROOMS_MAX }).await?;
@@ -132,7 +133,7 @@ impl Core {
     pub(super) async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
         let served = claim.room_types.iter().flat_map(|room_type| ShardName::of_type(room_type, self.options.shards));
         let mut shards: Vec<ShardName> = served.filter(|shard| self.due_shards.lock().remove(shard)).collect();
-        // Shuffle, so that many due rooms in one shard do not starve the others.
+        // Shuffle, so that a shard with many rooms to wake does not starve the other shards.
         shards.shuffle(&mut rand::rng());
         let mut taken = Vec::new();
         for shard in shards {
@@ -145,7 +146,8 @@ impl Core {
         Ok(taken)
     }
 
-    /// For large fleets: each shard decides the share by its own counts, so that no claimant reads all servers.
+    /// Claims rooms in a large cluster. Each shard computes the claimant's fair share from its own counts, which avoids
+    /// reading every server's record.
     async fn claim_shares(&self, ownerless: &Ownerless, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
         let shards: BTreeSet<&ShardName> = ownerless.waiting.iter().map(|room| &room.shard).gather();
         let limit = usize::try_from(claim.limit).unwrap_or(usize::MAX).min(CLAIMED_ROOMS_MAX);
@@ -157,7 +159,7 @@ impl Core {
         Ok(taken)
     }
 
-    /// `None` if the shard does not answer.
+    /// Runs the claim script on one shard and returns the claimed rooms; `None` if that shard fails.
     async fn claim_in(
         &self,
         shard: &ShardName,
@@ -178,7 +180,7 @@ impl Core {
         }
     }
 
-    /// Chooses the claimant's rooms by the registry's rule, and claims these.
+    /// Claims the claimant's fair share of `ownerless`, chosen by the same rule as on the other backends.
     async fn claim_from(
         &self,
         ownerless: &Ownerless,
@@ -258,8 +260,8 @@ fn is_registered_as(server: &ServerView, named: &ServerEpoch) -> bool {
     server.registration.server_id == named.server_id && server.registration.epoch == named.epoch
 }
 
-/// How many ownerless rooms the claimant may have, so that all servers that can take some get about the same number of
-/// rooms.
+/// Computes how many ownerless rooms the claimant may take. The goal is about the same number of rooms on every
+/// eligible server.
 fn fair_share(servers: &[ServerView], claimant: &ServerView, room_types: &[RoomType], ownerless: usize) -> usize {
     let claimant_id: &ServerId = &claimant.registration.server_id;
     let is_suited = |server: &&ServerView| {
@@ -276,7 +278,7 @@ fn fair_share(servers: &[ServerView], claimant: &ServerView, room_types: &[RoomT
     rooms.div_ceil(count.max(1)).saturating_sub(claimant.registration.room_count as usize)
 }
 
-/// Chooses the claimant's share, and beyond it failed rooms and rooms that nobody claimed within [`SHARE_MS`].
+/// Chooses the rooms to claim: the fair share, plus any failed rooms and any rooms left unclaimed for [`SHARE_MS`].
 fn choose(ownerless: &Ownerless, limit: usize, share: usize) -> Vec<&OwnerlessRoom> {
     let mut chosen: Vec<&OwnerlessRoom> = Vec::new();
     for standing in STANDINGS {

@@ -14,7 +14,7 @@ use crate::{
 /// How many rooms one script call reads at most.
 const CHUNK: usize = 500;
 
-/// A room with the number that rooms are ordered by.
+/// A room's sort key and its record.
 type Numbered = (u64, RoomRegistration);
 
 impl Core {
@@ -38,7 +38,7 @@ impl Core {
         Ok(names.into_iter().filter_map(|name| PlayerId::new(name).ok()).collect())
     }
 
-    /// `state`: `h` for held or `j` for joined.
+    /// Lists a room's seats in the given `state`: `h` for held or `j` for joined.
     pub(super) async fn seats_in_state(&self, room_id: &RoomId, state: &str) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
         let Some(shard) = self.shard_of(room_id).await? else { return Ok(Vec::new()) };
         let call = arguments!({ "op": "seats", "room": room_id, "state": state });
@@ -77,7 +77,8 @@ impl Core {
         Ok(self.records(&[server_id]).await?.into_iter().flat_map(|server| server.shards).collect())
     }
 
-    /// Reads a shard's oldest matching rooms until it has `enough`. `asleep` selects the sleeping rooms or the others.
+    /// Reads a shard's oldest matching rooms until `enough` are found. Reads only sleeping rooms if `asleep` is set,
+    /// and skips them otherwise.
     async fn rooms_in(
         &self,
         shard: &ShardName,

@@ -44,7 +44,8 @@ impl Core {
             "single": room.room_type.is_single(),
         });
         call.extend(records::spec(&room.spec)?);
-        // A single room's shard does not depend on its server, so its name never has to wait to move between shards.
+        // Choose a single room's shard by name, not by server. Recreating the room on another server then never waits
+        // for the name to move to another shard.
         let mut shard = match room.room_id.as_ref().filter(|_| room.room_type.is_single()) {
             Some(name) => ShardName::of_single(&room.room_type, name, self.options.shards),
             None => ShardName::of_server(&room.room_type, &server.server_id, self.options.shards),
@@ -67,7 +68,8 @@ impl Core {
         Err(Rejection::ServerFull(server.server_id.clone()).into())
     }
 
-    /// The shard for a room whose id the server chose. An id that looks generated must name a shard of the room's type.
+    /// Returns the shard for a room with a caller-supplied id. If the id contains a shard name, as generated ids do,
+    /// that shard must belong to the room's type.
     fn shard_for_name(&self, room: &NewRoom, room_id: &RoomId, usual: ShardName) -> AdapterResult<ShardName> {
         let Some(named) = ShardName::in_room_id(room_id) else { return Ok(usual) };
         if ShardName::of_type(&room.room_type, self.options.shards).any(|shard| shard == named) {
@@ -113,7 +115,7 @@ impl Core {
         self.room_call(&scripts::ROOMS, &room.room_id, call, &[]).await.map(|_| ())
     }
 
-    /// With `is_final`, only a newer release may claim the room again.
+    /// Parks a failed room and records the reason. If `is_final` is set, only a newer release may claim the room again.
     pub(super) async fn park_failed_room(&self, room: &RoomEpoch, reason: &str, is_final: bool) -> AdapterResult<()> {
         let mut call = room_arguments("park_failed", room);
         if is_final {
@@ -154,7 +156,7 @@ impl Core {
         self.room_call(&scripts::ROOMS, &room.room_id, call, &[]).await.map(|_| ())
     }
 
-    /// The bytes of a room's last snapshot.
+    /// Loads a room's latest encoded snapshot.
     pub(super) async fn snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Vec<u8>>> {
         let call = arguments!({ "op": "load_snapshot", "room": room_id });
         if let Some(shard) = self.likely_shard(room_id)

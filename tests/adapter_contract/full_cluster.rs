@@ -1,4 +1,4 @@
-//! In a full cluster, ownerless rooms get freed capacity before new rooms, on every built-in backend.
+//! Tests on every built-in backend that a full cluster uses freed capacity for ownerless rooms first.
 
 use std::{sync::Arc, time::Duration};
 
@@ -102,7 +102,7 @@ async fn waiting_rooms_get_the_free_places(handle: impl Fn() -> Handle) {
         tokio::join!(end_room(&full, ending), takeover);
     }
 
-    // The server cannot run the two rooms that are left.
+    // The server cannot restore the two remaining orphans, so the next free slot goes to a new room.
     end_room(&full, &playing[2]).await;
     until("a new room", async || open_room(&gateway).await).await;
     assert_eq!(record().await.metadata, before.metadata);
@@ -112,14 +112,14 @@ async fn waiting_rooms_get_the_free_places(handle: impl Fn() -> Handle) {
 }
 
 #[tokio::test]
-async fn orphans_get_freed_capacity_first_in_memory() {
+async fn orphans_have_priority_over_new_rooms_in_memory() {
     let root = MemoryAdapter::new(MemoryOptions { server_ttl: LEASE, ..MemoryOptions::default() });
     waiting_rooms_get_the_free_places(|| Arc::new(root.sibling())).await;
 }
 
 #[cfg(feature = "raft")]
 #[tokio::test]
-async fn orphans_get_freed_capacity_first_on_raft() {
+async fn orphans_have_priority_over_new_rooms_on_raft() {
     let folder = tempfile::tempdir().unwrap();
     let node: Handle =
         Arc::new(crate::raft::node_with_lease(&folder, "only", test_support::ports::free_address(), &[], LEASE));
@@ -130,7 +130,7 @@ async fn orphans_get_freed_capacity_first_on_raft() {
 #[cfg(feature = "redis")]
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn orphans_get_freed_capacity_first_on_redis() {
+async fn orphans_have_priority_over_new_rooms_on_redis() {
     use roomraft::redis::{RedisAdapter, RedisOptions};
 
     let redis = test_support::redis::RedisServer::start(&[]);

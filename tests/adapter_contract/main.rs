@@ -1,6 +1,6 @@
 //! Runs the contract suite of `src/contract` on every backend, each case as a test of its own.
 //!
-//! A new backend is a function that starts it, and one line below.
+//! To add a backend, write a function that starts it and add a `contract_tests!` line below.
 #![allow(unreachable_pub, missing_docs, reason = "nobody sees the items of a test binary")]
 #![expect(clippy::unwrap_used, reason = "a test fails by a panic")]
 

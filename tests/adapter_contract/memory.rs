@@ -1,4 +1,4 @@
-//! The backend in memory, as three handles.
+//! Sets up the memory backend for the contract suite.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use roomraft::{
     contract::{self, Backend},
 };
 
-/// Three handles of one registry, with leases short enough to wait for.
+/// Creates three adapters that share one registry. Leases are short, so that tests can wait for them to expire.
 pub async fn start() -> Backend {
     backend(MemoryOptions::default())
 }

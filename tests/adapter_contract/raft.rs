@@ -11,11 +11,11 @@ use roomraft::{
 use tempfile::TempDir;
 use test_support::ports::free_address;
 
-/// Shared, because key stretching takes more CPU time than most cases.
+/// The cluster secret. All cases share it, because deriving its key takes more CPU time than a typical case.
 static SECRET: LazyLock<ClusterSecret> =
     LazyLock::new(|| ClusterSecret::parse("the secret of the contract's clusters").unwrap());
 
-/// One node that is a cluster of its own.
+/// Sets up a single-node cluster.
 pub async fn start_one() -> Backend {
     let folder = tempfile::tempdir().unwrap();
     let handle = node(&folder, "only", free_address(), &[]);
@@ -23,7 +23,7 @@ pub async fn start_one() -> Backend {
     Backend::new([handle], spare).without_skips().keep(folder)
 }
 
-/// Three nodes of one cluster, and a fourth that may join it.
+/// Sets up a three-node cluster, and a spare node that may join it.
 pub async fn start_three() -> Backend {
     let folder = tempfile::tempdir().unwrap();
     let addresses = [free_address(), free_address(), free_address()];
@@ -34,7 +34,7 @@ pub async fn start_three() -> Backend {
 }
 
 fn node(folder: &TempDir, name: &str, listen: SocketAddr, peers: &[SocketAddr]) -> RaftAdapter {
-    // Short enough to wait for, long enough for a loaded machine.
+    // The lease is short enough for tests to await its expiry, but long enough for a busy machine.
     node_with_lease(folder, name, listen, peers, Duration::from_secs(2))
 }
 

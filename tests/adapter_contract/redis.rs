@@ -1,4 +1,4 @@
-//! The Redis backend: servers of the test's own, and a Redis Cluster of six processes.
+//! Sets up Redis for the contract suite: standalone servers, and a Redis Cluster of six processes.
 
 use std::{
     convert::identity,
@@ -14,7 +14,7 @@ use roomraft::{
 };
 use test_support::redis::{RedisCluster, RedisServer};
 
-/// Three handles of a registry in one Redis server.
+/// Starts a Redis server and creates three adapters for it.
 pub async fn start_one() -> Backend {
     let server = RedisServer::start(&[]);
     handles(&[server.url()], 1, identity).keep(server)
@@ -26,19 +26,20 @@ pub async fn start_three_shards() -> Backend {
     handles(&[server.url()], 3, identity).keep(server)
 }
 
-/// Three handles of a registry in a Redis Cluster.
+/// Creates three adapters for one registry in the shared Redis Cluster.
 pub async fn start_cluster() -> Backend {
     let cluster = shared_cluster();
     handles(&cluster.urls(), 1, identity).keep(cluster)
 }
 
-/// Three wrapped handles of a registry in one Redis server.
+/// Starts a Redis server and creates three wrapped adapters for it.
 pub async fn start_wrapped() -> Backend {
     let server = RedisServer::start(&[]);
     handles(&[server.url()], 1, crate::wrapper::Wrapper::new).keep(server)
 }
 
-/// A cluster takes seconds to form, so cases that overlap in one process share it. The last of them stops it.
+/// Returns the Redis Cluster that concurrent cases share, since forming one takes seconds. The cluster stops when the
+/// last case drops it.
 fn shared_cluster() -> Arc<RedisCluster> {
     static RUNNING: Mutex<Weak<RedisCluster>> = Mutex::new(Weak::new());
     let mut running = RUNNING.lock();
@@ -53,7 +54,7 @@ fn shared_cluster() -> Arc<RedisCluster> {
 fn handles<A: DistributedAdapter>(urls: &[String], shards: u32, wrap: fn(RedisAdapter) -> A) -> Backend {
     let prefix = format!("case-{:016x}:", rand::random::<u64>());
     let handle = || {
-        // Short enough to wait for, long enough for a loaded machine.
+        // The lease is short enough for tests to await its expiry, but long enough for a busy machine.
         let options = RedisOptions {
             server_ttl: Duration::from_secs(4),
             call_max: Duration::from_secs(20),

@@ -14,7 +14,7 @@ use roomraft::{
 };
 use serde_json::json;
 
-/// With `OVERRIDES`, it also overrides some provided methods.
+/// A test adapter that wraps `inner`. If `OVERRIDES` is set, it also overrides some of the trait's default methods.
 #[derive(Debug)]
 pub struct Wrapper<const OVERRIDES: bool = false> {
     pub inner: Arc<dyn DistributedAdapter>,

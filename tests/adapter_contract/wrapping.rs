@@ -50,7 +50,7 @@ async fn custom_adapter_skips_the_sleep_case() {
 
 #[tokio::test(start_paused = true)]
 #[should_panic(expected = "rooms cannot sleep on this backend")]
-async fn missing_sleep_fails_if_skips_are_disabled() {
+async fn adapter_without_sleep_support_fails_when_skipping_is_disabled() {
     contract::run_case(SLEEP_CASE, backend(without_forwarding).without_skips()).await;
 }
 

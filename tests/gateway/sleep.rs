@@ -81,7 +81,7 @@ async fn tell(manager: &DistributedRoomManager, room_id: &RoomId, note: &str, ti
     manager.send_to_remote_room(room_id, note, json!(timer_ms), None).await.expect("the message is sent");
 }
 
-/// Sends a message directly to this server, like a sender that wrongly believes it still owns the room.
+/// Sends a room message directly to `manager`'s server, as if that server still owned the room.
 async fn tell_late(manager: &DistributedRoomManager, room_id: &RoomId, note: &str) {
     let server_id = &manager.options().server_id;
     let late = DistributedEvent {
@@ -144,7 +144,7 @@ async fn nothing_is_lost_while_a_room_falls_asleep(adapters: [Arc<dyn Distribute
     let (a, b) = (&a, &b);
     join_all((0..24_u16).map(async |number| {
         let (id, server) = (den(number.into()), [a, b][usize::from(number % 2)]);
-        // Both notes are the same, because a join may overtake a message.
+        // The message records the same text as a join does, because the two may arrive in either order.
         tell(a.manager(), &id, "join", None).await;
         sleep(LINGER.saturating_sub(Duration::from_millis(10)) + Duration::from_millis(2) * number.into()).await;
         if number % 4 < 2 {
@@ -171,9 +171,10 @@ async fn rooms_sleep_and_wake_on_a_sharded_redis_cluster() {
     Box::pin(nothing_is_lost_while_a_room_falls_asleep(handles("two:"))).await;
 }
 
-/// If the room woke elsewhere, a server whose events always lag could forward the message forever.
+/// A late message must wake the room on the server that receives it. Otherwise a server whose events always lag could
+/// forward the message forever.
 #[tokio::test(start_paused = true)]
-async fn late_messages_wake_the_room_locally_in_order() {
+async fn late_messages_wake_room_on_its_former_owner_and_stay_in_order() {
     let cluster = TestGame::new().named::<Den>("den").start(3).await;
     for id in (0..12).map(den) {
         tell(&cluster.manager(0), &id, "first", None).await;
@@ -297,7 +298,7 @@ async fn sleeping_room_counts_towards_quota_for_a_day() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn timers_fire_once_across_a_crash_then_rooms_expire() {
+async fn sleeping_rooms_fire_timers_once_despite_a_crash_and_later_expire() {
     let mut cluster = TestGame::new().named::<Den>("den").start(3).await;
     let (manager, rooms) = (cluster.manager(0), (0..240).map(den).collect::<Vec<_>>());
     for id in &rooms {
@@ -320,7 +321,7 @@ async fn timers_fire_once_across_a_crash_then_rooms_expire() {
 #[cfg(feature = "cli")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the release before the last"]
-async fn redis_node_before_last_release_blocks_new_features() {
+async fn on_redis_a_node_older_than_last_release_disables_new_features() {
     use test_support::{process::Node, redis::RedisServer, releases::Release};
 
     let (redis, folder) = (RedisServer::start(&[]), tempfile::tempdir().expect("a folder"));

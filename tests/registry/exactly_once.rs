@@ -1,4 +1,4 @@
-//! A command that comes twice changes nothing the second time.
+//! Tests that a duplicate command takes effect only once.
 
 use roomraft::registry::{Applied, Command, CommandId, Operation, ProposerId, Registry, Rejection, Reply};
 
@@ -20,7 +20,7 @@ fn a_retry_gets_the_outcome_of_the_first_try() {
 }
 
 #[test]
-fn serials_may_come_in_any_order() {
+fn commands_are_accepted_with_out_of_order_serial_numbers() {
     let mut registry = Registry::newest();
     let second = propose(&mut registry, 1, 1, 0, "b");
     let first = propose(&mut registry, 1, 0, 0, "a");
@@ -29,7 +29,7 @@ fn serials_may_come_in_any_order() {
 }
 
 #[test]
-fn a_settled_command_is_not_run_again() {
+fn late_duplicate_of_an_acknowledged_command_is_rejected() {
     let mut registry = Registry::newest();
     propose(&mut registry, 1, 0, 0, "a");
     propose(&mut registry, 1, 1, 1, "b");
@@ -39,7 +39,7 @@ fn a_settled_command_is_not_run_again() {
 }
 
 #[test]
-fn new_incarnation_supersedes_the_old_one() {
+fn commands_from_before_a_proposer_restarted_are_rejected() {
     let mut registry = Registry::newest();
     let older = propose(&mut registry, 1, 0, 0, "a");
     let newer = propose(&mut registry, 2, 0, 0, "b");

@@ -7,7 +7,7 @@ use roomraft::{
 
 use crate::support::{World, new_server, room_type, server_id};
 
-/// A server that runs this release of the game.
+/// Registers a server that runs the given release of the game.
 fn server(world: &mut World, name: &str, release: u64) -> ServerEpoch {
     let mut server = new_server(name, 10, 2);
     server.metadata = [("release", release)].into_iter().collect();
@@ -25,7 +25,7 @@ fn claim(world: &mut World, claimant: &ServerEpoch) -> Vec<RoomRegistration> {
     }
 }
 
-/// A saved room whose server has died.
+/// Creates a saved room, then expires its server.
 fn orphan(world: &mut World) -> RoomRegistration {
     let first = server(world, "first", 1);
     let room = world.room(&first);
@@ -81,7 +81,7 @@ fn failed_room_keeps_seats_for_an_hour() {
 }
 
 #[test]
-fn retried_room_outlives_its_snapshot_ttl() {
+fn retrying_a_failed_room_after_its_snapshot_ttl_does_not_delete_it() {
     const DAY: u64 = 24 * 3_600_000;
     let mut world = World::default();
     let first = server(&mut world, "first", 1);
@@ -103,7 +103,7 @@ fn retried_room_outlives_its_snapshot_ttl() {
 }
 
 #[test]
-fn three_failed_restores_require_a_newer_release() {
+fn only_a_newer_release_may_claim_a_room_after_three_failed_restores() {
     let mut world = World::default();
     let room = orphan(&mut world);
     for name in ["a", "b", "c"] {

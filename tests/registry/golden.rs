@@ -10,7 +10,7 @@ use roomraft::{
 
 use crate::support::{World, new_server};
 
-/// The bytes of each format.
+/// The expected record bytes for each data format.
 const GOLDEN: [(Format, &str); 7] = [
     (Format::First, include_str!("golden.txt")),
     (Format::Second, include_str!("golden_second.txt")),
@@ -84,7 +84,7 @@ fn golden_bytes_of_every_format_are_restored() {
 }
 
 #[test]
-fn a_damaged_image_is_refused() {
+fn restore_rejects_missing_duplicate_or_truncated_records() {
     let whole: Vec<Record> = one_of_each(Format::Second).records().collect();
     for left_out in 0..whole.len() {
         let mut records = whole.clone();

@@ -8,10 +8,10 @@ use roomraft::{
 use crate::support::{World, new_server, room_type};
 
 const ROOMS: usize = 3000;
-/// Limit of changes per command: its own, plus one batch of pending work.
+/// The maximum number of record changes per command, including one batch of deferred work.
 const CHANGES_MAX: usize = 1100;
 
-/// A server with many saved rooms of one player each.
+/// Creates a server with many saved rooms, each with one player.
 fn crowded() -> (World, roomraft::model::ServerEpoch) {
     let mut world = World::default();
     let server = world.server("a", 10_000);

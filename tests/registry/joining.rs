@@ -76,7 +76,7 @@ fn a_repeated_request_gets_the_same_seat() {
 }
 
 #[test]
-fn join_from_same_address_adopts_the_held_seat() {
+fn join_reuses_the_seat_held_for_the_same_client_address() {
     let mut world = World::default();
     let (a, b) = (world.server("a", 0), world.server("b", 10));
     let mut request = world.seat_request(&a, any_room(&[&b]));
@@ -92,7 +92,7 @@ fn join_from_same_address_adopts_the_held_seat() {
 }
 
 #[test]
-fn join_reports_full_room_and_no_capacity() {
+fn join_is_rejected_if_room_is_full_or_no_server_has_capacity() {
     let mut world = World::default();
     let server = world.server("a", 10);
     let room = world.room(&server);
@@ -105,7 +105,7 @@ fn join_reports_full_room_and_no_capacity() {
 }
 
 #[test]
-fn away_seat_requires_its_token_and_expires() {
+fn disconnected_player_needs_its_token_and_loses_seat_after_timeout() {
     let mut world = World::default();
     let server = world.server("a", 10);
     let grant = world.join(&server, any_room(&[&server]));
@@ -125,7 +125,7 @@ fn away_seat_requires_its_token_and_expires() {
 }
 
 #[test]
-fn oldest_room_is_found_at_any_attribute_count() {
+fn join_finds_oldest_matching_room_however_many_attributes_it_has() {
     let counts = [0, 3, 4, 31, 32, 500];
     for first in 0..counts.len() {
         let mut world = World::default();
@@ -145,7 +145,7 @@ fn oldest_room_is_found_at_any_attribute_count() {
 }
 
 #[test]
-fn float_matches_integer_from_format_6() {
+fn float_attribute_matches_equal_integer_since_format_6() {
     for (format, matches) in [(Format::Fifth, false), (Format::Sixth, true)] {
         let mut world = World::with_format(Format::First);
         let server = world.server("a", 10);

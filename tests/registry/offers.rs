@@ -1,4 +1,4 @@
-//! A room is offered by one living server to another.
+//! Tests of room offers, by which a room migrates between two running servers.
 
 use roomraft::{
     model::{
@@ -10,7 +10,7 @@ use roomraft::{
 
 use crate::support::{World, any_room, room_id};
 
-/// Two servers and a saved room on the first.
+/// Registers a source and a target server, and creates a saved room on the source.
 fn two_servers(world: &mut World) -> (ServerEpoch, ServerEpoch, RoomRegistration) {
     let (source, target) = (world.server("source", 10), world.server("target", 1));
     let room = world.room(&source);
@@ -131,7 +131,7 @@ fn invalid_offers_are_rejected() {
 }
 
 #[test]
-fn offer_ends_on_timeout_target_crash_or_drain() {
+fn offer_ends_when_it_times_out_or_the_target_crashes_or_drains() {
     let ends: [fn(&mut World, &ServerEpoch); 3] = [
         |world, _| world.wait(10_000),
         |world, target| world.expire(target),
@@ -153,7 +153,7 @@ fn offer_ends_on_timeout_target_crash_or_drain() {
 }
 
 #[test]
-fn source_crash_orphans_the_offered_room() {
+fn offered_room_is_orphaned_when_its_owner_crashes() {
     let mut world = World::default();
     let (source, target, room) = two_servers(&mut world);
     offer(&mut world, &room.room_epoch(), &target);
@@ -179,7 +179,7 @@ fn room_can_be_returned_to_a_draining_source() {
 }
 
 #[test]
-fn migration_keeps_seats_without_a_grace_period() {
+fn migration_keeps_seats_even_if_the_room_has_no_grace_period() {
     for (grace_ms, kept_ms) in [(0, 15_000), (60_000, 60_000)] {
         let mut world = World::default();
         let (source, target) = (world.server("source", 10), world.server("target", 10));

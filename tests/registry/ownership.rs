@@ -1,4 +1,4 @@
-//! Ownership is lost and claimed.
+//! Tests of how rooms lose their owner and are claimed by other servers.
 
 use roomraft::{
     model::{OrphanClaim, RoomRegistration, RoomState, RoomUpdate, SeatState, ServerEpoch},
@@ -15,7 +15,7 @@ fn claim(world: &mut World, claimant: &ServerEpoch) -> Vec<RoomRegistration> {
     }
 }
 
-/// Rooms with snapshots that lost their server just now.
+/// Creates `count` saved rooms, then expires their server.
 fn orphans(world: &mut World, count: u32) -> Vec<RoomRegistration> {
     let lost = world.server("lost", count);
     let rooms: Vec<_> = (0..count).map(|_| world.room(&lost)).collect();
@@ -27,7 +27,7 @@ fn orphans(world: &mut World, count: u32) -> Vec<RoomRegistration> {
 }
 
 #[test]
-fn claims_balance_room_counts_across_servers() {
+fn claiming_orphans_evens_out_the_number_of_rooms_per_server() {
     let mut world = World::default();
     let (busy, idle) = (world.server("busy", 100), world.server("idle", 100));
     for _ in 0..4 {
@@ -39,7 +39,7 @@ fn claims_balance_room_counts_across_servers() {
 }
 
 #[test]
-fn fair_share_stops_applying_after_a_second() {
+fn server_may_exceed_its_fair_share_of_orphans_after_one_second() {
     let mut world = World::default();
     let (a, _b) = (world.server("a", 100), world.server("b", 100));
     orphans(&mut world, 6);
@@ -59,7 +59,7 @@ fn full_server_is_excluded_from_fair_shares() {
 }
 
 #[test]
-fn unsaved_orphan_is_disposed_of_if_it_was_live() {
+fn orphan_without_snapshot_is_removed_unless_still_being_created() {
     let mut world = World::default();
     let (lost, other) = (world.server("lost", 10), world.server("other", 10));
     let lived = world.room(&lost);
@@ -133,7 +133,7 @@ fn orphan_keeps_seats_for_at_least_15_seconds() {
 }
 
 #[test]
-fn orphans_without_grace_keep_seats_from_format_4() {
+fn since_format_4_orphans_keep_seats_even_with_no_grace_period() {
     for (format, seats) in [(Format::Third, 0), (Format::Fourth, 1)] {
         let mut world = World::with_format(format);
         let server = world.server("a", 10);

@@ -20,7 +20,7 @@ fn next(registry: &mut Registry, command: &Command) -> Applied {
     registry.apply(command)
 }
 
-/// Applies a sequence. Calls `each` with every command and the registry before that command.
+/// Applies a sequence of commands. Before each command, calls `each` with the registry and the command.
 fn run(sequence: &Sequence, mut each: impl FnMut(&Registry, &Command)) -> Registry {
     let mut registry = Registry::default();
     let mut time_ms = 1000;
@@ -116,7 +116,7 @@ proptest! {
     }
 
     #[test]
-    fn rejected_command_has_the_effect_of_a_tick(steps in steps(60)) {
+    fn rejected_command_only_advances_time(steps in steps(60)) {
         run(&steps, |registry, command| {
             let operation = command.operation.clone();
             let command = Command { id: None, operation, ..*command };
@@ -150,7 +150,7 @@ proptest! {
     }
 
     #[test]
-    fn replaying_changes_reproduces_the_records(steps in steps(60)) {
+    fn records_can_be_rebuilt_from_the_reported_changes(steps in steps(60)) {
         let mut store: BTreeMap<(RecordKind, Vec<u8>), Vec<u8>> = BTreeMap::new();
         run(&steps, |registry, command| {
             let mut registry = registry.clone();
@@ -238,7 +238,8 @@ fn indexes_agree_with_a_scan(registry: &Registry) {
     }
 }
 
-/// Joins with each room's first attribute, its last one, and all of them, and compares the result with a full scan.
+/// Checks that a join by attributes finds the same room as a full scan. Tries three filters per room: its first
+/// attribute, its last attribute, and all its attributes.
 fn joins_agree_with_a_scan(registry: &Registry) {
     let rooms = all_rooms(registry);
     let online: Vec<_> = registry.servers().filter(|server| server.status == ServerStatus::Online).collect();

@@ -1,4 +1,4 @@
-//! Servers register, drain, expire and go.
+//! Tests of server registration, draining, expiry and removal.
 
 use roomraft::{
     model::{NodeId, RoomState, ServerStatus, ServerUpdate},

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::support::{World, rejected, room_type};
 
-/// The sleep command as it is stored in logs.
+/// Builds the update that puts a room to sleep, in the form stored in Raft logs.
 pub fn to_sleep(version: u64, ttl_ms: u64) -> RoomUpdate {
     let metadata = [("$asleep", json!([format!("$asleep 0 {ttl_ms}"), version]))].into_iter().collect();
     RoomUpdate { state: Some(RoomState::Parked), metadata: Some(metadata), ..RoomUpdate::default() }
@@ -19,7 +19,7 @@ fn put_to_sleep(world: &mut World, room: &RoomRegistration, version: u64, ttl_ms
 }
 
 #[test]
-fn sleep_requires_no_seats_and_the_latest_snapshot() {
+fn sleep_is_rejected_if_a_seat_is_taken_or_the_snapshot_is_outdated() {
     let mut world = World::default();
     let server = world.server("a", 2);
     let (empty, used) = (world.room(&server), world.room(&server));
@@ -74,7 +74,7 @@ fn a_locked_room_refuses_a_join_without_waking() {
 }
 
 #[test]
-fn sleep_command_only_parks_in_format_6() {
+fn in_format_6_a_room_is_parked_instead_of_put_to_sleep() {
     let mut world = World::with_format(Format::Sixth);
     let server = world.server("a", 1);
     let room = world.room(&server);

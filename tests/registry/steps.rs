@@ -33,7 +33,7 @@ pub struct Sequence {
     pub steps: Vec<Step>,
 }
 
-/// Fewer than `count` steps. Two runs in five use the newest format; the older formats share the rest.
+/// Generates a sequence of fewer than `count` steps. 40 % of the sequences use the newest data format.
 pub fn steps(count: usize) -> impl Strategy<Value = Sequence> {
     let format = prop_oneof![2 => Just(Format::NEWEST), 3 => (1..Format::NEWEST.number()).prop_map(Format::up_to)];
     (format, prop::collection::vec(step(), 1..count)).prop_map(|(format, steps)| Sequence { format, steps })
@@ -53,7 +53,7 @@ fn step() -> impl Strategy<Value = Step> {
         back,
         unsettled,
     });
-    // Registrations and joins are frequent, ends of servers and rooms are not.
+    // Generate registrations and joins often, but remove servers and rooms rarely.
     let kind = prop_oneof![
         20 => 5..17_u8,
         20 => Just(7_u8),
@@ -68,7 +68,7 @@ fn step() -> impl Strategy<Value = Step> {
         .prop_map(|(elapsed_ms, id, kind, picks, stale)| Step { elapsed_ms, id, kind, picks, stale })
 }
 
-/// A proposer, and how far the command's serial is behind the newest.
+/// A template for a command id: the proposer, and how far the serial number lags behind the newest one.
 #[derive(Debug, Clone, Copy)]
 struct PickedId {
     proposer: ProposerId,

@@ -10,7 +10,7 @@ use roomraft::{
 
 pub const TYPE: &str = "arena";
 
-/// A registry and its time.
+/// A registry under test, with a simulated clock.
 #[derive(Debug, Clone)]
 pub struct World {
     pub registry: Registry,

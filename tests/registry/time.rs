@@ -49,7 +49,7 @@ fn restored_backup_never_reuses_lock_tokens() {
 }
 
 #[test]
-fn tokens_grow_across_restores_and_clock_skew() {
+fn lock_tokens_increase_after_a_restore_even_if_the_clock_is_behind() {
     const NOW_MS: u64 = 1_800_000_000_000;
     let first_token = |backup: &World, now_ms| {
         let mut restored = backup.clone();

@@ -1,6 +1,7 @@
 //! Limits the rooms that one network address creates through this gateway, on whichever server they run.
 //!
-//! A new match counts for the address of each of its players. A waiting ticket counts as its part of the smallest match.
+//! A new match counts against the address of each of its players. A waiting ticket counts as 1/n of a room, where n is
+//! the queue's minimum match size.
 //!
 //! A room counts until it ends or is parked, even after its creator has left. A sleeping room keeps using disk space,
 //! so it counts for another day. Not every backend notifies a gateway when a room ends elsewhere, so rooms are looked
@@ -29,25 +30,25 @@ use crate::{
 };
 
 const CLEANUP_INTERVAL: Duration = Duration::from_mins(1);
-/// How long a room counts once it is found asleep.
+/// How long a room still counts against the quota after it is found asleep.
 const ASLEEP_COUNTS: Duration = Duration::from_hours(24);
 /// How many rooms are looked up concurrently.
 const LOOKUP_BATCH: usize = 32;
-/// Delay of the next refresh, per remaining room. Limits the rate of lookups that rejected joins cause.
+/// Minimum delay between refreshes of an account, per room in it. Limits the registry lookups caused by rejected joins.
 const PAUSE_PER_ROOM: Duration = Duration::from_millis(1);
 /// Usage is counted in fractions of a room; one room is this many parts.
 const ROOM: usize = 10_000;
 
-/// The rooms of all addresses.
+/// Tracks and limits the rooms created by each client address.
 pub(in crate::gateway) struct RoomQuota {
     limit: usize,
     manager: DistributedRoomManager,
-    /// Keyed by a hash of the address, because the key is sent to a queue's server with each ticket.
+    /// Usage per client address. The key is a hash of the address, because tickets carry it to the queue's server.
     accounts: Mutex<HashMap<u64, Arc<Account>>>,
     hasher: RandomState,
 }
 
-/// The rooms of one address.
+/// The quota usage of one client address.
 #[derive(Default)]
 struct Account {
     usage: Mutex<Usage>,
@@ -63,7 +64,7 @@ struct Usage {
     asleep: Vec<Instant>,
     /// Joins in progress, each of which may create a room.
     joins: usize,
-    /// The usage of the address's waiting tickets, in parts of a room.
+    /// The quota used by waiting tickets, in units of 1/[`ROOM`] of a room.
     tickets: usize,
 }
 
@@ -74,7 +75,7 @@ enum Claim {
     Ticket { parts: usize },
 }
 
-/// A claim that is counted until this is dropped.
+/// Guard for the quota granted to a [`Claim`]. Dropping it releases the quota.
 struct Granted {
     account: Arc<Account>,
     claim: Claim,
@@ -102,8 +103,8 @@ impl RoomQuota {
         Admission { budget, granted }
     }
 
-    /// Decides whether an address may enter a queue whose smallest match has `players_min` players. Returns no deposit
-    /// if the address is not limited.
+    /// Reserves quota for a ticket in a queue whose smallest match has `players_min` players. Returns `None` if the
+    /// address is exempt from the limit.
     ///
     /// # Errors
     /// A message for the player, if the address is at its limit.
@@ -119,7 +120,7 @@ impl RoomQuota {
         }
     }
 
-    /// Counts a match that a queue has made for a ticket. The ticket may be gone by now.
+    /// Charges a match's room to account `number`, even if the matched ticket no longer exists.
     pub(in crate::gateway) fn charge(&self, number: u64, room_id: RoomId) {
         self.accounts.lock().entry(number).or_default().usage.lock().rooms.insert(room_id);
     }
@@ -139,14 +140,14 @@ impl RoomQuota {
         }
     }
 
-    /// `None` if the address is not limited.
+    /// Hashes an address to its account key; `None` if the address is exempt from the limit.
     fn account_number(&self, address: IpAddr) -> Option<u64> {
         let address = customer_address(address);
         (self.limit > 0 && !address.is_loopback()).then(|| self.hasher.hash_one(address))
     }
 
-    /// Returns `None` if the address is at its limit. Waits for the address's joins in progress if they decide the
-    /// result.
+    /// Reserves quota for `claim`; `None` if the address is at its limit. If the result depends on joins in progress,
+    /// waits for them to finish.
     async fn grant(&self, address: IpAddr, number: u64, claim: Claim) -> Option<Granted> {
         let account = Arc::clone(self.accounts.lock().entry(number).or_default());
         let limit = self.limit.saturating_mul(ROOM);
@@ -175,7 +176,7 @@ impl RoomQuota {
             let records = join_all(batch.iter().map(|room_id| self.record(room_id))).await;
             let mut usage = account.usage.lock();
             for (room_id, record) in batch.iter().zip(records) {
-                // During an outage each further batch would wait for its timeout.
+                // Stop at the first error: during an outage, every remaining batch would time out too.
                 let Ok(record) = record else { return };
                 let is_asleep = record.as_ref().is_some_and(RoomRegistration::is_asleep);
                 if record.is_none_or(|room| room.state == RoomState::Parked) && usage.rooms.remove(room_id) && is_asleep
@@ -197,7 +198,7 @@ impl RoomQuota {
 }
 
 impl Account {
-    /// Counts a claim. Returns `false` if it exceeds the limit even without the joins in progress.
+    /// Adds `claim` to the usage. Returns `false` if it would exceed the limit even without the joins in progress.
     async fn begin(&self, claim: Claim, limit: usize) -> bool {
         loop {
             {

@@ -1,4 +1,4 @@
-//! Finds the seats that a queue's earlier owner has handed out, and whose players have not come yet.
+//! Finds the seats that a queue's previous owner reserved for players who have not joined yet.
 //!
 //! Only the registry knows these seats, so no server can report them.
 

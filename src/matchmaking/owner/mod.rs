@@ -1,4 +1,4 @@
-//! The task that runs a queue while this server has the queue's room. [`State`] decides; this does the I/O.
+//! The task that runs a queue while this server owns the queue's room. The task does the I/O; [`State`] has the logic.
 
 mod inherited;
 mod matches;
@@ -52,7 +52,7 @@ struct Owner {
     seatings: JoinSet<(Seating, Result<RoomRegistration, JoinError>)>,
 }
 
-/// Runs the queue whenever the queue's room is on this server and receives batches.
+/// Starts the queue whenever a [`Batch`] arrives while this server owns the queue's room.
 pub(super) async fn run(queue: Arc<DefinedQueue>, mut inbox: Inbox) {
     while let Some((run, batch)) = inbox.recv().await {
         let Some(room) = queue.manager.room(&queue.room_id) else { continue };
@@ -67,15 +67,15 @@ pub(super) async fn run(queue: Arc<DefinedQueue>, mut inbox: Inbox) {
         state.on_batch(batch, Instant::now());
         let mut owner = Owner { queue: Arc::clone(&queue), run, room, state, seatings: JoinSet::new() };
         owner.serve(&mut inbox).await;
-        // Let pending seatings finish: aborting one could leave a room without seats. Their players are not notified,
-        // and the seats expire.
+        // Let the tasks that reserve seats finish: aborting one could leave a room without seats. The matched players
+        // are not notified, so their seats expire.
         owner.seatings.detach_all();
         gauge!("roomraft_queue_players", "queue" => queue.name.clone()).set(0);
     }
 }
 
 impl Owner {
-    /// Returns when this run of the room has ended.
+    /// Processes batches and runs the matcher until this instance of the queue's room ends.
     async fn serve(&mut self, inbox: &mut Inbox) {
         let mut tick_at = Instant::now() + TICK;
         while self.room.core().ended.get().is_none() && !self.room.has_ended() {

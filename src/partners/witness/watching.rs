@@ -25,8 +25,8 @@ use crate::{
     quic::{Hello, QuicError},
 };
 
-/// Limit of probes while a port accepts connections and then closes them. An exiting process closes its sockets one by
-/// one.
+/// Maximum number of attempts to probe a port. Retries are needed because an exiting process closes its sockets one by
+/// one, so its port may still accept a connection and then close it.
 const PROBES_MAX: usize = 4;
 
 impl Partners {

@@ -72,8 +72,8 @@ const ELECTION_ROUND_TRIPS: u32 = 8;
 /// Interval for polling whether there is a leader.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How long a heartbeat waits for the known leader before it is sent to every voter. A healthy election is over by
-/// then.
+/// How long to wait for the known leader's reply before sending a heartbeat to every voter. A normal election takes
+/// less time than this.
 const ASK_ALL_AFTER: Duration = Duration::from_millis(250);
 /// Timeout of a heartbeat that is sent to every voter.
 const ASK_ALL_MAX: Duration = Duration::from_millis(500);
@@ -171,7 +171,7 @@ impl RaftCalls {
         let _ = self.shared.node.raft().wait(Some(limit)).metrics(is_reached, "the data format").await;
     }
 
-    /// The registry as far as this node has applied the log.
+    /// Returns this node's copy of the registry, which reflects the log entries applied so far.
     pub(in crate::raft) fn registry(&self) -> &SharedRegistry {
         self.shared.node.registry()
     }
@@ -181,7 +181,7 @@ impl RaftCalls {
         self.shared.route.leader.wall_ms_of(stamp_ms)
     }
 
-    /// Cluster time in milliseconds, as far as this node knows it. `applied_ms`: the newest stamp applied.
+    /// Estimates the current cluster time in milliseconds. `applied_ms` is the timestamp of the last applied command.
     pub(in crate::raft) fn now_ms(&self, applied_ms: u64) -> u64 {
         self.shared.route.leader.seen_ms(applied_ms)
     }
@@ -235,7 +235,7 @@ impl RaftCalls {
         self.shared.reads.catch_up(self.shared.times.call_max).await
     }
 
-    /// The bytes of a room's last snapshot.
+    /// Loads a room's latest encoded snapshot.
     ///
     /// # Errors
     /// `Unavailable` without a quorum or a file descriptor; `Damaged` if the snapshot cannot be read.
@@ -292,7 +292,7 @@ impl RaftCalls {
         sent.await.map_err(|_| AdapterError::Unavailable("the node was stopped".to_owned()))?
     }
 
-    /// When each server's last heartbeat came, in milliseconds since 1970, as the leader knows it.
+    /// Queries the leader for the time of each server's last heartbeat, in milliseconds since 1970.
     ///
     /// # Errors
     /// `Unavailable` if no leader responds in time.
@@ -366,7 +366,7 @@ impl RaftCalls {
             }),
             self.shared.node.runtime(),
         );
-        // If the caller gives up, the set is dropped, which ends the task.
+        // If the caller is cancelled, dropping the `JoinSet` aborts the task.
         match task.join_next().await {
             Some(Ok(outcome)) => outcome,
             Some(Err(_)) | None => Err(AdapterError::Unavailable("the node was stopped".to_owned())),

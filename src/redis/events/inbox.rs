@@ -74,7 +74,7 @@ impl Inbox {
             tracing::warn!(bytes = payload.len(), "ignored a message on a channel of events that is not an event");
             return;
         };
-        // The registry's event for a failed room has a typed payload on every backend.
+        // Convert a failed room's event to the typed payload that the other backends use.
         if event.kind == EventKind::RoomUpdated
             && event.revision.is_some()
             && let Some(reason) = json["payload"]["reason"].as_str()
@@ -90,7 +90,8 @@ impl Inbox {
             Source::Fleet => self.own.push(event),
             Source::All | Source::Node => {
                 if event.kind == EventKind::ServerOffline {
-                    // Format 5 adapters orphan rooms without sending a claim request, so synthesize one.
+                    // Adapters on data format 5 send no claim request when rooms lose their owner, so create one
+                    // locally.
                     self.own.push(claim_request());
                 }
                 self.all.push(event.clone());

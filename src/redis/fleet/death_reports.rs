@@ -1,7 +1,8 @@
-//! Ends a registration when two witnesses report it.
+//! Ends a server's registration when two witnesses report that its process has exited.
 //!
-//! Redis is a second way to reach the suspect: each witness first asks it for a heartbeat, and its report counts only if
-//! none comes. The witness whose report completes the count frees the rooms and asks for claims, without waiting for a tick.
+//! Each witness first requests a heartbeat from the suspected server through Redis. The report counts only if no
+//! heartbeat arrives. The second witness then releases the server's rooms and asks other servers to claim them, without
+//! waiting for the periodic check.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use crate::{
     redis::{core::Core, scripts::arguments::arguments},
 };
 
-/// How long a live server may take to send the heartbeat, excluding network latency.
+/// How long a suspected server has to answer a heartbeat request, excluding network latency.
 const ANSWER_MIN: Duration = Duration::from_millis(50);
 
 impl Core {
@@ -34,7 +35,7 @@ impl Core {
         if self.servers_call(&call).await?.text()? != "ended" {
             return Ok(());
         }
-        // Request claims even if some shards failed, so that rooms in the other shards do not wait.
+        // Ask servers to claim the rooms even if some shards failed, so that rooms in healthy shards do not wait.
         let freed = self.finish_of(&report.server.server_id).await;
         let (_, shards) = self.record_of(&report.server.server_id).await?;
         freed.and(self.in_shards(&shards, arguments!({ "op": "claim_round" })).await)

@@ -17,7 +17,7 @@ use crate::{
 /// How long to wait before a call to the registry is repeated.
 const RETRY: Duration = Duration::from_millis(250);
 
-/// The shortest time that the players of a room have to reconnect after it has moved or was lost with its server.
+/// The minimum time that players have to reconnect after a migration or failover.
 pub(super) const MOVE_GRACE: Duration = Duration::from_millis(MOVE_GRACE_MS);
 /// How long a restored room, or a private one, waits for a player before it counts as empty.
 const RESTORED_WAIT: Duration = Duration::from_mins(1);
@@ -27,15 +27,15 @@ const REPAIRED_WAIT: Duration = Duration::from_millis(REPAIRED_GRACE_MS);
 /// How a room starts.
 #[derive(Debug)]
 pub(crate) enum Start {
-    /// Creates the room with `on_create`. `keeps_empty`: no seat is taken, so the room waits for its first player.
+    /// Creates the room with `on_create`. If `keeps_empty` is set, the empty room waits for its first player.
     Create { options: Value, keeps_empty: bool },
     /// Restores the room from its last snapshot.
     Restore {
-        /// Set if the snapshot is already loaded.
+        /// The snapshot and its logins, if they are already loaded.
         snapshot: Option<Box<(RoomSnapshot, SavedLogins)>>,
-        /// Set if a running server is handing the room over.
+        /// The server that hands the room over; `None` unless this is a migration.
         former_owner: Option<FormerOwner>,
-        /// Whether an earlier attempt failed with a recorded reason.
+        /// Whether the registry has recorded an earlier failure to restore the room.
         has_failed: bool,
         /// Whether this is the first claim since the room last ran.
         is_first_attempt: bool,
@@ -60,7 +60,7 @@ impl RoomActor {
         };
         made?;
         self.apply_effects().await?;
-        // The gate releases the remaining output once the room is live.
+        // Take only the pending record update from the gate. Other output is held until the room is live.
         let mut update = self.gate.take_update();
         self.record.is_locked = update.is_locked.unwrap_or(self.record.is_locked);
         update.state = Some(RoomState::Live);
@@ -118,7 +118,7 @@ impl RoomActor {
                 if was_joined {
                     self.core().set_joined();
                 }
-                // A locked room does not wait, since nobody could join it.
+                // A locked room does not wait for a first player, since nobody could join it.
                 self.keep_while_empty(keeps_empty && !was_joined && !self.core().is_locked());
                 self.expect_players(&snapshot, &logins, has_failed);
                 if may_have_lost_changes {
@@ -155,12 +155,12 @@ impl RoomActor {
         }
     }
 
-    /// Adds the snapshot's players as away. They may reconnect for their grace period, but at least 15 s. After a
-    /// failed restore they get longer, because their clients no longer retry continuously.
+    /// Adds the snapshot's players and marks them as away. They have the grace period to reconnect, but at least 15 s.
+    /// The minimum is longer after a failed restore, because clients have stopped retrying continuously by then.
     fn expect_players(&mut self, snapshot: &RoomSnapshot, logins: &SavedLogins, has_failed: bool) {
         let core = self.handle.core();
         let (grace, wait) = if has_failed { (REPAIRED_WAIT, REPAIRED_WAIT) } else { (MOVE_GRACE, RESTORED_WAIT) };
-        // The minimum applies even without a grace period, since the server caused the disconnect.
+        // Allow time to reconnect even if the room has no grace period, since the server caused the disconnect.
         let due = Instant::now() + core.config.reconnect_grace.max(grace);
         for kept in &snapshot.players {
             let player = core.new_player(kept.id.clone(), kept.seat_id, kept.data.clone());
@@ -181,7 +181,8 @@ impl RoomActor {
         }
     }
 
-    /// Saves a new room at once: the registry disposes of an orphan without a snapshot, whatever a standby has.
+    /// Saves a new room's first snapshot immediately. Without a snapshot, the registry would dispose of the room after
+    /// a crash, even if the standby has a copy.
     async fn save_first(&mut self) -> Result<(), Ended> {
         if self.transfer.is_restoring || !self.has_standby() || !self.timers.has_snapshots() {
             return Ok(());

@@ -26,9 +26,9 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// How long to wait before a requested save that failed is tried again.
+/// Delay before retrying an explicitly requested save.
 const RETRY: Duration = Duration::from_millis(100);
-/// How long a room that ends waits for its last save.
+/// Timeout for the final save when a room ends.
 pub(super) const LAST_MAX: Duration = Duration::from_secs(5);
 
 impl RoomActor {
@@ -111,8 +111,8 @@ impl RoomActor {
         }
     }
 
-    /// Stores the last snapshot again, which invalidates all copies of the rolled-back state. Withdrawing the copy is
-    /// not enough, since the standby may miss that message.
+    /// Stores the last snapshot again after a rollback, which invalidates all standby copies of the discarded state.
+    /// Asking the standby to delete its copy is not enough, since that message may be lost.
     pub(super) async fn void_copies(&mut self) -> Result<(), Ended> {
         let (room_id, room_type) = (self.core().room_id.clone(), self.core().saved_type.clone());
         let timestamp = self.core().clock.wall_ms();
@@ -132,7 +132,8 @@ impl RoomActor {
         }
     }
 
-    /// Waits for the next write in flight, while the room ends; other background work is ignored. `None` after the deadline.
+    /// Waits for the next snapshot write to finish, ignoring other background work. Used while the room is ending.
+    /// Returns `None` after the deadline.
     pub(super) async fn next_write(&mut self, deadline: Instant) -> Option<Vec<Step>> {
         loop {
             if let Done::Written(reason, answer) = timeout_at(deadline, self.work.next()).await.ok()?? {

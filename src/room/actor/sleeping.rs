@@ -32,7 +32,7 @@ impl RoomActor {
         }
     }
 
-    /// Keeps the room awake for a moment. A room that was restored empty falls asleep after that.
+    /// Keeps the room awake for at least [`LINGER`]. A room that was restored without players then falls asleep.
     pub(super) fn linger(&mut self) {
         if self.saving.sleep_after.is_some() {
             self.timers.sleep_at = self.timers.sleep_at.max(Some(Instant::now() + LINGER));
@@ -66,8 +66,8 @@ impl RoomActor {
     }
 
     fn is_at_rest(&mut self) -> bool {
-        // A restore restarts the expiry of remembered requests, so a room that slept with them would keep them for
-        // ever.
+        // Stay awake until the cached requests have expired. Each restore resets their expiry, so they would never
+        // expire if the room slept earlier.
         self.context.expire_requests();
         let has_requests = self.context.has_open_requests() || self.context.keeps_remote_requests();
         let is_due_soon = self.context.next_timer_in().is_some_and(|wait| Some(wait) <= self.saving.sleep_after);
@@ -76,7 +76,8 @@ impl RoomActor {
         self.is_idle() && self.absent.returning.is_empty() && !(has_requests || is_due_soon || has_input || has_output)
     }
 
-    /// Blocks the room until the registry responds, since another server may already have woken it.
+    /// Asks the registry to put the room to sleep. The room is blocked until the reply arrives, since another server
+    /// may already have woken it.
     async fn fall_asleep(&mut self, version: u64) {
         self.send_receipts();
         let (services, room) = (Arc::clone(&self.services), self.core().room_epoch());

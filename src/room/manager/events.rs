@@ -60,7 +60,8 @@ impl Events {
                         }
                         match item {
                             Some(EventItem::Event(event)) => self.on_event(&event).await,
-                            // After a failover of Redis, all servers get this at once.
+                            // Delay the reconciliation, because all servers receive `Lagged` at once after a Redis
+                            // failover.
                             Some(EventItem::Lagged) if self.local.adapter.remote_registry().is_some() => {
                                 self.hosting.compare_soon();
                             }
@@ -85,7 +86,7 @@ impl Events {
             matches!(kind, EventKind::ServerOnline | EventKind::ServerOffline | EventKind::ServerDraining)
         };
         if !matches!(item, EventItem::Event(event) if !is_about_server(&event.kind)) {
-            // Sending fails on a server without partners, which has no receiver.
+            // Ignore the error: the channel has no receiver if this server has no partners.
             let _ = self.about_servers.send(item.clone());
         }
     }
@@ -99,8 +100,8 @@ impl Events {
         }
         self.on_server_event(event);
         match (&event.kind, &event.room_id) {
-            // A named room is started by the join or message that created it. During a burst, a read here would delay
-            // those messages.
+            // Nothing to do: a named room is started by the join or message that created it. Reading the registry here
+            // would delay room messages during a burst.
             (EventKind::RoomCreated, Some(room_id))
                 if self.local.types.type_by_name(room_id).is_some_and(|room_type| room_type.is_named()) => {}
             (EventKind::RoomCreated, Some(room_id))
@@ -130,14 +131,14 @@ impl Events {
                 let server = self.local.registration();
                 let running = self.hosting.table.room(room_id).filter(|room| room.core().ended.get().is_none());
                 if let (Some(server), Some(room)) = (server, running) {
-                    // Events follow their change, so a local read is fresh enough.
+                    // An event is published after its change is applied, so a local read is fresh enough.
                     let room = room.core().room_epoch();
                     if let Err(error) = self.hosting.check_ownership(&server, &room, Consistency::Local).await {
                         tracing::debug!(room = %room_id, %error, "a lost room is left to the next comparison");
                     }
                 }
             }
-            // A remote registry sends claim requests to selected servers instead.
+            // Look for the offline server's rooms. On Redis, selected servers receive a claim request instead.
             (EventKind::ServerOffline, _) if self.local.adapter.remote_registry().is_none() => {
                 self.hosting.compare_now.notify_one();
             }
@@ -163,7 +164,8 @@ impl Events {
         }
     }
 
-    /// Clears the suspicion of a server that went online or offline. Pauses this server if witnesses reported it dead.
+    /// Stops suspecting a server once it goes online or offline. If witnesses reported the local server as dead, pauses
+    /// it.
     fn on_server_event(&self, event: &DistributedEvent) {
         let (EventKind::ServerOffline | EventKind::ServerOnline, Some(server_id)) = (&event.kind, &event.server_id)
         else {
@@ -171,7 +173,8 @@ impl Events {
         };
         self.handovers.end_suspicion(server_id);
         if witnessed_end(event) == Some(&self.local.options.server_id) {
-            // The event may concern an earlier registration; the next heartbeat decides.
+            // Only pause, since the event may concern an earlier registration. The next heartbeat shows whether it
+            // does.
             self.local.pause_until_confirmed();
         }
     }
@@ -194,7 +197,7 @@ impl Events {
     }
 }
 
-/// The server that a room is offered to, from the event about the change of its record.
+/// Extracts the target server of a migration offer from a `room:updated` event.
 fn offered_to(event: &DistributedEvent) -> Option<&str> {
     match &event.payload {
         EventPayload::Json(change) => change["offeredTo"].as_str(),

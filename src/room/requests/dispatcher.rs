@@ -2,7 +2,7 @@
 //! answered.
 //!
 //! A request is sent as a room message. The answer is addressed to the requesting server, so it also reaches
-//! application code or a room that has ended. Both may be lost.
+//! application code or a room that has ended. Requests and answers may both be lost.
 
 use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
@@ -28,18 +28,18 @@ use crate::{
     util::{backoff::Backoff, task::spawn},
 };
 
-/// The type of the room message that carries an operator's order.
+/// The type of the room message that carries an operator's command.
 pub(crate) const ORDER: &str = "$order";
 /// The type of the room message that carries a request. Games cannot send it themselves.
 pub(crate) const REMOTE_REQUEST: &str = "$remoteRequest";
-/// The only field of a [`REMOTE_REQUEST`] message that carries a [`Receipt`].
+/// The JSON key for a [`Receipt`] in a [`REMOTE_REQUEST`] message. A receipt message has no other keys.
 pub(super) const RECEIPT: &str = "receipt";
 /// The kind of the event that carries an answer.
 pub(in crate::room) const ANSWER: &str = "roomraft:answer";
 
 /// Backoff between the attempts of a request.
 const REPEAT: Backoff = Backoff { first: Duration::from_millis(250), max: Duration::from_secs(1) };
-/// The backoff factor grows by one for every this many unanswered requests, so that retries do not worsen an overload.
+/// The number of unanswered requests that raises the backoff factor by one, so that retries do not worsen an overload.
 const UNANSWERED_STEP: usize = 128;
 const SLOWDOWN_MAX: u32 = 8;
 /// Size limit of an answer. It fits into an event on every backend, even if each byte is escaped.
@@ -96,7 +96,7 @@ pub(crate) struct Dispatcher {
     adapter: Arc<dyn DistributedAdapter>,
     server_id: ServerId,
     clock: Clock,
-    /// The answer channels of pending requests, by ticket.
+    /// The answer channels of pending requests, keyed by the number in their [`ReturnAddress`].
     waiting: Mutex<HashMap<u64, mpsc::UnboundedSender<RemoteAnswer>>>,
     /// Pool of idle client names for application requests, each with its last request id. A client makes one request at
     /// a time, so a room caches only one answer per client.
@@ -122,7 +122,8 @@ impl Dispatcher {
         self.ask(request, None, timeout, false).await.outcome
     }
 
-    /// Sends a request until its outcome is known. `was_sent`: another server may have sent it before.
+    /// Sends a request and retries until its outcome is known. Set `was_sent` if another server may already have sent
+    /// it.
     pub(in crate::room) async fn ask(
         &self,
         request: Request,
@@ -163,7 +164,7 @@ impl Dispatcher {
         }
     }
 
-    /// Sends receipts in the background. A receipt never creates a single room.
+    /// Sends receipts in the background. Unlike other messages, a receipt never causes its target room to be created.
     pub(in crate::room) fn send_receipts(&self, receipts: Vec<(RoomId, Receipt)>) {
         for (target, receipt) in receipts {
             let adapter = Arc::clone(&self.adapter);
@@ -214,7 +215,7 @@ impl Dispatcher {
 
     fn resolve(&self, answer: RemoteAnswer) {
         if let Some(waiting) = self.waiting.lock().get(&answer.address.ticket) {
-            // The caller may just have given up.
+            // Ignore the error: the caller may have just stopped waiting.
             let _ = waiting.send(answer);
         }
     }
@@ -222,7 +223,7 @@ impl Dispatcher {
     /// Resends the request until the deadline or a permanent error.
     async fn repeat(&self, message: &mut RemoteRequest, deadline: Instant, progress: &Mutex<Progress>) {
         let mut repetitions = 0;
-        // After the deadline the room may have forgotten the id.
+        // Never resend after the deadline: the target room may no longer recognize the request as a duplicate.
         while Instant::now() < deadline {
             message.remaining_ms = millis(deadline.saturating_duration_since(Instant::now()));
             let data: Value = json!(message);
@@ -260,7 +261,7 @@ fn slowdown(unanswered: usize) -> u32 {
     u32::try_from(unanswered.div_ceil(UNANSWERED_STEP)).unwrap_or(u32::MAX).clamp(1, SLOWDOWN_MAX)
 }
 
-/// Refuses the types of internal messages: a game may pass on types that players have chosen.
+/// Rejects message types that are reserved for internal use, since a game may forward types chosen by players.
 pub(in crate::room) fn check_message_type(message_type: &str) -> AdapterResult<()> {
     if [REMOTE_REQUEST, ORDER, FORWARDED].contains(&message_type) {
         return Err(Rejection::Invalid(format!("the message type {message_type} is reserved")).into());

@@ -1,4 +1,4 @@
-//! The two backends side by side.
+//! Runs the same steps on the memory backend and on Redis, and compares the results.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -20,11 +20,12 @@ use super::{
     steps::{SERVERS, START_MS, Step, TYPES},
 };
 
-/// A server's lease.
+/// The length of a server's lease.
 const TTL: Duration = Duration::from_secs(10);
-/// The longest clock step between two heartbeats, outside a leap.
+/// The maximum time that the clock advances between two heartbeats, except in [`Both::leap`].
 const RENEWAL_MS: u64 = 4000;
-/// After this much of a wait, the silent servers have expired and their rooms are parked. Time then passes in leaps.
+/// Time until servers without heartbeats have expired and their rooms are parked. The rest of a longer wait advances
+/// the clock in steps of [`LEAP_MS`].
 const SETTLED_MS: u64 = 44_000;
 const LEAP_MS: u64 = 600_000;
 /// The kind of the event that marks the end of a sequence.
@@ -33,17 +34,18 @@ const END: &str = "the end";
 pub struct Both {
     clock: Clock,
     memory: MemoryAdapter,
-    /// A Redis handle whose heartbeats grant a lease that outlasts a leap.
+    /// A Redis adapter whose heartbeats grant leases longer than [`LEAP_MS`].
     long_leases: RedisAdapter,
     sides: [Side; 2],
     events: [EventStream; 2],
     index: Index,
-    /// If set, events are not compared, because a lost reply may duplicate them.
+    /// An optional proxy that drops Redis replies. With a proxy, events are not compared, because retries may duplicate
+    /// them.
     proxy: Option<LossyProxy>,
 }
 
 impl Both {
-    /// The handles connect to Redis through `proxy`, if it is set.
+    /// Starts both backends. The Redis adapters connect through `proxy`, if it is set.
     pub async fn start(url: &str, proxy: Option<LossyProxy>) -> Self {
         let clock = Clock::manual(START_MS);
         let options = MemoryOptions {
@@ -130,7 +132,7 @@ impl Both {
                 self.clock.advance(Duration::from_millis(elapsed));
             }
             self.memory.expire();
-            // Reading the servers makes Redis process passed deadlines.
+            // Listing the servers triggers the expiry of everything that is overdue in Redis.
             self.sides[1].handles[0].servers(Consistency::Linearizable).await.unwrap();
             for number in (0..SERVERS).filter(|number| alive & (1 << number) != 0) {
                 let mut seen = Vec::new();
@@ -154,7 +156,7 @@ impl Both {
     /// Advances the clock by more than a lease, without expiring any server.
     async fn leap(&self, ms: u64) {
         self.long_leases.connect().await.unwrap();
-        // Heartbeats of unregistered servers fail. The caller compares the results of the next heartbeats.
+        // Ignore errors, which are expected for unregistered servers. The caller compares the next heartbeats' results.
         for number in 0..SERVERS {
             let _ = self.long_leases.heartbeat(&self.sides[1].server(number, false)).await;
         }
@@ -186,7 +188,7 @@ impl Both {
     }
 }
 
-/// The lines that differ.
+/// Formats the lines that differ between the registry's output and Redis's.
 fn difference(registry: &str, redis: &str) -> String {
     let of = |name: &'static str, text: &str, other: &str| {
         let other: Vec<String> = other.lines().map(str::to_owned).collect();
@@ -196,8 +198,8 @@ fn difference(registry: &str, redis: &str) -> String {
     [of("registry", registry, redis), of("redis", redis, registry)].concat().join("\n")
 }
 
-/// Describes everything that callers can read, and returns the open rooms. The reads run concurrently, so that they
-/// share round trips to Redis.
+/// Returns a text dump of all readable state, and the list of open rooms. The reads run concurrently to save round
+/// trips to Redis.
 async fn state(side: &mut Side) -> (String, Vec<RoomRegistration>) {
     let (handle, fresh) = (Arc::clone(&side.handles[1]), Consistency::Linearizable);
     let server_ids: Vec<_> = (0..SERVERS).map(server_id).collect();

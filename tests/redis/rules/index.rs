@@ -4,7 +4,7 @@ use roomraft::model::RoomRegistration;
 
 use super::{side::room_type, steps::TYPES};
 
-/// The index of each type's only shard.
+/// Direct access to the attribute index of each room type. Each type has one shard in these tests.
 pub struct Index {
     connection: redis::Connection,
     prefix: String,
@@ -23,8 +23,9 @@ impl Index {
         redis::Script::new(code).key(base).invoke(&mut self.connection).unwrap()
     }
 
-    /// Deletes the index, or imitates an earlier release that changes attributes: the room count stays correct, but the
-    /// clock key loses its mark.
+    /// Corrupts the index of room type `number` by deleting it. With `by_earlier_release`, imitates an attribute change
+    /// by an older release instead: the room count stays correct, but the `clock` key loses the leading zero that marks
+    /// the index as valid.
     pub fn spoil(&mut self, number: usize, by_earlier_release: bool) {
         let outdate = "redis.call('ZREMRANGEBYLEX', KEYS[1] .. 'attributes', '-', '(r') \
                        local clock = tonumber(redis.call('GET', KEYS[1] .. 'clock') or 0) \
@@ -36,7 +37,7 @@ impl Index {
         self.is_spoiled[number] = true;
     }
 
-    /// Checks that the index is in use unless it was corrupted, and has exactly the entries of the open rooms.
+    /// Checks that each index lists exactly the open rooms. An index may be disabled only if the test has corrupted it.
     pub fn check(&mut self, open_rooms: &[RoomRegistration]) -> Result<(), String> {
         let read = "return { redis.call('GET', KEYS[1] .. 'clock') or '', redis.call('ZCARD', KEYS[1] .. 'attributes'), \
                     redis.call('ZLEXCOUNT', KEYS[1] .. 'attributes', '[r', '(s') }";

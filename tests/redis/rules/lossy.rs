@@ -14,7 +14,7 @@ use tokio::{
 /// On average, one in this many script replies is dropped.
 const LOST_ONE_IN: u32 = 10;
 
-/// Listens on a port of its own until it is dropped.
+/// A TCP proxy that randomly discards Redis script replies. It stops when dropped.
 pub struct LossyProxy {
     pub url: String,
     listening: JoinHandle<()>,
@@ -73,7 +73,7 @@ async fn read(side: &mut OwnedReadHalf) -> Vec<u8> {
     buffer
 }
 
-/// Returns `false` if `bytes` is empty or the write fails.
+/// Writes all of `bytes`. Returns `false` if `bytes` is empty or the write fails.
 async fn write(side: &mut OwnedWriteHalf, bytes: Vec<u8>) -> bool {
     !bytes.is_empty() && side.write_all(&bytes).await.is_ok()
 }

@@ -57,7 +57,7 @@ fn rooms_sleep_and_wake_on_redis_as_in_the_registry() {
 
 #[test]
 #[ignore = "needs redis-server"]
-fn failed_rooms_on_redis_match_the_registry() {
+fn redis_treats_failed_rooms_as_the_registry_does() {
     let server = RedisServer::start(&[]);
     compare(20, sequence_of_failures(), async || Both::start(&server.url(), None).await);
 }

@@ -28,7 +28,7 @@ fn guilds() -> RoomType {
 
 impl Host {
     async fn start(redis: &RedisServer) -> Self {
-        // This server sends no heartbeats.
+        // Use a long lease, because this server sends no heartbeats.
         let server_ttl = Duration::from_mins(5);
         let adapter = RedisAdapter::new(RedisOptions { server_ttl, ..RedisOptions::new([redis.url()]) });
         adapter.connect().await.unwrap();
@@ -73,7 +73,7 @@ impl Host {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn redis_finds_plain_room_with_a_named_style_id() {
+async fn redis_finds_ordinary_room_whose_id_looks_like_a_named_room_id() {
     let redis = RedisServer::start(&[]);
     let host = Host::start(&redis).await;
     let room_id = host.register_asleep(room_type(0), 1).await;

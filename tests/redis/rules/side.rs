@@ -17,16 +17,16 @@ use super::steps::{MATCH_SEATS, SEATS, SERVERS, START_MS, Step, TYPES};
 
 /// How long a seat is held, in milliseconds.
 const HOLD_MS: u64 = 5000;
-/// Marks a seat of a match; see `model/match_seat.rs`.
+/// The bits that mark a seat id as reserved by matchmaking; see `model/match_seat.rs`.
 const MATCH_MARK: u128 = 0x7ea3_5ea7 << 96;
 
 /// A call's result as text, with room ids and epochs normalised.
 pub type Seen = Result<String, String>;
 
-/// The rooms and epochs that the callers of one backend know.
+/// One of the two compared backends, with the room ids and epochs that it has returned so far.
 pub struct Side {
     pub handles: Vec<Arc<dyn DistributedAdapter>>,
-    /// For each server, the index of its handle and all its epochs so far.
+    /// For each server, the index of its adapter and all its epochs so far.
     servers: Vec<(usize, Vec<Epoch>)>,
     /// The rooms in order of creation, each with all its epochs so far.
     pub rooms: Vec<(RoomId, Vec<Epoch>)>,
@@ -45,7 +45,7 @@ fn seat_id(room_type: usize, seat: usize) -> SeatId {
     SeatId(mark | (room_type * SEATS + seat + 1) as u128)
 }
 
-/// Overlapping attribute sets. They cover integers and floats, and each size class of the index.
+/// Returns one of several overlapping attribute sets. The sets cover integers, floats and each size class of the index.
 fn metadata(number: usize) -> Metadata {
     let map = "desert/\u{e9}";
     let (named, further) = match number {
@@ -95,13 +95,13 @@ impl Side {
         }
     }
 
-    /// Derives the type's number from a room id. A repeated seat request must have the same target, so each type has
-    /// its own seat ids, as does the nonexistent room.
+    /// Returns the index of a room's type, or `TYPES` for the nonexistent room. Each index has its own seat ids,
+    /// because a seat id must not be reused with a different target.
     fn type_of(room_id: &RoomId) -> usize {
         ["x", "y"].iter().position(|kind| room_id.as_str().starts_with(kind)).unwrap_or(TYPES)
     }
 
-    /// Records a room's id and epoch, and formats the room with both normalised.
+    /// Records a room's id and epoch, and returns the room as text with a normalised id and epoch.
     pub fn note(&mut self, room: &RoomRegistration) -> String {
         let number = self.number(&room.room_id);
         let epochs = &mut self.rooms[number].1;
@@ -393,7 +393,7 @@ pub fn snapshot(room_id: &RoomId, version: u64) -> RoomSnapshot {
     }
 }
 
-/// The newest epoch, or the one before it.
+/// Returns the newest epoch, or the previous one if `stale` is set.
 fn pick(epochs: &[Epoch], stale: bool) -> Epoch {
     epochs.iter().rev().nth(usize::from(stale)).or(epochs.last()).copied().unwrap_or(Epoch(1))
 }

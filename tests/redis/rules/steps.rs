@@ -10,7 +10,7 @@ pub const SERVERS: usize = 3;
 pub const TYPES: usize = 2;
 /// The number of seat ids per type.
 pub const SEATS: usize = 8;
-/// How many seat ids per type are match seats.
+/// How many of each room type's seat ids are marked as reserved by matchmaking.
 pub const MATCH_SEATS: usize = 2;
 /// The number of attribute sets.
 pub const ATTRIBUTES: usize = 8;
@@ -72,7 +72,7 @@ pub enum Step {
         address_hash: u64,
         attributes: usize,
         candidates: Vec<usize>,
-        /// Each candidate is a tier of its own, the nearest first.
+        /// Whether the candidate servers are ranked by distance, nearest first, with one server per tier.
         near: bool,
     },
     Confirm {
@@ -115,8 +115,8 @@ pub enum Step {
         room: usize,
         stale: bool,
     },
-    /// Saves a room and puts it to sleep, with the previous version if `is_outdated`. `wakes_at_ms` counts from
-    /// `START_MS`.
+    /// Saves a room and puts it to sleep. If `is_outdated` is set, the sleep request names the previous snapshot
+    /// version. `wakes_at_ms` is relative to `START_MS`.
     Sleep {
         room: usize,
         is_outdated: bool,
@@ -136,7 +136,7 @@ pub enum Step {
     Retry {
         room: usize,
     },
-    /// Redis's index of attributes is lost, or an earlier release has made it wrong.
+    /// Deletes Redis's attribute index, or corrupts it as an older release would.
     SpoilIndex {
         room_type: usize,
         by_earlier_release: bool,
@@ -152,7 +152,7 @@ fn server() -> impl Strategy<Value = usize> {
     0..SERVERS
 }
 
-/// A room's index, counted from the newest. Older rooms are picked less often.
+/// Generates a room index, where 0 is the newest room. Older rooms are picked less often.
 fn room() -> impl Strategy<Value = usize> {
     prop_oneof![4 => 0..3_usize, 1 => 0..8_usize]
 }
@@ -298,7 +298,7 @@ fn waiting() -> impl Strategy<Value = Step> {
     (time, any::<u8>()).prop_map(|(ms, alive)| Step::Wait { ms, alive })
 }
 
-/// A sequence that begins with servers and rooms, so that there is something to do.
+/// Generates a random sequence whose first steps create servers and rooms for the later steps to use.
 pub fn sequence() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         2 => of_servers(), 4 => of_rooms(), 6 => of_seats(), 4 => of_owners(), 3 => of_sleep(),
@@ -312,7 +312,7 @@ pub fn sequence() -> impl Strategy<Value = Vec<Step>> {
     })
 }
 
-/// A sequence in which two rooms sleep and wake. In the other sequences they seldom get that far.
+/// Generates a sequence in which two rooms sleep and wake, which seldom happens in the general sequences.
 pub fn sequence_of_sleep() -> impl Strategy<Value = Vec<Step>> {
     let times = (prop::option::weighted(0.7, 0..3_000_u64), prop::option::of(1..3_000_u64));
     let sleep = (0..2_usize, prop::bool::weighted(0.3), times)
@@ -346,7 +346,8 @@ pub fn sequence_of_failures() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 1..50).prop_map(|steps| three_saved_rooms().chain(steps).collect())
 }
 
-/// Three releases give up a room each, the newest release first. A still newer one then claims all of them at once.
+/// Builds a sequence in which three servers each give up a room, in descending order of their game release. A server
+/// with an even newer release then claims all three rooms at once.
 pub fn claim_of_given_up_rooms() -> Vec<Step> {
     let failures = (0..3).map(|room| Step::Fail { room, stale: false, is_final: true });
     three_saved_rooms().chain(failures).chain([register(0, 4, 3), claim_orphans(0, 3)]).collect()
@@ -356,7 +357,8 @@ fn three_saved_rooms() -> impl Iterator<Item = Step> {
     servers_with_rooms(4, 3).chain((0..3).map(|room| Step::Save { room, stale: false, version: 1 }))
 }
 
-/// Registers all servers, each with its number as its release. The first `rooms` of them get a room.
+/// Returns steps that register all servers, where server `n` runs release `n`. The first `rooms` servers each get a
+/// room.
 fn servers_with_rooms(capacity: u32, rooms: usize) -> impl Iterator<Item = Step> {
     let rooms = (0..rooms).map(|server| Step::MakeRoom {
         server,

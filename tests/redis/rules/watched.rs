@@ -19,7 +19,7 @@ use test_support::redis::RedisServer;
 
 use super::side::{room_type, server_id};
 
-/// Commands that read or write something that grows with the number of rooms.
+/// Redis commands whose cost grows with the number of rooms.
 const SCANS: [&str; 8] = ["keys", "scan", "smembers", "hvals", "hkeys", "hscan", "zscan", "sscan"];
 
 /// A command as MONITOR writes it.
@@ -68,7 +68,7 @@ impl Monitor {
             if line.contains(&mark) {
                 return all;
             }
-            // 1700000000.000001 [0 127.0.0.1:4000] "GET" "key", or [0 lua] for what a script asks.
+            // Line format: `1700000000.000001 [0 127.0.0.1:4000] "GET" "key"`. Commands from scripts have `[0 lua]`.
             let Some((head, words)) = line.split_once("] ") else { continue };
             let words = words.trim().trim_matches('"').split("\" \"").map(str::to_owned).collect();
             all.push(Seen { by_script: head.ends_with("lua"), words });
@@ -80,7 +80,8 @@ fn tag(key: &str) -> Option<&str> {
     key.split_once('{')?.1.split_once('}').map(|(tag, _)| tag)
 }
 
-/// Asserts that every key a script touches has the hash tag of its declared key. Returns the number of keys checked.
+/// Asserts that each script only accesses keys with the same hash tag as the key it declares. Returns the number of
+/// keys checked.
 fn check_slots(seen: &[Seen], prefix: &str) -> usize {
     let (mut script, mut checked) = (None, 0);
     for one in seen {
@@ -111,7 +112,7 @@ async fn joins(adapter: &RedisAdapter, caller: &ServerEpoch, metadata: &Metadata
         },
         caller: caller.clone(),
         token: TokenHash([1; 32]),
-        // A join also frees seats that have expired, which must not count as its cost.
+        // Hold seats for long, so that freeing expired seats does not add to the measured cost of a join.
         hold_ms: 300_000,
         address_hash: 5,
     };
@@ -127,13 +128,13 @@ async fn make_rooms(adapter: &RedisAdapter, owner: &ServerEpoch, count: usize) {
     };
     let made = (0..count).map(|_| adapter.register_room(owner, room.clone()));
     let rooms: Vec<_> = stream::iter(made).buffer_unordered(32).try_collect().await.unwrap();
-    // A capacity check that has timed out may still wait in Redis. This read follows it on the same connection.
+    // Wait for any timed-out capacity check that is still queued in Redis, by reading on the same connection.
     adapter.room(&rooms[0].room_id, Consistency::Linearizable).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn redis_scripts_keep_one_slot_and_joins_never_scan() {
+async fn redis_scripts_stay_within_one_hash_slot_and_joins_never_scan() {
     let redis = RedisServer::start(&[]);
     let mut monitor = Monitor::start(redis.port);
     // Redis is slow under MONITOR, and these servers send no heartbeats.
@@ -166,7 +167,7 @@ async fn redis_scripts_keep_one_slot_and_joins_never_scan() {
         let seen = monitor.so_far();
         let base = format!("{prefix}{{{}#0}}:", room_type(0));
         let of_join = |one: &&Seen| one.by_script && one.words.get(1).is_some_and(|key| key.starts_with(&base));
-        // Ignore the handle's periodic tick, which may run during the join.
+        // Ignore the adapter's periodic tick, which may run during the join.
         let is_tick = |call: &Seen| call.words.iter().any(|word| word.contains(r#"\"op\":\"tick\""#));
         let scripts = seen.chunk_by(|_, next| next.by_script);
         let asked: Vec<&Seen> = scripts.filter(|script| !is_tick(&script[0])).flatten().filter(of_join).collect();

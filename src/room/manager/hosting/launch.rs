@@ -25,8 +25,8 @@ use crate::{
 };
 
 impl Hosting {
-    /// Returns the running room of a record that this server owns, and starts it if it does not run yet. `None` if that
-    /// ownership has ended here. `server` is the registration under which the record was requested.
+    /// Returns the running room for `record`, starting it if necessary. Returns `None` if the room has already ended
+    /// here under the record's epoch. `server` is this server's registration at the time the record was requested.
     ///
     /// # Errors
     /// If this server does not serve the type, or the registration has ended. A delayed reply must not start a room
@@ -51,7 +51,7 @@ impl Hosting {
             return Err(JoinError::Unavailable(unknown));
         };
         let admission = self.table.admit(&record.room_epoch(), || {
-            // No room is missed: a registration is always cleared before the rooms in the table are stopped.
+            // This check cannot race with stopping all rooms, because the registration is always cleared first.
             let is_registered = self.local.registered.borrow().as_ref() == Some(server);
             is_registered.then(|| self.prepare(record, definition, how_to_start(record, snapshot)))
         });
@@ -120,7 +120,7 @@ impl Hosting {
             drop(exit);
             match hosting.upgrade() {
                 Some(hosting) if starts_again => hosting.compare_now.notify_one(),
-                // The registry may still list the room here.
+                // Reconcile, since the registry may still list this server as the room's owner.
                 Some(hosting) if !is_orderly => hosting.compare_soon(),
                 Some(hosting) if hosting.has_reserved_place() => hosting.claim_now.notify_one(),
                 _ => {}
@@ -130,7 +130,7 @@ impl Hosting {
     }
 }
 
-/// A room that has never run is created; any other one is restored.
+/// Decides whether to create the room (if it has never run) or to restore it.
 fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, SavedLogins)>) -> Start {
     let keeps_empty = record.seat_count == 0;
     if record.state != RoomState::Creating {

@@ -51,7 +51,7 @@ impl Hosting {
         let answer = timeout_at(deadline + MARGIN, answer).await.map_err(|_| too_late())?;
         let frozen = answer.map_err(|_| not_here())??;
         metrics::histogram!("roomraft_room_move_seconds").record(frozen);
-        // The players have been redirected once the room has ended here.
+        // Wait for the local room to end, which happens after its players are redirected.
         timeout_at(deadline + MARGIN, room.wait_until_ended()).await.map_err(|_| too_late())?;
         let (room_id, room_type) = (room.id().clone(), room.room_type().clone());
         Ok(RoomMoved { room_id, room_type, to: target.clone(), players, frozen })
@@ -74,8 +74,8 @@ impl Hosting {
         let offer = record.migration.as_ref().filter(|migration| migration.is_offered_to(&server.server_id));
         let Some(offer) = offer else { return Ok(()) };
         if offer.stage == MigrationStage::Returned {
-            // The target is returning the room. Only the room's frozen task can resume it; if that is gone, the target
-            // parks the room.
+            // The migration target is handing the room back. Only the room's paused task on this server can resume it.
+            // If that task has ended, the target parks the room.
             self.notify_room(&record.room_id);
             return Ok(());
         }

@@ -17,7 +17,7 @@ use crate::{
     util::task::spawn,
 };
 
-/// The attribute of a server that reserves its capacity.
+/// The metadata key that marks a server's free capacity as reserved for ownerless rooms.
 const RESERVED: &str = "$reserved";
 /// Batch size for waking rooms whose timer is due. Batches are [`WAKING_PAUSE`] apart.
 const WOKEN_MAX: u32 = 128;
@@ -37,7 +37,7 @@ impl Hosting {
         if !takes_rooms || self.local.phase() != Phase::Running {
             return Ok(());
         }
-        // Claim single rooms first: many players depend on one, such as a queue.
+        // Claim single rooms (such as queues) first, because many players depend on each of them.
         let singles = self.claim_singles(server, &room_types).await;
         let others = self.claim_all(server, &room_types).await;
         let due = self.wake_due_rooms(server, &room_types).await;
@@ -49,7 +49,7 @@ impl Hosting {
         self.reserving.load(Ordering::Acquire)
     }
 
-    /// Whether this server is reserving and has free capacity.
+    /// Whether this server has free capacity that is reserved for ownerless rooms.
     pub(crate) fn has_reserved_place(&self) -> bool {
         self.is_reserving() && self.free_places() > 0
     }
@@ -80,7 +80,7 @@ impl Hosting {
         taken
     }
 
-    /// Claims rooms until there is none left for this server: one claim takes a limited number.
+    /// Claims rooms in batches until none is left for this server.
     async fn claim_in_parts(
         self: &Arc<Self>,
         server: &ServerEpoch,
@@ -139,8 +139,8 @@ impl Hosting {
         Ok(())
     }
 
-    /// Sets or clears [`RESERVED`]. Reads the record first, since a new registration or a lost reply may have changed
-    /// it.
+    /// Sets or clears the [`RESERVED`] attribute. Reads the server's record first, since the attribute's state is
+    /// unknown after a new registration or a lost reply.
     async fn write_reservation(&self, server: &ServerEpoch, reserves: bool) -> AdapterResult<()> {
         let record = self.local.adapter.server(&server.server_id).await?;
         let Some(record) = record.filter(|record| is_reserved(record) != reserves) else { return Ok(()) };

@@ -17,7 +17,7 @@ use crate::{
     room::manager::local_server::{LocalServer, Phase},
 };
 
-/// Time between comparisons, unless the backend asks for more.
+/// Interval between reconciliations, unless the backend specifies a longer one.
 pub(crate) const PERIOD: Duration = Duration::from_secs(1);
 
 /// The reconciler's next job.
@@ -28,13 +28,13 @@ enum Work {
     Claim,
 }
 
-/// When the next comparison is due.
+/// Decides when the running rooms are next compared with the registry.
 struct Schedule {
     compared_at: Instant,
-    /// When something first suggested that the rooms differ from the registry.
+    /// When a mismatch between the running rooms and the registry was first suspected.
     doubted_at: Option<Instant>,
     check_at: Instant,
-    /// From 0 to 1, so that servers do not all reconcile at once.
+    /// A random factor from 0 to 1 that keeps servers from all reconciling at once.
     jitter: f64,
 }
 
@@ -44,8 +44,8 @@ impl Schedule {
         Self { compared_at: now, doubted_at: None, check_at: now + PERIOD, jitter: rand::random() }
     }
 
-    /// Reconciles sooner after a suspected mismatch, with jitter, so that servers do not all hit an overloaded Redis at
-    /// once.
+    /// Whether it is time to reconcile. A suspected mismatch shortens the interval. Jitter keeps servers from all
+    /// hitting an overloaded Redis at once.
     fn is_due(&self, interval: Duration) -> bool {
         let after_doubt = interval.mul_f64(self.jitter / 3.0).saturating_sub(PERIOD);
         self.compared_at.elapsed() >= interval.mul_f64(1.0 - self.jitter / 3.0)
@@ -53,16 +53,16 @@ impl Schedule {
     }
 }
 
-/// The result of a comparison.
+/// The differences between the running rooms and the registry.
 #[derive(Debug, Default, PartialEq)]
 struct Differences {
     /// Rooms that this server owns and does not run.
     start: Vec<RoomRegistration>,
-    /// Running rooms that are not listed. The list may be stale, so each is checked with the registry.
+    /// Running rooms that are missing from the registry's list. The list may be stale, so each room is checked again.
     doubtful: Vec<RoomEpoch>,
 }
 
-/// Compares this server's rooms in the registry with those that run, which are in order of their ids.
+/// Compares the rooms that the registry lists for this server with the running rooms. `running` must be sorted by id.
 fn compare(listed: Vec<RoomRegistration>, running: Vec<RoomEpoch>) -> Differences {
     let (mut start, mut is_listed) = (Vec::new(), vec![false; running.len()]);
     for record in listed {
@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn compare_finds_missing_and_unlisted_rooms() {
+    fn finds_owned_rooms_not_running_and_running_rooms_not_listed() {
         let running = [("both", 3), ("newer", 9), ("older", 1), ("unlisted", 4)];
         let running = running.map(|(name, epoch)| RoomRegistration::sample(name, epoch).room_epoch());
         let listed = vec![

@@ -44,7 +44,8 @@ impl DistributedRoomManager {
         self.room(room_id).ok_or(RoomError::Ended)?.save().await
     }
 
-    /// Restores a room without an owner on this server, from its snapshot. A room that runs here is not changed.
+    /// Claims an ownerless room for this server, and restores it from its snapshot. A room that already runs here is
+    /// not changed.
     ///
     /// # Errors
     /// [`JoinError::NotFound`] if there is no such room or its type is not defined here,
@@ -72,7 +73,7 @@ impl DistributedRoomManager {
 pub(super) struct SavedVersions(HashMap<RoomId, (u64, RoomHandle)>);
 
 impl Hosting {
-    /// Returns the room of a record once it has started.
+    /// Starts the room for `record` if necessary, and waits until it is running.
     async fn start_and_wait(
         self: &Arc<Self>,
         server: &ServerEpoch,
@@ -86,7 +87,8 @@ impl Hosting {
         }
     }
 
-    /// Returns an empty set unless the registry is remote, since other backends never lose an acknowledged write.
+    /// Collects the last saved snapshot version of each running room. The result is empty unless the registry is
+    /// remote, since other backends never lose an acknowledged write.
     pub(super) fn saved_versions(&self) -> SavedVersions {
         let rooms = self.local.adapter.remote_registry().into_iter().flat_map(|_| self.table.rooms());
         SavedVersions(rooms.map(|room| (room.id().clone(), (room.core().saved_version(), room))).collect())
@@ -94,7 +96,8 @@ impl Hosting {
 }
 
 impl SavedVersions {
-    /// Triggers a save in each room whose record has an older snapshot version. Read `records` after creating `self`.
+    /// Triggers a save in each room whose latest snapshot the backend has lost. The caller must read `records` after
+    /// creating `self`.
     pub(super) fn replace_lost(self, records: &[RoomRegistration]) {
         for record in records {
             if let Some((version, room)) = self.0.get(&record.room_id)

@@ -1,5 +1,5 @@
-//! Frees the seats of departed players after Redis has lost their release, in a failover or a restart from an older
-//! dump.
+//! Frees seats that are still taken although their players have left. This happens when Redis loses writes in a
+//! failover or a restart from an older dump.
 //!
 //! Such a seat has no deadline. It would stay taken, and keep its room from ending.
 

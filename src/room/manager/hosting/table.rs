@@ -21,7 +21,7 @@ use crate::{
 /// How many ended rooms are remembered.
 const OVER_KEPT: usize = 4_096;
 
-/// The local rooms by id. Also remembers ended ownerships, so that a stale record cannot start a room twice.
+/// The local rooms by id. Also remembers the epochs of ended rooms, so that a stale record cannot start a room twice.
 #[derive(Debug, Default)]
 pub(crate) struct RoomTable {
     inner: Mutex<Inner>,
@@ -30,7 +30,8 @@ pub(crate) struct RoomTable {
 #[derive(Debug, Default)]
 struct Inner {
     rooms: HashMap<RoomId, Entry>,
-    /// Ended ownerships. The value is `true` if the room itself still exists.
+    /// The ids and epochs of rooms that have ended on this server. The value is `true` if the room still exists in the
+    /// cluster.
     over: HashMap<RoomEpoch, bool>,
     over_in_order: VecDeque<RoomEpoch>,
     /// Recently ended rooms whose late messages must be resent.
@@ -41,7 +42,7 @@ struct Inner {
 struct Entry {
     handle: RoomHandle,
     waitlist: Arc<Waitlist>,
-    /// `None` until the room's task is spawned.
+    /// Aborts the room's task; `None` until the task is spawned.
     task: Option<AbortHandle>,
 }
 
@@ -49,18 +50,18 @@ struct Entry {
 pub(crate) enum Admission<T> {
     /// The room already runs.
     Running(RoomHandle),
-    /// The room is now in the table. The caller must spawn its task from what was prepared.
+    /// The room was added to the table. The caller must spawn its task, using the value that `prepare` returned.
     New(RoomHandle, T),
-    /// This ownership has ended here.
+    /// The room has already ended on this server under this epoch.
     Over,
     /// `prepare` returned `None`.
     Refused,
 }
 
 impl RoomTable {
-    /// Returns the running room of this ownership, or adds the room that `prepare` returns. The task
-    /// must not be spawned under the table's lock: a runtime that is shutting down drops the task
-    /// at once, and a dropped task removes its room from the table, which takes the lock.
+    /// Returns the running room with this id and epoch, or adds the room that `prepare` returns. `prepare` runs under
+    /// the table's lock, so it must not spawn the room's task. That could deadlock: a runtime that is shutting down
+    /// drops the task at once, and the drop locks the table to remove the room.
     pub(crate) fn admit<T>(&self, room: &RoomEpoch, prepare: impl FnOnce() -> Option<(RoomHandle, T)>) -> Admission<T> {
         let mut inner = self.inner.lock();
         if let Some(entry) = inner.rooms.get(&room.room_id)
@@ -103,7 +104,7 @@ impl RoomTable {
         rooms
     }
 
-    /// The present epoch of each room, in order of their ids.
+    /// Returns the current epoch of each room, sorted by room id.
     pub(crate) fn epochs(&self) -> Vec<RoomEpoch> {
         self.rooms().iter().map(|room| room.core().room_epoch()).collect()
     }
@@ -112,12 +113,12 @@ impl RoomTable {
         self.inner.lock().rooms.len()
     }
 
-    /// Whether this ownership has ended here.
+    /// Whether the room has already ended on this server under `epoch`.
     pub(crate) fn has_ended(&self, room_id: &RoomId, epoch: Epoch) -> bool {
         self.inner.lock().over.contains_key(&RoomEpoch { room_id: room_id.clone(), epoch })
     }
 
-    /// Whether this ownership has ended here while the room still exists.
+    /// Whether the room has ended on this server under the given epoch, but still exists in the cluster.
     pub(crate) fn is_kept(&self, room: &RoomEpoch) -> bool {
         self.inner.lock().over.get(room).is_some_and(|is_kept| *is_kept)
     }

@@ -27,7 +27,7 @@ const TAKEOVER_WAIT: Duration = Duration::from_secs(3);
 
 /// Where a session's room is.
 enum RoomLocation {
-    /// On this server; `None` if this ownership has ended here.
+    /// The registry lists the room on this server; `None` if the room has already ended here.
     Here(Option<RoomHandle>),
     /// On another server.
     Elsewhere(Redirect),
@@ -66,7 +66,7 @@ impl DistributedRoomManager {
         self.enter_detached(request).await
     }
 
-    /// Returns once a room has another owner than `former`, or can be claimed, or is gone.
+    /// Waits until the room has an owner other than `former`, becomes claimable, or is removed.
     #[cfg(feature = "gateway")]
     pub(crate) async fn wait_for_other_owner(&self, room_id: &RoomId, former: &ServerId) {
         let has_left = |record: &Option<crate::model::RoomRegistration>| {

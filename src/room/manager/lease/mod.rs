@@ -29,7 +29,7 @@ use crate::{
 
 /// How long startup waits for the lease of another node with the same server id to expire.
 const FORMER_LEASE_MAX: Duration = Duration::from_secs(30);
-/// Retry interval for registering during that wait.
+/// Retry interval for registration while another node still holds a lease on this server id.
 const FORMER_LEASE_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct LeaseKeeper {
@@ -64,7 +64,8 @@ impl LeaseKeeper {
                 let epoch = self.local.adapter.register_server(self.local.description()).await?;
                 let server = ServerEpoch { server_id: options.server_id.clone(), epoch };
                 let lease = self.renew(&server).await?;
-                // Local reads may still lack this server, and its first players would be sent away.
+                // Catch up so that local reads include this server. Otherwise routing would turn its first players
+                // away.
                 if self.local.adapter.remote_registry().is_none() {
                     self.local.adapter.servers(Consistency::Linearizable).await?;
                 }
@@ -144,7 +145,7 @@ impl LeaseKeeper {
         Ok(lease)
     }
 
-    /// Returns the granted lease, if any. Registers again if the registration has ended.
+    /// Sends one heartbeat and returns the granted lease, if any. Registers again if the registration has ended.
     async fn send_heartbeat(&self, server: &ServerEpoch) -> Option<Lease> {
         match self.renew(server).await {
             Ok(lease) => Some(lease),
@@ -175,8 +176,8 @@ impl LeaseKeeper {
         Some(lease)
     }
 
-    /// Whether another process is registered with this server id. A remote registry mistakes a process with a copied
-    /// node id for a restart, so the two would displace each other at every heartbeat.
+    /// Whether another process is registered with this server id. If two processes share a node id, a remote registry
+    /// treats each registration as a restart. Without this check they would displace each other at every heartbeat.
     async fn is_displaced(&self) -> bool {
         if self.local.adapter.remote_registry().is_none() {
             return false;

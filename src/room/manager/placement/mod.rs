@@ -83,8 +83,9 @@ impl Placement {
         Self { local: Arc::clone(&hosting.local), hosting, handovers, forecast: Mutex::default() }
     }
 
-    /// Calls `attempt` with the router's plan and the server list that it was made from. With a remote registry, starts
-    /// with the cheapest list and tries the next after `NoCapacity`: this server alone, cached counts, current counts.
+    /// Calls `attempt` with the router's plan and the server list behind that plan. With a remote registry, each
+    /// `NoCapacity` error causes a retry with a more expensive list: first this server alone, then the cached list,
+    /// then a fresh list.
     pub(super) async fn place<T: Placed, F: Future<Output = AdapterResult<T>>>(
         &self,
         request: &RoutingRequest,
@@ -139,13 +140,13 @@ impl Placement {
         Some(ServerRegistration { room_count, ..ServerRegistration::new(&self.local.description(), epoch, 0) })
     }
 
-    /// The servers that may run a player's room, as the router orders them.
+    /// Returns the candidate servers for a player's room, in the router's order of preference.
     pub(super) fn plan(&self, request: RoutingRequest, servers: &[ServerRegistration]) -> Plan {
         let turn = self.forecast.lock().turn();
         self.call_router(request, servers, turn)
     }
 
-    /// Plans a placement by the expected loads, and counts it as pending.
+    /// Plans a placement using the forecast server loads, and records the placement as pending.
     fn begin(
         &self,
         request: &RoutingRequest,
@@ -179,7 +180,8 @@ impl Placement {
         router.plan(&request, &fit, own, draw)
     }
 
-    /// This server's round-trip times, used for players that sent none and are assumed to be nearby.
+    /// Returns this server's round-trip times to all servers. They are the fallback for a player that sent no
+    /// measurements, who is assumed to be nearby.
     fn own_round_trips(&self) -> RoundTrips {
         let own = (self.local.options.server_id.as_str().to_owned(), Duration::ZERO);
         self.local.adapter.round_trips().into_iter().chain([own]).collect()
