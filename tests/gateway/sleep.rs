@@ -7,7 +7,10 @@ use roomraft::{
     adapter::{Consistency, carry_over},
     game::TestGame,
     gateway::GatewayConfig,
-    model::{DistributedEvent, EventKind, EventPayload, RoomClaim, RoomQuery, RoomRegistration},
+    model::{
+        DistributedEvent, EventKind, EventPayload, NewRoom, NewServer, RoomClaim, RoomQuery, RoomRegistration,
+        RoomSnapshot, RoomType, RoomTypeSpec, ServerEpoch, ServerId,
+    },
     prelude::*,
     room::RoomOrder,
 };
@@ -171,10 +174,40 @@ async fn rooms_sleep_and_wake_on_a_sharded_redis_cluster() {
     Box::pin(nothing_is_lost_while_a_room_falls_asleep(handles("two:"))).await;
 }
 
+/// A Raft follower may apply a commit after the writer has received its response.
+async fn lagging_server_never_loads_a_stale_snapshot(adapters: [Arc<dyn DistributedAdapter>; 2]) {
+    tokio::try_join!(adapters[0].connect(), adapters[1].connect()).expect("the backend is there");
+    let (server_id, room_type): (ServerId, RoomType) =
+        ("host".parse().expect("an id"), "den$named$single$private".parse().expect("a type"));
+    let epoch =
+        adapters[0].register_server(NewServer::new(server_id.clone(), "127.0.0.1", 1)).await.expect("a backend");
+    let server = ServerEpoch { server_id, epoch };
+    for round in 0..20 {
+        let (writer, reader) = (&adapters[round % 2], &adapters[1 - round % 2]);
+        let room = NewRoom { room_id: Some(den(0)), ..NewRoom::new(room_type.clone(), RoomTypeSpec::default()) };
+        let record = writer.register_room(&server, room).await.expect("the name is free");
+        for version in 1..=2 {
+            let snapshot = RoomSnapshot {
+                room_id: den(0),
+                room_type: room_type.clone(),
+                state: json!(round),
+                players: Vec::new(),
+                was_joined: false,
+                version,
+                timestamp: 0,
+            };
+            writer.save_snapshot(record.epoch, &snapshot).await.expect("it is saved");
+            assert_eq!(reader.load_snapshot(&record.room_id).await.expect("a backend"), Some(snapshot));
+        }
+        writer.unregister_room(&record.room_epoch(), "the next round").await.expect("it ends");
+    }
+}
+on_every_backend!(lagging_server_never_loads_a_stale_snapshot);
+
 /// A late message must wake the room on the server that receives it. Otherwise a server whose events always lag could
 /// forward the message forever.
 #[tokio::test(start_paused = true)]
-async fn late_messages_wake_room_on_its_former_owner_and_stay_in_order() {
+async fn messages_to_a_former_owner_wake_the_room_there_and_stay_in_order() {
     let cluster = TestGame::new().named::<Den>("den").start(3).await;
     for id in (0..12).map(den) {
         tell(&cluster.manager(0), &id, "first", None).await;

@@ -50,10 +50,10 @@ impl Hosting {
             let unknown = format!("room type {} is not served by this server", record.room_type);
             return Err(JoinError::Unavailable(unknown));
         };
-        let admission = self.table.admit(&record.room_epoch(), || {
+        let admission = self.table.admit(&record.room_epoch(), |has_run| {
             // This check cannot race with stopping all rooms, because the registration is always cleared first.
             let is_registered = self.local.registered.borrow().as_ref() == Some(server);
-            is_registered.then(|| self.prepare(record, definition, how_to_start(record, snapshot)))
+            is_registered.then(|| self.prepare(record, definition, how_to_start(record, snapshot, has_run)))
         });
         Ok(match admission {
             Admission::Running(room) => Some(room),
@@ -130,8 +130,9 @@ impl Hosting {
     }
 }
 
-/// Decides whether to create the room (if it has never run) or to restore it.
-fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, SavedLogins)>) -> Start {
+/// Decides whether to create or restore a room. `has_run` means that the room already ran under this epoch, so it may
+/// have lost changes even if the record still says that it is waking.
+fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, SavedLogins)>, has_run: bool) -> Start {
     let keeps_empty = record.seat_count == 0;
     if record.state != RoomState::Creating {
         let has_failed = record.failure.as_ref().is_some_and(RoomFailure::has_reason);
@@ -141,7 +142,7 @@ fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, Saved
             former_owner: former_owner(record),
             has_failed,
             is_first_attempt,
-            is_waking: record.is_waking(),
+            is_waking: record.is_waking() && !has_run,
             keeps_empty,
         };
     }

@@ -36,6 +36,8 @@ struct Inner {
     over_in_order: VecDeque<RoomEpoch>,
     /// Recently ended rooms whose late messages must be resent.
     returning: VecDeque<RoomId>,
+    /// Recently stopped ownerships that may restart here.
+    interrupted: VecDeque<RoomEpoch>,
 }
 
 #[derive(Debug)]
@@ -59,10 +61,15 @@ pub(crate) enum Admission<T> {
 }
 
 impl RoomTable {
-    /// Returns the running room with this id and epoch, or adds the room that `prepare` returns. `prepare` runs under
-    /// the table's lock, so it must not spawn the room's task. That could deadlock: a runtime that is shutting down
-    /// drops the task at once, and the drop locks the table to remove the room.
-    pub(crate) fn admit<T>(&self, room: &RoomEpoch, prepare: impl FnOnce() -> Option<(RoomHandle, T)>) -> Admission<T> {
+    /// Returns the running room of this ownership, or adds the room that `prepare` returns. The argument of `prepare`
+    /// is whether the ownership has run here before. The task must not be spawned under the table's lock: a runtime
+    /// that is shutting down drops the task at once, and a dropped task removes its room from the table, which takes
+    /// the lock.
+    pub(crate) fn admit<T>(
+        &self,
+        room: &RoomEpoch,
+        prepare: impl FnOnce(bool) -> Option<(RoomHandle, T)>,
+    ) -> Admission<T> {
         let mut inner = self.inner.lock();
         if let Some(entry) = inner.rooms.get(&room.room_id)
             && (entry.handle.epoch() >= room.epoch || entry.handle.core().is_moving())
@@ -72,7 +79,7 @@ impl RoomTable {
         if inner.over.contains_key(room) {
             return Admission::Over;
         }
-        let Some((handle, prepared)) = prepare() else { return Admission::Refused };
+        let Some((handle, prepared)) = prepare(inner.interrupted.contains(room)) else { return Admission::Refused };
         let entry = Entry { handle: handle.clone(), waitlist: Arc::default(), task: None };
         if let Some(older) = inner.rooms.insert(room.room_id.clone(), entry) {
             older.handle.stop(Stop::Abandon("this server has claimed the room again".to_owned()));
@@ -153,6 +160,9 @@ impl RoomTable {
             && !matches!(ended, Ended::Lost(_) | Ended::Panicked(_))
         {
             inner.remember(core.room_epoch(), ended.goes_on() || matches!(ended, Ended::GivenUp(_)));
+        } else {
+            inner.interrupted.push_front(core.room_epoch());
+            inner.interrupted.truncate(OVER_KEPT);
         }
     }
 }
