@@ -54,6 +54,8 @@
 //! | fenced | rejected because a newer epoch exists |
 //! | lease | how long a server counts as alive after its last heartbeat |
 //! | seat | a place in a room: *held* for a redirected player, *joined*, or *away* while the player may reconnect |
+//! | side seat | a seat that a player holds in addition to its one regular seat, for example in a lobby |
+//! | fair share | how many orphaned rooms one server claims, so that they spread over all servers |
 //! | reservation | the id of a held seat, which a redirected player presents when joining |
 //! | session token | a player's proof that it holds a seat |
 //! | spectator | a client that receives a room's state and broadcasts without taking a seat |

@@ -77,7 +77,7 @@ fn slow_request_stays_open_while_many_later_requests_are_answered() {
 }
 
 #[test]
-fn sender_limit_rejects_requests_from_new_rooms_until_old_senders_expire() {
+fn new_remote_sender_is_rejected_at_the_limit_until_old_ones_expire() {
     let mut handled = HandledRequests::default();
     (0..REMOTE_SENDERS_MAX).for_each(|room| handle(&mut handled, &from_room(&room.to_string(), 1), "null"));
     let later = KEEP * 10;
