@@ -20,7 +20,7 @@ threads_of() {
   case $1 in
     scenarios | decoders) echo 1 ;;
     sdk) echo 2 ;;
-    cli | redis) echo 3 ;;
+    cli | cluster | redis) echo 3 ;;
     adapter_contract | rooms | gateway) echo 6 ;;
     *) echo 4 ;;
   esac
