@@ -18,8 +18,7 @@ build_suites() {
 # How many tests of a suite run at once on two cores. Most of them wait for leases and timeouts.
 threads_of() {
   case $1 in
-    scenarios | decoders) echo 1 ;;
-    sdk) echo 2 ;;
+    scenarios | decoders | sdk) echo 2 ;;
     cli | cluster | redis) echo 3 ;;
     adapter_contract | rooms | gateway) echo 6 ;;
     *) echo 4 ;;
