@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 /// The default version byte, which precedes each encoded value.
 const VERSION: u8 = 1;
 
-/// Size limit of a decoded value, in bytes. Far larger than any record or frame, but too small to exhaust memory.
+/// Size limit of a decoded value, in bytes. It far exceeds any record or frame, yet prevents memory exhaustion.
 const DECODE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Maximum ratio of decoded to encoded size: a small `u128` is encoded in one byte.

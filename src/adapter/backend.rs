@@ -32,8 +32,8 @@ use crate::{
 const LEAVING_MAX: Duration = Duration::from_secs(10);
 /// Retry interval of `register_server` while the previous registration's rooms are being released.
 const LEAVING_PAUSE: Duration = Duration::from_millis(20);
-/// Number of candidates per room type when waking rooms whose timer is due. Each server picks among the candidates at
-/// random, so that servers seldom claim the same room.
+/// Maximum number of sleeping rooms per room type that a server considers waking for their timers. Each server picks
+/// from these rooms at random, so that two servers seldom claim the same room.
 const DUE_CHOICE: usize = 2_048;
 
 /// A backend that applies commands to a [`Registry`], in one order for all servers.
@@ -52,8 +52,8 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     fn snapshot_terms(&self) -> SnapshotTerms;
     /// Returns the clock used to timestamp room messages.
     fn clock(&self) -> &Clock;
-    /// The current time for the registry's deadlines, in milliseconds since 1970. `applied_ms` is the time of the last
-    /// applied command; the result keeps advancing between commands.
+    /// Returns the time to compare with the registry's deadlines, in milliseconds since 1970. `applied_ms` is the time
+    /// of the last applied command. Unlike `applied_ms`, the result also advances between commands.
     fn now_ms(&self, applied_ms: u64) -> u64 {
         applied_ms.max(self.clock().wall_ms())
     }
@@ -233,7 +233,8 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         let give_up = Instant::now() + LEAVING_MAX;
         let epoch = loop {
             match outcome::epoch(self.propose(Operation::RegisterServer(server.clone())).await?) {
-                // The rooms of the previous registration are released in batches, and there may be tens of thousands.
+                // Retry while the registry releases the previous registration's rooms. There may be tens of thousands,
+                // so they are released in batches.
                 Err(AdapterError::Rejected(Rejection::ServerLeaving(_))) if Instant::now() < give_up => {
                     sleep(LEAVING_PAUSE).await;
                 }
@@ -352,7 +353,8 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     }
 
     async fn reserve_seat(&self, mut request: SeatRequest) -> AdapterResult<SeatGrant> {
-        // An odd address hash forbids other joins to take over the held seat. Data format 1 does not support this flag.
+        // An odd address hash marks a held seat that other joins must not take over. Data format 1 does not support
+        // this marker, so clear the hash there.
         if !request.address_hash.is_multiple_of(2) && !self.reads_second_format().await? {
             request.address_hash = 0;
         }
@@ -395,8 +397,8 @@ impl<B: RegistryBackend> DistributedAdapter for B {
                 .is_some_and(|server| server.epoch == claim.claimant.epoch && server.status != ServerStatus::Offline);
             is_present && !registry.has_work_for(&claim.claimant.server_id, &claim.room_types)
         };
-        // Read before proposing, to keep empty claims out of the log: every server calls this once a second. Skip the
-        // linearizable read if the local registry already shows orphans, since it would delay their takeover.
+        // Every server calls this once a second, so check for orphans first to keep empty claims out of the log. If the
+        // local read already finds orphans, skip the linearizable read, which would delay the claim.
         if has_nothing_to_claim(self.view(Consistency::Local).await?)
             && has_nothing_to_claim(self.view(Consistency::Linearizable).await?)
         {
@@ -423,7 +425,8 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         due.shuffle(&mut rand::rng());
         due.truncate(claim.limit as usize);
         let claims = due.into_iter().map(|room| self.claim_room(RoomClaim { claimant: claim.claimant.clone(), room }));
-        // If a claim succeeds but its reply is lost, the next reconciliation starts the room.
+        // Ignore errors. If a claim succeeded but its reply was lost, the server starts the room when it next compares
+        // its rooms with the registry.
         Ok(join_all(claims).await.into_iter().flatten().collect())
     }
 

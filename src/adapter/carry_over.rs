@@ -62,7 +62,7 @@ pub async fn carry_over(from: &dyn DistributedAdapter, to: &dyn DistributedAdapt
     Ok(done)
 }
 
-/// A temporary server in the new backend. It runs no rooms, but owns each room during its copy.
+/// A temporary server in the target backend. It runs no rooms, but owns each room while that room is being copied.
 pub(crate) struct Carrier<'a> {
     to: &'a dyn DistributedAdapter,
     server: ServerEpoch,
@@ -109,7 +109,7 @@ impl<'a> Carrier<'a> {
         }
         let copy = self.to.register_room(&self.server, self.new_room(room)).await?.room_epoch();
         crash_point("carry_over::registered").await;
-        // Save the snapshot last: it marks the copy as complete, even if a crash then leaves the room orphaned.
+        // Copy the lock state before the snapshot: a retry after a crash skips any room that already has a snapshot.
         if room.is_locked {
             self.to.update_room(&copy, RoomUpdate { is_locked: Some(true), ..RoomUpdate::default() }).await?;
         }

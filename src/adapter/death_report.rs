@@ -21,7 +21,7 @@ pub(crate) const REPORT_LIFETIME: Duration = Duration::from_secs(2);
 /// One witness's report.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeathReport {
-    /// The watched registration. A later registration of the same server is not affected.
+    /// The server whose process ended. The epoch keeps the report from affecting a later registration of that server.
     pub server: ServerEpoch,
     /// The reporting server.
     pub witness: ServerId,

@@ -59,7 +59,7 @@ struct Ring {
     /// The sequence number of `entries[0]`.
     first: u64,
     entries: VecDeque<Entry>,
-    /// The highest revision whose event is missing from the buffer.
+    /// The newest revision that the buffer cannot replay. A subscriber that resumes from an older one gets `Lagged`.
     forgotten: Revision,
     capacity: usize,
     /// The approximate memory of the entries.
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn buffer_is_limited_by_event_bytes() {
+    async fn buffer_drops_oldest_events_above_its_size_limit() {
         let hub = EventHub::default();
         let mut slow = hub.subscribe(EventFilter::All, None);
         for index in 0..200 {

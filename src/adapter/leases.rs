@@ -47,8 +47,8 @@ impl LeaseTable {
         self.leases.values_mut().for_each(|entry| entry.until = entry.until.max(until));
     }
 
-    /// Synchronizes the table with the `registered` servers. Each new server gets a full lease, and unregistered
-    /// servers are removed. After a leader change, all servers count as new.
+    /// Synchronizes the table with the `registered` servers: adds missing servers with a full lease, and removes
+    /// servers that are no longer registered. A new leader thus grants every server a full lease.
     pub(crate) fn watch(&mut self, registered: impl IntoIterator<Item = ServerEpoch>, now: Duration) {
         let until = now + self.length;
         let mut before = std::mem::take(&mut self.leases);
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn watch_removes_old_registrations_and_does_not_extend_other_leases() {
+    fn syncing_the_table_drops_old_registrations_without_extending_leases() {
         let mut table = LeaseTable::new(LENGTH);
         table.watch([server("a", 1), server("b", 2)], at(0));
         table.watch([server("b", 2), server("a", 3)], at(600));

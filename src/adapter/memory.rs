@@ -181,7 +181,7 @@ impl Shared {
         let deadline = inner.registry.next_deadline().map(|due| Duration::from_millis(due.saturating_sub(now_ms)));
         let lease = inner.leases.next_end().map(|end| end.saturating_sub(boot));
         let soonest = deadline.into_iter().chain(lease).min().unwrap_or(Duration::MAX);
-        // Never zero: while a test's clock stands still, the task would loop without a pause.
+        // Wait at least 1 ms, or the background task would spin while a test's clock stands still.
         soonest.min(self.options.ttl_check_interval).max(Duration::from_millis(1))
     }
 
@@ -202,8 +202,8 @@ impl Shared {
         }
     }
 
-    /// Renews every lease if the current time is past `latest`, which means that the process was suspended. Does
-    /// nothing with a manual clock, where jumps are expected.
+    /// Renews every lease if the background task woke up after `latest`. Such a delay means that the process was
+    /// suspended and could not send heartbeats. Does nothing with a manual clock, where jumps are expected.
     fn forgive_pause(&self, latest: Duration) {
         let now = self.options.clock.boot();
         if now > latest && self.options.clock.manual_ms().is_none() {

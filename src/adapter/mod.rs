@@ -182,7 +182,7 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
         with_recipient(innermost(inner), event.kind.clone(), server_id.clone(), self.publish(event)).await
     }
 
-    /// Returns the held seats of a room, by a local read.
+    /// Lists a room's seats that are reserved for players who have not joined yet. The result may be out of date.
     #[doc(hidden)]
     async fn held_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
         let Some(inner) = self.forward_defaults_to() else { return Ok(Vec::new()) };
@@ -206,8 +206,8 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
         inner.put_to_sleep(room, version, sleep).await
     }
 
-    /// Claims sleeping rooms whose timer is due. Call [`claim_orphans`](Self::claim_orphans) first: on Redis, that call
-    /// finds the shards with such rooms.
+    /// Claims sleeping rooms whose timer is due. Call [`claim_orphans`](Self::claim_orphans) first: on Redis, it
+    /// determines which shards have a due timer.
     #[doc(hidden)]
     async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
         let Some(inner) = self.forward_defaults_to() else { return Ok(Vec::new()) };

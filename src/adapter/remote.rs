@@ -13,7 +13,8 @@ use crate::model::{EventKind, RoomId, RoomType, SeatId, ServerId, ServerRegistra
 /// Event kind: a remote registry asks a server to claim ownerless rooms.
 pub(crate) const CLAIM_REQUEST: &str = "roomraft:claim";
 
-/// Event kind: a remote registry notifies a large fleet that a dead server's rooms have a new owner.
+/// The event kind with which a remote registry announces that a dead server's rooms have a new owner. Used in clusters
+/// with many servers.
 pub(crate) const CLAIMED: &str = "roomraft:claimed";
 
 /// Event kind: a remote registry requests a heartbeat from a server that was reported dead.
@@ -25,7 +26,7 @@ pub(crate) type ServerList = Arc<Vec<ServerRegistration>>;
 /// How up to date the room and player counts in a server list must be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Freshness {
-    /// Served from a cache whose maximum age grows with the fleet.
+    /// The counts come from a cache. The more servers there are, the older the cache may be.
     Cached,
     /// The counts are read after the call begins. If any server runs an older release, they are only as fresh as a
     /// local read.
@@ -49,7 +50,8 @@ pub trait RemoteRegistry: Send + Sync {
     async fn server_record(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>>;
 }
 
-/// Subscribes to at least the events that concern this server. Uses `subscribe`, since a wrapper may transform events.
+/// Subscribes to the events that concern this server; other events may arrive too. Goes through the adapter's
+/// `subscribe`, so that a wrapping adapter can transform the events.
 pub(crate) async fn own_events(adapter: &dyn DistributedAdapter) -> AdapterResult<EventStream> {
     let filter = if adapter.remote_registry().is_some() { own_events_filter() } else { EventFilter::All };
     adapter.subscribe(filter, None).await

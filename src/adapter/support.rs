@@ -2,7 +2,7 @@
 
 use super::{DistributedAdapter, wrapping::innermost};
 
-/// A parameter type that other crates cannot name, so that they can neither call nor override a method.
+/// Seals a trait method. Other crates cannot name this type, so they cannot call or override a method that takes it.
 #[derive(Debug, Clone, Copy)]
 pub struct Sealed;
 

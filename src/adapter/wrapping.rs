@@ -62,7 +62,7 @@ pub(crate) fn pending_logins(backend: &dyn DistributedAdapter, epoch: Epoch, sna
     PENDING_LOGINS.lock().get(&save_key(backend, epoch, snapshot)).cloned().unwrap_or_default()
 }
 
-/// Runs `publish`, during which the backend sends the first event of this kind to one server only.
+/// Runs the `publish` future. While it runs, `backend` sends the first event of `kind` only to `server_id`.
 pub(super) fn with_recipient<F: Future>(
     backend: &dyn DistributedAdapter,
     kind: EventKind,

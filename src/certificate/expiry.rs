@@ -39,8 +39,8 @@ enum Stage {
 }
 
 impl ExpiryMonitor {
-    /// Starts monitoring `file`. The first check runs immediately, since a node with an expired certificate may exit
-    /// soon.
+    /// Starts monitoring `file`. The first check runs before this returns, so that its warning is logged even if an
+    /// expired certificate makes the node exit at startup.
     pub(crate) fn start(file: &CertificateFile) -> Self {
         let task = file.validity.clone().map(|validity| {
             let report = reporter(file.flag, file.to_string(), validity);
@@ -106,7 +106,8 @@ impl Validity {
     }
 
     fn stage(&self, now: u64) -> Stage {
-        // Warn no earlier than the last fifth of the lifetime: automatic renewal usually happens with a third left.
+        // Warn only in the last fifth of the certificate's lifetime. Automatic renewal usually happens when a third is
+        // left, so it causes no warning.
         let notice = NOTICE_SECONDS_MAX.min(self.not_after.saturating_sub(self.not_before) / 5);
         match self.not_after.checked_sub(now) {
             None => Stage::Expired,

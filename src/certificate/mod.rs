@@ -59,7 +59,8 @@ impl CertificateFile {
         Err(FileError { path: file.path, reason })
     }
 
-    /// Reads a CA bundle. Bundles often contain expired certificates, so the latest expiry is monitored.
+    /// Reads a CA bundle. Only the certificate that expires last is monitored, since bundles often contain expired
+    /// ones.
     pub(crate) fn authorities(flag: &'static str, path: &Path) -> Result<Self, FileError> {
         let content = read(path, pem::certificates)?;
         let file = Self { flag, path: shown_path(path), content, validity: None };
@@ -132,7 +133,8 @@ impl CertificateFile {
         self.leaf().map(|leaf| leaf.valid_dns_names().map(str::to_owned).collect()).unwrap_or_default()
     }
 
-    /// Verifies the chain as of the start of its validity period. [`ExpiryMonitor`] checks the current time.
+    /// Verifies the chain at the start of its validity period, so that expiry causes no error here. [`ExpiryMonitor`]
+    /// reports expiry separately.
     pub(crate) fn verify(&self, authorities: &[CertificateDer<'_>], usage: Usage) -> Result<(), webpki::Error> {
         let anchors: Vec<_> = authorities.iter().map(webpki::anchor_from_trusted_cert).collect::<Result<_, _>>()?;
         let start = self.validities().map(|period| period.not_before).max().unwrap_or_default();

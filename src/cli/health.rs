@@ -19,7 +19,7 @@ pub(super) fn check(status: &Value) -> Result<(), Failure> {
     if problems.is_empty() { Ok(()) } else { Err(Failure::Degraded(format!("degraded: {}", problems.join("; ")))) }
 }
 
-/// Fails if the node could not read the registry. In that case, the lists in `status` are misleadingly empty.
+/// Fails if the node could not read the registry, so that its empty lists are not mistaken for an empty cluster.
 pub(super) fn require_registry(status: &Value) -> Result<(), Failure> {
     let unreadable = |error| Err(Failure::Fault(format!("the node cannot read the registry: {error}")));
     status["registry_error"].as_str().map_or(Ok(()), unreadable)

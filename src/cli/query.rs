@@ -87,7 +87,8 @@ impl ChangeRequest {
 
     /// Sends the admin command `verb` for the room or player `id`, and checks that the response contains the same id.
     pub(super) fn order(&self, verb: &str, id: &str, details: &[(&str, &str)]) -> Result<Value, Failure> {
-        // Send the id in the query string, because proxies normalise paths. Fall back to the path for older releases.
+        // Send the id in the query string, because a proxy may alter an id in the path. If the node runs an older
+        // release that rejects the `id` parameter, retry with the id in the path.
         let answer = match self.send(&format!("/admin/{verb}?{}", query_string(&[&[("id", id)], details].concat()))) {
             Err(Failure::Fault(problem)) if problem.contains("unknown field `id`") => {
                 self.send(&format!("/admin/{verb}/{}?{}", encoded(id), query_string(details)))

@@ -9,8 +9,8 @@ use super::{
 
 /// How many addresses from redirects the client remembers.
 const REDIRECT_ADDRESSES_MAX: usize = 64;
-/// Maximum number of addresses kept from server announcements. The limit exceeds the size of one announcement, because
-/// the latest announcement may omit a server that was restarting.
+/// Maximum number of server-announced addresses to keep. This is more than one announcement contains, so that the
+/// client still remembers a server that was left out of the latest announcement while restarting.
 const LEARNED_MAX: usize = 5;
 /// How long a failed address stays at the end of the connection order.
 const FAILURE_KEPT: Duration = Duration::from_mins(1);
@@ -20,7 +20,7 @@ pub(super) struct AddressBook {
     /// Whether addresses without a scheme use TLS.
     is_secure: bool,
     given: Vec<String>,
-    /// The most recently used URL, then the configured URLs, then URLs from redirects.
+    /// The most recently used URL, then the configured URLs, then the other URLs that the client has connected to.
     used: Vec<String>,
     /// URLs announced by servers, newest first.
     learned: Vec<String>,
@@ -49,7 +49,8 @@ impl AddressBook {
         &self.used
     }
 
-    /// Returns all URLs in connection order: last used, configured, announced, from redirects. Failed URLs come last.
+    /// Returns all URLs in the order to try them: the last used one, configured ones, server-announced ones, then
+    /// others used before. URLs that failed recently move to the end.
     pub(super) fn ordered(&self, now: Duration) -> Vec<String> {
         let all = self.used.iter().take(1).chain(&self.given).chain(&self.learned).chain(&self.used);
         let mut urls = distinct(all.cloned());
@@ -57,7 +58,7 @@ impl AddressBook {
         urls
     }
 
-    /// Whether the server may be down: the URL has failed recently, or comes from an announcement.
+    /// Whether the server at `url` may be down. True if it failed recently, or if the URL was learned from a server.
     pub(super) fn is_doubtful(&self, url: &str, now: Duration) -> bool {
         self.failure_rank(url, now).is_some() || self.learned.iter().any(|learned| learned == url)
     }
@@ -151,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_newest_learned_addresses_are_kept() {
+    fn client_keeps_only_the_most_recently_announced_addresses() {
         let mut book = book(&["a"]);
         for number in 0..100 {
             book.learn([format!("s{number}").as_str()]);

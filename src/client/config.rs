@@ -23,8 +23,8 @@ pub struct ClientConfig {
     pub reconnect_deadline: Duration,
     /// Maximum number of consecutive redirects. Default 8; 0 follows none.
     pub hops_max: u32,
-    /// The initial backoff after every known address has failed. The backoff doubles with each round, up to a quarter
-    /// of the time since the connection was lost. Default 100 ms.
+    /// The initial backoff after every known address has failed. The backoff doubles each time they all fail again, up
+    /// to a quarter of the time spent trying so far. Default 100 ms.
     pub backoff_min: Duration,
     /// The maximum backoff. Default 2 s, and never less than `backoff_min`.
     pub backoff_max: Duration,

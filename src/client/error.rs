@@ -81,7 +81,8 @@ pub enum ClientError {
     TooLarge {
         /// The message size, in bytes.
         bytes: usize,
-        /// The size limit in bytes: the lower of `ClientConfig::message_bytes_max` and the server's limit.
+        /// The size limit in bytes. For outgoing messages, this is the lower of `ClientConfig::message_bytes_max` and
+        /// the server's limit. For incoming messages, it is twice `message_bytes_max`.
         limit: usize,
     },
     /// The server's response does not follow the protocol.
@@ -108,7 +109,7 @@ impl ClientError {
 
 /// Builds the message of [`ClientError::Refused`] from the server's message and the refusal reason.
 pub(crate) fn refusal_text(message: &str, reason: Option<RefusalReason>) -> String {
-    // Strip older servers' complaints about unknown fields that this library added, since the game did not set them.
+    // Older servers report two fields that this client adds as unknown. Strip that text: the game cannot act on it.
     let message = message.trim_end_matches(&format!("; unknown fields: {WANTS_ADDRESSES}, {WANTS_REASONS}"));
     let ending = REASONS.iter().find(|(known, _)| Some(*known) == reason).map_or("", |(_, ending)| ending);
     format!("{message}{ending}")

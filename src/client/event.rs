@@ -51,7 +51,7 @@ pub enum Event {
 #[derive(Debug)]
 pub(crate) struct Queued {
     pub(super) event: Event,
-    /// The player's private state as of this event.
+    /// The player's private state as of this event; `None` unless the event is a state update.
     pub(super) own: Option<Value>,
 }
 

@@ -19,7 +19,7 @@ pub(super) enum Exceeded {
 }
 
 impl Exceeded {
-    /// Returns the error with which to fail pending calls if a retry might exceed the limit again, otherwise `None`.
+    /// Returns the error for pending calls if retrying them might exceed the limit again. `None` allows a retry.
     pub(super) fn final_error(self) -> Option<ClientError> {
         match self {
             Self::Incoming { bytes, limit } => Some(ClientError::TooLarge { bytes, limit }),

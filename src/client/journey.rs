@@ -41,7 +41,7 @@ pub(crate) enum Ask {
     /// Resume a session.
     Reconnect {
         token: String,
-        /// The address of a redirect that failed.
+        /// The address that the client was last redirected to but could not use.
         unreachable: Option<String>,
     },
 }
@@ -105,7 +105,7 @@ impl Journey {
         }
     }
 
-    /// Connects to the next known address.
+    /// Returns the step that connects to the next known address.
     pub(crate) fn dial(&mut self) -> Step {
         let Some(address) = self.known.get(self.next) else { return Step::GiveUp(ClientError::NoAddresses) };
         self.next = (self.next + 1) % self.known.len();
@@ -190,7 +190,8 @@ impl Journey {
             let is_next = self.known.get(self.next).is_some_and(|next| is_same_server(next, &dead));
             self.unreachable = Some(dead);
             if is_first_dead_end {
-                // Skip the backoff: the next server is told the unreachable address and waits for the failover.
+                // Retry without backoff: the client reports the unreachable address to the next server, which then
+                // waits for the failover before it answers.
                 self.next = (self.next + usize::from(is_next)) % self.known.len().max(1);
                 return self.dial();
             }
@@ -209,8 +210,8 @@ impl Journey {
         self.check_deadline(now).unwrap_or_else(|| self.dial())
     }
 
-    /// Returns the backoff after a round of failed attempts, capped at a quarter of the elapsed time. The cap lets a
-    /// client reconnect soon after a failover, even after many rounds.
+    /// Returns the backoff after all known addresses have failed `round` times. The backoff is capped at a quarter of
+    /// the elapsed time, so that the client reconnects soon after a failover ends.
     fn pause(&self, round: u32, now: Duration) -> Duration {
         let passed = now.saturating_sub(self.started);
         let backoff_max = self.limits.backoff_max.min((passed / 4).max(self.limits.backoff_min));
@@ -233,7 +234,7 @@ pub(crate) const fn is_temporary(code: &ErrorCode) -> bool {
     matches!(code, ErrorCode::Unavailable | ErrorCode::RateLimited | ErrorCode::Timeout | ErrorCode::ConnectionClosed)
 }
 
-/// Returns the exponential backoff after `round`, counted from 1. Jitter scales the result to between 50 and 100 %.
+/// Returns the exponential backoff before retry number `round`, counted from 1. Jitter shortens it by up to half.
 pub(crate) fn backoff(round: u32, limits: &Limits) -> Duration {
     let full = Backoff { first: limits.backoff_min, max: limits.backoff_max }
         .pause(round.saturating_sub(1))

@@ -164,7 +164,7 @@ fn world() -> impl Strategy<Value = Vec<World>> {
 }
 
 proptest! {
-    /// Whatever the servers answer, redirects in a row stay limited and the journey ends by the deadline.
+    /// Whatever the servers answer, the client limits consecutive redirects and stops trying by the deadline.
     #[test]
     fn client_respects_redirect_limit_and_deadline(world in world(), hops_max in 0..9_u32, jitter in 0..=1000_u32) {
         let limits = Limits { hops_max, jitter_permille: jitter, ..limits() };

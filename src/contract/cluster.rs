@@ -84,8 +84,7 @@ impl Cluster {
         RoomType::new(self.name("type")).unwrap()
     }
 
-    /// Starts a server on the next adapter. The server hosts two-seat rooms of `room_type`, and runs until it is
-    /// dropped.
+    /// Starts a server that hosts two-seat rooms of `room_type` until it is dropped. Adapters are assigned round-robin.
     pub(super) async fn server(&self, room_type: &RoomType, capacity: u32) -> Server {
         self.server_with(room_type, capacity, |_| {}).await
     }
@@ -240,7 +239,6 @@ pub(super) fn rejection<T: std::fmt::Debug>(result: AdapterResult<T>) -> Rejecti
     }
 }
 
-/// Whether a call was fenced.
 pub(super) fn is_fenced<T>(result: &AdapterResult<T>) -> bool {
     matches!(result, Err(AdapterError::Fenced { .. }))
 }

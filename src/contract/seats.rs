@@ -209,7 +209,7 @@ pub(super) async fn metadata_that_cannot_be_read_again_harms_nobody(cluster: &Cl
         candidates: vec![server.id().clone()],
         options: String::new(),
     };
-    // The join may succeed on a backend that never parses the metadata again.
+    // Accept success too: deeply nested metadata is harmless on a backend that never parses it again.
     let answer = server.join(target).await;
     assert!(matches!(answer, Ok(_) | Err(AdapterError::Rejected(Rejection::Invalid(_)))), "{answer:?}");
     let room = server.room(&room_type).await;
@@ -274,12 +274,12 @@ pub(super) async fn the_nearest_room_is_joined_or_made(cluster: &Cluster) {
     // Among equally near servers, joining an open room is preferred to creating one.
     let second = far.join(nearest(&[&[&next, &near], &[&far]])).await.unwrap();
     assert_eq!((second.created, &second.room.room_id), (false, &first.room.room_id));
-    // The first tier is full, so the next one is used.
+    // The nearest server is full, so the room is created on the second nearest.
     let third = far.join(nearest(&[&[&near], &[&next], &[&far]])).await.unwrap();
     assert_eq!((third.created, third.room.server_id.as_ref()), (true, Some(next.id())));
     let fourth = far.join(nearest(&[&[&near, &next]])).await.unwrap();
     assert_eq!(fourth.room.room_id, third.room.room_id);
-    // All tiers are full, so any open room is used.
+    // All listed servers are full, so the join falls back to an open room on any server.
     let fifth = near.join(nearest(&[&[&near, &next]])).await.unwrap();
     assert_eq!((fifth.created, &fifth.room.room_id), (false, &distant.room_id));
 }
@@ -295,7 +295,7 @@ pub(super) async fn a_tier_prefers_the_callers_own_rooms(cluster: &Cluster) {
     };
     let c = cluster.server(&room_type, 7).await;
     assert_eq!(b.handle.reserve_seat(target(&b)).await.unwrap().room.room_id, own.room_id);
-    // Rooms are ordered by age only within a shard.
+    // Expect the older room. With several shards either room is valid, since age order holds only within a shard.
     let taken = c.handle.reserve_seat(target(&c)).await.unwrap().room.room_id;
     assert!(taken == older.room_id || (cluster.shards() > 1 && taken == own.room_id), "{taken}");
     let nobody = SeatTarget::Nearest {

@@ -20,7 +20,7 @@ use crate::{
     state::{NullFields, Tape},
 };
 
-/// Estimated cost of looking up one viewer, in the unit of [`Tape::weight`].
+/// Estimated cost of looking up one connection when checking for state changes, in the unit of [`Tape::weight`].
 const VIEWER_WEIGHT: usize = 25;
 
 /// Tracks the state that was last sent to each connection.
@@ -28,7 +28,7 @@ const VIEWER_WEIGHT: usize = 25;
 pub(super) struct Feed {
     shared: Shown,
     viewers: BTreeMap<ConnectionId, Viewer>,
-    /// A null view, shared by all viewers that have never had a private view.
+    /// Placeholder (JSON null) for the private view of every player who has never had one.
     nothing: Shown,
     /// Number of calls to `show` so far.
     round: u64,
@@ -47,7 +47,7 @@ struct Shown {
 /// A connection that has received the state.
 #[derive(Debug)]
 struct Viewer {
-    /// The viewer's seat. A different id reveals that the player left and rejoined on the same connection.
+    /// The player's seat id. It changes if the player leaves and rejoins on the same connection.
     seat_id: SeatId,
     connects: u64,
     reads_compact: bool,
@@ -78,7 +78,7 @@ impl Feed {
         }
         for (connections, form) in known.groups(false).into_iter().chain(new.groups(true)) {
             if let Err(error) = self.send_shared(ctx, &connections, form, &own_messages) {
-                // Treat these viewers as new, so that they receive the full state once it fits the size limit.
+                // The send failed, so forget these connections. The next update then sends them the full state.
                 for connection in &connections {
                     self.viewers.remove(&connection.id());
                 }
@@ -91,7 +91,8 @@ impl Feed {
         outcome
     }
 
-    /// Checks whether [`show`](Self::show) would send an update to connections that have queued messages.
+    /// Checks whether [`show`](Self::show) would send an update. Private views are compared only for connections that
+    /// have queued messages.
     pub(super) fn check<R: Room>(&mut self, room: &R, ctx: &RoomContext) -> StateCheck {
         let has_changed = self.shared.differs_from(|| room.view()) || self.deadlines != deadlines(R::SHOWN_TIMERS, ctx);
         let mut check = StateCheck { has_changed, has_new_viewers: false, weight: self.shared.last.weight() };
@@ -193,7 +194,7 @@ impl Feed {
 
     fn send_own(&mut self, ctx: &RoomContext, to: Connection, message: &Outgoing) -> Result<(), RoomError> {
         let Some(Viewer { own: Some(own), .. }) = self.viewers.get_mut(&to.id()) else { return Ok(()) };
-        // If the send fails, diff the next patch against the version that the player still has.
+        // If the send fails, revert to the version that the player still has, so that the next patch is based on it.
         ctx.send_state(&[to], message).inspect_err(|_| std::mem::swap(&mut own.last, &mut own.before))
     }
 }

@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn rewind_omits_absent_and_forgotten_entities() {
+    fn history_omits_entities_that_were_removed_or_absent_at_the_tick() {
         let mut history = History::<_, 8, 1>::default();
         assert_eq!(history.at(1.0).count(), 0);
         history.record(1, [("gone", [1.0]), ("dead", [1.0])]);

@@ -32,7 +32,7 @@ pub(crate) enum RoomKind {
     Named,
 }
 
-/// Registers `R` with the manager, as a room type or as a single room.
+/// Registers `R` with the manager as an ordinary, single or named room type, according to `kind`.
 pub(crate) fn define<R: Room>(
     manager: &DistributedRoomManager,
     name: &str,

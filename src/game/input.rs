@@ -35,7 +35,7 @@ impl RoomRequest {
 pub(super) fn read<T: DeserializeOwned>(message_type: &str, mut data: Value) -> Result<T, RoomError> {
     let read = if is_in_range(&data) {
         T::deserialize(MessageDeserializer { message_type, data: &data, known: &[] }).or_else(|_| {
-            // The depth is 1 because error paths start with an extra segment: the variant name or `data`.
+            // Retry leniently. The `1` skips the first segment of error paths, which is the variant name or `data`.
             lenient::read_with(&mut data, 1, |data| {
                 serde_path_to_error::deserialize(MessageDeserializer { message_type, data, known: &[] })
             })

@@ -28,8 +28,8 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
     /// How often the room is saved and copied to its standby, and when it sleeps.
     const SAVING: SaveConfig = SaveConfig::new();
 
-    /// Whether a logged-in user can be in this room while also in other rooms on other connections. Useful for a lobby
-    /// or a chat. If false, the user loses the older seat, but only if both rooms are on the same server.
+    /// Whether a logged-in user may stay in this room while playing in another room on a second connection. Useful for
+    /// a lobby or a chat. If false, a user who joins two rooms on the same server loses the older seat.
     const BESIDE_OTHER_SEATS: bool = false;
 
     /// The names of the [timers](crate::guide::timers) whose remaining time is sent to all players. Clients count down

@@ -21,8 +21,7 @@ struct Saved<'a, S> {
     /// The oldest version that can read this state. `u32::MAX` if there are timers, so that releases without timer
     /// support reject the state instead of dropping the timers.
     readable_by: u32,
-    /// The oldest version that can read this state. Set only if there are timers, because `readable_by` is then
-    /// `u32::MAX`.
+    /// Holds the real value of `readable_by` if the room has timers, in which case that field is `u32::MAX`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     readable_with_timers_by: Option<u32>,
     state: S,
@@ -74,7 +73,8 @@ pub(super) fn saved<R: Room>(room: &R) -> Result<Restorable, RoomError> {
     restorable(room, Pending::default())
 }
 
-/// Like `saved`, but includes the room's pending requests and timers.
+/// Serializes the room with its requests, timers, step progress and disposal reason. Checks that the room's own fields
+/// deserialize again.
 pub(super) fn with_pending<R: Room>(room: &R, ctx: &RoomContext) -> Result<Restorable, RoomError> {
     Pending::of(ctx, |pending| restorable(room, pending))
 }
@@ -99,7 +99,8 @@ fn restorable<R: Room>(room: &R, pending: Pending<'_>) -> Result<Restorable, Roo
     Ok(Restorable { value, warning: describe(&non_finite, "NaN is saved as 0, and infinity as the largest f64") })
 }
 
-/// Appends the saved state as JSON text. Much faster than [`saved`], because it skips the round-trip check.
+/// Appends the saved state as JSON text. Much faster than [`saved`], because it checks that the state deserializes only
+/// if it contains NaN or infinity.
 pub(super) fn write_with_pending<R: Room>(room: &R, ctx: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
     Pending::of(ctx, |pending| write(room, pending, bytes))
 }

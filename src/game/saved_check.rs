@@ -11,7 +11,7 @@ use crate::{
     room::RoomError,
 };
 
-/// Maximum number of rooms, oldest first, that the check searches for a snapshot.
+/// Maximum number of rooms to list, oldest first, when looking for a snapshot to check.
 const ROOMS_MAX: usize = 32;
 
 /// Startup check that the saved rooms of one room type are still readable.
@@ -26,7 +26,8 @@ impl SavedCheck {
         Self { name: name.to_owned(), read: |state| saved::restored::<R>(state).map(drop) }
     }
 
-    /// Logs an error if the oldest saved room cannot be read. The server starts anyway: a quorum may depend on it.
+    /// Logs an error if the oldest saved room cannot be read. Startup continues, because the cluster may need this
+    /// server for a quorum.
     pub(crate) async fn run(&self, adapter: &dyn DistributedAdapter) {
         let room_type = self.name.as_str();
         let snapshot = match self.oldest_snapshot(adapter).await {

@@ -34,8 +34,8 @@ pub(super) fn check_config(ctx: &RoomContext) -> Result<(), RoomError> {
 
 pub(super) fn restore(ctx: &mut RoomContext, mut steps: Box<Steps>) {
     if ctx.is_after_panic {
-        // After a panic, drop all earlier inputs, since one may have caused it. Skipping to the wall-clock time does
-        // that, because the time in milliseconds exceeds any client's input number.
+        // After a panic, drop all earlier inputs, since one may have caused it. To do so, skip to an input number that
+        // no client has reached: the wall-clock time in milliseconds.
         for player in ctx.players() {
             steps.skip_to(player.id(), ctx.clock().wall_ms());
         }

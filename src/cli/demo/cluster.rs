@@ -19,7 +19,7 @@ use tokio::{
 use super::page::Place;
 use crate::{platform::process, quic::ClusterSecret};
 
-/// Timeout for the nodes to form a cluster and become ready.
+/// Timeout for nodes to become ready, and for a node to stop gracefully.
 const READY_TIME: Duration = Duration::from_mins(1);
 
 /// One node process. Dropping it kills the process.

@@ -104,7 +104,7 @@ async fn kill(
     Path(server_id): Path<String>,
     headers: HeaderMap,
 ) -> (StatusCode, &'static str) {
-    // CSRF protection: browsers send a custom header cross-origin only if CORS allows it.
+    // Require a custom header to prevent CSRF. This server does not enable CORS, so other sites cannot send one.
     if !headers.contains_key("x-demo") {
         return (StatusCode::FORBIDDEN, "only the demo's own page can do this");
     }

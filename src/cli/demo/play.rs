@@ -46,11 +46,10 @@ const PROGRAM: [&str; 6] = [
 ];
 /// Timeout for each step of the demo, such as an election or a join.
 const WAIT_MAX: Duration = Duration::from_secs(30);
-/// Timeout for other servers to take over the killed server's rooms.
+/// Timeout for nodes to get their witnesses, and for other servers to take over the killed server's rooms.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
 /// Delay before restarting a node that a visitor killed.
 const DOWN_TIME: Duration = Duration::from_secs(5);
-/// Polling interval.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Starts the cluster, lets bots play, kills the leader, and reports what was seen.

@@ -22,7 +22,7 @@ impl Progress {
         Self { begin: Instant::now(), spinner: ProgressBar::new_spinner() }
     }
 
-    /// Prints one line.
+    /// Prints one line, prefixed with the elapsed time.
     pub(super) fn tell(&self, text: &str) {
         let line = format!("[{:>6.2} s] {text}", self.begin.elapsed().as_secs_f64());
         self.spinner.suspend(|| output::line(&line));

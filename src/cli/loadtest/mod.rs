@@ -40,11 +40,11 @@ use crate::{
     util::task::{boxed, try_join_all},
 };
 
-/// Players per caller in the join phase. Each holds one seat at a time.
+/// Number of players that each worker drives in the join phase. A player holds one seat at a time.
 const JOIN_PLAYERS: usize = 4;
-/// How many callers connect their players at the same time.
+/// How many workers connect their players at the same time.
 const CONNECTING_CALLERS: usize = 8;
-/// Players per caller in the message phase.
+/// Number of players that each worker drives in the message phase.
 const MESSAGE_PLAYERS: usize = 2;
 
 /// Measure join and message performance of a running cluster through its gateways

@@ -27,7 +27,7 @@ const TURN_PACKETS: u32 = 2;
 /// Metadata key used to give each pair of players a room of its own.
 const ATTRIBUTE: &str = "loadtest";
 
-/// Settings and results shared by all callers of a phase.
+/// Settings and results shared by all workers during one phase of the load test.
 #[derive(Debug)]
 pub(super) struct Task {
     pub(super) room_type: RoomType,
@@ -45,7 +45,8 @@ pub(super) struct Caller {
     pub(super) players: Vec<Player>,
 }
 
-/// Runs the join phase: each caller's players take turns to leave and rejoin. Returns the callers and the elapsed time.
+/// Runs the join phase, in which the players of each `Caller` take turns to leave and rejoin. Returns `callers` and the
+/// elapsed time.
 pub(super) async fn joins(callers: Vec<Caller>, task: Arc<Task>) -> (Vec<Caller>, Duration) {
     let began = Instant::now();
     let working: JoinSet<Caller> =
@@ -53,8 +54,8 @@ pub(super) async fn joins(callers: Vec<Caller>, task: Arc<Task>) -> (Vec<Caller>
     (working.join_all().await, began.elapsed())
 }
 
-/// Runs the message phase: two players per caller exchange messages in their own room, one at a time. Returns the
-/// callers and the elapsed time, excluding the initial joins.
+/// Runs the message phase, in which each `Caller` has two players exchange messages in a room of their own. Returns
+/// `callers` and the elapsed time, excluding the initial joins.
 pub(super) async fn messages(callers: Vec<Caller>, task: Arc<Task>) -> (Vec<Caller>, Duration) {
     let entering: JoinSet<Caller> =
         callers.into_iter().map(|caller| boxed(caller.pair_up(Arc::clone(&task)))).collect();

@@ -9,7 +9,7 @@ use crate::cli::output;
 #[derive(Debug)]
 pub(super) struct Row {
     pub(super) phase: &'static str,
-    /// Duration of the phase; `None` for the `connects` row, which is not a phase.
+    /// Duration of the phase; `None` for the row that reports connection attempts.
     pub(super) seconds: Option<f64>,
     /// CPU cores used by the load test itself, and thus unavailable to servers on the same machine.
     pub(super) own_cores: Option<f64>,

@@ -22,7 +22,7 @@ pub(super) struct Errors {
     pub(super) example: String,
 }
 
-/// Latencies and error counts, shared by all callers.
+/// Latencies and error counts, shared by all workers of the load test.
 #[derive(Debug)]
 pub(super) struct Tally {
     counted: Mutex<Counted>,

@@ -124,7 +124,8 @@ async fn copy(backup: File, source: &Registry, options: &RedisOptions, dry_run: 
 }
 
 async fn connect(options: &RedisOptions, dry_run: bool) -> Result<Box<dyn DistributedAdapter>, AdapterError> {
-    // A dry run must not connect to an empty Redis: connecting creates the registry and sets its shard count for good.
+    // In a dry run, an in-memory adapter stands in for an empty Redis. Connecting to Redis would create the registry
+    // and permanently set its shard count.
     let target: Box<dyn DistributedAdapter> = if dry_run && !registry_exists(options).await? {
         Box::new(MemoryAdapter::default())
     } else {

@@ -15,7 +15,7 @@ use crate::{
     node::config::one_line,
 };
 
-/// Interval between progress lines when the output is not a terminal.
+/// Interval between progress lines, which replace the progress bar if standard error is not a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The outcome for one room, or the predicted outcome in a dry run.

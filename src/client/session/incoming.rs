@@ -11,8 +11,8 @@ use crate::{
     protocol::{Packet, RedirectMessage, RoomMessage, StateUpdate, Taken, message},
 };
 
-/// Limit on consecutive short-lived connections that end with an oversize message. At the limit, the client assumes
-/// that the room's state is too large and gives up.
+/// The client gives up after this many short-lived connections in a row end with an oversize message. The likely cause
+/// is an oversize room state, which the server sends again on every reconnect.
 const OVERSIZE_STREAK_MAX: u32 = 3;
 
 impl Session {
@@ -121,7 +121,8 @@ impl Session {
         let exceeded = self.socket.as_ref().and_then(|socket| socket.exceeded);
         let was_short = self.started.elapsed().saturating_sub(self.connected_at) < self.config.connect_timeout;
         let streak = mem::take(&mut self.oversize_streak);
-        // In a room, the oversize message may be a broadcast rather than a response, so let calls retry once.
+        // If the player is in a room, the oversize message may be a broadcast that is unrelated to the pending calls.
+        // Allow those calls one retry.
         let may_be_broadcast =
             self.seat_token.is_some() && streak == 0 && matches!(exceeded, Some(Exceeded::Incoming { .. }));
         match (exceeded, exceeded.and_then(Exceeded::final_error)) {

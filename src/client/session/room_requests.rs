@@ -21,7 +21,7 @@ use crate::{
 const PENDING_MAX: usize = 100;
 /// Resend interval of an unanswered request. A relay may have lost the request or the answer.
 const REPEAT_AFTER: Duration = Duration::from_secs(2);
-/// Extra resend delay per byte of a request. Equals the time to upload one byte at 64 kbit/s.
+/// Extra resend delay per byte, so that a large request can finish uploading first. Assumes a 64 kbit/s link.
 const BYTE_TIME: Duration = Duration::from_micros(125);
 
 /// A request that a caller waits for.

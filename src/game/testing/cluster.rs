@@ -83,7 +83,7 @@ impl TestCluster {
     }
 
     pub(in crate::game) async fn of(game: TestGame, servers: usize) -> Self {
-        // Other threads would not follow this runtime's paused clock.
+        // Keep all work on this thread, because other threads would not follow this runtime's paused clock.
         do_everything_here();
         let clock = Clock::runtime();
         let options = MemoryOptions {

@@ -70,7 +70,7 @@ pub struct TestRoom<R: Room> {
     clock: Clock,
     shared: Arc<SharedValues>,
     pub(in crate::game) players: BTreeMap<PlayerId, Seen>,
-    /// The logins for future joins, by player name.
+    /// The login that each player gets on joining, by player name.
     logins: BTreeMap<String, Login>,
     pub(in crate::game) requests: TestRequests,
     work: Vec<HookWork>,

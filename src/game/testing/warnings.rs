@@ -28,7 +28,7 @@ impl Warnings {
     pub(in crate::game) fn add(&mut self, text: String) {
         assert!(!self.is_strict, "a strict TestRoom has a warning: {text}");
         if !self.texts.contains(&text) {
-            // The test harness hides `eprintln!` in tests that pass.
+            // Write to stderr directly, because the test harness hides `eprintln!` output of passing tests.
             let _ = writeln!(std::io::stderr(), "warning: TestRoom: {text}");
             self.texts.push(text);
         }

@@ -96,8 +96,9 @@ pub(in crate::gateway) fn hop_address(text: &str) -> Option<SocketAddr> {
     bare.parse().map(|address| SocketAddr::new(address, 0)).or_else(|_| text.parse()).ok()
 }
 
-/// Hashes a client's address and software headers. The hash lets any server recognize a legacy client, which drops its
-/// reservation on a redirect. Returns 0 if the client's own address is unknown.
+/// Hashes a client's address and the headers that identify its software. Legacy clients do not present their
+/// reservation after a redirect, so servers find their held seat by this hash. Returns 0 if the client's own address is
+/// unknown.
 pub(in crate::gateway) fn client_hash(sender: Sender, headers: &HeaderMap) -> u64 {
     if !sender.is_own {
         return 0;
@@ -116,8 +117,8 @@ pub(in crate::gateway) fn client_hash(sender: Sender, headers: &HeaderMap) -> u6
     (first_bytes(hash) & !1).max(2)
 }
 
-/// Hashes the address alone, to count held seats per address. The hash is always odd. Returns 0 (not counted) for
-/// loopback and for addresses that many players may share.
+/// Hashes a client's address, so that held seats can be counted per address. Returns 0 (not counted) for loopback and
+/// for addresses that many players may share. Every other result is odd.
 pub(in crate::gateway) fn address_hash(sender: Sender) -> u64 {
     let address = customer_address(sender.address.ip());
     if !sender.is_own || address.is_loopback() {
@@ -172,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn forwarded_for_is_read_only_from_trusted_hops() {
+    fn x_forwarded_for_header_is_ignored_unless_the_proxy_is_trusted() {
         let own = |address: &str| (address.to_owned(), true);
         let shared = |address: &str| (address.to_owned(), false);
         let trusted = ["10.0.0.0/8", "::1"];

@@ -159,7 +159,7 @@ async fn serve_request(stream: HttpStream, service: Router, limit: Duration) {
         .timer(TokioTimer::new())
         .header_read_timeout(limit)
         .serve_connection(TokioIo::new(stream), TowerToHyperService::new(service));
-    // Count only parse errors: TCP health checks cause resets and timeouts.
+    // Count only parse errors as refused connections, since ordinary TCP health checks cause resets and timeouts.
     if connection.with_upgrades().await.is_err_and(|error| error.is_parse()) {
         count_refused();
     }
@@ -231,7 +231,8 @@ async fn answer_page(shared: &Shared, request: Request) -> Response {
     let Some(routes) = shared.routes.clone() else {
         let text = "this is a roomraft gateway: connect with a WebSocket, from a page with the client at /roomraft.js. \
                     A proxy must use HTTP/1.1 and forward the headers Upgrade and Connection";
-        // A request with a WebSocket key is not a health check: it comes from a player whose proxy dropped `Upgrade`.
+        // Count a refused connection only if the request has a WebSocket key. Such a request comes from a player whose
+        // proxy dropped the `Upgrade` header; others may be health checks.
         if request.headers().contains_key(header::SEC_WEBSOCKET_KEY) {
             count_refused();
         }
