@@ -105,7 +105,7 @@ async fn execute_calls(caller: &mut Caller, mut queued: mpsc::Receiver<Waiting>)
         if !matches!(call, Call::RoomMessage(_)) {
             caller.connection.unwritten_at_most(UNREAD_BYTES_MAX).await;
         }
-        // Boxing both futures halves the memory of an idle connection.
+        // Boxing the futures of `execute` and `after_seat` halves the memory of an idle connection.
         Box::pin(caller.execute(call, memory)).await;
     }
 }
@@ -147,7 +147,7 @@ impl Wire<'_> {
         self.connection.close();
         send_close(sink, end).await;
         if read_end.is_none() && matches!(end, CloseReason::Closed | CloseReason::Stopping | CloseReason::RoomLost) {
-            // Closing a socket with unread input resets it, and the close frame may be lost.
+            // Keep reading briefly: closing a socket with unread input resets it, which can lose the close frame.
             let _ = timeout(CLOSE_TIMEOUT, reading).await;
         }
         end
@@ -200,7 +200,7 @@ async fn write<S: Sink<Message> + Unpin>(
             }
             if queue.is_empty() { sink.flush().await } else { Ok(()) }
         };
-        // The write blocks if the player stops reading.
+        // The write blocks if the player stops reading, so race it against the timeouts.
         let sent = tokio::select! {
             biased;
             sent = sending => sent,
@@ -246,7 +246,7 @@ async fn send_close(mut sink: SplitSink<PlayerSocket, Message>, end: CloseReason
         let _ = timeout(CLOSE_TIMEOUT, sink.send(Message::Close(Some(frame)))).await;
     }
     if matches!(end, CloseReason::Oversize | CloseReason::InvalidFrame | CloseReason::InvalidUtf8) {
-        // Dropping a socket with unread input resets it, and then the player might not get the close frame.
+        // Give the player time to read the close frame: dropping a socket with unread input resets the connection.
         tokio::time::sleep(CLOSE_TIMEOUT).await;
     }
 }

@@ -129,7 +129,8 @@ impl BoundGateway {
         let (open, tasks, bound_here) = (Mutex::default(), TaskTracker::new(), TaskTracker::new());
         let endings = Semaphore::new(ENDINGS_MAX);
         let (stopping, other_servers) = (CancellationToken::new(), OtherServers::default());
-        // Clients need other servers' addresses only with redirects. Otherwise one address serves the whole cluster.
+        // Track other servers' addresses for clients, unless redirects are disabled. Without redirects, one address
+        // serves the whole cluster.
         if config.redirect != RedirectPolicy::Never {
             spawn(stopping.clone().run_until_cancelled_owned(other_servers.clone().follow(manager.clone())));
         }

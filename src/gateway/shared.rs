@@ -101,7 +101,6 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// Whether an address is that of a trusted proxy.
     pub(super) fn is_proxy(&self, address: SocketAddr) -> bool {
         self.config.trusted_proxies.iter().any(|range| range.contains(address.ip()))
     }

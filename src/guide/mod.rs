@@ -12,8 +12,8 @@
 
 /// Makes a module of each page.
 ///
-/// Pages link to each other by reference, and define `[rooms]: rooms.md` at their end for readers of the repository. In
-/// Markdown the first definition wins, so those that are put in front here make the same links work in rustdoc.
+/// Pages use reference links, with definitions such as `[rooms]: rooms.md` that work in the repository. This macro
+/// prepends definitions that work in rustdoc. They take precedence, because Markdown uses a link's first definition.
 macro_rules! pages {
     ($($page:ident)*) => {
         pages!(@modules concat!($("[", stringify!($page), "]: crate::guide::", stringify!($page), "\n",)*), $($page)*);

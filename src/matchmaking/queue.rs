@@ -156,8 +156,9 @@ impl Queue {
         Self { fill_timeout: Some(timeout), ..self }
     }
 
-    /// Makes the room type available only through queues. Clients and reservations can neither create its rooms nor
-    /// join them by id. Reconnecting and spectating still work. By default the type can be joined like any other.
+    /// Makes the room type available only through queues. Rooms of this type cannot be created or joined by id, whether
+    /// by a client or through a reservation. Reconnecting and spectating still work. By default the type is not
+    /// exclusive.
     pub fn exclusive(self) -> Self {
         Self { is_exclusive: true, ..self }
     }

@@ -44,7 +44,7 @@ impl ResumeKey {
         let (entered_us, player_id) = id.split_once('.')?;
         let id = TicketId { player_id: player_id.parse().ok()?, entered_us: entered_us.parse().ok()? };
         let is_callers = match login {
-            // Older releases sign without the login prefix.
+            // Also accept a signature without the `login.` prefix, because older releases omit the prefix.
             Some(login) => *login == id.player_id && (is_signed(true) || is_signed(false)),
             // An anonymous player is identified by the token alone.
             None => is_signed(false),

@@ -81,7 +81,8 @@ impl Ticket {
         self.fixed.region.as_deref()
     }
 
-    /// Round-trip times to servers. A party has its slowest member's time, for each server that all members measured.
+    /// Round-trip times to servers. For a party, each time is that of the slowest member. Members without measurements
+    /// are ignored, and a server is listed only if all other members measured it.
     pub fn round_trips(&self) -> &RoundTrips {
         &self.fixed.round_trips
     }

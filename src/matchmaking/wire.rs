@@ -44,7 +44,7 @@ pub(super) enum Update {
     Entered(Box<PlayerTicket>),
     /// The player has disconnected or stopped responding.
     Left(TicketId),
-    /// The player cancelled its ticket, including any seat held for it. Since version 1.
+    /// The player cancelled its ticket, so any seat held for the ticket must be freed. Since protocol version 1.
     Cancelled(TicketId),
     /// A match on this server is new or has changed.
     Running(Box<MatchReport>),
@@ -85,7 +85,7 @@ pub(super) enum Order {
     Withdraw(RoomId, SeatId),
     /// The ticket was already used for a match, so the gateway must issue a new one.
     Restart(TicketId),
-    /// Charges a new room to this account, even if the account's ticket has left the queue.
+    /// Charges a new room to this quota account, even if the matched player has left the queue.
     Charge(u64, RoomId),
     /// Frees a seat in one of the server's matches, unless its player has joined. Since version 1.
     Free(RoomId, SeatId),

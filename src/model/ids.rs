@@ -144,9 +144,9 @@ impl RoomId {
         self.0.starts_with(QUEUE)
     }
 
-    /// Returns the room types from which a registry could have generated this id. Generated ids look like `arena-17`,
-    /// or on Redis, with a shard number, `arena__0-hk3j` or `arena#0-hk3j`. Empty for a private room, whose code has
-    /// capital letters.
+    /// Returns the room types from which a registry could have generated this id. Generated ids look like `arena-17`.
+    /// On Redis they include a shard number: `arena__0-hk3j` or `arena#0-hk3j`. Returns nothing for a private room's
+    /// id, which is recognized by the capital letters in its code.
     pub(crate) fn possible_types(&self) -> impl Iterator<Item = RoomType> {
         let name =
             self.as_str().rsplit_once('-').filter(|(_, number)| !number.contains(|c: char| c.is_ascii_uppercase()));

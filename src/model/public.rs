@@ -16,7 +16,7 @@ pub(crate) trait Names {
     fn check_names(&self) -> Result<(), InternalName>;
 }
 
-/// Error for a request that uses a reserved name. The error text claims that an internal type or room does not exist.
+/// Error for a request that uses a reserved name. To hide internal types and rooms, the text reports them as unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum InternalName {
     #[error("room type {0} is not served by any server")]
@@ -47,7 +47,7 @@ impl<T> Deref for Public<T> {
 
 impl Names for RoomType {
     fn check_names(&self) -> Result<(), InternalName> {
-        // Clients can pass a single room's id as a type, so check for queue ids too.
+        // Also reject the id of a queue's room, because clients can pass a single room's id as a room type.
         if self.is_private() || self.as_room_id().is_queue() { Err(InternalName::Type(self.clone())) } else { Ok(()) }
     }
 }

@@ -69,7 +69,8 @@ pub struct RoomRegistration {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RoomFailure {
-    /// How many servers have claimed the room since it last ran.
+    /// How many times the room has been claimed since it last ran. After the attempt limit is reached, a claim by a
+    /// newer release restarts the count.
     pub attempts: u32,
     /// The human-readable error of the last restore attempt; empty if the restoring server died before reporting one.
     pub reason: String,

@@ -22,8 +22,8 @@ impl RoomId {
     /// [`InvalidId`] if the key is empty, has control characters or more than 72 bytes, or the type has more than 30.
     pub fn named(room_type: &str, key: &str) -> Result<Self, InvalidId> {
         RoomType::of_named(room_type)?;
-        // Truncating before normalisation is safe: at least a quarter of the bytes remain after normalisation, so a
-        // truncated key is still rejected as too long.
+        // Truncate the key to bound the cost of normalisation. Normalisation keeps at least a quarter of the bytes, so
+        // a truncated key is still rejected as too long.
         let start = &key[..key.floor_char_boundary(8 * KEY_BYTES_MAX)];
         let key = ComposingNormalizerBorrowed::new_nfc().normalize(start);
         if key.is_empty() || key.len() > KEY_BYTES_MAX || key.contains(char::is_control) {

@@ -78,15 +78,16 @@ pub struct SeatRequest {
     pub player_id: PlayerId,
     /// Selects the room in which the seat is requested.
     pub target: SeatTarget,
-    /// The server that the player is connected to. The seat starts as joined if this server owns the room, and as held
-    /// otherwise.
+    /// The server that the player is connected to. The seat starts as joined if this server owns the room. It starts as
+    /// held if another server owns the room, or if a matchmaking queue assigned the seat.
     pub caller: ServerEpoch,
     /// Hash of the session token that the player gets if the seat is joined at once.
     pub token: TokenHash,
     /// How long a seat on another server is held, in milliseconds.
     pub hold_ms: u64,
-    /// A hash of the player's network address; 0 = unknown. Instead of being refused or redirected, a player without a
-    /// reservation takes over a seat that is held for the same address.
+    /// A hash of the player's network address, used to limit held seats per address; 0 = unknown. An even hash marks a
+    /// player without a reservation. Instead of being refused or redirected, that player takes over a seat that is held
+    /// for the same hash.
     pub address_hash: u64,
 }
 

@@ -1,7 +1,8 @@
 //! How the registry represents a sleeping room.
 //!
-//! A sleeping room is parked and has no seats. Because the public records and commands cannot gain fields, a sleep note
-//! is stored in the record's `options`, which is unused after creation. The note stays until the room is live again.
+//! A sleeping room is parked and has no seats. The public records and commands cannot gain fields, so the room's wake
+//! time and TTL are encoded in the record's `options`, which is unused after creation. This text, the *sleep note*,
+//! stays until the room is live again.
 
 use serde_json::json;
 
@@ -40,7 +41,7 @@ impl Sleep {
         Some(Self { wakes_at: time(wakes_at), ttl_ms: time(ttl_ms) })
     }
 
-    /// The update that puts a room to sleep with this version of its snapshot.
+    /// Builds the update that puts a room to sleep. `version` is the version of the room's snapshot.
     pub(crate) fn to_update(self, version: u64) -> RoomUpdate {
         let metadata = Metadata::default().with(ASLEEP, Some(json!([self.note(), version])));
         RoomUpdate { state: Some(RoomState::Parked), metadata: Some(metadata), ..RoomUpdate::default() }

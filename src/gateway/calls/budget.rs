@@ -46,7 +46,8 @@ pub(super) fn price(call: &Call) -> Option<(&CallId, u32)> {
         // A join by id is free if the room exists. Still check the budget, so that an address without points cannot
         // keep guessing room ids.
         Call::Join { id, input, .. } => input.room_id.is_some().then_some((id, 0)),
-        // Check the budget, because a client could guess room ids with forged session tokens.
+        // A reconnect is free if it succeeds. Still check the budget, because a client could guess room ids with forged
+        // session tokens.
         Call::Reconnect { id, .. } => Some((id, 0)),
         Call::Leave { .. } | Call::LeaveQueue { .. } | Call::RoomMessage(_) => None,
     }

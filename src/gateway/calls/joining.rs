@@ -24,8 +24,8 @@ use crate::{
     },
 };
 
-/// Divisor that converts the byte limit of player data into a limit on its number of JSON values. The number is limited
-/// because small objects use far more memory than strings.
+/// Player data may contain one JSON value per this many bytes of its size limit. Values are limited separately because
+/// small objects use far more memory than strings of the same JSON size.
 const PLAYER_DATA_VALUE_BYTES: usize = 8;
 /// Number of requests for unknown rooms after which responses are delayed, to slow the guessing of private room ids.
 const MISSES_MAX: u32 = 5;
@@ -90,7 +90,7 @@ impl Caller {
             JoinCheck::NoLogin => return Err((ErrorCode::Unauthorized, self.visitor.login_required())),
         }
         if let Some(user) = &self.user {
-            // The player may have authenticated while it was in a room under a random id.
+            // Switch to the login's id. `Authenticate` does not change the id while the player is in a room.
             self.player_id = user.player_id.clone();
             // A failed ban lookup can be ignored: without the registry, the join fails anyway.
             if let Some(problem) = self.ban_of(&self.player_id).await {
@@ -128,7 +128,7 @@ impl Caller {
     /// Handles `ReconnectRoom`. No login is needed, because the session token identifies the player. If this connection
     /// already has a seat, `duplicate_join_policy` applies.
     pub(super) async fn reconnect(&mut self, id: CallId, input: ReconnectRoomInput) {
-        // Check only this connection: the player's old connection may still be in the target room.
+        // Check only this connection for a seat: the player's old connection may still be in the target room.
         if self.has_seat() && self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::Reject {
             return self.fail(id, ErrorCode::InvalidRequest, "you are in a room already: leave it first");
         }
@@ -209,7 +209,8 @@ impl Caller {
         self.connection.set_login(self.login().unwrap_or(KeptLogin::Anonymous));
         let keeps_reservations = input.reservations || input.reservation.is_some();
         self.set_follows_redirects(keeps_reservations);
-        // A relayed client needs no client hash, because this gateway keeps its reservation.
+        // The client hash is needed only to find the held seat of a client that does not send its reservation. For a
+        // relayed client, this gateway sends the reservation.
         let is_known = keeps_reservations || self.connection.gateway_reconnects();
         let address_hash = if is_known { self.visitor.address_hash } else { self.visitor.client_hash };
         let query = input.query.unwrap_or_default();
@@ -251,8 +252,8 @@ impl Caller {
         Some(format!("you may join no room for another {} s", left.as_secs() + 1))
     }
 
-    /// Removes the player from its room if the player is banned. The ban itself can miss a seat that was only reserved,
-    /// or whose room had no owner.
+    /// Removes the player from its room if the player is banned. This check is needed because issuing a ban can miss a
+    /// seat that is only reserved, or whose room has no owner.
     pub(super) async fn kick_if_banned(&mut self) {
         let Some(reason) = self.ban_of(&self.player_id).await else { return };
         if let Some(seat) = &self.seat {

@@ -66,7 +66,8 @@ pub(super) struct Caller {
     pub(super) follows_redirects: bool,
     /// Number of requests for rooms that do not exist.
     pub(super) misses: u32,
-    /// This server's epoch when the player was last known to be connected.
+    /// This server's epoch when the player was last known to be connected. If the epoch has changed since, this server
+    /// was cut off and the player may have reconnected elsewhere.
     pub(super) registered: Option<Epoch>,
     /// Set when the connection is closed because no server has taken over the player's room.
     pub(super) room_lost: Arc<AtomicBool>,
@@ -164,7 +165,8 @@ impl Caller {
         self.leave("left").await;
         let manager = &self.shared.manager;
         if is_by_another && self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::Reject {
-            // The `Reject` policy forbids a second join, so `LeaveRoom` must free the seat of a lost connection.
+            // The player may still have a seat through a lost connection. Free that seat, or the `Reject` policy would
+            // block the player's next join.
             if self.is_in_room() {
                 manager.displace(&self.player_id, self.connection.id(), None).await;
             } else if self.user.is_some()
@@ -192,7 +194,7 @@ impl Caller {
         if !manager.is_serving() {
             return self.fail(id, ErrorCode::Unavailable, "this server takes no players now: connect to another one");
         }
-        // Rejecting unknown room types also limits the number of polling tasks.
+        // Each watched room type needs a polling task, so rejecting unknown types limits the number of tasks.
         if let Some(room_type) = &input.room_type {
             match manager.is_served(room_type).await {
                 Ok(true) => {}

@@ -46,8 +46,8 @@ impl Caller {
         let moved_from = lost.is_none().then(|| owner.clone());
         let unhandled = former.end_session();
         connection.defer_disconnect();
-        // After a disconnect, let a running reconnect attempt finish first. If it succeeded later, the room's new owner
-        // would drop the messages forwarded for this player.
+        // If the player disconnects, give a running reconnect attempt time to finish before forwarding the unhandled
+        // messages. An attempt that succeeded afterwards would make the room's new owner drop those messages.
         let abandoned = async {
             connection.closed().await;
             sleep(LAST_ATTEMPT_MAX).await;
@@ -99,7 +99,7 @@ impl Caller {
         if route.wait_to_return(&joined.room_id, lost).await
             && let Some(redirect) = route.enter(request).await?
         {
-            // The new owner does not accept relayed players.
+            // The player cannot be relayed to the room's new owner, so redirect the player.
             self.send_redirect(redirect);
         }
         Ok(())

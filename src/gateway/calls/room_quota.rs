@@ -4,8 +4,8 @@
 //! the queue's minimum match size.
 //!
 //! A room counts until it ends or is parked, even after its creator has left. A sleeping room keeps using disk space,
-//! so it counts for another day. Not every backend notifies a gateway when a room ends elsewhere, so rooms are looked
-//! up: when their address is at its limit, and once a minute to free memory.
+//! so it counts for another day. Not every backend notifies a gateway when a room ends elsewhere. The gateway therefore
+//! looks up an address's rooms when the address reaches its limit, and all rooms once a minute to free memory.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -34,7 +34,8 @@ const CLEANUP_INTERVAL: Duration = Duration::from_mins(1);
 const ASLEEP_COUNTS: Duration = Duration::from_hours(24);
 /// How many rooms are looked up concurrently.
 const LOOKUP_BATCH: usize = 32;
-/// Minimum delay between refreshes of an account, per room in it. Limits the registry lookups caused by rejected joins.
+/// After an address's rooms are looked up, the next lookup waits this long per room. This limits the registry reads
+/// caused by rejected joins.
 const PAUSE_PER_ROOM: Duration = Duration::from_millis(1);
 /// Usage is counted in fractions of a room; one room is this many parts.
 const ROOM: usize = 10_000;
@@ -43,7 +44,8 @@ const ROOM: usize = 10_000;
 pub(in crate::gateway) struct RoomQuota {
     limit: usize,
     manager: DistributedRoomManager,
-    /// Usage per client address. The key is a hash of the address, because tickets carry it to the queue's server.
+    /// Usage per client, keyed by a hash of the client's address. Tickets carry this key, so the address itself is not
+    /// sent to the queue's server.
     accounts: Mutex<HashMap<u64, Arc<Account>>>,
     hasher: RandomState,
 }
@@ -53,7 +55,8 @@ pub(in crate::gateway) struct RoomQuota {
 struct Account {
     usage: Mutex<Usage>,
     join_finished: Notify,
-    /// The earliest time for the next refresh. Locked while a join is admitted, so that joins wait in order.
+    /// The earliest time at which a join or ticket may trigger another lookup of this account's rooms. The lock is held
+    /// during admission, so that requests are admitted in order.
     next_refresh: tokio::sync::Mutex<Option<Instant>>,
 }
 
@@ -190,7 +193,7 @@ impl RoomQuota {
     async fn record(&self, room_id: &RoomId) -> AdapterResult<Option<RoomRegistration>> {
         let adapter = self.manager.adapter();
         match adapter.room(room_id, Consistency::Local).await? {
-            // The notification of a match may arrive before its record is replicated here.
+            // Confirm that the room is gone: a new match can be charged before its record is replicated to this node.
             None if adapter.remote_registry().is_none() => adapter.room(room_id, Consistency::Linearizable).await,
             record => Ok(record),
         }

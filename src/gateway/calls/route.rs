@@ -146,7 +146,8 @@ impl PlayerGateway for Route<'_> {
         if RelayHost::of(&owner).is_some_and(|host| !host.rejoins()) {
             return None;
         }
-        // A legacy client may follow a redirect using only the room type, and so end up in the wrong room.
+        // Redirect a legacy client only if it already has a seat in the room. A legacy client may follow a redirect
+        // using only the room type, and so end up in the wrong room.
         let is_useful = *follows_redirects
             || self.way(&redirect).await.is_some()
             || shared.manager.adapter().players(room_id).await.ok()?.contains(player_id);

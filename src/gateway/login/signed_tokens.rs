@@ -80,7 +80,7 @@ impl SignedTokens {
         self.key_warning.as_deref().into_iter().chain(self.audiences.is_empty().then_some(unchecked))
     }
 
-    /// Returns a copy that uses the reloaded key file.
+    /// Returns a copy of this authenticator that uses `key`, the contents of the reloaded key file.
     #[cfg(feature = "cli")]
     pub(crate) fn with_key(&self, key: &[u8]) -> Result<Self, InvalidKey> {
         let new = Self::for_audiences(key, &self.audiences)?.issued_by(&self.issuers);

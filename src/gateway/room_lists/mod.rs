@@ -30,9 +30,9 @@ const PAUSE_FACTOR: u32 = 9;
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// How long reads may fail before the lists are closed as stale. Longer than a leader election.
 const OUTAGE_MAX: Duration = Duration::from_secs(3);
-/// List updates to a player are skipped while the player's send queue holds more than this many bytes.
+/// List updates to a player are delayed while the player's send queue holds more than this many bytes.
 const UNWRITTEN_BYTES_MAX: usize = 16 * 1024;
-/// The per-address list limit is the per-address connection limit divided by this, but at least [`PER_ADDRESS_MIN`].
+/// An address may create one room list per this many allowed connections, and at least [`PER_ADDRESS_MIN`] lists.
 const CONNECTIONS_PER_LIST: usize = 8;
 const PER_ADDRESS_MIN: usize = 16;
 
@@ -157,7 +157,7 @@ async fn update(manager: &DistributedRoomManager, lists: Vec<List>) -> Option<Du
             versions.send_replace(Some(Arc::new(next)));
         }
         busy += began.elapsed();
-        // There may be thousands of lists, and rooms run on this thread too.
+        // Yield after each list: there may be thousands of lists, and rooms run on this thread too.
         tokio::task::yield_now().await;
     }
     Some(busy)

@@ -9,7 +9,7 @@ pub(in crate::gateway) enum CloseReason {
     Gone,
     /// The player closed the connection.
     Left,
-    /// The server closed the connection because another connection took over the seat.
+    /// The server closed the connection, for example because another connection took over the seat.
     Closed,
     /// The server is shutting down. The player can connect to another one.
     Stopping,

@@ -135,7 +135,7 @@ impl Reader {
         };
         match action {
             Action::Ignore(reason) => count_dropped(reason),
-            // A heartbeat reply acknowledges all earlier messages, so withhold it while some may be lost.
+            // A heartbeat reply acknowledges all earlier messages. If some may be lost, send `$busy` instead.
             Action::Reply(Packet::Heartbeat) if self.state.is_delivery_uncertain.load(Ordering::Acquire) => {
                 self.connection.send(busy(json!({})));
             }
@@ -177,8 +177,8 @@ impl Reader {
         }
     }
 
-    /// Sends the message size limit to the client, so that it can avoid being disconnected for an oversized message.
-    /// Skips clients that use no protocol extensions, because they treat the first packet as the join response.
+    /// Sends the message size limit, so that the client can avoid being disconnected for an oversized message. Clients
+    /// that use no protocol extensions are skipped, because they would mistake this packet for the join response.
     fn announce_limits(&self, call: &Call) {
         let (compact_state, reservations) = match call {
             Call::Join { input, .. } => (input.compact_state, input.reservations),

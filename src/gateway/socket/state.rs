@@ -35,7 +35,8 @@ pub(in crate::gateway) type Waiting = Box<(Call, OwnedSemaphorePermit)>;
 pub(in crate::gateway) struct ConnectionState {
     /// When data last arrived from the player; `None` while reading is paused.
     pub(in crate::gateway) heard: Mutex<Option<Instant>>,
-    /// The direct path to the player's room. `None` while a call is queued or running, to preserve ordering.
+    /// The session through which the reader sends messages directly to the room. `None` while a call is queued or
+    /// running, so that messages cannot overtake the call.
     to_room: Mutex<Option<Arc<dyn Session>>>,
     /// Whether some received messages may never reach a room.
     pub(super) is_delivery_uncertain: AtomicBool,
@@ -105,7 +106,7 @@ impl ConnectionState {
         Bytes::copy_from_slice(&self.asks.load(Ordering::Acquire).to_be_bytes())
     }
 
-    /// Enables the direct path to the room if the queue is empty.
+    /// Lets the reader send messages directly to the room, provided that no calls are queued.
     pub(in crate::gateway) fn open(&self, queued: &mpsc::Receiver<Waiting>, seat: Option<&Seat>) {
         let mut to_room = self.to_room.lock();
         if queued.is_empty() {
@@ -114,7 +115,7 @@ impl ConnectionState {
         }
     }
 
-    /// Disables the direct path after a session has ended. New messages are queued for the next session.
+    /// Stops the reader from sending directly to the room after a session ends. New messages wait for the next session.
     pub(in crate::gateway) fn close(&self) {
         *self.to_room.lock() = None;
         self.is_delivery_uncertain.store(true, Ordering::Release);

@@ -114,7 +114,8 @@ impl DirectSocket for Shared {
         for message in announcement.iter().chain([message]) {
             append_frame(&mut wire.frames, message);
         }
-        // Do not rely on another thread's flush: that thread may stay busy for a long time.
+        // Each thread must flush the frames that it adds. Another thread may have a flush pending, but could stay busy
+        // for a long time.
         let thread = THREAD.with(|thread| *thread);
         match wire.added_by.replace(thread) == Some(thread) {
             _ if wire.frames.len() >= BUFFER_BYTES => Buffered::Full,

@@ -28,7 +28,7 @@ use crate::{
 /// Minimum size of a message that extends the silence timeout. Smaller messages do not, so that ordinary traffic does
 /// not delay the detection of a dead connection.
 const LARGE_BYTES: usize = 16 * 1024;
-/// The slowest supported download: 64 kbit/s with the default ping interval.
+/// The slowest supported download speed, in bytes per ping interval. Equals 64 kbit/s at the default interval.
 const BYTES_PER_PING_INTERVAL: u32 = 80_000;
 /// Large downloads extend the silence timeout by at most the time needed to transfer this many bytes.
 const BACKLOG_BYTES_MAX: usize = 2 * 1024 * 1024;

@@ -28,7 +28,8 @@ struct Watched {
     label: MatchLabel,
     /// The last report sent to the owner in this session.
     reported: Option<MatchReport>,
-    /// Deadline for the match to fill. `None` for a restored match, which may have filled earlier.
+    /// Deadline for the match to fill. `None` if the queue has no fill timeout, or once the match has filled or is
+    /// locked. Also `None` for a restored match, which may have filled earlier.
     fill_by: Option<Instant>,
 }
 

@@ -238,7 +238,7 @@ impl Waiting {
             progress["party"] = json!({ "waiting": waiting, "size": party.size });
         }
         if let Some(status) = status {
-            // The owner may not have counted this player yet.
+            // Report at least one player, because the queue's owner may not have counted this one yet.
             progress["players"] = status.players.max(1).into();
             progress["resume"] = status.key.sign(&self.ticket.id, self.has_login, clock.wall_ms()).into();
             if let Some(expected_ms) = status.expected_ms {

@@ -24,7 +24,8 @@ pub(super) struct Matches {
     rooms: HashMap<RoomId, Known>,
     /// Each player's current seat, held or joined.
     seats: HashMap<PlayerId, (RoomId, SeatId)>,
-    /// The newest ticket with which each player joined a match, as (entry time, expiry of the ticket's resume tokens).
+    /// The newest ticket with which each player joined a match. Each value holds the ticket's `entered_us` and the time
+    /// at which its resume tokens expire.
     used: HashMap<PlayerId, (u64, Instant)>,
     teams: Teams,
     /// Time after which a held seat has either expired or been reported as joined.
@@ -118,7 +119,7 @@ impl Matches {
     /// Applies a match report. If a reported player already had another seat, returns that seat for withdrawal.
     pub(super) fn on_report(&mut self, server_id: &ServerId, report: MatchReport, now: Instant) -> Vec<Seat> {
         let room_id = report.room_id.clone();
-        // Delay backfilling an unknown room: a previous owner may have assigned seats in it.
+        // Delay backfilling a newly reported match: the queue's previous owner may have reserved seats in it.
         let new = |id: &RoomId| Known::new(id, server_id.clone(), now, now + self.hold);
         let known = self.rooms.entry(room_id.clone()).or_insert_with_key(new);
         (known.server_id, known.lost_at) = (server_id.clone(), None);
@@ -167,7 +168,8 @@ impl Matches {
     }
 
     pub(super) fn on_ended(&mut self, server_id: &ServerId, room_id: &RoomId) {
-        // Ignore a former server of the match: after a migration, the new server's report may arrive first.
+        // Only the match's current server can end it. After a migration, the old server's `Ended` update may arrive
+        // after the new server's report.
         if self.rooms.get(room_id).is_some_and(|known| known.server_id == *server_id)
             && let Some(known) = self.rooms.remove(room_id)
         {
@@ -219,7 +221,7 @@ impl Matches {
         open.into_iter().map(|(_, room_id, running)| (room_id.clone(), running)).unzip()
     }
 
-    /// Returns the matcher's view of a match, or `None` while its seats are uncertain.
+    /// Returns the matcher's view of a match. Returns `None` if the match has no players or its free seats are unknown.
     pub(super) fn view(&self, room_id: &RoomId, now: Instant) -> Option<RunningMatch> {
         self.rooms.get(room_id)?.view(self.teams, now)
     }

@@ -39,7 +39,7 @@ use crate::{
 
 /// Time between two runs of the matcher.
 const TICK: Duration = Duration::from_millis(100);
-/// Limit of players being seated concurrently. Further matches are found again in the next tick.
+/// Maximum number of players whose seats are being reserved at once. Further tickets wait for the matcher's next run.
 const SEATING_MAX: usize = 4096;
 
 type Inbox = mpsc::Receiver<(OwnerRun, Batch)>;
@@ -86,7 +86,8 @@ impl Owner {
                 Some(Ok((seating, outcome))) = self.seatings.join_next() => self.on_seated(&seating, outcome),
                 () = sleep_until(tick_at), if !self.state.is_idle() => {}
             }
-            // Drain the inbox before a tick, or a slow matcher would make all servers appear to have timed out.
+            // Process all pending batches before checking for timeouts. Otherwise, after a slow run of the matcher,
+            // every server would appear to have gone silent.
             received.extend(std::iter::from_fn(|| inbox.try_recv().ok()));
             for (run, batch) in received {
                 if run != self.run {

@@ -26,7 +26,7 @@ use crate::{
 
 /// Retry delay after a failed seat reservation.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// Interval between sweeps for stuck tickets.
+/// Interval between checks for timed-out parties, expired resume tokens, and waiting players who still have a seat.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// Weight of the newest sample in the moving average of waiting times.
 const NEWEST_WEIGHT: f64 = 0.1;
@@ -159,7 +159,8 @@ impl State {
         self.begin(Seating { room_id, members })
     }
 
-    /// Seats late party members in their party's match. A member can be late after a page reload or a server failure.
+    /// Seats party members who missed the start of their party's match, for example because of a page reload or a
+    /// server failure.
     pub(super) fn reunite_parties(&mut self, now: Instant) -> Vec<Seating> {
         let (awaited, mut seatings, mut too_late) = (self.matches.awaited(), Vec::<Seating>::new(), Vec::new());
         let is_free = |members: &Vec<&Waiting>| !awaited.is_empty() && members.iter().all(|it| self.is_free(it));
@@ -235,7 +236,7 @@ impl State {
         }
         let refusal = match self.waiting.player(&id.player_id) {
             Some(other) if ticket.is_repeated && other.id.entered_us > id.entered_us => Some(Refusal::Replaced),
-            // Both tickets come from one gateway, which has already notified the old ticket's connection.
+            // The new ticket replaces one from the same gateway. That gateway has already notified the old connection.
             Some(other) if other.gateway == *gateway => self.waiting.remove(&id.player_id, now).and(None),
             Some(_) => {
                 self.refuse(&id.player_id, Refusal::Replaced, now);

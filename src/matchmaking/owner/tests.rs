@@ -235,7 +235,7 @@ fn new_owner_does_not_match_seated_players() {
 }
 
 #[test]
-fn new_owner_skips_players_with_held_seats() {
+fn new_owner_matches_a_player_only_after_its_held_seat_is_freed() {
     let (mut rig, room_id, seat_id) = (Rig::new(true), "old".parse().unwrap(), SeatId::in_match(0, None));
     let seat = Seat { server_id: "a".parse().unwrap(), room_id, seat_id };
     rig.state.inherit(vec![(id("ada").player_id, seat.clone())], rig.now);

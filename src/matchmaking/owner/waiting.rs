@@ -18,7 +18,8 @@ use crate::{
 
 /// How long a party may wait for its next member.
 const INCOMPLETE_MAX: Duration = Duration::from_mins(2);
-/// How long party members may disagree on the party's size or attributes. Members cannot all change these at once.
+/// How long party members may disagree on the party's size or attributes before being rejected. A brief disagreement is
+/// normal, because each member sends a change separately.
 const DISAGREEMENT_MAX: Duration = Duration::from_secs(3);
 /// Maximum number of players with the same party code, including those with a conflicting size or attributes.
 const ENTRIES_MAX: usize = 2 * SEATS_MAX;

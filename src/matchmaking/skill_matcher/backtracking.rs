@@ -56,8 +56,8 @@ impl Backtracking {
         self.shared_steps > 0
     }
 
-    /// Finds a match that includes `first` and has at least `smallest` players per team, preferring a full one. `near`
-    /// holds the neighbours of `first` from the ordinary search.
+    /// Finds a match that includes `first` and has at least `smallest` players per team, preferring a full match.
+    /// `near` must hold the tickets closest to `first` in skill.
     pub(super) fn find(
         &mut self,
         sorted: &mut SortedTickets,
@@ -165,8 +165,8 @@ impl Search<'_> {
 }
 
 impl Packing<'_> {
-    /// Recursively fills `team` and the later teams. `team` has `players` so far, and takes tickets up to size
-    /// `largest`.
+    /// Recursively fills `team` and all later teams, and returns whether that succeeded. `players` is the current size
+    /// of `team`, and `largest` is the largest ticket size to try.
     fn fill(&mut self, team: usize, players: usize, largest: usize) -> bool {
         let (least, most) = (*self.sizes.start(), *self.sizes.end());
         let missing = least.saturating_sub(players) + least * (self.teams - team - 1);

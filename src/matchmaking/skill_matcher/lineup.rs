@@ -134,7 +134,7 @@ impl Lineup {
         teams
     }
 
-    /// Builds the teams from the provisional assignment.
+    /// Builds the teams exactly as recorded in `self.members`, without balancing them.
     fn packed(&self, sorted: &SortedTickets) -> Vec<Team> {
         let mut teams = vec![Team::default(); self.teams.count];
         for (at, team) in &self.members {

@@ -29,7 +29,7 @@ pub struct SkillMatcher {
     fill_wait: Duration,
 }
 
-/// State reused by all searches in one run.
+/// Buffers and step budget shared by all searches in one run of the matcher.
 struct Searches {
     teams: Teams,
     near: Vec<usize>,

@@ -37,7 +37,7 @@ pub(super) struct SortedTickets {
     /// next lower free one.
     below: Vec<usize>,
     above: Vec<usize>,
-    /// Maximum number of results of an ordinary search.
+    /// Maximum number of tickets that a search by skill returns. Only the backtracking fallback requests more.
     pub(super) search_max: usize,
 }
 

@@ -105,8 +105,8 @@ fn adjust_flag(flag: Arg) -> Arg {
     }
 }
 
-/// Returns `BASE/roomraft-dev/PROGRAM`, where `BASE` is `given`, Cargo's target directory, or `./target`. `given` is
-/// never used directly, because it may be a real node's data directory.
+/// Returns the data directory for `dev`: `BASE/roomraft-dev/PROGRAM`. `BASE` is `given` if set, else Cargo's target
+/// directory, else `./target`. A subdirectory is used because `given` may be a real node's data directory.
 fn own_data_dir(given: Option<&Path>, program: &Path) -> PathBuf {
     // Cargo puts `.cargo-lock` in the profile directory, such as `target/debug`.
     let profile = program.ancestors().find(|folder| folder.join(".cargo-lock").is_file());

@@ -31,8 +31,8 @@ impl ConfigError {
 
 /// Formats a command-line error from clap as one line.
 pub(crate) fn clap_line(error: &clap::Error) -> String {
-    // clap truncates an unknown flag at the first `=`, possibly inside a URL's password. Redaction needs the `@` after
-    // the password, so print only the flag's name.
+    // For an unknown flag, print only its name. clap cuts the argument at the first `=`, which may be inside a URL's
+    // password. The password would then escape redaction, which looks for the `@` that follows it.
     if error.kind() == ErrorKind::UnknownArgument
         && let Some(ContextValue::String(argument)) = error.get(ContextKind::InvalidArg)
         && argument.starts_with("--")
@@ -69,8 +69,8 @@ fn is_short_flag(error: &clap::Error) -> bool {
     error.kind() == ErrorKind::UnknownArgument && argument.starts_with('-') && !argument.starts_with("--")
 }
 
-/// Joins `text` into one line and redacts URL passwords. A typo can put a URL into any message,
-/// even without a valid scheme.
+/// Joins `text` into one line and redacts URL passwords. A typo can put a URL into any error message, so URLs without a
+/// valid scheme are redacted too.
 fn without_passwords(text: &str) -> String {
     let hide = |word: &str| {
         // Keep the syntax hint `[user:password@]host` intact.

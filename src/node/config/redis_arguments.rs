@@ -5,7 +5,7 @@ use clap::{ArgMatches, Args, Command, FromArgMatches};
 use super::{ConfigError, Findings, NodeArguments, SettingFlaw, merged, redis::redis};
 use crate::redis::RedisOptions;
 
-/// Flags to include although they lack the `--redis-` prefix: `--config`, and the others that [`redis`] reads.
+/// The flags of `node` that `RedisArguments` accepts in addition to the `--redis-*` flags.
 const OTHER_FLAGS: [&str; 5] = ["server_ttl_ms", "room_ttl_ms", "snapshot_ttl_ms", "room_snapshot_bytes_max", "config"];
 
 /// The Redis subset of [`NodeArguments`]. Flag names, variables and help are shared, so a node's settings work

@@ -1,4 +1,5 @@
-//! Reads secrets from files and the environment: the cluster secret, the operators' token and Redis's password.
+//! Reads the cluster secret, the operators' token, the backend key and the Redis password from files or the
+//! environment.
 //!
 //! The cluster secret is never taken from the command line and never written to a log.
 

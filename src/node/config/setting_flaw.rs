@@ -1,4 +1,4 @@
-//! Detects stray quotes, line endings and similar artifacts of env files in settings.
+//! Detects settings that contain stray quotes, line endings or similar text. Such mistakes usually come from env files.
 //!
 //! Values are never corrected automatically: a node may already use them as its directory, name or token.
 
@@ -24,7 +24,8 @@ const TRIMMED: [&str; 12] = [
     "room",
     "trusted-proxies",
 ];
-/// Tokens shared with clients. These settings have an environment variable but no flag.
+/// Settings that hold the access tokens for operators and for the game's backend service. Each has an environment
+/// variable but no flag.
 const TOKENS: [&str; 2] = ["ops-token", "backend-key"];
 
 /// A probable mistake in a setting. Does not store the value, which may be secret.
@@ -68,8 +69,9 @@ impl SettingFlaw {
         TOKENS.into_iter().filter_map(|name| Self::of(name, &std::env::var(variable_of(name)).ok()?))
     }
 
-    /// Whether this flaw prevents a new node from starting. Only settings that are hard to correct later do so. Other
-    /// flaws are tolerated, because the node may be joining a cluster that already uses the value.
+    /// Whether this flaw prevents a new node from starting. That requires a definite mistake in a setting that is hard
+    /// to change later. Other flaws are tolerated, because the node may be joining a cluster that already uses the
+    /// value.
     pub(crate) fn stops_new_node(&self, backend: &Backend) -> bool {
         let is_hard_to_change = match self.name.as_str() {
             "data-dir" | "server-id" => true,

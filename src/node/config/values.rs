@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn the_data_of_all_players_fits_into_a_snapshot() {
+    fn player_data_limit_shrinks_for_rooms_with_many_seats() {
         let share = |seats| player_data_share(16_384, 1 << 20, seats);
         assert_eq!((share(4), share(32), share(100), share(100_000)), (16_384, 16_384, 5242, 1024));
     }
