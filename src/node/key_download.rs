@@ -20,7 +20,7 @@ pub(super) enum DownloadError {
     /// The provider cannot be reached or is overloaded.
     #[error("{0}")]
     Outage(String),
-    /// The response has no keys, or the certificate is invalid.
+    /// A retry will not help: for example, the response has no keys, or the certificate is invalid.
     #[error("{0}")]
     Unusable(String),
 }

@@ -9,7 +9,8 @@ use tokio::{
 
 /// Refresh interval after a successful download. A revoked key may be accepted for this long.
 const PERIOD: Duration = Duration::from_mins(5);
-/// Retry delay after a failed download. Also rate-limits downloads triggered by tokens, since anyone can forge a `kid`.
+/// Retry delay after a failed download. Also the minimum interval between downloads for unknown key ids, because anyone
+/// can send a token with a made-up key id.
 const PAUSE: Duration = Duration::from_secs(10);
 
 /// A refresh request. The task drops the sender once the download has finished or was skipped.

@@ -83,8 +83,8 @@ async fn reload(path: &Path, current: &Current) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Downloads the keys and starts refreshing them. A provider outage does not fail startup, because the quorum and
-/// players who already have a seat may depend on this node.
+/// Downloads the keys and starts refreshing them. Startup continues if the identity provider is down: even without
+/// logins, this node counts towards the quorum and serves players who already have a seat.
 async fn follow_url(url: String, current: Current) -> Result<(KeyRefresh, JoinHandle<()>), ConfigError> {
     let first = download_keys(url.clone(), current.clone()).await;
     match &first {

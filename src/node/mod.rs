@@ -7,8 +7,8 @@
 //!                     └─────► ops listener             ├─► ready ─► a signal or a fault ─► stop
 //!                                                      ┘
 //! ```
-//! It decides nothing about rooms or players. The ops listener starts before the cluster has formed, so
-//! that operators can see what a node waits for.
+//! This module decides nothing about rooms or players. The ops listener starts before the cluster has formed, so that
+//! operators can see what a node waits for.
 
 mod backend;
 pub(crate) mod config;
@@ -76,7 +76,8 @@ async fn run(config: NodeConfig, setup: Setup, mut signals: StopSignals) -> Resu
     let _crash_points = crash_point::arm();
     raise_open_files_limit();
     let build = async {
-        // Handle the second signal in a separate task: the game's setup code or a hung volume may block this thread.
+        // Let a second stop signal force an exit. This needs its own task, because the game's setup code or a hung
+        // volume may block this thread.
         let _forced_exit = StopSignals::listen().exit_on_second();
         settings_check::check(&config).await?;
         Node::build(&config, setup).await
@@ -88,7 +89,7 @@ async fn run(config: NodeConfig, setup: Setup, mut signals: StopSignals) -> Resu
             return Ok(());
         }
     };
-    // Handle SIGHUP as late as possible, so that a handler installed by the game is detected.
+    // Install the SIGHUP handler only after the game's setup code has run, so that the game's own handler is detected.
     let mut signals = signals.with_hangup();
     let _expiry: Vec<_> = config.findings.redis_certificates.iter().map(ExpiryMonitor::start).collect();
     let outcome = tokio::select! {
@@ -113,7 +114,6 @@ async fn run(config: NodeConfig, setup: Setup, mut signals: StopSignals) -> Resu
     outcome
 }
 
-/// The parts of one node.
 struct Node {
     backend: NodeBackend,
     server: Arc<Server>,
@@ -225,7 +225,7 @@ async fn server(
     let mut builder = Server::builder()
         .bind_address(config.gateway.listen.ip())
         .port(config.gateway.listen.port())
-        // Disable ticks by default, because a room type with a tick rate of 0 falls back to the server's rate.
+        // Set the server's tick rate to 0. Otherwise, room types with a tick rate of 0 would tick at the server's rate.
         .tick_rate(0)
         .duplicate_join_policy(config.gateway.duplicate_join_policy)
         .gateway(config.gateway.clone())
@@ -243,8 +243,8 @@ async fn server(
     }
     builder = setup.build.into_iter().fold(builder, |builder, change| change(builder));
     if config.dev.is_some() {
-        // Override the game's address and adapter: `dev` must stay on loopback and never discard a
-        // real cluster's rooms.
+        // Override the address and adapter that the game has set. `dev` mode must listen only on loopback, and must not
+        // connect to a real cluster, whose rooms it could discard.
         let listen = config.gateway.listen;
         builder =
             builder.bind_address(listen.ip()).port(if proxy.is_some() { 0 } else { listen.port() }).adapter(adapter);
@@ -275,7 +275,7 @@ async fn server(
 /// Defines the game's queues. If there are none, defines a `relay` queue for the built-in `relay` room type.
 fn define_queues(server: &Server, mut queues: Vec<(String, Queue)>, config: &NodeConfig) -> Result<(), NodeFault> {
     let relay = config.rooms.iter().find(|(room_type, spec)| room_type.as_str() == "relay" && spec.max_players > 1);
-    // Each room type uses two of the `ROOM_TYPES_MAX` registry entries, and the queue needs one more.
+    // A server can register `ROOM_TYPES_MAX` type names. Each room type uses two, and the queue needs one more.
     let has_room_for_queue = 2 * config.rooms.len() < ROOM_TYPES_MAX;
     if let Some((_, spec)) = relay.filter(|_| queues.is_empty() && has_room_for_queue) {
         let matcher = SkillMatcher::new().fill_wait(Duration::from_secs(1));

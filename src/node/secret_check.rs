@@ -43,7 +43,7 @@ pub(super) fn remember(config: &NodeConfig) {
     }
 }
 
-/// Whether this node, or its fleet on Redis, may have run with these settings before.
+/// Whether this node may have run before. On Redis, an existing registry also counts as an earlier run.
 pub(super) async fn may_have_run(backend: &Backend) -> Result<bool, NodeFault> {
     Ok(match backend {
         // Also check Redis, because servers on the Redis backend often start with an empty data directory.

@@ -35,7 +35,7 @@ pub(super) async fn check(config: &NodeConfig) -> Result<(), NodeFault> {
     secret_check::check(config).await
 }
 
-/// Checks the cluster certificate. A node without peers works with any certificate.
+/// Describes a flaw in the cluster certificate. Returns `None` for a node without peers, where flaws do not matter.
 fn cluster_certificate_flaw(config: &NodeConfig) -> Option<String> {
     let Backend::Raft(raft, _) = &config.backend else { return None };
     let ClusterSecurity::Pem { cert, .. } = &raft.security else { return None };

@@ -1,7 +1,7 @@
 //! Stops the server and then its backend, in bounded time if the backend has stalled.
 //!
-//! A drain has no time limit while it makes progress. Stalls need their own detection: lease renewal does not touch the
-//! disk, so a hung disk would make every drain step wait for its own timeout.
+//! A drain has no time limit while it makes progress, so this module detects stalls. Lease expiry would not reveal a
+//! hung disk, because renewing a lease writes nothing. Every drain step would then wait for its own timeout.
 
 use std::{pin::pin, time::Duration};
 
@@ -69,7 +69,8 @@ async fn progress(raft: &RaftAdapter) {
     let applied = || raft.status().map(|status| status.last_applied);
     let (before, began) = (applied(), Instant::now());
     while applied() == before {
-        // A follower whose own disk hangs applies nothing, but can still save its rooms through the leader.
+        // Count a successful probe write as progress. A follower with a hung disk applies no entries, but can still
+        // save its rooms through the leader.
         if began.elapsed() >= PROBE_AFTER
             && matches!(timeout(PROBE_MAX, raft.propose(Operation::Tick)).await, Ok(Ok(_)))
         {

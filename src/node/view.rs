@@ -104,7 +104,8 @@ fn without_stale_leader(status: ClusterStatus, holds_lease: bool) -> ClusterStat
     let voters = || status.members.iter().filter(|member| member.voter);
     let reaches_majority = 2 * voters().filter(|voter| voter.reachable).count() > voters().count();
     let leads = status.role == Role::Leader;
-    // A follower may be cut off together with its leader. A lease shows that the leader still has a majority.
+    // Contact with the leader does not prove a quorum, because both nodes may be in a minority partition. A valid lease
+    // does, because the leader needs a majority to renew it.
     if status.quorum && (leads || reaches_majority || holds_lease) {
         return status;
     }

@@ -107,7 +107,7 @@ async fn act(state: &OpsState, action: &str, details: Details) -> Result<Reply, 
     let (verb, name) = action.split_once('/').unwrap_or((action, ""));
     let reason = details.reason.unwrap_or_else(|| "ended by an operator".to_owned());
     let own = &state.manager.options().server_id;
-    // A load balancer may have routed the request to the wrong server.
+    // Check the server id, because a load balancer may have routed the request to the wrong server.
     if matches!(verb, "drain" | "leave") && !name.is_empty() && name != own.as_str() {
         return Err(conflict(format!("this is server {own}, not {name}: use the ops address of {name}")));
     }

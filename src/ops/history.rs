@@ -43,7 +43,6 @@ struct Sums {
     commit_seconds: f64,
 }
 
-/// The newest samples.
 #[derive(Debug, Default)]
 pub(super) struct History(Mutex<VecDeque<Sample>>);
 

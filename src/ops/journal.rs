@@ -73,7 +73,8 @@ impl Journal {
                     if let EventItem::Event(event) = item
                         && let Some(entry) = entry(&event)
                     {
-                        // Only the registry's events are in cluster time.
+                        // Convert cluster time to wall-clock time. Only registry events, which have a revision, use
+                        // cluster time.
                         let at = if event.revision.is_some() { adapter.display_time_ms(entry.at) } else { entry.at };
                         self.note(Entry { at, ..entry });
                     }
@@ -83,7 +84,7 @@ impl Journal {
         }
     }
 
-    /// Records each new leader. Returns at once if the backend is not Raft.
+    /// Records each new Raft leader. On other backends, returns as soon as the backend responds.
     pub(super) async fn follow_leader(self: Arc<Self>, node: Arc<dyn NodeView>) {
         let mut known: Option<ServerId> = None;
         loop {

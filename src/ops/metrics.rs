@@ -146,7 +146,7 @@ async fn refresh_node(state: &OpsState) {
     if cluster.role != Role::None {
         set("roomraft_raft_leader", u64::from(cluster.role == Role::Leader));
         if cluster.cluster_id.is_some() {
-            // A node's term is 0 until it joins; the jump from 0 would look like many elections.
+            // Export the term only after the node has joined. A jump from term 0 would look like many elections.
             set("roomraft_raft_term", cluster.term);
         }
         set("roomraft_raft_last_applied", cluster.last_applied);

@@ -50,7 +50,7 @@ const ANSWER_TIME: Duration = Duration::from_secs(10);
 /// Provides the node's local state, which is not in the registry.
 #[async_trait]
 pub trait NodeView: Send + Sync + 'static {
-    /// Returns the node's cluster status without waiting for the network.
+    /// Returns the node's cluster status. Must return promptly even if the backend is unreachable.
     async fn cluster(&self) -> ClusterStatus;
     /// Checks whether this node can accept players. The error is a human-readable reason.
     async fn readiness(&self) -> Result<(), String>;

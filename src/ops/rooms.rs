@@ -67,7 +67,7 @@ pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<Roo
     }
 }
 
-/// Maps a game's type name to the registered type, which differs for named rooms.
+/// Returns the name under which the registry lists a room type. Types of named rooms use an internal name there.
 async fn registered_type(state: &OpsState, name: RoomType) -> RoomType {
     let Ok(named) = RoomType::of_named(name.as_str()) else { return name };
     let is_named = is_served(state.manager.adapter().as_ref(), &named, Freshness::Cached).await;
@@ -127,7 +127,7 @@ fn stats_of(state: &OpsState, room_id: &RoomId) -> Option<Value> {
     state.manager.room(room_id).map(|room| json!(*room.core().stats.lock()))
 }
 
-/// A room's record for display, with wall-clock times and its decoded sleep state and key.
+/// A room as the ops listener reports it: the registry record with wall-clock times, plus `is_asleep` and `key`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ShownRoom {

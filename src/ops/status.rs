@@ -60,7 +60,7 @@ pub struct MemberStatus {
 pub struct ClusterStatus {
     /// The cluster's id.
     pub cluster_id: Option<String>,
-    /// This node's Raft id, as text.
+    /// This node's id, as text; `None` on the memory backend.
     pub node_id: Option<String>,
     /// This node's role.
     pub role: Role,

@@ -78,7 +78,8 @@ pub(super) fn authorize(token: Option<&OpsToken>, headers: &HeaderMap) -> Result
     if own.into_iter().chain(bearer).any(|given| token.is(given.trim())) {
         return Ok(());
     }
-    // Send 403 to the operator page: on a 401 the browser would assume that the proxy rejected its password.
+    // Respond with 403 to the operator page, which uses `TOKEN_HEADER`. A 401 would make the browser assume that a
+    // login proxy had rejected the user's password.
     let status = if own.is_some() { StatusCode::FORBIDDEN } else { StatusCode::UNAUTHORIZED };
     Err((status, "the operators' token is missing or wrong"))
 }

@@ -19,8 +19,8 @@ pub struct Attribute {
     version: u32,
     /// Identifies the machine that the server runs on.
     pub(super) machine: String,
-    /// Whether the server, as a witness, marks its TCP connections so that a proxy can be detected. `false` for older
-    /// releases.
+    /// Whether the server sets a small TCP segment size when it connects as a witness. The watched server uses the size
+    /// to detect proxies. `false` on older releases and on systems other than Linux.
     #[serde(default)]
     pub(super) marks_tcp: bool,
 }

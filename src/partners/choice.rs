@@ -14,8 +14,8 @@ use crate::{
 
 /// How many partners a server has.
 pub(super) const PARTNERS: usize = 2;
-/// Number of partner candidates that each server considers. Without this limit, all servers on a crowded machine would
-/// choose the same server on another machine.
+/// Number of partner candidates that each server considers. Servers prefer partners on other machines, so without this
+/// limit, a lone server on a second machine would be chosen by every other server.
 const CONSIDERED: usize = 8;
 /// Granularity of distances, in kilometres.
 const DISTANCE_STEP_KM: f64 = 100.0;
@@ -49,7 +49,8 @@ impl Member {
         self.attribute.machine == other.attribute.machine
     }
 
-    /// The distance in units of `DISTANCE_STEP_KM`: 0 within a region, infinite if unknown.
+    /// Ranks the distance to `other`: 0 within a region, otherwise 1 plus 1 per `DISTANCE_STEP_KM`. Infinite if
+    /// unknown.
     fn distance_to(&self, other: &Self) -> f64 {
         if self.place.region.is_some() && self.place.region == other.place.region {
             return 0.0;
@@ -111,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn only_some_servers_choose_the_single_server_on_another_machine() {
+    fn lone_server_on_a_second_machine_is_not_chosen_by_everyone() {
         assert_eq!(most_chosen(&fleet(100, |n| usize::from(n == 0))), CONSIDERED);
     }
 

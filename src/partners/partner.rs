@@ -83,7 +83,7 @@ impl Partner {
         self.dismissed.cancel();
     }
 
-    /// Keeps the connection open until the partner is dismissed: a handshake would delay a takeover.
+    /// Keeps the connection open until the partner is dismissed, so that a takeover need not wait for a handshake.
     pub(super) async fn stay_connected(self) {
         let dial = async {
             loop {

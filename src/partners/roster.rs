@@ -34,7 +34,8 @@ pub(super) struct Roster {
 }
 
 impl Roster {
-    /// Creates a roster that lists this server as recently dead, because it may have restarted after a crash.
+    /// Creates a roster that lists this server as recently dead. If this process replaces one that crashed, its own
+    /// partners hold the copies of the lost rooms.
     pub(super) fn new(own: Member, now: Instant) -> Self {
         Self { left: vec![(own.clone(), now)], own, online: Vec::new(), older: Vec::new(), older_left_at: None }
     }
@@ -141,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn records_when_a_server_on_an_older_release_exits_or_restarts() {
+    fn roster_records_exit_or_restart_of_a_server_on_an_older_release() {
         let (mut roster, now) = settled(&fleet(3));
         let older = |epoch| vec![ServerEpoch { server_id: "older".parse().unwrap(), epoch: Epoch(epoch) }];
         let left = [(older(1), 1), (older(1), 2), (older(2), 3), (Vec::new(), 4)].map(|(online, minute)| {

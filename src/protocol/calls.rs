@@ -56,8 +56,8 @@ pub struct JoinRoomInput {
     /// The reservation from a redirect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reservation: Option<SeatId>,
-    /// Whether the client presents its reservation after following a redirect. Old clients do not, so a seat held for
-    /// an old client goes to the next player from the same network address.
+    /// Whether the client follows redirects and presents its reservation to the new server. Older clients present no
+    /// reservation, so a seat held for one of them goes to the next player from the same network address.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reservations: bool,
     /// Whether the client supports the compact state encoding. If not, the state is sent as JSON.

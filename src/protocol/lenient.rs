@@ -58,7 +58,8 @@ pub(crate) fn read<T: DeserializeOwned>(value: &mut Value) -> Result<T, String> 
     T::deserialize(&*value).or_else(|_| read_with(value, 0, |value| serde_path_to_error::deserialize(value)))
 }
 
-/// Like [`read`], but with a custom deserializer that nests `value` inside `depth` extra levels.
+/// Like [`read`], but with a custom deserializer. If `deserialize` wraps `value` in outer JSON values, `depth` is their
+/// number; these levels are removed from error paths.
 pub(crate) fn read_with<T>(
     value: &mut Value,
     depth: usize,

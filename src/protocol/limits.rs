@@ -96,7 +96,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn value_count_before_parsing_is_never_too_low(text in r#"[\[\]{}0-9",a\\:]*"#) {
+        fn prescan_never_undercounts_json_values(text in r#"[\[\]{}0-9",a\\:]*"#) {
             if let Ok(value) = serde_json::from_str::<Value>(&text) {
                 prop_assert!(Shape::of(text.as_bytes()).values >= values(&value));
             }

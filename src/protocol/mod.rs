@@ -61,8 +61,8 @@ pub const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 #[cfg(any(feature = "gateway", feature = "client"))]
 pub(crate) const WANTS_ADDRESSES: &str = "addresses";
 
-/// The request field that opts in to refusal reasons. Older clients may expect exactly four elements in an error
-/// packet.
+/// The call input field with which a client asks for a refusal reason in error packets. Reasons are opt-in because they
+/// add a fifth element, and older clients may expect exactly four.
 #[cfg(any(feature = "gateway", feature = "client"))]
 pub(crate) const WANTS_REASONS: &str = "reasons";
 
@@ -73,7 +73,7 @@ pub mod message {
     /// Tells the player that its room is on another server.
     pub const REDIRECT: &str = "$redirect";
     /// A keep-alive that does not acknowledge the player's messages. The server sends it every second while throttling
-    /// a player. It also replaces the heartbeat reply until the player's earlier messages are known to have reached the
+    /// a player. The server also sends it instead of a heartbeat reply if earlier messages may not have reached the
     /// room.
     pub const BUSY: &str = "$busy";
     /// Announces the server's message size limit and its support for short step packets: `{messageBytes, steps}`.
@@ -102,7 +102,7 @@ pub mod message {
     pub const STATE: &str = "$state";
     /// Type of the room message with the player's private state, in full or as a patch.
     pub const OWN: &str = "$own";
-    /// Announces that the next `$state` is followed by an `$own` from the same update.
+    /// Announces that the next `$state` and `$own` messages belong to one update, and must be applied together.
     pub(crate) const BOTH: &str = "$both";
     /// Carries the remaining milliseconds of each timer that players can see, by name. Replaces the previous `$timers`.
     pub(crate) const TIMERS: &str = "$timers";

@@ -25,7 +25,7 @@ impl Names for GetRoomInfoInput {
 
 impl Names for FindMatchInput {
     fn check_names(&self) -> Result<(), InternalName> {
-        // The attributes become the metadata of the match's room.
+        // Check the attributes, because they become the metadata of the match's room.
         self.attributes.check_names()
     }
 }

@@ -55,7 +55,7 @@ pub(crate) fn check_readable(text: &[u8]) -> Result<(), String> {
     if depth > READABLE_DEPTH_MAX {
         return Err(format!("it is nested {depth} levels deep, at most {READABLE_DEPTH_MAX} can be read again"));
     }
-    // In the output of `serde_json`, this pattern can only match a key.
+    // A substring search is enough: in `serde_json` output, only a key is followed by a colon.
     let has_key = |key: &str| text.windows(key.len()).any(|part| part == key.as_bytes());
     if is_reserved_in(text) && RESERVED_KEYS.into_iter().any(has_key) {
         return Err("it has a key that begins with `$serde_json::private::`, so it cannot be read again".to_owned());

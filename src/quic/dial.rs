@@ -78,7 +78,8 @@ impl Dial<'_> {
         let (began, mut first_handshake) = (Instant::now(), None);
         let mut next_attempt = began;
         loop {
-            // Restart the deadline for the hello: after an outage, the handshake often completes at the last moment.
+            // Give the hello exchange its own timeout: after an outage, the QUIC handshake often uses up almost all of
+            // the first one.
             let deadline = first_handshake.unwrap_or(began) + HANDSHAKE_MAX;
             let (target, error) = tokio::select! {
                 biased;

@@ -126,7 +126,7 @@ impl Peer {
         {
             return Err(error.clone());
         }
-        // Dial in a separate task: a handshake takes several round trips, and the caller may time out after one.
+        // Dial in a separate task, so that the handshake continues even if the caller times out.
         let peer = self.clone();
         let dialled = spawn(async move {
             let _dialling = dialling;

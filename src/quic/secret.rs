@@ -160,8 +160,8 @@ impl ClusterSecret {
         Self { keys: Arc::new(watch::Sender::new(keys)), flaws: Arc::new([None; 2]), stays_clean: false }
     }
 
-    /// Replaces this secret with `other`, in all clones. Nodes then present new certificates, and close connections
-    /// made with a secret that is no longer accepted.
+    /// Replaces this secret with `other`, in all clones. Nodes then present new certificates. If a secret is no longer
+    /// accepted, they also close all existing connections.
     ///
     /// To rotate the secret of a running cluster, apply three steps, each on all nodes: both secrets with the old one
     /// first, both with the new one first, and finally the new one alone.
@@ -215,7 +215,8 @@ fn stretch(secret: &str) -> Result<[u8; 32], SecretError> {
     let failed = |error: argon2::Error| SecretError::Derivation(error.to_string());
     let params = Params::new(64 * 1024, 3, 1, Some(32)).map_err(failed)?;
     let mut key = [0; 32];
-    // The system allocator releases this block immediately. mimalloc would retain it, dominating an idle node's memory.
+    // Use the system allocator, which returns these 64 MiB to the OS when they are freed. mimalloc would keep them, and
+    // they would make up most of an idle node's memory.
     let memory = allocator_api2::vec![in System; Block::new(); params.block_count()];
     Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
         .hash_password_into_with_memory(secret.as_bytes(), SALT, &mut key, memory)

@@ -33,7 +33,7 @@ use crate::{
     registry::{Format, Operation, Registry, Rejection, Reply},
 };
 
-/// How long startup waits for the cluster to reach the newest format, which older members may prevent.
+/// How long startup waits for the cluster to upgrade its data format. Members on an older release block the upgrade.
 const FORMAT_WAIT: Duration = Duration::from_secs(1);
 
 /// Options of a [`RaftAdapter`].
@@ -89,7 +89,7 @@ impl RaftAdapter {
         Self { format_max, ..self }
     }
 
-    /// Keeps these timeouts from adapting to the network, even at their default values.
+    /// Marks timeouts as explicitly configured. They do not adapt to network latency, even if they equal the defaults.
     #[cfg(feature = "cli")]
     pub(crate) fn with_fixed_timeouts(self, fixed: FixedTimeouts) -> Self {
         Self { fixed, ..self }

@@ -1,7 +1,7 @@
 //! Requests copies from one server, and retries while that server may be alive.
 //!
-//! During a takeover both servers are busy, and one second of silence closes their connection. A request therefore
-//! waits while the server is connected, and redials while the server is registered.
+//! During a takeover, either server may be busy for long enough to hit the connection's 1 s idle timeout. A request
+//! therefore waits while the connection is open, and reconnects while the other server is registered.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// Interval between fetch attempts. The retry limit counts attempts instead of time, so a stall of this server costs
-/// only one attempt.
+/// Interval between fetch attempts. Retries are limited by count instead of time, so that a pause of this process does
+/// not use them all up.
 const ATTEMPT: Duration = Duration::from_millis(100);
 /// Limit on consecutive attempts without progress: about 5 s, after which a stalled server loses its lease.
 const ATTEMPTS_MAX: u32 = 50;

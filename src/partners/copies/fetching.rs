@@ -21,8 +21,8 @@ use crate::{
 const ROOMS_MAX: usize = 1_024;
 /// How long connections stay open after a fetch, so that later fetches of the same takeover can reuse them.
 const CONNECTIONS_KEPT: Duration = Duration::from_secs(10);
-/// Yield after delivering this many bytes of copies. Thousands of rooms restoring at once would stall this server for
-/// seconds, while other servers are requesting copies from it.
+/// Bytes of copies to deliver before yielding to other tasks. Restoring thousands of rooms at once would keep this
+/// server from answering other servers' fetches for seconds.
 const TURN_BYTES: usize = 256 * 1024;
 /// Minimum size that each room counts towards `TURN_BYTES`.
 const ROOM_BYTES_MIN: usize = 16 * 1024;
@@ -74,7 +74,8 @@ impl Partners {
         let own = self.inner.copies.store.lock().take(wanted, process, offered_at);
         let own = own.into_iter().map(|(offer, content)| Found { offer, offered_at, content });
         let others = join_all(holders.iter().map(|holder| self.copies_of(holder, wanted))).await;
-        // An older release may have run the room after the copy was made, without invalidating the copy.
+        // Ignore copies that were released before a server on an older release went offline. That server may have run
+        // the room in the meantime, and older releases do not invalidate copies.
         let older_left_at = self.inner.roster.lock().older_server_left_at();
         let is_valid = |copy: &Found| {
             let age = Duration::from_millis(copy.offer.released_ms);

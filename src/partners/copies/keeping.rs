@@ -63,7 +63,7 @@ impl Partners {
         loop {
             sleep(PERIOD).await;
             let now = Instant::now();
-            // Add the lease length: a dead owner's rooms may not be claimed until its lease expires.
+            // Keep copies for one extra lease: a dead owner's rooms may stay unclaimed until its lease expires.
             store.lock().expire(self.inner.manager.adapter().lease().length + ASKED_FOR, now);
             #[expect(clippy::cast_precision_loss, reason = "it is far below 2^53")]
             gauge!("roomraft_standby_bytes").set(store.lock().bytes() as f64);

@@ -51,9 +51,9 @@ use crate::{
 
 /// Memory limit for the copies of other servers' rooms.
 const STORE_BYTES_MAX: usize = 256 * 1024 * 1024;
-/// Number of rooms that copy their state in the same time slot. With more rooms per slot, copying would delay hooks.
+/// Target number of rooms that copy their state at the same instant. Larger groups would delay the rooms' hooks.
 const ROOMS_PER_MOMENT: usize = 64;
-/// Maximum number of time slots per copy period.
+/// Maximum number of instants within one copy interval over which the rooms' copies are spread.
 const MOMENTS_MAX: usize = 10;
 
 /// The copies on one server: those of its own rooms, and those that it keeps for others.

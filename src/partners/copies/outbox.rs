@@ -148,7 +148,8 @@ impl Outbox {
             if let State::Queued { key, .. } = std::mem::replace(&mut slot.state, State::Refused { at: now }) {
                 self.queue.remove(&key);
             }
-            // Keep `Some`: the standby may still hold an older copy, and must be notified when the room ends.
+            // Clear the delta base, but keep it `Some`, so that `end` still notifies the standby. The standby may hold
+            // an older copy.
             slot.sent = slot.sent.as_ref().map(|_| Bytes::new());
         }
     }

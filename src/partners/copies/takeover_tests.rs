@@ -78,8 +78,8 @@ fn rooms() -> impl Iterator<Item = (RoomId, Bytes)> {
 }
 
 impl Pair {
-    /// Starts two servers, and stores copies of all [`rooms`] on the standby. The other server will query the standby,
-    /// because a newly started server queries its own partners.
+    /// Starts a standby that holds copies of all [`rooms`], and a second server that will fetch them. No owner has to
+    /// die first, because a newly started server always queries its own partners.
     fn new(trouble: Trouble) -> Self {
         let runtime = || Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let (takers_runtime, standbys_runtime) = (runtime(), runtime());

@@ -9,7 +9,7 @@ use std::time::Duration;
 const ANSWER_MIN: Duration = Duration::from_millis(15);
 /// Number of round trips added to `ANSWER_MIN`.
 const ROUND_TRIPS: u32 = 3;
-/// Extra time allowed for the check. If the witness stalls for longer, its evidence is stale.
+/// Grace period after the response deadline. If a check takes longer, its evidence is stale and no death is reported.
 const DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// The result of a probe.
@@ -46,7 +46,7 @@ impl LivenessCheck {
     }
 
     pub(super) fn learn(&mut self, evidence: Evidence, elapsed: Duration) {
-        // The port probe is a fresher round-trip sample, and includes this witness's own delay.
+        // Raise the round-trip estimate if the port probe was slow: the network or this witness may be overloaded.
         if evidence == Evidence::PortLost {
             self.round_trip = self.round_trip.max(elapsed / 2);
         }

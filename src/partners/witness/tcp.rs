@@ -16,8 +16,8 @@ use crate::{partners::Partners, platform::segments};
 
 /// After this idle time the kernel sends a keep-alive, so that NAT and firewalls do not forget the connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
-/// The TCP maximum segment size by which a witness's direct connection is recognized. Any network path that can carry
-/// QUIC allows about twice this size.
+/// The TCP maximum segment size that a witness sets, so that the watched server can tell a direct connection from a
+/// proxied one. Ordinary connections use about twice this size or more on any network that can carry QUIC.
 const MARK_BYTES: u32 = 640;
 
 /// A TCP implementation.

@@ -155,7 +155,7 @@ impl Watched {
         if !is_released {
             self.lose(partner);
         }
-        // If the stream is lost, the next heartbeat proves that this server is alive.
+        // Ignore a write error: this server's next heartbeat also proves that it is alive.
         let _ = stream::write(&mut send, &ToWitness::Alive).await;
         Ok(began.elapsed())
     }

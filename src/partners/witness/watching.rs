@@ -107,8 +107,8 @@ impl Partners {
         if let Err(error) = manager.adapter().report_death(report).await {
             warn!(server = %name, %error, "the report was not taken: the server's lease decides");
         }
-        // Keep the server marked as suspect while the second witness can still report. The server's expiry clears the
-        // mark sooner.
+        // Keep routing players away from the server while a second witness may still confirm its death. The caller ends
+        // this suspicion on return, unless the server has already gone offline.
         sleep(REPORT_LIFETIME).await;
     }
 }

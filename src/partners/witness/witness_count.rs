@@ -29,7 +29,7 @@ impl WitnessCount {
         self.lost.len() >= WITNESSES
     }
 
-    /// Forgets lost witnesses that are no longer partners: they disconnected because they went offline themselves.
+    /// Forgets lost witnesses that are no longer partners. Such a witness has usually gone offline itself.
     pub(super) fn keep_only(&mut self, is_partner: impl Fn(&ServerId) -> bool) {
         self.lost.retain(|(witness, _)| is_partner(witness));
     }

@@ -10,14 +10,14 @@ use std::{
     path::Path,
 };
 
-/// Creates directories that only their owner can access.
+/// Returns a builder for directories that only their owner can access.
 pub(crate) fn private_directory() -> DirBuilder {
     let mut builder = DirBuilder::new();
     builder.mode(0o700);
     builder
 }
 
-/// Creates files that only their owner can access.
+/// Returns options for creating a file that only its owner can access.
 pub(crate) fn private_file() -> OpenOptions {
     let mut options = File::options();
     options.mode(0o600);

@@ -34,7 +34,8 @@ fn ignores_or_handles_hangup(status: &str) -> Option<bool> {
     Some((mask("SigIgn:")? | mask("SigCgt:")?) & 1 == 1)
 }
 
-/// Detects an ignored SIGHUP without `/proc` or an unsafe `sigaction` call: child processes inherit ignored signals.
+/// Whether this process ignores SIGHUP. Tests a child process, which inherits ignored signals. This needs neither
+/// `/proc` nor an unsafe `sigaction` call.
 fn child_survives_hangup() -> bool {
     Command::new("/bin/sh").args(["-c", "kill -HUP $$"]).output().is_ok_and(|output| output.status.success())
 }

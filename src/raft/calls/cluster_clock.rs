@@ -78,7 +78,7 @@ mod tests {
     enum Step {
         /// No writes for this many milliseconds.
         Idle(u64),
-        /// This node becomes the leader.
+        /// The node with this index becomes the leader.
         Leads(usize),
         /// The leader timestamps a command that acquires a lock for this many milliseconds.
         Lock(u64),

@@ -56,7 +56,8 @@ pub(super) async fn send(node: &RaftNode, leases: &Leases, server: &ServerEpoch)
     while let Ok(Some(receipt)) = timeout_at(deadline, asked.next()).await {
         receipts.extend(receipt);
         if receipts.len() * 2 > voters.len() {
-            // A majority is enough to elect, but wait briefly for slower voters in case another voter fails.
+            // A majority has replied, which is enough for an election. Wait briefly for the rest, in case a voter in
+            // that majority fails.
             deadline = deadline.min(Instant::now() + began.elapsed().max(SLOW_VOTERS_WAIT));
         }
     }
@@ -74,7 +75,7 @@ pub(super) async fn send(node: &RaftNode, leases: &Leases, server: &ServerEpoch)
     }
 }
 
-/// Sends the death report to one voter. Returns `None` if the voter does not reply or is too old to support reports.
+/// Sends the death report to one voter. Returns `None` if the voter does not reply or its release lacks death reports.
 async fn report_to(
     node: &RaftNode,
     leases: &Leases,

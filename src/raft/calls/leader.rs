@@ -21,7 +21,7 @@ use crate::{
     registry::{Operation, Registry, Reply},
 };
 
-/// How long a new command waits for a new leader to apply the entries of earlier terms.
+/// How long a proposal waits for a newly elected leader to apply the entries of earlier terms.
 const TAKE_OVER_MAX: Duration = Duration::from_millis(500);
 
 /// Runs leader-only operations. Rejects them if this node is not the leader.

@@ -49,9 +49,9 @@ impl LeaseWatch {
         self.length
     }
 
-    /// Changes the lease length; call before each check. Within a term, the change is ignored until the committed
-    /// maximum lease (`limit`) equals the current length. Otherwise a pending proposal could lower the maximum below a
-    /// lease that was already granted.
+    /// Sets the lease length that this node wants to grant; call before each check. Within a term, does nothing until
+    /// the previous length is committed as the maximum (`limit`). Otherwise a pending proposal could lower the maximum
+    /// below a lease that was already granted.
     pub(in crate::raft) fn adapt(&mut self, term: u64, length: Duration, limit: Duration, now: Duration) {
         if length != self.length && (self.term != Some(term) || limit == self.length) {
             (self.length, self.since) = (length, now);
@@ -70,7 +70,7 @@ impl LeaseWatch {
     }
 
     /// Returns the new maximum lease length to propose, if any. The maximum must rise before a longer lease is granted.
-    /// It may drop only after all leases granted by earlier leaders have expired.
+    /// It may drop only after all longer leases have expired.
     pub(in crate::raft) fn next_limit(&self, limit: Duration, now: Duration) -> Option<Duration> {
         let ended = now.saturating_sub(self.since) >= limit;
         (limit < self.length || limit > self.length && ended).then_some(self.length)
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_cannot_be_renewed_in_the_term_that_proposed_its_expiry() {
+    fn proposed_expiry_blocks_lease_renewal_until_the_next_term() {
         let mut watch = watch();
         assert!(!check(&mut watch, 10_000, 0));
         assert!(watch.renew(&server(), at(10_100), 5));

@@ -1,4 +1,5 @@
-//! The leader's timers: renew and expire server leases, and propose a tick at each registry deadline.
+//! Runs on the leader: renews and expires server leases, and proposes `Operation::Tick` when a registry deadline is
+//! due.
 //!
 //! Heartbeats are not written to the Raft log: the leader keeps the leases in memory. After a heartbeat arrives, the
 //! leader confirms its leadership with a quorum before renewing, so a deposed leader renews nothing. A new leader

@@ -67,7 +67,7 @@ use crate::{
 const SLOW_ELECTION_MAX: Duration = Duration::from_secs(30);
 /// How long startup waits for a leader if the disk is fast.
 const FAST_ELECTION_MAX: Duration = Duration::from_secs(1);
-/// Round trips added to the wait for a leader: for a handshake, the election timeout and the election.
+/// Extra time that startup waits for a leader, in round trips. Covers a handshake, the election timeout and the vote.
 const ELECTION_ROUND_TRIPS: u32 = 8;
 /// Interval for polling whether there is a leader.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);

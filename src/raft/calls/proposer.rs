@@ -53,7 +53,7 @@ const SNAPSHOT_FRAME_BYTES: usize = 256 * 1024;
 const COMMAND_BYTES_MAX: usize = SNAPSHOT_BYTES_MAX + 64 * 1024;
 /// Capacity of the channel from callers to the queue.
 const QUEUE_MAX: usize = 65_536;
-/// Minimum queue length at which abandoned operations are pruned.
+/// Minimum queue length at which operations are removed if their callers have stopped waiting.
 const PRUNE_FROM: usize = 1024;
 
 /// A handle for proposing operations. Cheap to clone.
@@ -256,8 +256,8 @@ async fn send_until_answered(route: &Route, mut unanswered: Vec<Waiting>) {
         if unanswered.is_empty() {
             return;
         }
-        // Mark the commands as sent during the attempt. A definite refusal restores the previous flag instead of
-        // clearing it, because an earlier attempt may have reached a leader.
+        // Mark the commands as sent. If this attempt is refused, the flags return to their previous values, because an
+        // earlier attempt may have reached a leader.
         let before: Vec<bool> = unanswered.iter().map(|waiting| waiting.sent.swap(true, Ordering::Relaxed)).collect();
         let batch = Batch::new(unanswered.iter().map(|waiting| &waiting.proposal));
         let tried = route.node.leader();

@@ -1,8 +1,8 @@
 //! Linearizable reads on any node: one request to the leader, then a read of the local registry.
 //!
 //! The leader confirms with a quorum that it still leads. Once this node has applied all entries committed by then, its
-//! registry shows every write that was acknowledged before the read began. Concurrent reads share one request. There
-//! are no lease reads: a node that restarts fast would break them.
+//! registry shows every write that was acknowledged before the read began. Concurrent reads share one request. Reads do
+//! not rely on a Raft leader lease, which is unsafe if a node restarts quickly.
 
 use std::{sync::Arc, time::Duration};
 

@@ -18,7 +18,7 @@ use crate::{
     registry::Reply,
 };
 
-/// Sends requests to the leader. Stops waiting when the leader changes, because detecting a dead peer is slow.
+/// Sends requests to the leader. A request fails as soon as the leader changes, instead of waiting for a timeout.
 #[derive(Debug)]
 pub(in crate::raft) struct Route {
     pub(in crate::raft) node: RaftNode,

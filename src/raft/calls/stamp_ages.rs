@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-/// An increase in lag below this threshold is treated as commit latency.
+/// Threshold for recording that cluster time has fallen further behind. Smaller increases count as commit latency.
 const LATENCY_MS: i128 = 1000;
 /// Maximum number of lag measurements kept. Timestamps that precede them all use the oldest measurement.
 const PERIODS_MAX: usize = 1024;
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn age_of_a_timestamp_seen_late_is_corrected_by_the_next_timestamp() {
+    fn later_observation_corrects_an_underestimated_age() {
         assert_eq!(after(&[(5_000, 100), (95_000, 200)]).age_ms(5_000, 200), Some(90_000));
         assert_eq!(after(&[(0, 100)]).age_ms(5_000, 200), None);
     }

@@ -1,8 +1,9 @@
 //! The leader's heartbeats to the voters, which also confirm its leadership for reads and leases (`ReadIndex`).
 //!
-//! openraft sends each heartbeat to learners too, waits for the answer before the next, and times out after one
-//! interval. So its own heartbeats run slowly, and these run beside them: to voters only, and overlapping, so that
-//! their rate does not depend on latency. A heartbeat is an empty append request, which every release answers.
+//! openraft sends each heartbeat to learners too, waits for the response before sending the next, and times out after
+//! one interval. Its heartbeats are therefore set to a low rate, and this module sends additional ones. These go only
+//! to voters and may overlap, so their rate does not depend on latency. A heartbeat is an empty append request, which
+//! every release answers.
 //!
 //! [`tracker`] counts the answers, [`sender`] does the I/O.
 
@@ -34,7 +35,7 @@ pub(in crate::raft) enum Urgency {
     Now,
 }
 
-/// Delivers the read index once a quorum has confirmed it. Dropped if the round fails.
+/// Sends the read index to a waiting caller. Dropped if no quorum acknowledges the heartbeats.
 type Caller = oneshot::Sender<LogId>;
 /// The shared state of the leader's heartbeat rounds; `None` while this node is not the leader.
 type SharedTracker = Arc<Mutex<Option<Tracker<(LogId, Vec<Caller>)>>>>;

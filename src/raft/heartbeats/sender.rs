@@ -40,7 +40,7 @@ struct Outcome {
     answer: Option<AppendAnswer>,
 }
 
-/// The leadership state that a round confirms.
+/// The leader's state at the start of a round of heartbeats.
 struct Leadership {
     vote: Vote,
     read_index: LogId,
@@ -58,7 +58,7 @@ impl Sender {
         let (mut role, mut arrived) = (self.raft.server_metrics(), Vec::new());
         loop {
             let is_active = self.urgency.is_some() || role.borrow_watched().state.is_leader();
-            // If a round is already due, start it without a timer, which would wait until the next millisecond.
+            // Send overdue heartbeats directly, because even an expired timer would wait until the next millisecond.
             if is_active && self.next_round() <= Instant::now() {
                 self.begin_round().await;
             }
@@ -118,7 +118,7 @@ impl Sender {
                 Outcome { node, round, answer: append_once(&links, &address, node, empty_append(vote), timeout).await }
             }));
         }
-        // A single voter is its own quorum.
+        // If this node is the only voter, its leadership is confirmed without any response.
         answer_callers(tracker, now);
     }
 
@@ -131,8 +131,8 @@ impl Sender {
             answer_callers(tracker, now);
             was_away
         });
-        // Trigger one of openraft's own heartbeats. After a rejection, this lets openraft discover the higher vote.
-        // After a voter reconnects, it sends that voter the commit index.
+        // Make openraft send its own heartbeat. If the voter rejected this leader, openraft learns of the higher vote.
+        // If the voter has just reconnected, the voter learns the commit index.
         if answer.is_some() && (was_away || !is_acknowledged) {
             let _ = self.raft.trigger().heartbeat().await;
         }

@@ -1,4 +1,4 @@
-//! Tracks the heartbeat rounds of one leadership. Pure: the caller passes in the time.
+//! Tracks a leader's rounds of heartbeats. A round sends one heartbeat to each voter. The caller passes in the time.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -14,11 +14,11 @@ const IN_FLIGHT_MAX: usize = 16;
 /// Minimum time for which a leader suspends its heartbeats after losing its quorum.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// Tracks the rounds that each voter has acknowledged. `T` holds a round's waiters.
+/// Tracks which rounds of heartbeats each voter has acknowledged. `T` holds the callers that wait for one round.
 #[derive(Debug)]
 pub(super) struct Tracker<T> {
     pub(super) vote: Vote,
-    /// When a quorum last acknowledged a round.
+    /// When a quorum last acknowledged a round of heartbeats.
     pub(super) confirmed: Option<Instant>,
     /// Start of the current wait for a quorum.
     waiting_since: Option<Instant>,
@@ -40,7 +40,7 @@ struct Contact {
     in_flight: usize,
     sent: Option<Instant>,
     answered: Option<Instant>,
-    /// The latest round that the voter has acknowledged.
+    /// The number of the latest round of heartbeats that the voter has acknowledged.
     round: u64,
 }
 
@@ -50,7 +50,7 @@ impl<T> Tracker<T> {
         Self { vote, confirmed: None, waiting_since: None, last_round: 0, pending, contacts }
     }
 
-    /// Begins a round. Returns its number and the voters to send it to.
+    /// Begins a round of heartbeats. Returns the round's number and the voters that should get a heartbeat.
     pub(super) fn begin(
         &mut self,
         voters: Voters,
@@ -83,7 +83,7 @@ impl<T> Tracker<T> {
         }
     }
 
-    /// Removes the oldest pending round once a quorum has acknowledged that round or any later round.
+    /// Removes the oldest pending round of heartbeats if a quorum has acknowledged it or a later round.
     pub(super) fn pop_confirmed(&mut self, now: Instant) -> Option<T> {
         let round = self.pending.front()?;
         let others = self.contacts.iter().filter(|(_, contact)| contact.round >= round.number);
@@ -96,7 +96,7 @@ impl<T> Tracker<T> {
         self.pending.pop_front().map(|round| round.waiting)
     }
 
-    /// Drops the rounds that have timed out.
+    /// Drops the rounds of heartbeats that have timed out.
     pub(super) fn expire(&mut self, timeout: Duration, now: Instant) {
         self.pending.retain(|round| now - round.began < timeout);
     }
@@ -114,8 +114,8 @@ impl<T> Tracker<T> {
         (now - self.waiting_since?).checked_sub(election_max)
     }
 
-    /// Whether heartbeats are paused. A leader that can send but not receive would block elections, so a leader without
-    /// a quorum alternates between pausing and probing.
+    /// Whether heartbeats are paused. A leader without a quorum pauses them periodically: if it can send but not
+    /// receive, its heartbeats would keep the followers from electing a new leader.
     pub(super) fn is_paused(&self, election_max: Duration, now: Instant) -> bool {
         let period = PAUSE_MIN.max(election_max * 4);
         self.overdue(election_max, now)

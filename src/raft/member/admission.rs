@@ -7,7 +7,7 @@
 //! | the log lacks an acknowledged entry | `service`, in each of openraft's heartbeats |
 //! | a command is rejected as superseded | `adapter` |
 //!
-//! The last two also work among members of an older release. A timeout is never evidence: it admits the node.
+//! The last two checks also work with members on an older release. If a check times out, the node is admitted.
 
 use std::{collections::BTreeSet, io, path::Path, sync::Arc, time::Duration};
 

@@ -23,7 +23,8 @@ use crate::{
 
 /// Timeout for a probe on an open connection. If the peer is dead, the connection's idle timeout fires first.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout for a probe that must connect first, excluding round trips. Delays the start of a node that has moved.
+/// Base timeout for a probe that must connect first; three round trips are added. Kept short, because a node that has
+/// changed its address waits this long at startup.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(250);
 
 pub(super) struct Duplicates {
@@ -92,8 +93,8 @@ impl Duplicates {
         }
     }
 
-    /// Caches a member's new address. Only a leader can update the membership, and electing one may require reaching
-    /// that member first.
+    /// Caches a member's new address locally. Only a leader can store the address in the membership, and electing a
+    /// leader may need that member's vote.
     fn note_address(&self, from: &Hello, address: &str) {
         // A certificate proves either the node id or the server id. Require both ids to match the membership, so that a
         // peer can update only its own address.
