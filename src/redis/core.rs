@@ -1,7 +1,8 @@
 //! Calls the Lua scripts in Redis and supplies data that they need from other slots.
 //!
-//! A shard's script can only access its own slot. If it needs a server's record or its room count in other shards, the
-//! script changes nothing and reports what is missing. The adapter fetches that data and calls the script again.
+//! A shard's script can only access its own hash slot. It may need data from other slots: a server's record, or the
+//! server's room count in other shards. The script then changes nothing and reports what is missing. The adapter
+//! fetches that data and calls the script again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -75,7 +76,8 @@ impl Core {
         *self.census.lock()
     }
 
-    /// Reads the fleet's state from the next element of a script's reply, and updates the cached census.
+    /// Reads the next element of a script's reply: the number of servers, and whether any adapter runs an older
+    /// release. Caches both in `census`.
     pub(super) fn note_census(&self, answer: &mut Answer) -> AdapterResult<()> {
         let mut reported = answer.list()?;
         let mut census = self.census.lock();
@@ -159,8 +161,8 @@ impl Core {
             match self.shard_step(script, shard, call, extra).await? {
                 Outcome::Done(answer) => return Ok(Some(answer)),
                 Outcome::Nothing => return Ok(None),
-                // Do not create a shard for an unserved type: players can request any name, and
-                // shards are never deleted.
+                // A seat request (recognised by `hold_ms`) must not create a shard for a room type that no server runs:
+                // players can request any type name, and shards are never deleted.
                 Outcome::Stale(_) if call.contains_key("hold_ms") && !self.is_served(shard).await? => return Ok(None),
                 Outcome::Stale(server_id) => {
                     let again = fetched.contains(&server_id);
@@ -202,7 +204,8 @@ impl Core {
         self.shard_call(script, &shard, call, extra).await
     }
 
-    /// Copies a server's record into a shard that lacks it. Fails if retrying the script would not help.
+    /// Copies a server's record into a shard whose copy is missing or outdated. Fails if retrying the script would not
+    /// help.
     async fn fetch_copy(&self, shard: &ShardName, call: &Arguments, server_id: &str, again: bool) -> AdapterResult<()> {
         let server_id = ServerId::new(server_id)?;
         let unknown = || AdapterError::from(Rejection::ServerUnknown(server_id.clone()));

@@ -18,7 +18,7 @@ use crate::{
     util::task::{join_all, spawn},
 };
 
-/// How long a server-chosen room id stays reserved before its room is created.
+/// How long a reservation of a server-chosen room id is protected while the room does not exist yet, in milliseconds.
 pub(super) const NAMING_MS: u64 = 60_000;
 /// The length of a private room's code.
 const CODE_LENGTH: usize = 8;
@@ -53,7 +53,8 @@ impl Core {
     async fn recover_name(&self, room_id: &RoomId) -> Option<ShardName> {
         let prefix = &self.options.prefix;
         let shards: Vec<ShardName> = match private_type_in(room_id) {
-            // Search only this type's shards, because a join by code does one lookup per room type.
+            // Search only the shards of the private room's type. A join by code looks up one id for every room type, so
+            // searching all shards each time would be expensive.
             Some(room_type) => ShardName::of_type(&room_type, self.options.shards).collect(),
             None => {
                 stored(&self.ask::<Vec<String>>(redis::Cmd::smembers(format!("{}shards", servers_base(prefix)))).await?)
@@ -64,7 +65,8 @@ impl Core {
             self.ask::<bool>(redis::Cmd::exists(key)).await?.then_some(shard)
         });
         let shard = join_all(reads).await.into_iter().flatten().next()?;
-        // Timestamp 0 allows the key to be freed as soon as the room ends.
+        // The value is `SHARD|RESERVED_AT`. Recent reservations cannot be freed, so write time 0 to let the key be
+        // freed as soon as the room ends.
         let mut write = redis::Cmd::set(format!("{}shard", name_base(prefix, room_id)), format!("{shard}|0"));
         write.arg("NX");
         self.ask::<redis::Value>(write).await;
@@ -78,7 +80,7 @@ impl Core {
 
     /// Reserves a room id that a server chose, for a room in this shard.
     pub(super) async fn take_name(&self, room_id: &RoomId, shard: &ShardName) -> AdapterResult<()> {
-        // The lookup restores a lost name key, so that a conflict with an existing room is detected.
+        // Look up the id first. This restores a lost id-to-shard key, so a conflict with an existing room is detected.
         self.shard_of(room_id).await?;
         let base = name_base(&self.options.prefix, room_id);
         let mut call = arguments!({ "shard": shard.as_str() });
@@ -99,8 +101,8 @@ impl Core {
         Err(Rejection::RoomExists(room_id.clone()).into())
     }
 
-    /// Writes an id-to-shard key for a generated room id, so that older (format 5) adapters find the room after a
-    /// rollback. Runs in the background, since nothing else reads the key.
+    /// Writes an id-to-shard key for a generated room id, so that an older release (data format 5) can find the room
+    /// after a downgrade. Runs in the background, since this release does not need the key.
     pub(super) fn name_for_rollback(&self, room: &RoomRegistration) {
         let is_unknown_form = |shard: &ShardName| !room.room_id.as_str().starts_with(shard.as_str());
         let (Some(shard), Ok(link)) = (ShardName::in_room_id(&room.room_id).filter(is_unknown_form), self.link())

@@ -146,8 +146,8 @@ impl Core {
         Ok(taken)
     }
 
-    /// Claims rooms in a large cluster. Each shard computes the claimant's fair share from its own counts, which avoids
-    /// reading every server's record.
+    /// Claims ownerless rooms when there are many servers. Each shard computes the claimant's fair share from its own
+    /// counts, which avoids reading every server's record.
     async fn claim_shares(&self, ownerless: &Ownerless, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
         let shards: BTreeSet<&ShardName> = ownerless.waiting.iter().map(|room| &room.shard).gather();
         let limit = usize::try_from(claim.limit).unwrap_or(usize::MAX).min(CLAIMED_ROOMS_MAX);
@@ -213,7 +213,8 @@ impl Core {
         Ok(Some(taken))
     }
 
-    /// Counts the ownerless rooms, and lists up to `listed` of each kind from each shard.
+    /// Scans the shards for ownerless rooms. `listed` limits how many rooms each shard returns per state (orphaned,
+    /// parked, failed).
     async fn ownerless(&self, claim: &OrphanClaim, listed: usize) -> AdapterResult<Ownerless> {
         let shards: BTreeSet<ShardName> =
             claim.room_types.iter().flat_map(|room_type| ShardName::of_type(room_type, self.options.shards)).gather();

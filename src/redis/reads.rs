@@ -48,7 +48,7 @@ impl Core {
         Ok(seats.iter().filter_map(parse).collect())
     }
 
-    /// The rooms that match a filter. They are read in chunks, so a change during the read may be seen or not.
+    /// Returns the rooms that match `query`. Reads in chunks, so the result may or may not reflect concurrent changes.
     pub(super) async fn rooms(&self, query: &RoomQuery) -> AdapterResult<Vec<RoomRegistration>> {
         let shards = self.shards_to_search(query).await?;
         let skipped = query.offset.unwrap_or(0);
@@ -114,7 +114,7 @@ impl Core {
         Ok(oldest_first(all).collect())
     }
 
-    /// The oldest room of a type that accepts players.
+    /// Returns the oldest joinable room of `room_type`.
     pub(super) async fn find_available_room(&self, room_type: &RoomType) -> AdapterResult<Option<RoomRegistration>> {
         let mut oldest: Option<Numbered> = None;
         for shard in ShardName::of_type(room_type, self.options.shards) {

@@ -44,8 +44,8 @@ impl Core {
             "single": room.room_type.is_single(),
         });
         call.extend(records::spec(&room.spec)?);
-        // Choose a single room's shard by name, not by server. Recreating the room on another server then never waits
-        // for the name to move to another shard.
+        // A single room's shard must not depend on the server. Otherwise, a server that recreates the room would have
+        // to wait until the id's reservation for the previous shard expires.
         let mut shard = match room.room_id.as_ref().filter(|_| room.room_type.is_single()) {
             Some(name) => ShardName::of_single(&room.room_type, name, self.options.shards),
             None => ShardName::of_server(&room.room_type, &server.server_id, self.options.shards),
@@ -103,7 +103,8 @@ impl Core {
             None => {}
             Some(RoomState::Live) => drop(call.insert("state".to_owned(), "live".into())),
             Some(RoomState::Parked) => {
-                // Deduplicate retries: a parked room has no owner, so a retry would be fenced.
+                // Add a call id so that the script recognises a retry. Parking removes the room's owner, so the retry
+                // would otherwise be fenced.
                 call.insert("state".to_owned(), "parked".into());
                 call.insert("once".to_owned(), call_name().into());
             }

@@ -65,8 +65,8 @@ impl Elections {
             if std::mem::replace(&mut was_slow, slow) != slow {
                 report_disk(slow, flush);
             }
-            // Read the clock first. openraft handles requests in order, so the state reflects every heartbeat received
-            // by `asked`, even if the reply is late.
+            // Read the clock before requesting the state. openraft handles requests in order, so the state reflects
+            // every heartbeat received before the time `asked`, even if the reply is late.
             let asked = Instant::now();
             let Ok(state) = self.voter.state().await else { return };
             let Some(voters) = self.electorate() else { continue };
@@ -107,7 +107,7 @@ impl Elections {
     async fn elect_alone(&self) {
         let is_candidate = self.raft.metrics().borrow_watched().state.is_candidate();
         if !is_candidate {
-            // If consensus has stopped, the next check ends this task.
+            // Ignore the error: it means that Raft has stopped, which `run` detects in its next iteration.
             let _ = self.raft.trigger().elect(false).await;
         }
     }
@@ -117,7 +117,8 @@ impl Elections {
         let leader_id = LeaderId { term: state.vote.leader_id.term + 1, node_id: *self.raft.node_id() };
         let request = VoteRequest::<TypeConfig>::new(Vote { leader_id, committed: false }, state.last);
         let slow = is_slow(flush, &timeouts.raft);
-        // Allow for three flushes on the voter: one in progress, one for another candidate, and this vote.
+        // On a slow disk, the voter may need three flushes to respond: one already in progress, one to save a vote for
+        // another candidate, and one to save its vote for this node.
         let time = timeouts.round_trip + if slow { ANSWER_MAX + flush * 3 } else { timeouts.raft.election_min };
         let vote = slow.then(|| PeerRequest::Vote(request.clone().into()));
         for ask in [PeerRequest::PreVote(request.into())].into_iter().chain(vote) {
@@ -202,7 +203,8 @@ fn election_timeout(had_leader: bool, timing: &RaftTiming, jitter: f64) -> Durat
 /// The election timeout on a slow disk. `failed` counts attempts since the last leader. `jitter` ranges from 0 to 1.
 fn slow_disk_timeout(had_leader: bool, timing: &RaftTiming, flush: Duration, failed: u32, jitter: f64) -> Duration {
     if had_leader && failed == 0 {
-        // A new leader may pause its heartbeats for this long while its followers' disks are busy.
+        // Wait longer before the first attempt: a healthy new leader may pause its heartbeats while its followers'
+        // disks are busy.
         return timing.quorum_silence() + timing.election_max * 2 + flush.mul_f64(jitter);
     }
     // Allow for a candidate's disk writes: it sends nothing while syncing its own vote and the election result.

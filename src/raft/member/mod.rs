@@ -62,8 +62,8 @@ pub enum AskError {
     Unknown(String),
 }
 
-/// A running node. Cheap to clone; it runs until [`stop`](Self::stop). Dropping the last clone stops it as well, but
-/// does not wait for the end.
+/// A handle to a running Raft node. Cheap to clone. The node runs until [`stop`](Self::stop) is called. Dropping the
+/// last clone also stops the node, but does not wait for the shutdown.
 #[derive(Clone)]
 pub struct RaftNode {
     shared: Arc<Shared>,
@@ -270,9 +270,9 @@ impl RaftNode {
         self.shared.parts.links.require_format(number);
     }
 
-    /// Sends a request to another member and waits for the answer. A dead peer is noticed only after 1.5 seconds of
-    /// silence: a request to the leader should be cancelled when the leader changes. Call it on
-    /// [`runtime`](Self::runtime).
+    /// Sends a request to another member and waits for the answer. Must be called on [`runtime`](Self::runtime).
+    /// Detecting a dead peer takes 1.5 seconds, so callers should cancel a request to the leader as soon as the leader
+    /// changes.
     ///
     /// # Errors
     /// [`AskError`] says whether the other member may have acted.

@@ -113,7 +113,7 @@ impl Bound {
     }
 }
 
-/// Everything that runs on the Raft thread.
+/// The components and tasks of a running node, owned by the Raft thread.
 struct Running {
     storage: Arc<Storage>,
     endpoint: Endpoint,

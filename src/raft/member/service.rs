@@ -158,7 +158,7 @@ impl Service {
             return self.replicate(send, stream::iter([first]).chain(requests)).await;
         }
         write_message(&mut send, &self.ack_heartbeat(first).await).await.map_err(text)?;
-        // The leader waits only for the response to a heartbeat's first frame, so later responses may fail to send.
+        // Ignore errors from responding to later frames: the leader drops a heartbeat stream after the first response.
         if let Some(second) = requests.next().await {
             self.check_acknowledged(&second).await?;
             let _ = self.replicate(send, stream::iter([second]).chain(requests)).await;
@@ -166,8 +166,8 @@ impl Service {
         Ok(())
     }
 
-    /// Rejects the data directory if the log has lost an acknowledged entry. The second frame of a heartbeat carries
-    /// the last log id that this node acknowledged to that leader.
+    /// Rejects the data directory if the log has lost an acknowledged entry. `heartbeat` is the second frame of a
+    /// heartbeat stream, in which the leader sends the last log id that this node has acknowledged.
     async fn check_acknowledged(&self, heartbeat: &AppendEntriesRequest<TypeConfig>) -> Served {
         let Some(acknowledged) = heartbeat.prev_log_id.filter(|_| heartbeat.entries.is_empty()) else { return Ok(()) };
         if self.voter.state().await.map_err(text)?.has_lost(acknowledged, heartbeat.vote) {

@@ -9,8 +9,8 @@ use openraft::{Config, SnapshotPolicy};
 
 use crate::{clock::millis, raft::config::RaftConfig};
 
-/// Minimum interval and timeout of openraft's heartbeats. Learners receive no other heartbeats, and every node expects
-/// one from the leader each second.
+/// Lower bound for openraft's heartbeat interval, which is also its heartbeat timeout. Must stay below one second:
+/// every node expects a heartbeat each second, and learners receive only openraft's.
 const HEARTBEAT_MIN: Duration = Duration::from_millis(750);
 
 /// Builds openraft's configuration.

@@ -20,7 +20,7 @@ use crate::raft::{
 
 /// Interval between checks of the log.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// Fixed allowance in bytes before a snapshot counts as oversized.
+/// A Raft snapshot is rebuilt if it exceeds 1.5 times the size of the current state by more than this many bytes.
 const SPARE_BYTES: u64 = 16 * 1024 * 1024;
 
 /// Triggers a Raft snapshot whenever one is due, until the node stops.
@@ -64,8 +64,9 @@ pub(in crate::raft) async fn trigger_snapshots(raft: RaftHandle, storage: Arc<St
     }
 }
 
-/// Returns the log index that followers must reach so that they do not block an overdue purge. This is the lower of
-/// `asked` and `overdue`, or 0 if either is unset or already purged.
+/// Returns the log index that a follower must have reached to keep replicating from the log, or 0 for no limit. `asked`
+/// is the index up to which a purge was requested. `overdue` is the index up to which a purge can no longer wait for
+/// slow followers.
 fn required(asked: Option<u64>, overdue: Option<u64>, purged: Option<u64>) -> u64 {
     asked.min(overdue).filter(|index| Some(*index) > purged).unwrap_or_default()
 }

@@ -1,9 +1,8 @@
 //! Answers requests for votes.
 //!
-//! A voter in contact with a leader refuses candidates, so that one node with a bad link cannot depose the leader.
-//! openraft applies this rule with a fixed timeout, which is set far too long for that (see
-//! [`settings`](super::settings)). This module applies the rule with the current timeout. openraft still decides and
-//! stores each real vote.
+//! A voter that has recently heard from a leader refuses candidates, so that one node with a bad link cannot depose the
+//! leader. openraft's timeout for this rule is fixed and far too long (see [`settings`](super::settings)), so this
+//! module applies the rule with the current election timeout. openraft still decides and stores each real vote.
 
 use openraft::{
     Instant as _, TokioInstant,

@@ -106,8 +106,8 @@ impl Leadership {
         is_much_nearer(offer, own).then_some(node)
     }
 
-    /// Queries a voter's round-trip time to a majority. A voter on an older release rejects the request, and so is
-    /// never chosen as a faster leader.
+    /// Queries a voter's round-trip time to a majority. A voter on an older release rejects the request, so leadership
+    /// is never moved to it to reduce latency.
     async fn offer_of(&self, node: NodeNumber) -> Option<(Duration, NodeNumber)> {
         let (address, timeout) = (self.links.address_of(node, ""), self.timing.current().raft.request);
         match self.links.ask(&address, Some(node), PeerRequest::MajorityRoundTrip, timeout).await {
@@ -164,7 +164,8 @@ impl Leadership {
     }
 }
 
-/// Whether the round-trip time `offer` is enough below `own` to justify a leadership transfer, which delays writes.
+/// Whether another voter's latency (`offer`) is so much lower than this node's (`own`) that a leadership transfer is
+/// worth the delay to writes.
 fn is_much_nearer(offer: Duration, own: Duration) -> bool {
     own.saturating_sub(offer) > LOCAL_MAX.max(own / 4)
 }

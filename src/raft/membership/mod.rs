@@ -1,7 +1,7 @@
 //! Membership changes. Only the leader makes them, one at a time.
 //!
-//! [`plan`] decides which change comes next. Nodes join, move and leave by asking the leader, which refuses while
-//! another change is in progress.
+//! [`plan`] decides which change comes next. A node asks the leader in order to join, leave or update its address. The
+//! request waits for any change in progress, and is refused if a joint configuration is left unfinished.
 
 pub(in crate::raft) mod bootstrap;
 pub(in crate::raft) mod departure;
@@ -134,7 +134,7 @@ impl Membership {
         let voters = members.iter().filter(|member| member.voter).count();
         let changes = match members.iter().find(|member| member.node == node) {
             _ if joint.is_some() => return JoinAnswer::NotNow("the membership is changing".to_owned()),
-            // The removal is not committed yet, so the next leader could discard it.
+            // Do not report success before the removal is committed, because the next leader could discard it.
             None if self.is_listed(node) => return JoinAnswer::NotNow("its removal has no quorum yet".to_owned()),
             None => return JoinAnswer::Done,
             Some(member) if !member.voter => Changes::RemoveNodes(BTreeSet::from([node])),

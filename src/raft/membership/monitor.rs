@@ -44,7 +44,7 @@ use crate::{
 
 /// Interval between rounds of requests while every member answers.
 const ASK_EVERY: Duration = Duration::from_secs(1);
-/// Interval between rounds while a member does not answer, or no leader is known.
+/// Polling interval while a member is unresponsive or no leader is known.
 const ASK_AGAIN: Duration = Duration::from_millis(200);
 /// Timeout for a status request.
 const ANSWER_MAX: Duration = Duration::from_millis(900);
@@ -91,7 +91,8 @@ impl MemberMonitor {
             let unreported_for = unreported_since.as_ref().map(Instant::elapsed);
             let polling = Polling { own: self.own.node, leader, voters, members: members.len(), unreported_for };
             let polled = self.polled(&members, &polling);
-            // A known leader may be stale: after a restart, openraft reports the node that this one last voted for.
+            // Also try the configured peers if a leader is known but a member is silent. The known leader may be stale:
+            // after a restart, openraft reports the node that this one last voted for.
             let addresses = self.addresses_of(&polled, leader.is_none() || !all_answered).await;
             let (round, report) = tokio::join!(self.round(&members, &addresses, &mut refused), self.report(&polling));
             all_answered = leader.is_some() && polled.keys().all(|node| round.applied.contains_key(node));
@@ -119,8 +120,7 @@ impl MemberMonitor {
         (members.gather(), metrics.current_leader)
     }
 
-    /// Returns the members to poll in this round. Includes reachable members whose latency must be measured for
-    /// routing.
+    /// Returns the members to poll next. Includes reachable members whose latency must be measured for routing.
     fn polled(&self, members: &BTreeMap<NodeNumber, Member>, polling: &Polling) -> BTreeMap<NodeNumber, Member> {
         let (answered, now) = (self.applied.lock().clone(), Instant::now());
         let needs_sample = |node| answered.contains_key(&node) && self.timing.latencies().needs_sample(node, now);
@@ -252,8 +252,8 @@ impl MemberMonitor {
         self.record.binding().cluster_id() == Some(theirs)
     }
 
-    /// Sends this node's address to the leader if the membership has a different one. The request goes through the
-    /// members that `answered`, because a returning node may not know the leader.
+    /// Sends this node's address to the leader if the membership has a different one. A restarted node may not know the
+    /// leader, so it asks the members at the addresses in `answered`, which redirect it.
     async fn publish_address(
         &self,
         members: &BTreeMap<NodeNumber, Member>,

@@ -65,7 +65,7 @@ pub(in crate::raft) enum Change {
     Replace { dead: NodeNumber, by: NodeNumber },
     /// Promote the learner `by`, and demote the voter `dead` to a learner.
     Relieve { dead: NodeNumber, by: NodeNumber },
-    /// Remove a dead learner: a new node has its server id, or it was dead for too long.
+    /// Remove a dead learner, either because a new node uses its server id or because it has been dead for too long.
     Forget(NodeNumber),
     /// Remove voters that were dead for too long, and that no learner can replace.
     Retire(BTreeSet<NodeNumber>),
@@ -86,8 +86,8 @@ pub(in crate::raft) fn next_change(
         .or_else(|| remove_long_dead(members, settings))
 }
 
-/// Returns the unreachable voters that prevent `node` from leaving, if any. A majority of the remaining voters must be
-/// alive or nothing could commit, and openraft does not check this.
+/// Returns the unreachable voters if removing `node` would leave the cluster without a live majority, and an empty list
+/// otherwise. openraft does not check this.
 pub(in crate::raft) fn missing_without(members: &[MemberView], node: NodeNumber) -> Vec<&MemberView> {
     let others = members.iter().filter(|member| member.voter && member.node != node);
     let (living, missing): (Vec<_>, Vec<_>) = others.partition(|voter| voter.lives() && voter.lag.is_some());
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn new_node_replaces_dead_voter_with_same_name() {
+    fn new_node_replaces_dead_voter_with_the_same_server_id() {
         let mut members = [voters(2), vec![member(3, true, 900, 60)]].concat();
         members.push(named("s3", member(4, false, 5_000, 0)));
         assert_eq!(next_change(None, &members, settings(5)), None);
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn joint_configuration_is_finished_first() {
+    fn joint_configuration_is_finished_before_other_changes() {
         let change = next_change(Some([1, 2].into()), &voters(3), settings(5));
         assert_eq!(change, Some(Change::FinishJoint([1, 2].into())));
     }
@@ -293,7 +293,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn changes_converge_and_keep_all_live_voters(
+        fn membership_changes_converge_and_keep_all_live_voters(
             members in prop::collection::vec(any_member(), 1..9),
             voters_max in prop::sample::select(vec![1_usize, 3, 5, 7, 9]),
         ) {

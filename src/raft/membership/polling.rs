@@ -12,7 +12,7 @@ const SMALL_CLUSTER: usize = 5;
 /// Time without a status report from the leader after which a node polls all members itself. Longer than an election.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// One node's view of the cluster before a round of requests.
+/// The cluster state from which a node decides which members to poll.
 #[derive(Debug)]
 pub(super) struct Polling {
     pub(super) own: NodeNumber,

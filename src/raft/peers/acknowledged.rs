@@ -1,9 +1,9 @@
 //! Protects a leader from a follower that has lost entries which it had acknowledged.
 //!
-//! On such a conflict openraft panics in a debug build, and its replication progress becomes inconsistent in a release
-//! build. This module reports the follower as unreachable instead, and the follower detects the loss at the next
-//! heartbeat. openraft's `allow_log_reversion` would let it continue as the same member, although it may also have lost
-//! a vote.
+//! When a follower reports a conflict for an acknowledged entry, openraft panics in a debug build, and tracks
+//! replication incorrectly in a release build. This module reports the follower as unreachable instead, and the
+//! follower detects the loss at the next heartbeat. openraft's `allow_log_reversion` is unsafe here: it would keep the
+//! follower as a member, although the follower may also have lost its vote.
 
 use std::{
     collections::BTreeMap,

@@ -6,7 +6,7 @@
 //! needs no disk, and the next frame does not wait for its answer. If a frame gets no answer in time, the stream ends
 //! with an error: otherwise a partition would block it forever. Dropping the stream of answers stops the writer.
 //!
-//! Frames to a remote follower are pipelined, or each commit would wait up to one more round trip.
+//! Frames to a follower outside the local network are pipelined, which saves up to one round trip per commit.
 
 use std::{
     sync::{

@@ -1,6 +1,6 @@
 //! The gate controls whether this process may vote, replicate and propose.
 //!
-//! After a restart these requests wait, in both directions, until `member::admission` opens the gate. The gate closes
+//! After a restart, incoming and outgoing Raft requests wait until `member::admission` opens the gate. The gate closes
 //! permanently when the data directory proves to be outdated or a copy.
 
 use tokio::sync::SetOnce;

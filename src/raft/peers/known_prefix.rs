@@ -1,8 +1,8 @@
 //! Shortens a new leader's search for the end of a remote follower's log. Does no I/O.
 //!
-//! openraft bisects the whole log, with a round trip and a frame of entries for each step, and commits nothing meanwhile.
-//! But a follower nearly always has the leader's last committed entry, and so all before it. One request verifies that; the
-//! steps below that entry then need no network.
+//! openraft bisects the whole log, and commits nothing meanwhile. Each step costs a round trip and a frame of entries.
+//! But a follower nearly always has the log up to the leader's last committed entry. One request verifies this, and
+//! openraft's probes for earlier entries are then answered locally.
 
 use openraft::raft::AppendEntriesRequest;
 

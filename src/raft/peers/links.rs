@@ -49,7 +49,6 @@ struct Shared {
     log_required: AtomicU64,
 }
 
-/// The addresses of nodes.
 #[derive(Debug, Default)]
 struct Places {
     /// The addresses in the membership.
@@ -89,7 +88,7 @@ impl LinkError {
         matches!(self, Self::Quic(error) if error.is_refusal())
     }
 
-    /// Whether the other node runs an older release, which does not know the request.
+    /// Whether the other node could not decode the request, typically because it runs an older release.
     pub(in crate::raft) fn is_unknown_request(&self) -> bool {
         matches!(self, Self::Refused { refusal: StreamRefusal::Malformed, .. })
     }
@@ -181,7 +180,7 @@ impl Links {
         self.shared.log_required.store(index, Ordering::Relaxed);
     }
 
-    /// Returns the index of the log that followers must have reached.
+    /// Returns the log index below which replication to a lagging follower is aborted.
     pub(in crate::raft) fn log_required(&self) -> u64 {
         self.shared.log_required.load(Ordering::Relaxed)
     }
@@ -260,7 +259,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn detects_wrong_node_at_a_member_address() {
+    fn node_responding_at_the_address_of_another_member_is_detected() {
         let listed = [(1, "s1:7400"), (2, "s2:7400"), (3, "s3:7400")];
         let listed = listed.map(|(node, address)| (node, address.to_owned())).into();
         let found = [(3, ("s3:7400".to_owned(), "s1:7400".to_owned()))].into();

@@ -48,7 +48,7 @@ pub(in crate::raft) enum PeerRequest {
     Status,
     Pledge(PledgeRequest),
     Join(JoinRequest),
-    /// Remove this node from the membership.
+    /// Remove the given node from the membership.
     Leave(NodeNumber),
     Application(ApplicationRequest),
     /// Ask a voter for its round trip to a majority. Older releases refuse this and all later variants as malformed.
@@ -110,8 +110,8 @@ pub enum ApplicationRequest {
     Forward(Batch),
     /// Request a read index for a linearizable read. Answered by `ReadIndex`.
     ReadIndex,
-    /// A server's heartbeat. Answered by `Lease` once leadership is confirmed. Answered by `Replies` with one reply if
-    /// the registration is no longer valid, or if a member does not support `Lease`.
+    /// Renew a server's lease. The leader confirms its leadership and responds with `Lease`. It responds with a single
+    /// reply in `Replies` instead if the registration has ended or if some member is too old to support `Lease`.
     Heartbeat(ServerEpoch),
     /// Deliver these encoded messages to the receiving node's subscribers. Answered by `Done`.
     Publish(Vec<Vec<u8>>),
@@ -196,7 +196,7 @@ pub(in crate::raft) struct Presence {
     pub(in crate::raft) member: Member,
     /// How many new nodes must be present before the responder bootstraps a cluster.
     pub(in crate::raft) expect: usize,
-    /// The responder's cluster binding.
+    /// The cluster that the responder belongs to or is joining, if any.
     pub(in crate::raft) standing: Standing,
     /// The last applied log index, or 0 if none.
     pub(in crate::raft) applied: u64,

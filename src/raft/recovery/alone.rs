@@ -3,8 +3,9 @@
 //! The node keeps its whole log, including entries that may not have been committed. A call with an unknown outcome may
 //! therefore take effect.
 //!
-//! Recovery replaces the log with a Raft snapshot in which this node is the only member. A snapshot is needed because
-//! no log entry can skip the lock tokens, epochs and room numbers that the lost nodes may have issued.
+//! Recovery replaces the log with a Raft snapshot in which this node is the only member. The lost nodes may have issued
+//! further lock tokens, epochs and room numbers, so recovery advances these counters. Only a snapshot can do that;
+//! there is no command for it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

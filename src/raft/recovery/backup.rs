@@ -24,7 +24,8 @@ use crate::{
 const PIECE_BYTES: usize = 256 * 1024;
 /// Maximum number of chunks buffered for a slow reader.
 const PIECES_MAX: usize = 4;
-/// Timeout for the reader to accept a chunk. Old room snapshots cannot be deleted while a backup runs.
+/// Timeout for the reader to accept a chunk. Without it, a stalled backup would block the deletion of old room
+/// snapshots forever.
 const READ_MAX: Duration = Duration::from_secs(30);
 
 /// Streams a backup of the current state. After an error in the stream, the backup is unusable.

@@ -7,7 +7,7 @@ use std::{
 
 use crate::util::open_files;
 
-/// Why a data directory cannot be used. Nothing in it was changed.
+/// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StorageError {

@@ -27,7 +27,7 @@ pub struct Identity {
     pub(in crate::raft) log_started: bool,
 }
 
-/// The file format. The checksum detects corruption that would otherwise change the node's identity.
+/// The content of `identity.json`. The checksum detects corruption that would otherwise change the node's identity.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct IdentityFile {

@@ -181,12 +181,12 @@ impl Storage {
         &self.data_dir
     }
 
-    /// Returns the log, for openraft.
+    /// Returns a handle to the Raft log.
     pub fn log(&self) -> LogStore {
         self.log.clone()
     }
 
-    /// Returns the state machine, for openraft.
+    /// Returns a handle to the Raft state machine.
     pub fn state_machine(&self) -> StateMachine {
         self.state_machine.clone()
     }
@@ -196,7 +196,7 @@ impl Storage {
         &self.registry
     }
 
-    /// Returns the directory that receives snapshots from peers.
+    /// Returns the directory of Raft snapshots.
     pub fn snapshots(&self) -> &SnapshotFolder {
         &self.snapshots
     }

@@ -1,7 +1,7 @@
 //! Records that a data directory is outdated or a copy, and sets outdated files aside.
 //!
-//! The record is on disk because the evidence does not last: each start increments the incarnation, and a new leader
-//! does not know what was acknowledged to the previous one.
+//! The rejection is saved to disk because a later start might not detect the problem again: each restart raises an
+//! outdated start count, and a new leader does not know which entries were acknowledged to the previous one.
 
 use std::{
     fs, io,

@@ -55,8 +55,8 @@ impl Latencies {
         nodes.filter_map(|node| self.round_trip(node)).max().unwrap_or_default()
     }
 
-    /// Returns the round-trip time from the node `own` to a majority of the voters: its commit latency if it were
-    /// leader.
+    /// Returns the round-trip time from the node `own` to a majority of the voters. This would be the node's commit
+    /// latency as leader.
     pub(in crate::raft) fn to_majority(
         &self,
         own: NodeNumber,

@@ -12,7 +12,7 @@ const LEASE_ROUND_TRIPS: u32 = 8;
 /// Minimum usable lease, in round trips. A server relies on 90 % of its lease, which must cover two renewals.
 const LEASE_ROUND_TRIPS_MIN: u32 = 5;
 
-/// Flags for the timeouts that the operator has set explicitly. These timeouts do not adapt to the network.
+/// Records which timeouts the operator has set explicitly. These timeouts do not adapt to the network.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct FixedTimeouts {
     pub(crate) election_min: bool,
@@ -38,8 +38,8 @@ pub(super) struct Distance {
 }
 
 impl Distance {
-    /// Returns the round-trip times updated from `measured`. Ignores changes of up to 20 %, since each new lease length
-    /// costs a log entry.
+    /// Returns the round-trip times updated from `measured`. Ignores changes of up to 20 %: the lease length is derived
+    /// from these times, and each change of the lease length costs a log entry.
     pub(super) fn follow(self, measured: Self) -> Self {
         let follow = |current: Duration, measured: Duration| match measured {
             _ if current.abs_diff(measured) <= current / 5 => current,

@@ -10,7 +10,7 @@ use crate::{
     model::{DistributedEvent, EventKind, EventPayload, Revision},
 };
 
-/// Marks an event on the `all` channel that is also published on the fleet channel or a node's channel.
+/// JSON field that marks an event on the `all` channel as a duplicate of one on the fleet channel or a node's channel.
 pub(in crate::redis) const ROUTED: &str = "routed";
 
 /// The kind of channel on which a message has arrived.
@@ -107,7 +107,7 @@ impl Inbox {
         self.own.lag(Revision::default());
     }
 
-    /// Invalidates the caches, because Redis may have lost data or had untracked changes.
+    /// Invalidates the cached server records. Called when Redis may have lost data, or changes may have been missed.
     pub(in crate::redis) fn invalidate(&self) {
         self.gaps.fetch_add(1, Ordering::Relaxed);
         self.server_changes.fetch_add(1, Ordering::Relaxed);

@@ -38,8 +38,8 @@ use crate::{
 const ALL_LINGER: Duration = Duration::from_mins(1);
 /// Backoff for resubscribing.
 const RETRY: Backoff = Backoff { first: Duration::from_millis(50), max: Duration::from_secs(1) };
-/// Maximum consecutive resubscriptions to find the master. Needed because behind a proxy the subscription may always
-/// appear to be on the wrong server.
+/// Limit on consecutive attempts to move the subscription to the master. Behind a proxy, the subscription may always
+/// appear to be on the wrong server, and would otherwise reconnect forever.
 const MOVES_MAX: usize = 30;
 
 /// Prefix of a marker: a message that an adapter publishes to itself to detect when it has caught up.
@@ -234,7 +234,7 @@ impl Listener {
         }
         if needs_all && !subscription.has_all {
             self.access.in_time(subscription.sink.subscribe(channel)).await?;
-            // The index of a revision is its time in microseconds.
+            // Report all events up to now as missed. On Redis, a revision's index is its time in microseconds.
             inbox.all.lag(Revision { index: self.core.options.clock.wall_ms() * 1_000, ordinal: 0 });
             if self.has_legacy {
                 inbox.own.lag(Revision::default());

@@ -82,7 +82,7 @@ impl Core {
         let Some(record) = self.records(&[owner]).await?.pop() else { return Ok(true) };
         let capacity: u64 = parsed(&record.fields, "capacity")?;
         let registration = record.registration();
-        // A new room's epoch is also its creation sequence number.
+        // Count the server's rooms up to and including the new one. A new room's epoch gives its creation order.
         let reads = record.shards.iter().map(|shard| {
             let call = arguments!({ "op": "older", "registration": registration, "number": number(room.epoch.0) });
             timeout(PART_MAX, self.shard_plain(&scripts::READS, shard, call))

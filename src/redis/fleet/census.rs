@@ -13,13 +13,14 @@ pub(in crate::redis) const SMALL_FLEET_MAX: u32 = 16;
 const TICKING_SERVERS: f64 = 3.0;
 /// Maximum interval between reconciliations of a server's rooms with the registry.
 const COMPARISON_MAX: Duration = Duration::from_secs(30);
-/// How long to stay compatible with older (format 5) adapters after one was last seen. Long enough for every server to
-/// reconcile its rooms, which repairs the shards' load index.
+/// How long to stay compatible with adapters of an older release (data format 5) after one was last seen. Those
+/// adapters do not update the shards' index of server loads. This period lets every server repair its index entry by
+/// reconciling its rooms.
 const LEGACY_LINGER: Duration = COMPARISON_MAX.saturating_add(Duration::from_secs(5));
 /// Maximum age of a cached server list for local reads.
 pub(super) const LOCAL_AGE: Duration = Duration::from_millis(250);
 
-/// The state of the fleet, from the replies to heartbeats and ticks.
+/// An adapter's cached view of the fleet (all servers of the registry), updated from the replies of scripts.
 #[derive(Debug, Clone, Copy, Default)]
 pub(in crate::redis) struct Census {
     /// How many servers have a lease.
@@ -58,7 +59,8 @@ impl Census {
         (Duration::from_secs(1) * self.servers / 3).min(COMPARISON_MAX)
     }
 
-    /// Idle time before a subscription is pinged. Stays below the default 10 s lifetime of a room offer.
+    /// Returns the idle time after which a subscription is pinged. Short enough to detect a lost subscription before a
+    /// room offer expires (10 s by default).
     pub(in crate::redis) fn ping_interval(&self) -> Duration {
         (Duration::from_millis(100) * self.servers).clamp(Duration::from_secs(2), Duration::from_secs(6))
     }
@@ -68,8 +70,8 @@ impl Census {
         if self.is_large() { Duration::from_millis(100) * self.servers } else { Duration::ZERO }
     }
 
-    /// Returns how long routing may use cached server load figures. Chosen so that an adapter reads at most 100 figures
-    /// per second from a shard.
+    /// Returns how long routing may use cached server loads. Grows with the number of servers, so that an adapter reads
+    /// the loads of at most 100 servers per second from each shard.
     pub(super) fn routing_age(&self) -> Duration {
         (Duration::from_millis(10) * self.servers).max(LOCAL_AGE)
     }
@@ -82,7 +84,7 @@ mod tests {
     const LEASE: Duration = Duration::from_secs(2);
 
     #[tokio::test(start_paused = true)]
-    async fn adapter_runs_every_tick_if_it_has_no_recent_heartbeat() {
+    async fn adapter_without_a_recent_heartbeat_never_skips_maintenance() {
         let census = Census { servers: 300, heartbeat_at: Some(Instant::now()), ..Census::default() };
         assert!(census.tick_probability(LEASE) < 0.02);
         assert!(Census { servers: 0, ..census }.tick_probability(LEASE) >= 1.0);

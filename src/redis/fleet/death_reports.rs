@@ -25,7 +25,8 @@ impl Core {
         if asked_ms.is_empty() {
             return Ok(());
         }
-        // The suspect's latency to Redis is at most its latency to this witness plus the witness's latency to Redis.
+        // Give the suspected server time to send a heartbeat. Its latency to Redis is unknown, so use an upper bound:
+        // its latency to this server plus this server's latency to Redis.
         sleep(ANSWER_MIN + (began.elapsed() + report.round_trip) * 2).await;
         let mut call = server_arguments("witness", &report.server);
         call.extend(arguments!({

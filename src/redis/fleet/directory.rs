@@ -42,7 +42,7 @@ impl ServerRecord {
     }
 }
 
-/// The cached routing list and individual server records.
+/// Caches the server list used for routing, and server records that were fetched individually.
 #[derive(Debug, Default)]
 pub(in crate::redis) struct Directory {
     pub(super) list: tokio::sync::Mutex<List>,
@@ -60,7 +60,7 @@ pub(super) struct Records {
 #[derive(Debug, Default)]
 pub(super) struct List {
     pub(super) reload_at: Duration,
-    /// The inbox's count of gaps in the event stream when this list was last read.
+    /// The value of `Inbox::gaps` when this list was last read. A change means that events may have been missed.
     pub(super) gaps: u64,
     pub(super) server_changes: u64,
     pub(super) last: Option<Cached<ServerRegistration>>,

@@ -43,7 +43,8 @@ impl Pending {
 }
 
 impl Core {
-    /// Completes `work` on all reachable shards, concurrently for each server. Returns an error if any shard fails.
+    /// Applies the pending server changes in `work` to all reachable shards. Different servers are processed
+    /// concurrently. Returns an error if any shard fails.
     pub(in crate::redis) async fn finish(&self, work: &[Pending]) -> AdapterResult<()> {
         let mut of_servers: BTreeMap<&ServerId, Vec<&Pending>> = BTreeMap::new();
         for one in work {

@@ -25,9 +25,10 @@ use crate::{
     util::task::join_all,
 };
 
-/// Maximum interval between full reloads. Must stay below the hour for which Redis keeps the ids of deleted servers.
+/// Maximum interval between full reloads of the server list. Redis remembers deleted servers for one hour, so an
+/// incremental update of an older list could miss a deletion.
 const RELOAD_AFTER: Duration = Duration::from_mins(30);
-/// TTL of a cached server record. Invalidation by events is not enough, since an unresponsive shard delays them.
+/// TTL of a cached server record. Server events also invalidate the cache, but an unresponsive shard can delay them.
 const RECORD_AGE: Duration = Duration::from_secs(5);
 
 impl Core {

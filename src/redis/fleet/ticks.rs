@@ -38,10 +38,11 @@ use crate::{
 const TICK_MAX: Duration = Duration::from_secs(1);
 /// Maximum concurrent ticks.
 const TICKS_MAX: usize = 8;
-/// Interval at which the shards are asked again to publish all events. A third of the request's TTL.
+/// Interval at which an adapter renews its request that the shards publish all events. The request expires after three
+/// intervals.
 const REQUEST_PERIOD: Duration = Duration::from_secs(5);
-/// Maximum number of servers to process pending work for in one tick, so that a mass failure does not starve
-/// heartbeats.
+/// Limits how many servers' pending changes one maintenance tick completes, so that cleaning up after a mass failure
+/// does not starve heartbeats.
 const FINISHED_SERVERS_MAX: usize = 32;
 
 /// Runs ticks forever; the next tick retries failed work. Ticks run concurrently, so that an unresponsive shard does
@@ -64,8 +65,9 @@ pub(in crate::redis) async fn keep_ticking(core: Arc<Core>) {
     }
 }
 
-/// Periodically asks the shards to publish all events, while this process has subscribers for them. Ticks also count
-/// subscribers, but miss those connected to Redis Cluster nodes without slots.
+/// Periodically asks the shards to publish all events, while this process has subscribers for them. The maintenance
+/// tick also enables publishing when it finds subscribers, but it cannot see those on Redis Cluster nodes without
+/// slots.
 pub(in crate::redis) async fn keep_requesting_events(core: Arc<Core>) {
     loop {
         sleep(REQUEST_PERIOD).await;
@@ -105,8 +107,8 @@ impl Core {
         join_all(ticks).await.into_iter().collect()
     }
 
-    /// Runs maintenance on one shard, and frees the ids of ended rooms. An id that is never freed wastes about 100
-    /// bytes.
+    /// Runs maintenance on one shard, and frees the ids of ended rooms. Failing to free an id only leaks about 100
+    /// bytes in Redis.
     async fn tick_shard(&self, shard: &ShardName, audience: Option<&str>) -> AdapterResult<()> {
         let call = arguments!({ "op": "tick", "audience": audience, "naming_ms": NAMING_MS });
         let mut answer = self.shard_plain(&scripts::READS, shard, call).await?;

@@ -61,8 +61,8 @@ impl Core {
         self.servers_call(&arguments!({ "op": "records", "servers": servers })).await?.list()?.each(ServerRecord::read)
     }
 
-    /// Returns all servers in any status, in order of their ids. A linearizable read first finishes pending work, so
-    /// that no server looks offline while its rooms look owned.
+    /// Returns all servers in any status, sorted by id. Unless the result is cached, first tries to complete pending
+    /// server changes, so that an offline server does not appear to still own rooms.
     pub(in crate::redis) async fn server_views(&self, consistency: Consistency) -> AdapterResult<Arc<Vec<ServerView>>> {
         let clock = Clock::system();
         let asked_at = clock.boot();

@@ -37,7 +37,7 @@ pub(in crate::redis) struct Access {
     pub(in crate::redis) announced: AnnouncedNodes,
     certificates: TlsCertificates,
     tls: bool,
-    /// Set after the first successful connection. Later errors omit the hints about TLS settings.
+    /// Whether any connection has succeeded. Once set, connection errors no longer suggest checking the TLS settings.
     has_connected: AtomicBool,
     is_cluster: AtomicBool,
     /// The timeout of one attempt of a command.
@@ -182,8 +182,8 @@ impl Access {
 
     pub(super) fn cluster_client(&self, nodes: Vec<ConnectionInfo>) -> RedisResult<ClusterClient> {
         let mut builder = ClusterClient::builder(nodes)
-            // Keep this short: an unresponsive node costs the timeout twice, as a seed and as a slot owner. It also
-            // delays other calls during each slot refresh.
+            // Keep this timeout short. The client waits for an unresponsive node twice: once as a seed node and once as
+            // a slot owner. Other calls are also delayed whenever the client refreshes its slot map.
             .connection_timeout(self.opening * 3 / 4)
             .response_timeout(self.attempt)
             .tcp_settings(tcp_settings())

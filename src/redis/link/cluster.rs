@@ -50,8 +50,9 @@ async fn members(access: &Access, seed: ConnectionInfo) -> Result<Members, Failu
     }
 }
 
-/// Logs unusable members, which the client library would skip silently. Fails if no member is usable. A misconfigured
-/// master fails only the first connect, so that reconnects keep the other masters available.
+/// Tests the connection to each cluster node and logs failures, which the client library would ignore silently. Fails
+/// if no node is usable. On the first connect, also fails if any master is misconfigured. A reconnect tolerates this,
+/// to keep the other masters available.
 async fn check(access: &Access, members: &Members) -> Result<(), Failure> {
     let outcomes = join_all(members.keys().map(|address| announced::check(access, address))).await;
     let none_is_usable = outcomes.iter().all(Result::is_err);

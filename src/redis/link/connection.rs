@@ -62,7 +62,7 @@ impl Connection {
             return Ok(Self::Single(connection));
         }
         match cluster::connect(access).await {
-            // A cluster with one shard works without `CLUSTER SLOTS`.
+            // The ACL may forbid `CLUSTER SLOTS`. Fall back to this node, which suffices if the cluster has one master.
             Err(failure) if failure.lacks_permission() => {
                 log_limited!(warn, problem = failure.problem(), "using only one node of the Redis Cluster");
                 Ok(Self::Single(connection))
@@ -183,7 +183,7 @@ impl SharedConnection {
         let shared = self.clone();
         self.runtime.spawn(boxed(async move {
             let access = &shared.access;
-            // The handshake is a few commands, each with its own timeout.
+            // Allow four times the connect timeout, because the handshake sends several commands in sequence.
             let outcome = match timeout(access.opening * 4, Connection::open(access, shared.reach, turn)).await {
                 Ok(opened) => opened.map(|connection| OpenConnection { connection, turn, since: Instant::now() }),
                 Err(_) => Err(Failure::no_connection()),

@@ -163,8 +163,8 @@ impl Failure {
         Self { kind, ..failure }
     }
 
-    /// Classifies an error from the first connection attempt. Adds a hint about TLS, because mismatched TLS settings
-    /// appear only as a closed connection or a timeout.
+    /// Classifies a connect error that occurs before any connection has succeeded. Adds a hint about TLS, because
+    /// mismatched TLS settings appear only as a closed connection or a timeout.
     pub(super) fn of_handshake(error: &RedisError, tls: bool) -> Self {
         let failure = Self::of_connecting(error);
         let is_closed = error.is_connection_dropped() && !error.is_connection_refusal();

@@ -15,7 +15,7 @@ pub(super) async fn is_cluster_node(connection: &mut MultiplexedConnection) -> R
     if info.contains("cluster_enabled:") {
         return Ok(info.contains("cluster_enabled:1"));
     }
-    // An ACL can forbid `INFO`, but not `HELLO`.
+    // Fall back to `HELLO`, which an ACL cannot forbid, unlike `INFO`.
     let hello: HashMap<String, Value> = ask(connection, &redis::cmd("HELLO")).await?;
     let mode = hello.get("mode").and_then(|mode| String::from_redis_value_ref(mode).ok()).unwrap_or_default();
     if mode == "sentinel" {
@@ -25,7 +25,8 @@ pub(super) async fn is_cluster_node(connection: &mut MultiplexedConnection) -> R
     Ok(mode == "cluster")
 }
 
-/// Fails if the first URL points to a passwordless Sentinel, which would otherwise look like a wrong password.
+/// Fails with a clear error if the first URL points to a Sentinel that has no password. Logging in to such a Sentinel
+/// gives a misleading "wrong password" error.
 pub(super) async fn reject_sentinel(access: &Access) -> Result<(), Failure> {
     let anonymous = access.node(0).set_redis_settings(RedisConnectionInfo::default());
     let Ok(mut connection) = access.connect(anonymous).await else { return Ok(()) };

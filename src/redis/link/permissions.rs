@@ -1,5 +1,5 @@
-//! Checks the user's ACL for missing commands up front. A script that hits a forbidden command keeps its earlier
-//! writes, and the error from Redis 7.0 does not name the command.
+//! Checks at startup that the Redis user's ACL allows all required commands. Otherwise a script could fail halfway
+//! without undoing its writes, and the error from Redis 7.0 would not name the forbidden command.
 
 use serde_json::Value;
 

@@ -16,10 +16,10 @@ pub(super) fn listed_nodes<'a>(
         let nodes: BTreeSet<_> = addresses.iter().filter_map(|address| answers.get(address)).copied().collect();
         unknown += match nodes.len() {
             0 => 1,
-            // A host may have further addresses on which its node does not listen.
+            // If exactly one node responds, assume that the name's other addresses belong to the same host.
             1 => 0,
             answering => {
-                // A dual-stack service has an address of each IP version for each node.
+                // Count IPv4 and IPv6 addresses separately, because a dual-stack node has one of each.
                 let (v6, v4): (Vec<_>, _) = addresses.iter().partition(|address| address.starts_with('['));
                 nodes_at(&v4, answers).max(nodes_at(&v6, answers)).saturating_sub(answering)
             }
@@ -44,8 +44,7 @@ pub(super) fn expected_nodes(configured: Option<usize>, listed: usize) -> usize 
 mod tests {
     use super::*;
 
-    /// Counts the nodes in `entries` as node 1 would. If an address ends in a digit, the node with that id responds
-    /// there.
+    /// Calls `listed_nodes` as node 1 with simulated responses: node 2 responds at an address ending in `2`, and so on.
     fn listed(entries: &[&str]) -> usize {
         let entries: Vec<Vec<_>> =
             entries.iter().map(|entry| entry.split_whitespace().map(str::to_owned).collect()).collect();

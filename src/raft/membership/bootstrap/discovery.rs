@@ -55,7 +55,8 @@ impl Discovery {
         self.own.lock().clone()
     }
 
-    /// Candidate peer addresses. Includes the names that do not resolve: dialling them logs the reason.
+    /// Returns the addresses of the configured peers. A host name that does not resolve is returned as it is, so that
+    /// the attempt to connect logs the DNS error.
     pub(in crate::raft) async fn addresses(&self) -> Vec<String> {
         let addresses = |Entry { name, addresses }: &Entry| {
             if addresses.is_empty() { vec![name.clone()] } else { addresses.clone() }

@@ -11,10 +11,11 @@
 //!          └── a peer is in a cluster ─► Joining ────── its log arrives ──────►
 //! ```
 //!
-//! Each step is on disk before another node learns of it. A node gives its pledge to one founder at a time. A founder
-//! needs the pledges of all nodes that it expects, and these are a majority of those listed: so of two nodes that want
-//! to found a cluster, at least one lacks a pledge. A node withdraws its pledge only if a later status request shows
-//! that the founder has abandoned that cluster. A founder that has all pledges never gives up.
+//! Each step is on disk before another node learns of it. A *founder* is a node that tries to create a cluster, and a
+//! *pledge* is a promise to join that cluster. A node pledges to one founder at a time, and a founder needs pledges
+//! from a majority of the listed nodes, so two founders cannot both succeed. A node withdraws its pledge only if a
+//! later status request shows that the founder has abandoned its cluster. A founder that has all pledges never gives
+//! up.
 //!
 //! A host name may resolve to this node or to several nodes, so [`count`] derives the number of listed nodes from their
 //! answers.

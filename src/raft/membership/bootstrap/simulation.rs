@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-/// A node's volatile state: the peers' responses in one round, and the pledges received.
+/// The state that a node loses in a crash: the peers' statuses, and their promises to join its cluster.
 #[derive(Default)]
 struct Round {
     binding: Binding,
@@ -42,7 +42,7 @@ struct World {
 enum Move {
     /// Sets a node's reachability mask.
     Reach(usize, u8),
-    /// Runs one node's whole round without interleaving.
+    /// Makes one node query all peers and take its next bootstrap step, with no other move in between.
     Round(usize),
     Begin(usize),
     Look(usize, usize),

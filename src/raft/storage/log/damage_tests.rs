@@ -315,7 +315,7 @@ async fn log_opens_after_losing_start_of_newest_file() {
     assert!((5..70).contains(&entries.len()), "{} entries", entries.len());
     log.close().expect("closed");
 
-    // A non-empty newer file proves that the older file was fully synced.
+    // Truncating the older file must count as damage: a non-empty newer file proves that the older one was synced.
     fs::write(&newest, [0; 100]).expect("written");
     let older = file(folder.path());
     let bytes = fs::read(&older).expect("read");
@@ -344,7 +344,7 @@ async fn newest_log_file_is_synced_at_startup() {
 }
 
 #[tokio::test]
-async fn entries_that_replace_those_of_a_later_term_stay_readable() {
+async fn log_stays_readable_after_overwrite_with_lower_term_entries() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut log = LogStore::open(folder.path(), false, 1_000).expect("opened");
     append(&mut log, (0..=2).map(|index| large(1, index)).collect()).await;
@@ -394,7 +394,7 @@ async fn log_opens_after_purged_files_reappear() {
     for file in purged.into_iter().step_by(2) {
         fs::copy(copy.path().join(file.file_name().expect("a name")), file).expect("copied");
     }
-    // The two newest files are still empty, and the data before them is incomplete.
+    // Simulate a crash during log rotation: add two empty files whose offsets lie beyond the end of the written data.
     for name in ["r-09_000_000_000_000_000_000.wal", "r-09_000_000_000_000_000_500.wal"] {
         fs::write(folder.path().join(name), []).expect("written");
     }

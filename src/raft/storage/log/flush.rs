@@ -55,7 +55,7 @@ impl raft_log::Types for LogTypes {
 pub(in crate::raft) struct GroupCommit {
     /// The underlying log; `None` after `close`.
     log: Option<raft_log::RaftLog<LogTypes>>,
-    /// Size in bytes of the files when the log was opened, plus the entries appended since.
+    /// Bytes written to the log: the size of its files when it was opened, plus the size of all entries appended since.
     pub(in crate::raft) bytes_written: u64,
     waiting: Waiting,
     in_flight: bool,
@@ -272,7 +272,7 @@ impl Drop for FlushReport {
         if self.sent {
             return;
         }
-        // The flush thread has ended with this request still in its queue: the callers must not wait forever.
+        // The flush thread has ended without performing this flush. Fail the callbacks, or callers would wait forever.
         let reason = "the log was closed before it was flushed";
         for callback in self.covered.0.drain(..) {
             callback.io_completed(Err(io::Error::other(reason)));

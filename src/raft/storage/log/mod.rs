@@ -53,9 +53,9 @@ use crate::{
 /// Soft limit on the size of one read, in bytes. A single entry may exceed it.
 const READ_BYTES_MAX: u64 = 1024 * 1024;
 
-/// The size in bytes at which the log rotates to a new file. Each rotation delays a write, but larger files stall
-/// longer, because raft-log frees all of a file's cached entries at once. For 64 MiB of small entries that takes 100
-/// ms, half the election timeout.
+/// The size in bytes at which the log rotates to a new file. Smaller files rotate more often, and each rotation delays
+/// a write. Larger files cause longer stalls, because raft-log frees all of a file's cached entries at once: 100 ms
+/// (half the election timeout) for 64 MiB of small entries.
 pub(in crate::raft) const FILE_BYTES: usize = 16 * 1024 * 1024;
 
 /// The log store. Clones share one log.
@@ -113,7 +113,7 @@ impl LogStore {
         group.log().ok().and_then(|log| log.log_state().purged().map(|log_id| log_id.0))
     }
 
-    /// Returns the size in bytes of the files when the log was opened, plus the entries appended since.
+    /// Returns the bytes written to the log: its size when it was opened, plus the size of all entries appended since.
     pub(in crate::raft) fn bytes_written(&self) -> u64 {
         self.shared.lock().bytes_written
     }
@@ -163,8 +163,8 @@ fn open_error(folder: &Path, error: &io::Error) -> StorageError {
     }
 }
 
-/// Builds a `Damaged` error for the file named in `detail`, or else for the directory. File descriptor exhaustion
-/// becomes an I/O error instead.
+/// Builds a `Damaged` error for the log file that `detail` mentions, falling back to `folder`. Returns an I/O error
+/// instead if `detail` shows that the process has run out of file descriptors.
 fn garbled(folder: &Path, detail: &str) -> StorageError {
     if let Some(shortage) = open_files::shortage(detail) {
         return StorageError::io("open", folder, &shortage);

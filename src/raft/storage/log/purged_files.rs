@@ -15,7 +15,8 @@ use super::{
 };
 use crate::raft::storage::files::sync_folder;
 
-/// Deletes the files before a gap, if all entries up to the end of the gap were purged. Blocks on I/O.
+/// Looks for a gap in the sequence of log files, and deletes the files before it if all entries up to the end of the
+/// gap were purged. Blocks on I/O.
 ///
 /// A gap can also precede the last file, which may be created before its predecessor is fully written.
 /// [`torn_tail`](super::torn_tail) handles that case. If there is any other gap, nothing is deleted.

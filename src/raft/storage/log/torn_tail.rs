@@ -65,8 +65,8 @@ pub(in crate::raft) fn prepare(
     sync: impl Fn(&File) -> io::Result<()>,
 ) -> Result<Prepared, StorageError> {
     let mut files = log_files(folder).map_err(|error| StorageError::io("read", folder, &error))?;
-    // Set if the first flush of a newer file never completed. Any content in such a file proves that all older files
-    // were synced.
+    // A newer file that has content but no valid record, if one was found. Its content proves that all older files were
+    // synced, so a torn write in an older file counts as damage.
     let mut unfinished: Option<PathBuf> = None;
     while let Some(path) = files.pop() {
         let io = |error| StorageError::io("prepare", &path, &error);
@@ -142,9 +142,9 @@ fn has_marks(file: Option<&PathBuf>) -> io::Result<bool> {
 struct Scan {
     /// End offset of the last valid record.
     end: usize,
-    /// Offset of the last mark, or 0 if there is none.
+    /// Offset of the last mark (the record that starts a flush), or 0 if there is none.
     last_mark: usize,
-    /// Whether the file contains marks. Older releases wrote none.
+    /// Whether the file contains marks (records that start a flush). Older releases wrote none.
     marked: bool,
     kept: KeptTail,
     /// The first invalid record, if any.
@@ -242,7 +242,8 @@ fn contradicts_checksum(record: &[u8]) -> bool {
 }
 
 fn has_mark_after(bytes: &[u8]) -> bool {
-    // Players' data cannot look like a mark: it is text, and text in the log has no zero bytes.
+    // Player data cannot be mistaken for a flush mark: a mark starts with zero bytes, and player data is stored as text
+    // without zero bytes.
     let starts = bytes.windows(MARK_START.len()).enumerate().filter(|(_, window)| *window == MARK_START);
     starts.into_iter().any(|(at, _)| Record::decode(&bytes[at..]).is_ok_and(|record| is_mark(&record)))
 }

@@ -21,7 +21,7 @@ pub(in crate::raft) const SNAPSHOT_CHUNK_BYTES: usize = 256 * 1024;
 
 /// A complete snapshot file. Cheap to clone.
 ///
-/// It keeps the file open, so that a newer snapshot may replace it while it is still being read.
+/// The file stays open, so it remains readable after a newer snapshot has replaced it on disk.
 #[derive(Debug, Clone)]
 pub struct SnapshotFile {
     shared: Arc<Shared>,
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_length_is_rejected_and_leaves_no_file() {
+    fn snapshot_of_the_wrong_length_is_rejected_and_leaves_no_file() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("got");
         let mut incoming = IncomingSnapshot::create(path.clone(), 3).expect("made");

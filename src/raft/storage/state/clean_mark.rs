@@ -1,8 +1,8 @@
 //! Marker of a clean shutdown; without it the store is rebuilt.
 //!
-//! The marker is a file next to the store: written after the store's files were synced, removed before the store is
-//! opened again. It holds the store's log index and a checksum of the registry, to detect lost records. If they do not
-//! match, the store is rebuilt too.
+//! The marker is a file next to the store. It is written after the store's files are synced, and removed before the
+//! store is opened again. It holds the last applied log id and a checksum of the registry, to detect lost records. A
+//! store that does not match its marker is rebuilt too.
 
 use std::{fs, io, path::Path};
 

@@ -4,8 +4,8 @@
 //! deletes the file of the old page only after another megabyte of small writes, or never if the process ends first.
 //! Here a value is written once, and its space is free as soon as it is removed.
 //!
-//! The files are never synced. Like every value they are checked when the store is opened, which is then rebuilt if
-//! one is missing or damaged.
+//! The files are never synced. They are verified when the store is opened, and the store is rebuilt if one is missing
+//! or damaged.
 
 use std::{
     fs,

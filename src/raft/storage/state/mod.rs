@@ -74,7 +74,7 @@ impl StateMachine {
     }
 }
 
-/// Makes this the current snapshot, unless a newer one has arrived meanwhile.
+/// Makes `file` the current Raft snapshot, unless the current one is newer.
 fn keep_newer(current: &CurrentSnapshot, meta: &SnapshotMeta, file: &SnapshotFile) {
     let mut current = current.lock();
     if current.as_ref().is_none_or(|(present, _)| present.last_log_id <= meta.last_log_id) {

@@ -18,7 +18,7 @@ pub(in crate::raft) type RoomBytesKey = (RoomId, u64);
 /// Snapshots of rooms in memory.
 pub(in crate::raft) type RoomBytesMap = Arc<BTreeMap<RoomBytesKey, Bytes>>;
 
-/// The changes since the last write.
+/// The state machine's changes since the last write to the store.
 #[derive(Debug, Default)]
 pub(in crate::raft) struct Pending {
     /// Whether any entry was applied, even one that changed nothing.
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_dropped_before_flush_is_not_written() {
+    fn room_snapshot_is_not_written_if_dropped_before_the_flush() {
         let mut pending = Pending::default();
         assert!(pending.note(vec![saved(1)]));
         assert!(!pending.note(vec![saved(2), dropped(1)]));

@@ -37,7 +37,7 @@ const OPEN_DEADLINE: Duration = Duration::from_mins(1);
 /// Batch size in bytes for loading a Raft snapshot into a new store.
 const FILL_BYTES: usize = 4 * 1024 * 1024;
 
-/// A state machine with its store.
+/// The registry, last applied entry and store, as loaded from disk or from a Raft snapshot.
 #[derive(Debug)]
 pub(in crate::raft) struct Restored {
     pub(in crate::raft) registry: Registry,
@@ -76,7 +76,7 @@ pub(in crate::raft) fn restore(
 
 /// Creates an empty, temporary store next to the existing ones. Blocks on I/O.
 pub(in crate::raft) fn new_store(data_dir: &Path) -> io::Result<Store> {
-    // A snapshot install and a compaction may run concurrently, and must get different numbers.
+    // Ensures unique directory numbers when a snapshot install and a compaction create stores concurrently.
     static NUMBERING: Mutex<()> = Mutex::new(());
     let folder = data_dir.join(FOLDER);
     let generation = {

@@ -6,7 +6,7 @@
 //! complete; otherwise it is deleted and rebuilt.
 //!
 //! All records share one tree, and the first byte of a key gives the kind. Every value begins with a checksum of its
-//! key and content. An empty value stands for one that is in [`super::large_values`].
+//! key and content. An empty value means that the real value is stored in [`super::large_values`].
 //!
 //! sled reuses the space of old values, but its file hardly ever shrinks. So a store that has become
 //! [wasteful](Store::is_wasteful) is copied to a new one and removed.
@@ -268,7 +268,7 @@ impl Drop for Store {
 /// Frees sled's replaced pages periodically; `count` is the index of the change within a write. sled relies on
 /// crossbeam-epoch, which frees them too slowly: under load a node would use gigabytes.
 fn free_old_pages(count: usize) {
-    // Each change leaves about four page copies, and one flush frees 512.
+    // Each change leaves about four obsolete pages, and one call to crossbeam's `flush` frees up to 512.
     if count.is_multiple_of(CHANGES_PER_CLEANUP) {
         crossbeam_epoch::pin().flush();
     }

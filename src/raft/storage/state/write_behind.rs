@@ -1,8 +1,8 @@
 //! The task that writes the state machine's changes to the store, some time after they were applied.
 //!
-//! All changes within one pause go into one batch, together with the last applied entry's log id: a
-//! batch for each entry would compete with the log for the disk. A crash loses nothing, because the
-//! store is then rebuilt from the newest Raft snapshot and the log.
+//! Changes are collected for `PAUSE` and written as one batch, together with the last applied entry's log id. Writing
+//! each entry separately would compete with the log for the disk. A crash loses nothing, because the store is then
+//! rebuilt from the newest Raft snapshot and the log.
 //!
 //! The same task replaces a bloated store with a compact copy, so that no write can happen during the copy.
 
@@ -75,7 +75,7 @@ fn compact(core: &RwLock<Core>, data_dir: &Path) -> io::Result<()> {
     store.copy_to(&copy)?;
     tracing::info!(bytes = copy.live_bytes(), "copied the state machine's store, to free disk space");
     let mut core = core.write();
-    // A Raft snapshot may have been installed meanwhile.
+    // Discard the copy if a Raft snapshot install has replaced the store in the meantime.
     if Arc::ptr_eq(&core.store, &store) {
         core.replace_store(copy);
     }
