@@ -28,8 +28,8 @@ use crate::{
 
 /// Maximum join attempts per shard. A join is retried if the room that it created exceeds the server's capacity.
 const PLACINGS_MAX: usize = 3;
-/// Reservations that an IP address may hold in one shard before other shards are checked too. This
-/// keeps a typical join at one script call.
+/// Number of reservations that an IP address may hold in one shard before its reservations in other shards are counted
+/// too. The allowance keeps a typical join at one script call.
 const HELD_UNCOUNTED: u64 = 4;
 
 impl Core {
@@ -65,7 +65,7 @@ impl Core {
             }
         };
         if taken.is_none() {
-            // Validate the calling server's registration here, because it is possible that no script has run.
+            // Validate the calling server's registration. The join script normally does so, but may not have run.
             self.check_present(&request.caller).await?;
         }
         taken.ok_or_else(|| refusal.into())
@@ -262,8 +262,8 @@ fn describe(
     Ok(())
 }
 
-/// Returns both variants of an address hash: odd for clients that present reservation ids, even for the rest. Empty if
-/// the address is unknown.
+/// Returns the two hashes under which an IP address's reservations are counted, or none if the address is unknown. The
+/// odd hash is for clients that present reservation ids, and the even hash for all others.
 fn held_by(address_hash: u64) -> Vec<String> {
     if address_hash == 0 { Vec::new() } else { vec![number(address_hash & !1), number(address_hash | 1)] }
 }

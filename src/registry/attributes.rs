@@ -53,7 +53,7 @@ struct Listing {
 /// The open rooms that have attributes.
 #[derive(Debug, Clone, Default)]
 pub(super) struct AttributeIndex {
-    /// Pairs of `hash(scope, term)` and room number, so each term's rooms are sorted oldest first.
+    /// Pairs of index key and room number. Rooms with the same key, `hash(scope, term)`, are sorted oldest first.
     entries: OrdSet<(u64, RoomNumber)>,
     listings: OrdMap<RoomNumber, Arc<Listing>>,
 }
@@ -94,8 +94,8 @@ impl AttributeIndex {
         groups.into_iter().filter_map(|terms| self.oldest_under(scope, terms, &fits)).min()
     }
 
-    /// Returns the oldest matching room by scanning each term's room list round-robin. A matching room is in every
-    /// list, so the search stops at the end of the shortest list.
+    /// Returns the oldest room that satisfies `fits`. Scans the room lists of all `terms` round-robin. A matching room
+    /// is in every list, so the search stops at the end of the shortest list.
     fn oldest_under(&self, scope: Scope<'_>, terms: &[Term], fits: impl Fn(RoomNumber) -> bool) -> Option<RoomNumber> {
         let keys = terms.iter().map(|term| hash((scope, term)));
         let mut lists: Vec<_> = keys.map(|key| self.entries.range((key, 0)..=(key, RoomNumber::MAX))).collect();

@@ -57,8 +57,8 @@ impl fmt::Display for Command {
 /// A change to the registry. Each variant documents the [`Reply`](super::Reply) that it returns on success.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Operation {
-    /// Only runs the expiry step that precedes every command. That step removes expired locks, held and away seats,
-    /// parked rooms whose snapshot has expired, and long-offline servers. Returns `Done`.
+    /// Only runs the expiry step that precedes every command. The step removes whatever has expired: locks, seats,
+    /// offers, parked rooms and offline servers. Returns `Done`.
     Tick,
     /// Registers a server. If it was registered before, its rooms are orphaned. Returns `Epoch`.
     RegisterServer(NewServer),
@@ -111,8 +111,9 @@ pub enum Operation {
         /// The seats.
         releases: Vec<SeatRelease>,
     },
-    /// Makes a server the owner of an orphaned, parked or offered room, or renews the epoch of a room it already owns.
-    /// The room's epoch must match the claim's. Returns `Room`, in state `Creating` if the room was never live.
+    /// Makes a server the owner of a room that is orphaned, parked or offered to it. If the server is already the
+    /// owner, only the epoch is renewed. The room's epoch must match the claim's. Returns `Room`, in state `Creating`
+    /// if the room was never live.
     ClaimRoom(RoomClaim),
     /// Assigns a fair share of ownerless rooms to a server, within its capacity: orphaned rooms first, then parked
     /// ones. Disposes of orphaned rooms that were live but have no snapshot. Returns `Rooms`.

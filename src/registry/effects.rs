@@ -33,7 +33,7 @@ impl Refusal {
 /// Collects the changes and events that a command produces.
 #[derive(Debug)]
 pub(super) struct Effects {
-    /// The index of the command, which is also the epoch or lock token that it grants.
+    /// The index of the command. Any epoch or lock token that the command grants has this value.
     pub(super) index: u64,
     /// Cluster time of the command.
     pub(super) now_ms: u64,

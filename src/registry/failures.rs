@@ -23,8 +23,8 @@ use crate::model::{
 pub(crate) const ATTEMPTS_MAX: u32 = 3;
 /// Minimum time that seats in a failed room are kept, in milliseconds. Long enough for a fix or a rollback.
 pub(crate) const SEATS_KEPT_MS: u64 = 3_600_000;
-/// Minimum time that seats are kept after a failed room runs again, in milliseconds. Generous, because clients have
-/// stopped retrying by then.
+/// Minimum time that seats are kept after a failed room runs again, in milliseconds. Clients no longer retry
+/// automatically at that point, so players need time to come back by themselves.
 pub(crate) const REPAIRED_GRACE_MS: u64 = 600_000;
 
 impl Registry {

@@ -365,7 +365,7 @@ fn proposer_record(node: u64, proposer: &Proposer) -> Record {
     Record { kind: RecordKind::Proposer, key, value: encode(proposer) }
 }
 
-/// Builds the key of a seat record. A zero byte ends the room id, which contains no control characters.
+/// Builds the key of a seat record. A zero byte is a safe separator, because room ids contain no control characters.
 fn seat_key(room_id: &RoomId, seat_id: SeatId) -> Vec<u8> {
     [room_id.as_str().as_bytes(), &[0], &seat_id.0.to_be_bytes()].concat()
 }

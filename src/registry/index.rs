@@ -12,7 +12,7 @@ use super::{
 };
 use crate::model::{RoomId, RoomRegistration, RoomState, RoomType, ServerId};
 
-/// An orphaned room that no server claims is parked after this time, in milliseconds.
+/// Time in milliseconds after which an unclaimed orphaned room is parked. A room without a snapshot is disposed of.
 pub(crate) const ORPHAN_MS: u64 = 30_000;
 /// An offline server is removed after this time, in milliseconds.
 pub(crate) const OFFLINE_MS: u64 = 60 * 60 * 1000;

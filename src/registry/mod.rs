@@ -86,7 +86,7 @@ pub struct Registry {
     rooms: OrdMap<RoomNumber, Arc<Room>>,
     locks: OrdMap<Arc<str>, LockRecord>,
     proposers: OrdMap<u64, Arc<Proposer>>,
-    // The fields below are derived from those above; only `index` and `seat_records` change them.
+    // The fields below are derived from the fields above, and are not written to disk.
     players: u64,
     /// Index of rooms whose id does not end in their room number.
     named: OrdMap<RoomId, RoomNumber>,

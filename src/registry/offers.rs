@@ -40,7 +40,7 @@ impl Registry {
         Ok(Reply::Done)
     }
 
-    /// Checks whether the target may get the room, and returns the stage of the offer.
+    /// Checks that the room may be offered to the `target` server, and returns the migration stage to record.
     fn offer_stage(&self, room: &Room, target: &ServerId) -> Result<MigrationStage, Rejection> {
         let registration = &room.registration;
         if registration.server_id.as_ref() == Some(target) {
@@ -63,7 +63,7 @@ impl Registry {
         if !server.registration.room_types.contains_key(room_type) {
             return Err(Rejection::TypeNotServed { server_id: target.clone(), room_type: room_type.clone() });
         }
-        // A room that is already offered to this server is counted in its capacity.
+        // Skip the capacity check for a repeated offer: the room already counts against the target's capacity.
         let offered = room.offer().is_some_and(|offer| offer.to == *target);
         if !offered && !server.has_capacity_left() {
             return Err(Rejection::ServerFull(target.clone()));

@@ -38,7 +38,7 @@ impl Registry {
         let (number, registration) = (room.number, &room.registration);
         let claimant_id = &claim.claimant.server_id;
         let own = registration.server_id.as_ref() == Some(claimant_id);
-        // An offered room already counts against the claimant's capacity.
+        // Skip the capacity check for an owned or offered room, which already counts against the claimant's capacity.
         let offered = room.offer().is_some_and(|offer| offer.to == *claimant_id);
         let claimant = if own || offered {
             self.registered_server(&claim.claimant)?
@@ -97,7 +97,7 @@ impl Registry {
         of_types().any(|of_type| !of_type.lost.is_empty()) || can_claim()
     }
 
-    /// Returns the sort key and number of the longest-waiting room that `server` may claim.
+    /// Returns the sort key and number of the first room in the `waiting` list that `server` may claim.
     fn next_claimable(&self, server: &Server, room_types: &[RoomType], waiting: Waiting) -> Option<(u64, RoomNumber)> {
         let may_try = |entry: &&(u64, RoomNumber)| self.may_try(server, entry.1);
         let of_type = |room_type| waiting(self.types.get(room_type)?).iter().take(PASSED_OVER_MAX).find(may_try);

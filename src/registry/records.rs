@@ -13,7 +13,7 @@ use crate::model::{
 /// The index of the command that created a room. Serves as a compact id that sorts rooms by age.
 pub(super) type RoomNumber = u64;
 
-/// Metadata of a room's snapshot; its bytes are stored elsewhere, by room and index.
+/// Metadata of a room's snapshot. The snapshot's bytes are stored separately, keyed by room id and command index.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotMeta {
     /// The snapshot's version.
@@ -180,7 +180,7 @@ pub struct LockRecord {
 pub(super) enum Due {
     /// A held or away seat becomes free.
     Seat(RoomNumber, SeatId),
-    /// A room without an owner is parked or disposed of, or an offer expires.
+    /// A room's deadline passes: either its migration offer expires, or it has been without an owner for too long.
     Room(RoomNumber),
     /// A lock expires.
     Lock(Arc<str>),

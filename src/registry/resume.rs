@@ -5,8 +5,8 @@ use std::ops::Range;
 use super::{Registry, effects::Effects, records::LockRecord};
 use crate::model::Seat;
 
-/// Upper bound on the commands applied between a backup and its restore. Epochs, lock tokens and room ids derive from
-/// the command index, so skipping this many prevents their reuse.
+/// Upper bound on the number of commands applied between a backup and its restore. A restore may advance the command
+/// index by this amount, so that the epochs, lock tokens and room ids derived from the index are not reused.
 const COMMANDS_LOST_MAX: u64 = 1 << 32;
 /// Plausible Unix times in microseconds: the years 2005 to 2112. JSON parsers represent these numbers exactly.
 const PLAUSIBLE_MICROS: Range<u64> = 1 << 50..1 << 52;

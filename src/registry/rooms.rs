@@ -160,7 +160,7 @@ impl Registry {
         match &registration.server_id {
             None => Err(Refusal::Fenced(Epoch(0))),
             Some(_) if registration.epoch != room.epoch => Err(Refusal::Fenced(registration.epoch)),
-            // The owner is offline, but the handover has not orphaned this room yet.
+            // The owner is offline. Its rooms are orphaned in batches, and this room has not been processed yet.
             Some(owner) if self.is_gone(owner) => Err(Refusal::Fenced(Epoch(0))),
             Some(_) => Ok(record.number),
         }

@@ -79,8 +79,8 @@ impl Registry {
         created: bool,
     ) -> Outcome {
         let owner = self.rooms.get(&number).and_then(|room| room.registration.server_id.as_ref());
-        // A player from matchmaking may be connected to any gateway, not only to the calling server, which runs the
-        // queue.
+        // Always hold a seat that matchmaking reserves, even in a local room. The calling server runs the queue, but
+        // the player may be connected to another server.
         let is_in_match = self.format >= Format::Sixth && request.seat_id.team().is_some();
         let local = owner == Some(&request.caller.server_id) && !is_in_match;
         if !local && !created && self.holds_too_many(request.address_hash) {

@@ -8,8 +8,8 @@ use super::{
 use crate::model::{EventKind, EventPayload, RoomEpoch, RoomState, RoomType, ServerEpoch, Sleep};
 
 impl Registry {
-    /// Puts an empty room to sleep. Rejected unless `version` is the latest snapshot, since a newer
-    /// one may have a timer.
+    /// Puts an empty room to sleep. Rejected unless `version` is the latest snapshot's version, because a newer
+    /// snapshot may contain a timer that the wake-up time in `sleep` does not account for.
     pub(super) fn put_to_sleep(
         &mut self,
         effects: &mut Effects,

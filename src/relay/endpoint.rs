@@ -33,8 +33,8 @@ use crate::{
 
 /// Name of the server attribute that holds the relay address. Older releases do not set it.
 const ATTRIBUTE: &str = "relay";
-/// Limits of relay connections. The idle timeout is about one lease, so that relayed players fail over as fast as
-/// direct ones. If a server that timed out was only slow, its players reconnect to it.
+/// Limits of relay connections. The idle timeout is about as long as a server lease, so that relayed players fail over
+/// as fast as directly connected ones. If the server was only slow, its players reconnect to it.
 const LIMITS: LinkLimits = LinkLimits { silence_max: Duration::from_secs(1), streams_max: 16_384 };
 /// How long shutdown waits for in-flight messages in both directions.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -103,7 +103,8 @@ impl RelayHost {
         Some(Self { server_id: server.server_id.clone(), attribute })
     }
 
-    /// Whether a player who rejoins its current room keeps its seat. Older releases remove the player first.
+    /// Whether this host lets a player keep its seat when rejoining its current room. Older releases remove the player
+    /// first.
     pub(crate) fn rejoins(&self) -> bool {
         self.attribute.rejoins
     }
@@ -242,7 +243,7 @@ impl Relay {
             partners.close();
         }
         self.inner.streams.close();
-        // An unresponsive server will detect the close by its own timeout.
+        // Ignore a timeout: an unresponsive server detects the closed connection through its own idle timeout.
         let _ = timeout(CLOSE_TIMEOUT, self.inner.streams.wait()).await;
         self.inner.endpoint.close().await;
     }

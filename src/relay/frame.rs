@@ -73,7 +73,8 @@ impl Entry {
 /// A frame from a gateway to a room's server.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum ToHost {
-    /// A player requests entry. `call` is the id to respond to, as JSON text, or `None` for a transparent reconnect.
+    /// A player asks to enter a room. `call` is the id of the client's request, as JSON text; it is `None` if the
+    /// gateway is reconnecting the player automatically.
     Enter { player: u32, entry: Entry, call: Option<String> },
     /// A player's message to its room, as JSON text.
     Say { player: u32, number: u64, message: Bytes },

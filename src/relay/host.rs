@@ -152,7 +152,8 @@ impl RemotePlayers<'_> {
 
     async fn say(&self, player: u32, number: u64, message: &[u8]) {
         let Some(remote) = self.remote(player) else { return };
-        // The room sends `Entered` just before the session is set, so a message can arrive early.
+        // Wait for the session: the room sends `Entered` just before the session is set, so a player's message can
+        // arrive first.
         let Some(session) = remote.session.wait().await else { return };
         // Skip a malformed message instead of failing the stream, which other players share.
         let Ok(content) = serde_json::from_slice(message) else { return remote.queue.report_handled(number) };
@@ -236,8 +237,8 @@ async fn enter(
             let may_rejoin = leaves_first && !connection.is_closed();
             let is_side_seat = manager.gives_side_seat(Some(&room_id), None).await?;
             if may_rejoin && !is_side_seat {
-                // The player may still be in a local room through another, possibly dead, connection. The player's
-                // current gateway cannot see that connection.
+                // Remove the player from any other local room that it occupies through an older connection. The
+                // player's current gateway cannot do so, because it does not know that connection.
                 manager.displace(&player_id, connection.id(), Some(&room_id)).await;
             }
             let player_data = serde_json::from_str(&player_data).map_err(malformed)?;

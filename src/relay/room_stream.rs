@@ -117,7 +117,7 @@ impl RoomStream {
     /// Sends a frame, unless the stream has ended.
     pub(super) fn send(&self, frame: ToHost) {
         if let Some(frames) = &self.state.lock().frames {
-            // If the stream has just ended, `run` notifies all of its players.
+            // Ignore the error: it means that the stream has just ended, and `run` reports that to the players.
             let _ = frames.send(frame);
         }
     }
@@ -145,7 +145,7 @@ impl RoomStream {
         };
         for relayed in players.values() {
             let mut uncertain = relayed.backlog.lock().lost();
-            // Omit requests and steps, which the client resends by itself.
+            // Do not report `REQUEST` and `STEP` messages as possibly lost, because the client resends them itself.
             for repeated in [REQUEST, STEP] {
                 uncertain.retain(|(text, _)| !text.starts_with(format!(r#"{{"type":"{repeated}""#).as_bytes()));
             }

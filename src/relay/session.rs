@@ -21,9 +21,9 @@ pub(crate) struct RelayedSession {
 }
 
 impl RelayedSession {
-    /// Sends the entry request in frame version `version`. Returns `None` if the server is lost or the player
-    /// disconnects first. A transparent reconnect (no `call`) ignores the disconnect, because it still has messages to
-    /// deliver.
+    /// Asks the room's server to admit the player, using frame version `version`. Returns `None` if the server is lost
+    /// or the player disconnects first. An automatic reconnect (no `call`) continues after a disconnect, so that the
+    /// player's remaining messages are still delivered.
     pub(super) async fn enter(&self, entry: Entry, call: Option<String>, version: u32) -> Option<Answer> {
         let (player, has_call, (reply, answer)) = (self.number, call.is_some(), oneshot::channel());
         *self.player.reply.lock() = Some(reply);

@@ -46,7 +46,7 @@ pub struct RoomConfig {
     pub flush_interval: Duration,
     /// The version of the state that a [`game::Room`](crate::game::Room) saves. Default 1.
     pub state_version: u32,
-    /// The oldest `state_version` of the game that can read the state saved by this version. Defaults to the current
+    /// The oldest `state_version` whose code can read the state that this version saves. Defaults to the current
     /// `state_version`.
     pub readable_by: Option<u32>,
 }
@@ -187,7 +187,7 @@ impl RoomConfig {
 /// Checks that a room's metadata is within the registry's limits and can be parsed by every recipient.
 pub(super) fn check_metadata(metadata: &Metadata) -> Result<(), String> {
     limits::metadata("the metadata", metadata).map_err(|rejection| rejection.to_string())?;
-    // The response to `ListRooms` adds four levels of nesting.
+    // Wrap the metadata in four arrays, to match its nesting depth in the response to `ListRooms`.
     let listed = serde_json::to_vec(&[[[[metadata]]]]).map_err(|error| error.to_string())?;
     check_readable(&listed).map_err(|problem| format!("the metadata cannot be listed: {problem}"))
 }

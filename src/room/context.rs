@@ -376,7 +376,7 @@ impl RoomContext {
 /// Serializes the data of a message to another room, and checks that the receiver can parse it.
 fn remote_data(data: &(impl Serialize + ?Sized)) -> AdapterResult<Value> {
     let data = serde_json::to_value(data).map_err(|error| Rejection::Invalid(error.to_string()))?;
-    // The event and its payload add two levels of nesting.
+    // Wrap the data in two arrays, to match its nesting depth in the event that carries it.
     check_readable(format!("[[{data}]]").as_bytes()).map_err(Rejection::Invalid)?;
     Ok(data)
 }

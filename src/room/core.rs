@@ -39,7 +39,7 @@ pub(crate) struct RoomCore {
     pub(crate) saved_type: RoomType,
     /// The current ownership epoch. Changes when the room is offered and then claimed back.
     epoch: AtomicU64,
-    /// True while the room is frozen for a migration, during which only the room's task reacts to its registry record.
+    /// True while the room is frozen for a migration. The manager then leaves ownership checks to the room's task.
     moving: AtomicBool,
     /// Notified when the room's record may have changed.
     pub(crate) record_changed: Notify,
@@ -66,7 +66,7 @@ pub(crate) struct RoomCore {
 pub(crate) struct RoomStats {
     /// Duration of the last `on_tick`.
     pub(crate) tick_ms: Option<f64>,
-    /// Size of the last copy or periodic snapshot, including the players.
+    /// Size of the last copy or background snapshot, including the players.
     pub(crate) state_bytes: Option<usize>,
 }
 

@@ -55,7 +55,7 @@ pub(crate) enum Problem {
     RemoteQueue,
     /// This room's mailbox is full.
     Mailbox,
-    /// Too many different senders other than players have sent requests to this room.
+    /// This room has received requests from too many distinct non-player senders.
     RequestSenders,
     /// The buffer for a reconnecting player is full.
     ReturnQueue,

@@ -22,8 +22,8 @@ use crate::{
 /// returned.
 ///
 /// A panic in a hook does not affect other rooms. The room restarts from its last snapshot with a new value of this
-/// type, or ends if it has no snapshot or no players. After the fourth panic within ten minutes, the room is parked
-/// until a newer release of the game runs.
+/// type. It ends instead if it has no snapshot, or if it is empty and would have been disposed of anyway. After the
+/// fourth panic within ten minutes, the room is parked until a newer release of the game runs.
 #[async_trait]
 #[expect(unused_variables, reason = "the defaults use none of their arguments, whose names are the documentation")]
 pub trait RoomHooks: Send + 'static {
@@ -120,13 +120,13 @@ pub trait RoomHooks: Send + 'static {
         Ok(())
     }
 
-    /// Whether the room sends its state to its players, for [`game::Room`](crate::game::Room).
+    /// Whether the room sends its state to its players. [`game::Room`](crate::game::Room) uses this hook.
     #[doc(hidden)]
     fn shows_state(&self) -> bool {
         false
     }
 
-    /// Whether the room handles `$request` messages, for [`game::Room`](crate::game::Room).
+    /// Whether the room handles `$request` messages. [`game::Room`](crate::game::Room) uses this hook.
     #[doc(hidden)]
     fn takes_requests(&self) -> bool {
         false

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use super::keys::NUMBER_LENGTH;
 use crate::{model, registry};
 
-/// The limits that the scripts share with Rust, by their names in Lua.
+/// The limits that the Lua scripts share with the Rust code, as pairs of Lua name and value.
 const LIMITS: [(&str, u64); 13] = [
     ("ATTEMPTS_MAX", registry::ATTEMPTS_MAX as u64),
     ("COMBINED_MAX", registry::COMBINED_MAX as u64),

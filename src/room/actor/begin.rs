@@ -14,7 +14,7 @@ use crate::{
     util::crash_point::crash_point,
 };
 
-/// How long to wait before a call to the registry is repeated.
+/// Delay before retrying a registry call.
 const RETRY: Duration = Duration::from_millis(250);
 
 /// The minimum time that players have to reconnect after a migration or failover.
@@ -106,7 +106,8 @@ impl RoomActor {
                 }
                 self.context.saves.restored(&snapshot);
                 if self.services.standby.get().is_some() && !is_waking {
-                    // A standby that was not queried, or did not respond, may still hold a copy.
+                    // Assume that a copy exists: a standby that was not queried, or did not respond, may still hold
+                    // one.
                     self.context.saves.copied();
                 }
                 let may_have_lost_changes = self.transfer.former_owner.is_none() && !is_waking;
@@ -172,8 +173,8 @@ impl RoomActor {
         self.keep_empty.until = Some(Instant::now() + wait);
     }
 
-    /// Keeps the empty room alive until its first player joins. A private room cannot be found by a search, so its wait
-    /// has a timeout.
+    /// If `waits` is set, keeps the empty room alive until its first player joins. A private room waits only for
+    /// `RESTORED_WAIT`, because no join by room type will ever fill it.
     fn keep_while_empty(&mut self, waits: bool) {
         self.keep_empty.for_first_player = waits && !self.core().is_private;
         if waits && self.core().is_private {

@@ -29,7 +29,7 @@ pub(crate) enum RoomCommand {
     Reconnect(Box<SeatEntry>),
     /// A connection ended.
     Disconnected { player_id: PlayerId, connection: ConnectionId },
-    /// A player leaves; `done` is answered after `on_leave`.
+    /// A player leaves. The room signals `done` after `on_leave` has run.
     Leave { player_id: PlayerId, leaver: Leaver, reason: String, done: oneshot::Sender<()> },
     /// A player's message. Boxed, because even an empty mailbox allocates 32 slots.
     Message { player_id: PlayerId, message: Box<PlayerMessage> },

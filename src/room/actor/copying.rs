@@ -22,10 +22,10 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// Minimum copy interval, as a multiple of one copy's duration. Limits copying to 1 % of a core.
+/// The interval between copies is at least this many times the duration of one copy. Limits copying to 1 % of a core.
 const PAUSE_FACTOR: u32 = 100;
-/// How long a room restored from a copy must run before it is copied or saved again. If the copied state crashes the
-/// server, the next owner falls back to the snapshot.
+/// How long a room that was restored from a copy must run before it is copied or saved again. If the copied state
+/// crashes the server within this time, the next owner falls back to the older snapshot.
 const PROBATION: Duration = Duration::from_secs(1);
 
 /// Scheduling state for copying a room to its standby.

@@ -10,7 +10,8 @@ use crate::{
 };
 
 impl RoomActor {
-    /// Saves the state if output is held for a save. Fails if this server may have lost the room.
+    /// Prepares the room's disposal: saves the state if any output is waiting for a save. Fails if this server may have
+    /// lost the room.
     pub(super) async fn prepare_disposal(&mut self) -> Result<(), Ended> {
         self.wait_for_lease().await?;
         self.collect_last_output();

@@ -10,12 +10,11 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// How long to wait before a call to the registry is repeated.
+/// Delay before retrying a registry call.
 pub(super) const RETRY: Duration = Duration::from_millis(500);
 
 impl RoomActor {
-    /// Ends the room. If this server still owns the room, removes its registry record or releases ownership before
-    /// returning.
+    /// Ends the room on this server. Depending on `ended`, also unregisters or parks the room before returning.
     pub(super) async fn end(mut self, ended: Ended) {
         if !matches!(ended, Ended::Disposed(_)) && !self.services.lease.may_act() {
             // Without a lease the messages of the last hook must not be sent.
@@ -27,7 +26,7 @@ impl RoomActor {
         }
         let mut ended = match ended {
             Ended::Parked => self.park().await,
-            // The standby's copy was consumed, so the room's next start uses the snapshot.
+            // Restoring from the standby's copy failed. Restart the room, this time from its snapshot.
             Ended::Failed(reason) | Ended::Panicked(reason) if self.transfer.is_restoring && self.is_from_copy() => {
                 log_limited!(warn, room = %self.core().room_id, reason, "a room's copy cannot be restored: it goes on from its snapshot");
                 Ended::Panicked(reason)

@@ -35,7 +35,8 @@ impl RoomActor {
         }
     }
 
-    /// Like [`check`](Self::check), but for a recurring step: reports only the first of consecutive errors.
+    /// Like [`check`](Self::check), but for a recurring operation: reports only the first error in a series of
+    /// failures.
     pub(super) async fn check_once(&mut self, problem: Problem, outcome: Result<(), RoomError>) {
         match outcome {
             Ok(()) => self.core().effects.resolve(&problem),

@@ -9,12 +9,12 @@ use crate::room::saved_timers::Now;
 
 /// Maximum interval between reads of the wall clock, which may be adjusted.
 const CLOCK_CHECK_MAX: Duration = Duration::from_mins(1);
-/// Poll interval while timers are blocked by a rolling upgrade.
+/// Interval for checking whether all servers run a release that supports game timers. No timer fires until they do.
 const ROLLOUT_PAUSE: Duration = Duration::from_secs(1);
 
 impl RoomActor {
-    /// Schedules overdue timers ahead of all input, so that a turn timeout fires before a player's late move is
-    /// handled.
+    /// Schedules the game's timers. Overdue timers fire before any input is handled, so that a player cannot make a
+    /// move after the turn has timed out.
     pub(super) fn start_game_timers(&mut self) {
         self.timers.overdue = self.context.timers.count_due(Now::of(&self.services.clock));
         self.plan_game_timer();

@@ -168,8 +168,8 @@ impl RoomActor {
         let _ = entry.reply.send(Ok(joined));
     }
 
-    /// Watches for the connection to close, because the code that closes it may not know the player's id yet. Call only
-    /// once per connection, even if the player resumes its session on it again.
+    /// Notifies the room's loop when the connection closes. The code that closes the connection cannot do so, because
+    /// it may not know the player's id yet. Call only once per connection, even if the player reconnects on it.
     pub(super) fn watch_connection(&self, player: &Player, connection: Connection) {
         let (player_id, closing) = (player.id().clone(), player.closing(connection.clone()));
         self.work.push(Box::pin(async move {

@@ -222,7 +222,7 @@ impl RoomActor {
         }
     }
 
-    /// Before parking, drains the mailbox and waits for background work.
+    /// Handles a stop request. If the room is to be parked, first drains the mailbox and waits for background work.
     async fn finish(&mut self, stop: Stop) -> Result<Stop, Ended> {
         if stop == Stop::Park {
             // Refuse new commands, but handle those that were queued before the stop request.
@@ -364,8 +364,8 @@ impl RoomActor {
         if !runs_no_hook {
             self.copy_soon();
         }
-        // Flush the batched socket writes, unless the item is a player's message. Other items may be slow, and rarely
-        // add to the batch.
+        // Flush the batched socket writes now, because handling the item may be slow. A player's message is the
+        // exception, since it is likely to add more writes to the batch.
         if matches!(item, Item::Command(RoomCommand::Message { .. })) {
             write_batch::write_if_due();
         } else {

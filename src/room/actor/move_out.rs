@@ -33,8 +33,8 @@ use crate::{
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a frozen room waits for background work. After that, the room resumes and the migration is postponed.
 const FROZEN_FOR_WORK_MAX: Duration = Duration::from_millis(500);
-/// How long a frozen room waits for background work in a forced migration. A postponed migration is forced halfway to
-/// its deadline, because some rooms always have background work.
+/// How long a frozen room waits for background work in a forced migration. Some rooms are never idle, so a postponed
+/// migration is forced once half of its remaining time has passed.
 const FROZEN_WHEN_FORCED_MAX: Duration = Duration::from_secs(2);
 /// How long a frozen room waits for answers to its requests. Unanswered requests are resent after the migration.
 const FROZEN_FOR_ANSWERS_MAX: Duration = Duration::from_millis(400);
@@ -46,7 +46,7 @@ pub(crate) struct MoveOrder {
     pub(crate) target: ServerId,
     /// The migration's deadline, after which the room resumes on this server if possible.
     pub(crate) deadline: Instant,
-    /// When to freeze the room despite running work. Set when the migration is postponed.
+    /// When to freeze the room even if background work is still running. Set when the migration is postponed.
     pub(crate) forced_at: Option<Instant>,
     pub(crate) reply: oneshot::Sender<Result<Duration, MigrationError>>,
 }
@@ -80,7 +80,8 @@ impl RoomActor {
         }
         let saves = &self.context.saves;
         if order.forced_at.is_none() && saves.is_writing() && !saves.is_holding() && self.gate.running_work == 0 {
-            // A periodic save may be throttled. Keep the room running until the save completes.
+            // Postpone the migration until the periodic save completes. The save may be throttled, and the room should
+            // not stay frozen for that long.
             order.forced_at = Some(frozen + (order.deadline - frozen) / 2);
             self.transfer.postponed = Some(order);
             return;

@@ -26,7 +26,7 @@ const VACANCY_RETRY: Duration = Duration::from_secs(1);
 pub(super) struct Record {
     /// Changes that are not sent yet.
     pub(super) update: RoomUpdate,
-    /// Whether the room is locked, as seen from outside. Excludes changes that the gate still holds.
+    /// Whether the game has locked the room, ignoring changes that the gate still holds.
     pub(super) is_locked: bool,
     /// Whether a record update or a vacancy check is in flight. Only one runs at a time, because both may lock the
     /// room.
@@ -99,8 +99,8 @@ impl RoomActor {
     }
 }
 
-/// Runs registry calls in a separate task, so that a slow hook cannot delay the release of a permit that other rooms
-/// need.
+/// Runs registry calls in a separate task. The calls hold a concurrency permit that other rooms need, and in the room's
+/// own task a slow hook would delay its release.
 pub(super) async fn in_own_task<T: Send + 'static>(
     calls: impl Future<Output = AdapterResult<T>> + Send + 'static,
 ) -> AdapterResult<T> {

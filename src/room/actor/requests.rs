@@ -40,14 +40,15 @@ impl RoomActor {
         self.work_done(Ok(self.context.close_request(open, asked.outcome))).await;
     }
 
-    /// Sends receipts for the requests that are no longer open in the stored snapshot.
+    /// Tells target rooms which requests will never be resent: those that the stored snapshot no longer lists as open.
     pub(super) fn send_receipts(&mut self) {
         let stored = self.context.saves.stored_version().unwrap_or(0);
         let due = self.receipts.take_due(stored, |target| self.context.is_waiting_for(target));
         self.services.dispatcher.send_receipts(due);
     }
 
-    /// Sends all remaining receipts once the open requests finish. Call after the registry has removed the room.
+    /// Waits in the background for the open requests to finish, then tells their target rooms that no request will be
+    /// resent. Call after the registry has removed the room.
     pub(super) fn send_last_receipts(&mut self) {
         let (mut requests, mut receipts) = (take(&mut self.work.requests), take(&mut self.receipts));
         if requests.is_empty() && receipts.is_empty() {
@@ -83,8 +84,8 @@ impl RoomActor {
     }
 }
 
-/// Resolves when this server should stop sending the room's requests: the room has ended here, and resends them when
-/// restored. Never resolves for a disposed room.
+/// Resolves when the room has ended here, so that its pending requests can be cancelled: the restored room resends
+/// them. Never resolves for a disposed room, whose requests must still complete.
 async fn has_left(core: &RoomCore) {
     core.gone.cancelled().await;
     if matches!(core.ended.get(), Some(Ended::Disposed(_))) {

@@ -28,7 +28,7 @@ use crate::{
 
 /// Delay before retrying an explicitly requested save.
 const RETRY: Duration = Duration::from_millis(100);
-/// Timeout for the final save when a room ends.
+/// Timeout for the last snapshot writes and the last registry update after a hook has panicked.
 pub(super) const LAST_MAX: Duration = Duration::from_secs(5);
 
 impl RoomActor {
@@ -144,7 +144,7 @@ impl RoomActor {
 }
 
 impl RoomContext {
-    /// Saves `state` and waits for the result. Uses only the context, since the caller may be a hook.
+    /// Saves `state` and waits for the result. Defined on the context so that hooks can call it.
     pub(in crate::room) async fn save_state(&mut self, state: Option<Value>) -> Result<u64, RoomError> {
         let Self { core, adapter, saves, .. } = self;
         let save = async {

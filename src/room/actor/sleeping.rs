@@ -1,7 +1,7 @@
 //! Puts an empty room to sleep.
 //!
-//! The registry rejects sleep while a seat is taken, so no join is lost. Messages that arrive too late are resent,
-//! which wakes the room.
+//! The registry refuses to put a room to sleep while a seat is taken, so no join is lost. Messages that arrive while
+//! the room is falling asleep are resent, which wakes the room.
 
 use std::{sync::Arc, time::Duration};
 
@@ -41,7 +41,8 @@ impl RoomActor {
 
     /// Saves the room and puts it to sleep if it is idle. Called when the sleep timer fires.
     pub(super) async fn try_to_sleep(&mut self) {
-        // Restart the timer: this task is not notified when a spectator leaves.
+        // Stay awake while there are spectators. Restart the timer to check again, because this task is not notified
+        // when a spectator leaves.
         if !self.core().spectators().is_empty() {
             return self.timers.sleep_at = None;
         }
@@ -66,8 +67,8 @@ impl RoomActor {
     }
 
     fn is_at_rest(&mut self) -> bool {
-        // Stay awake until the cached requests have expired. Each restore resets their expiry, so they would never
-        // expire if the room slept earlier.
+        // Stay awake until the entries that deduplicate incoming requests have expired. Waking resets their expiry, so
+        // they would never expire if the room slept earlier.
         self.context.expire_requests();
         let has_requests = self.context.has_open_requests() || self.context.keeps_remote_requests();
         let is_due_soon = self.context.next_timer_in().is_some_and(|wait| Some(wait) <= self.saving.sleep_after);
@@ -76,8 +77,8 @@ impl RoomActor {
         self.is_idle() && self.absent.returning.is_empty() && !(has_requests || is_due_soon || has_input || has_output)
     }
 
-    /// Asks the registry to put the room to sleep. The room is blocked until the reply arrives, since another server
-    /// may already have woken it.
+    /// Asks the registry to put the room to sleep. No hook may run until the reply arrives, because the request may
+    /// have succeeded and another server may already have woken the room.
     async fn fall_asleep(&mut self, version: u64) {
         self.send_receipts();
         let (services, room) = (Arc::clone(&self.services), self.core().room_epoch());
@@ -86,7 +87,7 @@ impl RoomActor {
         let is_refused = loop {
             match services.adapter.put_to_sleep(&room, version, terms).await {
                 Err(error) if error.is_temporary() => {}
-                // A retry is fenced if the first attempt succeeded.
+                // Treat lost ownership as success: a retry is fenced if the first attempt put the room to sleep.
                 answer => break answer.is_err_and(|error| !is_loss(&error)),
             }
             tokio::select! {

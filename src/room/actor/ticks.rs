@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Number of late ticks per [`WINDOW`] ticks that triggers a warning. A tick is late if the one before it was skipped,
-/// so a single stall causes no warning.
+/// A warning is logged when this many of [`WINDOW`] ticks are late. A tick counts as late if it follows skipped ticks,
+/// so one long stall counts only once.
 const LATE_TICKS_MAX: u32 = 10;
 const WINDOW: u32 = 100;
 /// Typical timer delay on an idle machine.
@@ -18,7 +18,8 @@ const TIMER_DELAY: Duration = Duration::from_millis(2);
 /// much as a small tick.
 const SLOT: Duration = Duration::from_millis(5);
 
-/// Returns the next tick slot at or after `now`. Rooms with the same period share their slots.
+/// Returns the start time for a room's ticks, at or after `now`. The time is aligned to a slot, so that rooms with the
+/// same period tick together.
 pub(super) fn next_slot(origin: Instant, now: Instant, period: Duration) -> Instant {
     let period = period.as_nanos().max(1);
     let step = period.div_ceil((period / SLOT.as_nanos()).max(1));

@@ -14,7 +14,7 @@ const SOON: Duration = Duration::from_secs(1);
 /// Ticks and snapshots delayed by this much are recorded as a sign of CPU overload.
 const LATE: Duration = Duration::from_millis(10);
 
-/// A periodic timer that is late by at most this much skips no period, however short the period is.
+/// Tolerated delay of a periodic timer. Within this delay no firing is skipped, even if the period is shorter.
 const JITTER: Duration = Duration::from_millis(5);
 
 /// The timer that has fired.

@@ -42,8 +42,8 @@ pub(crate) struct Join {
     /// Whether the player may join the room that it is already in. The player then gets a new seat, or resumes its
     /// session if the room is full or locked.
     pub(crate) may_rejoin: bool,
-    /// Whether the player would hold this seat in addition to its other seats; `None` if the gateway has not checked.
-    /// Valid for the join's first target only.
+    /// Whether the join is for a side seat; `None` if the gateway has not checked. Reset when the join is directed to
+    /// another room.
     pub(crate) is_side_seat: Option<bool>,
     /// Whether a seat may already be held for this player id, because the client followed a redirect but dropped the
     /// reservation.
@@ -94,7 +94,7 @@ pub(crate) trait PlayerGateway: Send {
     }
 }
 
-/// No-op gateway for players who follow redirects and retry themselves, or who are relayed by another server.
+/// A no-op gateway. Used when the client or another server's gateway handles redirects and retries.
 pub(crate) struct NoGateway;
 
 impl PlayerGateway for NoGateway {}

@@ -33,8 +33,8 @@ pub struct JoinRequest {
     pub connection: Connection,
     /// Builds the response packet.
     pub respond: Responder,
-    /// A hash of the player's network address, used to recognize an old client that drops its reservation when
-    /// redirected. The value is 0 if the client keeps its reservations or the address is unknown.
+    /// A hash of the player's network address, used to limit reservations per address; 0 if the address is unknown. An
+    /// even hash also identifies an old client that drops its reservation when redirected.
     pub address_hash: u64,
     /// The player's server preferences.
     pub preferences: Preferences,

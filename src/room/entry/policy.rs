@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Redirect;
 use crate::{model::RoomId, room::JoinError};
 
-/// Maximum consecutive attempts when rooms end or fill up before admitting a player or group.
+/// Maximum number of consecutive join attempts that may fail because the room has just ended or filled up.
 pub(crate) const ROOMS_TRIED_MAX: usize = 4;
 /// Limit on redirects for a room that keeps moving.
 const HOPS_MAX: usize = 7;
@@ -22,7 +22,8 @@ const OWN_OUTAGE_MAX: Duration = Duration::from_secs(5);
 /// The kind of entry request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// A client joins as a player or spectator. With no seat to lose, it rarely waits for an unavailable room.
+    /// A client joins as a player or spectator. It has no seat yet, so the join usually fails rather than waits if the
+    /// room is unavailable.
     Join,
     /// A client reconnects to its seat.
     Reconnect,

@@ -27,7 +27,7 @@ use crate::{
 pub(crate) enum SeatEnd {
     /// The player is out of the room.
     Left,
-    /// Another connection took the seat. Only for relayed sessions: the room closes a local connection directly.
+    /// Another connection took the seat. Only relayed sessions end this way.
     Replaced,
     /// The room has moved, or waits for another server. The player's seat is kept for a while.
     RoomMoved,
@@ -132,7 +132,7 @@ impl Session for LocalSession {
         let place = match (&self.place, &self.unhandled) {
             (Some(place), Some(_)) => place,
             (Some(_), None) => return std::future::pending().await,
-            // The gateway checks whether the room has a new owner.
+            // Report a move, so that the gateway checks whether the room has a new owner.
             (None, Some(_)) => return SeatEnd::RoomMoved,
             (None, None) => return SeatEnd::Left,
         };
@@ -185,8 +185,8 @@ impl Place {
         }
     }
 
-    /// Returns the message unless its sender is a spectator. A player with the spectator's id may be seated on another
-    /// connection, and the room would attribute the message to that player.
+    /// Returns a player's message unchanged, but rejects a spectator's. Otherwise the room could attribute the
+    /// spectator's message to a seated player with the same id.
     fn unless_watching(&self, message: PlayerMessage) -> Option<PlayerMessage> {
         if !self.player.is_watching() {
             return Some(message);
@@ -222,7 +222,7 @@ impl Place {
     fn end(&self) -> SeatEnd {
         match self.room.core().ended.get() {
             Some(ended) if ended.goes_on() => SeatEnd::RoomMoved,
-            // The room's task was aborted. Only the registry knows whether the room still exists.
+            // The room's task was aborted. Report a move, so that the gateway looks the room up in the registry.
             None if self.room.has_ended() => SeatEnd::RoomMoved,
             _ => SeatEnd::Left,
         }

@@ -1,7 +1,7 @@
 //! Reacts to the backend's events.
 //!
-//! An event about a room leads to a check of that room only: thousands of rooms may end at once, and a full comparison
-//! for each would occupy all of the players' threads.
+//! An event about a room triggers a check of that room only. Thousands of rooms may end at once, and a full
+//! reconciliation for each would occupy all the threads that serve players.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ use crate::{
     util::task::spawn,
 };
 
-/// How many events about servers are kept for a slow reader.
+/// Capacity of the channel that broadcasts server events.
 const SERVER_EVENTS_KEPT: usize = 256;
 
 pub(super) struct Events {
@@ -86,7 +86,7 @@ impl Events {
             matches!(kind, EventKind::ServerOnline | EventKind::ServerOffline | EventKind::ServerDraining)
         };
         if !matches!(item, EventItem::Event(event) if !is_about_server(&event.kind)) {
-            // Ignore the error: the channel has no receiver if this server has no partners.
+            // Ignore the error, which only means that the channel has no subscriber.
             let _ = self.about_servers.send(item.clone());
         }
     }
@@ -164,8 +164,8 @@ impl Events {
         }
     }
 
-    /// Stops suspecting a server once it goes online or offline. If witnesses reported the local server as dead, pauses
-    /// it.
+    /// Clears the suspicion that a server is dead once it goes online or offline. Pauses the local server if witnesses
+    /// have reported it as dead.
     fn on_server_event(&self, event: &DistributedEvent) {
         let (EventKind::ServerOffline | EventKind::ServerOnline, Some(server_id)) = (&event.kind, &event.server_id)
         else {
@@ -173,8 +173,8 @@ impl Events {
         };
         self.handovers.end_suspicion(server_id);
         if witnessed_end(event) == Some(&self.local.options.server_id) {
-            // Only pause, since the event may concern an earlier registration. The next heartbeat shows whether it
-            // does.
+            // Pause rather than stop, because the event may concern an earlier registration of this server. The next
+            // heartbeat shows whether the current registration is still valid.
             self.local.pause_until_confirmed();
         }
     }

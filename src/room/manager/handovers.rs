@@ -13,7 +13,8 @@ use crate::{
     model::{RoomId, RoomRegistration, RoomState, ServerId},
 };
 
-/// Maximum wait for a room whose owner is suspected to be dead. Fast failover confirms or clears a suspicion sooner.
+/// Maximum wait for a room whose owner is suspected to be dead. Fast failover normally finds out sooner whether the
+/// owner is alive.
 const VERDICT_MAX: Duration = Duration::from_secs(3);
 /// Poll interval for a room's registry record. A registry event triggers an immediate read.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

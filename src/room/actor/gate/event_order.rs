@@ -13,17 +13,18 @@ use crate::{room::StateCheck, util::rate::Budget};
 
 /// Maximum time that messages wait for a state patch before the patch is sent early.
 const WAIT_MAX: Duration = Duration::from_millis(100);
-/// Time charged to the comparison budget per state node. About 20 times the real CPU time, so comparisons use about 5%
-/// of a core.
+/// Time charged to the CPU budget for each node of the state that is compared. About 20 times the real CPU time, so
+/// comparisons use about 5% of a core.
 const NODE_COST: Duration = Duration::from_nanos(50);
-/// Multiplier for the elapsed time that is charged to a budget. Limits views that are small but slow to compute to a
-/// quarter of a core. The factor is low because elapsed time includes preemption.
+/// Measured time is multiplied by this factor before it is charged to a CPU budget. This limits a small but slow `view`
+/// to a quarter of a core. The factor is low because the measurement includes time in which the thread was preempted.
 const ELAPSED_FACTOR: u32 = 4;
 /// How much of the CPU budget for state comparisons may be spent in advance.
 const BURST: Duration = Duration::from_millis(50);
-/// Minimum budget cost of an early patch. Limits early patches to 100 per second.
+/// Minimum time charged to the budget for a patch sent ahead of schedule. Allows 100 such patches per second.
 const EARLY_COST: Duration = Duration::from_millis(10);
-/// Budget cost of an early patch per recipient. Limits a large room to 1,000 extra messages per second.
+/// Time charged to the budget for each recipient of a patch sent ahead of schedule. Limits a large room to 1,000 extra
+/// messages per second.
 const RECEIVER_COST: Duration = Duration::from_millis(1);
 const EARLY_BURST: Duration = Duration::from_millis(250);
 

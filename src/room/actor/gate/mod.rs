@@ -106,7 +106,7 @@ impl Gate {
         self.schedule.ticked();
     }
 
-    /// Starts a new batch, which holds the last hook's output and all later output until the batch's save is stored.
+    /// Starts holding output for a save. The last hook's output and all later output wait until the save is stored.
     pub(super) fn hold(&mut self) {
         self.outbox.wait_for_save();
         self.held.push_back(Batch::default());
@@ -182,7 +182,7 @@ impl RoomActor {
         self.timers.flush = None;
     }
 
-    /// Releases the last hook's `Batch`, or appends it to the newest held batch.
+    /// Sends the last hook's output. While a save is pending, adds the output to the newest held batch instead.
     pub(super) fn queue_output(&mut self) {
         self.context.saves.output_queued();
         self.context.answers_queued();
@@ -195,14 +195,14 @@ impl RoomActor {
         last.update = merged(std::mem::take(&mut last.update), newer.update);
     }
 
-    /// Releases the oldest batch after its save is stored.
+    /// Sends the oldest batch of held output. Call once the save that the batch waits for is stored.
     pub(super) fn release_batch(&mut self) {
         self.gate.outbox.saved();
         let batch = self.gate.held.pop_front().unwrap_or_default();
         self.release_output(batch);
     }
 
-    /// Drops all batches after a failed save. The room keeps running.
+    /// Drops all held output after a failed save. The room keeps running.
     pub(super) fn discard_batches(&mut self, with_last_hook: bool) {
         if with_last_hook {
             self.queue_output();

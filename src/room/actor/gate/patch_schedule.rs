@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patch_rate_holds_with_and_without_ticks() {
+    fn patches_follow_the_configured_rate_with_or_without_ticks() {
         let now = Instant::now();
         let mut timer = None;
         for tick_rate in 20..=128 {

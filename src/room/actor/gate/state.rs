@@ -22,7 +22,7 @@ impl RoomActor {
             self.gate.event_order.answered();
         }
         if self.context.saves.is_holding() && !self.context.saves.is_fresh() {
-            // This function runs again when the save completes.
+            // Send no patch while a save is pending. This function runs again when the save completes.
             return self.gate.outbox.set_awaiting_state(true);
         }
         let now = Instant::now();
@@ -103,7 +103,7 @@ impl RoomActor {
     /// Sends the final state, such as the result of the match, when the room ends.
     pub(in crate::room::actor) async fn show_last_state(&mut self) {
         if self.room.shows_state() {
-            // The last patch may have been dropped after a failed save.
+            // Send the full state, because the last patch may have been dropped after a failed save.
             self.gate.needs_full_state = true;
             self.show_now().await;
         }

@@ -29,10 +29,10 @@ use crate::{
 /// Lower and upper bound on concurrent migrations. Other rooms keep running meanwhile. Lower concurrency shortens each
 /// room's pause.
 const PARALLEL: (usize, usize) = (2, 8);
-/// Number of rooms per additional concurrent migration, so that a full server drains in time.
+/// The room count is divided by this value to get the number of concurrent migrations, so a full server drains in time.
 const ROOMS_FOR_ONE_MORE: usize = 64;
-/// Timeout for a migration permit, after which the room moves anyway. The permit holders may be stuck on background
-/// work or an unresponsive server.
+/// How long a room waits for a migration permit before it moves without one. The rooms that hold the permits may be
+/// stuck on background work or on an unresponsive server.
 const TURN_MAX: Duration = Duration::from_secs(1);
 /// Maximum number of servers that a room is offered to before it is parked.
 const ROUNDS: usize = 3;

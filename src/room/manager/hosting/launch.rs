@@ -51,7 +51,7 @@ impl Hosting {
             return Err(JoinError::Unavailable(unknown));
         };
         let admission = self.table.admit(&record.room_epoch(), |has_run| {
-            // This check cannot race with stopping all rooms, because the registration is always cleared first.
+            // The registration is cleared before all rooms are stopped, so no room can start after that stop.
             let is_registered = self.local.registered.borrow().as_ref() == Some(server);
             is_registered.then(|| self.prepare(record, definition, how_to_start(record, snapshot, has_run)))
         });
@@ -130,8 +130,8 @@ impl Hosting {
     }
 }
 
-/// Decides whether to create or restore a room. `has_run` means that the room already ran under this epoch, so it may
-/// have lost changes even if the record still says that it is waking.
+/// Decides whether to create or restore a room. `has_run` means that the room already ran under this epoch. Its start
+/// then counts as a rollback, even if the record still says that the room is waking from sleep.
 fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, SavedLogins)>, has_run: bool) -> Start {
     let keeps_empty = record.seat_count == 0;
     if record.state != RoomState::Creating {

@@ -120,7 +120,8 @@ impl Hosting {
 
     async fn update_reservation(&self, server: &ServerEpoch, room_types: &[RoomType]) -> AdapterResult<()> {
         let claim = self.claim_of(server, room_types);
-        // If this server still has capacity, the remaining rooms belong to other servers' shares.
+        // Only a full server starts reserving capacity. If capacity is left after claiming, the remaining ownerless
+        // rooms belong to other servers' fair shares.
         if claim.limit > 0 && !self.is_reserving() {
             return Ok(());
         }

@@ -1,4 +1,4 @@
-//! Looks up a room's owner, then claims the room if parked, starts it if owned, or stops it if lost.
+//! Acts on a room's ownership: claims parked rooms, starts rooms that this server owns, and stops rooms that it lost.
 
 use std::sync::Arc;
 
@@ -77,7 +77,7 @@ impl Hosting {
         Ok(Some(Owner::Elsewhere(RoomRegistration { server_id, server_address, ..record })))
     }
 
-    /// Claims a room without an owner and starts it from its snapshot.
+    /// Claims a room for this server and starts it from its snapshot.
     pub(crate) async fn claim(
         self: &Arc<Self>,
         server: &ServerEpoch,

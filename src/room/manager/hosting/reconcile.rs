@@ -1,7 +1,7 @@
 //! Makes the rooms that run here match the registry.
 //!
-//! Events report changes at once; a regular comparison finds what they missed. Both lead to
-//! the same few steps, and each step may be repeated safely.
+//! Events report changes at once, and a periodic reconciliation finds any missed changes. Both trigger the same
+//! idempotent steps.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_owned_rooms_not_running_and_running_rooms_not_listed() {
+    fn comparison_finds_rooms_to_start_and_rooms_to_recheck() {
         let running = [("both", 3), ("newer", 9), ("older", 1), ("unlisted", 4)];
         let running = running.map(|(name, epoch)| RoomRegistration::sample(name, epoch).room_epoch());
         let listed = vec![
