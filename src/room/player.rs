@@ -26,7 +26,8 @@ use crate::{
 /// Size limit of the messages buffered for a player after a migration or restart, in bytes. On overflow the whole
 /// buffer is dropped.
 const WAITING_BYTES_MAX: usize = 64 * 1024;
-/// Overhead counted for each buffered message, so that a full buffer fits into a send queue of the default length.
+/// Bytes added to the size of each buffered message. This limits the number of messages, so that they all fit into a
+/// default send queue when the player reconnects.
 const MESSAGE_BYTES: usize = 128;
 
 /// A player as its room sees it. Cheap to clone; all clones are the same player.
@@ -210,7 +211,7 @@ impl Player {
     /// Returns the connection to send `message` to, if any. Buffers the message if the player's reconnect is pending.
     pub(crate) fn connection_for(&self, message: &Outgoing) -> Option<Connection> {
         let mut state = self.inner.state.lock();
-        // The buffer also remains active if the player reconnected on a connection that was already closed.
+        // Buffer even if a connection is set: the player may have reconnected on a connection that was already closed.
         if let Some(waiting) = &mut state.waiting {
             waiting.bytes += message.bytes() + MESSAGE_BYTES;
             waiting.messages.push((message.clone(), self.inner.outbox.join_attempt()));
@@ -320,7 +321,8 @@ impl Player {
         self.inner.left.cancel();
     }
 
-    /// Returns a future that resolves when `connection` is closed or the player has left the room.
+    /// Returns a future that resolves once `connection` is closed and its incoming messages are delivered. The future
+    /// also resolves when the player leaves the room.
     pub(crate) fn closing(&self, connection: Connection) -> impl Future<Output = ()> + Send + 'static {
         let left = self.inner.left.clone();
         async move {

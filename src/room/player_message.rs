@@ -18,8 +18,8 @@ pub(crate) struct PlayerMessage {
     /// limit.
     #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only players of gateways have a limit"))]
     pub(crate) memory: Option<OwnedSemaphorePermit>,
-    /// Collects the message for the gateway to resend if it is not handled. If `None`, a migrating room forwards the
-    /// message itself.
+    /// Receives this message if the room does not handle it, so that the gateway can resend it. If `None`, a migrating
+    /// room forwards the message itself.
     tracker: Option<Arc<Unhandled>>,
     /// Arrival time, if this message is sampled for the latency metric.
     came: Option<Instant>,

@@ -22,7 +22,7 @@ const JUMP_MS: u64 = 1_000;
 pub(crate) struct SavedTimers {
     /// The pending timers, sorted by deadline.
     timers: Vec<Timer>,
-    /// The machine's boot time by the wall clock. A change in this value reveals a clock adjustment.
+    /// The wall-clock time at which the machine booted. If this value changes, the wall clock was adjusted.
     #[serde(skip)]
     booted_ms: Option<u64>,
     #[serde(skip)]

@@ -20,7 +20,7 @@ use crate::{
     util::{log_limit::log_limited, task::spawn},
 };
 
-/// Maximum attempts to wake a room for one message. If the sender is delayed, the room may fall asleep again.
+/// Maximum attempts to wake a room for one message. The room may fall asleep again before the message is sent.
 const WAKE_ATTEMPTS_MAX: usize = 3;
 /// Timeout and retry interval for resending a message to a room that has no owner.
 const OWNER_WAIT_MAX: Duration = Duration::from_secs(10);

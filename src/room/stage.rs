@@ -53,7 +53,8 @@ impl Stage {
         Ok(Self { context, core, effects, seats: 0 })
     }
 
-    /// Sets the room's metadata as the registry would, including the label that marks a queue's match.
+    /// Sets the room's metadata as the registry would. The metadata may mark the room as created by a matchmaking
+    /// queue.
     pub(crate) fn set_metadata(&self, metadata: Metadata) {
         self.core.set_metadata(metadata);
     }

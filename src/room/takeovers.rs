@@ -1,14 +1,15 @@
 //! Detects two clients that take one seat from each other in turn.
 //!
-//! The connection that loses its seat is closed. Some clients reconnect after every close and resume their session, so
-//! two of them with one token would never stop. A connection that stays open gives its client no reason to come back.
+//! Normally the connection that loses its seat is closed. Some clients reconnect after every close, so two of them with
+//! the same session token would displace each other forever. To break the loop, the losing connection is left open
+//! after repeated takeovers.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Only this many consecutive takeovers close the replaced connection. The number is even, so that the newer client
-/// ends up with the seat.
+/// After this many consecutive takeovers of a seat, replaced connections are left open. The number is even, so that the
+/// newer of two competing clients ends up with the seat.
 const CLOSING_MAX: u32 = 2;
 /// The takeover count resets after this long without a takeover.
 const QUIET_PERIOD: Duration = Duration::from_mins(1);

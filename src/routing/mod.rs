@@ -106,9 +106,9 @@ pub trait Router: Send + Sync + fmt::Debug + 'static {
         Plan::Anywhere(self.candidates(request, servers, local, draw))
     }
 
-    /// Whether the plan for this request is always [`Plan::Anywhere`] with `local` first; `false` by default. If so,
-    /// the request is first planned with `local` alone on Redis, which avoids reading the other servers. Of the
-    /// counters in `local`, only `room_count` is set.
+    /// Whether the plan for this request is always [`Plan::Anywhere`] with `local` first; `false` by default. On Redis,
+    /// `true` lets the server try itself first, without reading the server list. Of the counters in `local`, only
+    /// `room_count` is set.
     fn chooses_local(&self, _request: &RoutingRequest, _local: &ServerRegistration) -> bool {
         false
     }

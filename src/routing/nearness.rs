@@ -4,13 +4,13 @@ use std::cmp::Ordering;
 
 use crate::model::{Place, RoutingRequest, ServerRegistration};
 
-/// Maximum spread of distances within a tier, in kilometres.
+/// Servers count as equally near if their distances differ by at most this many kilometres.
 pub(super) const NEARBY_KM: f64 = 100.0;
 /// Pseudo-distance for servers in the player's own region. It is negative, so that they rank first.
 const OWN_REGION_KM: f64 = -1_000.0;
-/// Allowed spread of round-trip times within a tier, in milliseconds. Normal jitter is this large.
+/// Servers count as equally near if their round-trip times differ by at most this many milliseconds (normal jitter).
 const ALIKE_MS: f64 = 5.0;
-/// Allowed spread of round-trip times within a tier, as a fraction of the shortest. `ALIKE_MS` is the minimum spread.
+/// Servers count as equally near if their round-trip times exceed the shortest by at most this fraction.
 const ALIKE_SHARE: f64 = 0.2;
 
 /// Groups servers by distance from the player, or from the local server if the player's location is unknown.

@@ -131,9 +131,9 @@ impl ServerBuilder {
     }
 
     /// Lets two other servers monitor this process, so that its rooms fail over as soon as it exits, without waiting
-    /// for the lease to expire. This weakens a guarantee: a firewall that resets connections can make a live process
-    /// look dead. Requires the Raft or Redis backend and the [`relay`](Self::relay), whose address is also used for
-    /// TCP. Default off.
+    /// for the lease to expire. The risk is that a firewall that resets connections can make a live process look dead.
+    /// Requires the [`relay`](Self::relay), and either Raft or Redis. The monitoring servers connect to the relay's
+    /// address over TCP. Default off.
     #[must_use]
     pub fn fast_failover(mut self, enabled: bool) -> Self {
         self.fast_failover = enabled;
@@ -160,8 +160,7 @@ impl ServerBuilder {
     ///
     /// # Errors
     /// [`ServerError::Gateway`] if the address or the certificate cannot be used,
-    /// [`ServerError::Relay`] if the address for relayed players or its certificate cannot be used,
-    /// [`ServerError::InvalidId`] if the server id is not valid.
+    /// [`ServerError::Relay`] if the address for relayed players or its certificate cannot be used.
     pub async fn build(self) -> Result<Server, ServerError> {
         let listen = SocketAddr::new(self.address, self.port);
         let policy = self.duplicate_join_policy;

@@ -5,8 +5,8 @@
 //! [manager](crate::room::DistributedRoomManager) handles rooms, the [gateway](crate::gateway) connections.
 //!
 //! For thousands of players, use a multi-threaded allocator, as the binary does with
-//! [mimalloc](https://docs.rs/mimalloc). With the system allocator on Linux, a burst of joins took 28 s instead of 20
-//! s.
+//! [mimalloc](https://docs.rs/mimalloc). On Linux, a burst of joins took 20 s with mimalloc and 28 s with the system
+//! allocator.
 
 mod builder;
 mod error;

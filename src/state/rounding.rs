@@ -20,7 +20,8 @@ pub(super) const HUNDREDTHS: Rounding =
     Rounding { name: "$roomraft::hundredths", per_one: 100.0, kind: tape::HUNDREDTHS };
 
 thread_local! {
-    /// The numbers rounded so far, keyed by their `f64` bits. `Some` only while a view is being built.
+    /// The numbers rounded so far, keyed by their `f64` bits. `Some` only while a view is built or a `rounded` message
+    /// is serialized.
     static ROUNDED: RefCell<Option<BTreeMap<u64, Number>>> = const { RefCell::new(None) };
 }
 
@@ -91,7 +92,8 @@ impl Rounding {
     }
 }
 
-/// A guard that turns rounding off on drop, even after a panic. The same thread also saves rooms, which must be exact.
+/// A guard that turns rounding off on drop, even after a panic. Otherwise snapshots that this thread serializes later
+/// would be rounded too.
 struct InView;
 
 impl InView {

@@ -1,5 +1,5 @@
-//! A smaller replacement for `collect` into B-tree maps and sets. The standard version generates sorting code for every
-//! use.
+//! A replacement for `collect` that reduces code size. Collecting into a B-tree map or set generates sorting code at
+//! every call site.
 
 pub(crate) trait Gather: Iterator + Sized {
     /// Like `collect`, but implemented with `Extend`.

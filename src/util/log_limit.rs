@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn next_line_reports_the_suppressed_count() {
+    fn next_log_line_reports_how_many_lines_were_suppressed() {
         let (limit, start) = (LineLimit::every(PAUSE), Instant::now());
         assert_eq!(limit.admit(start), Some(0));
         assert_eq!((0..40_000).filter_map(|_| limit.admit(start + PAUSE / 2)).count(), 0);

@@ -1,5 +1,5 @@
-//! Wrappers that reduce the code size of spawning and joining futures. The wrapped functions instantiate about 100
-//! functions per future type. Boxed futures with the same output type share one instantiation.
+//! Wrappers that reduce the code size of spawning and joining futures. Functions such as `tokio::spawn` generate about
+//! 100 functions per future type. Boxing lets all futures with the same output type share that code.
 
 use std::any::Any;
 

@@ -40,7 +40,8 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
 #[cfg_attr(not(feature = "raft"), allow(dead_code, reason = "only a Raft node waits for the end of its thread"))]
 #[derive(Debug)]
 pub(crate) enum OwnThread {
-    /// A real thread, which closes this channel when it exits. Unlike a join, awaiting the channel does not block.
+    /// A real thread, which closes this channel when it exits. Unlike `JoinHandle::join`, awaiting the channel does not
+    /// block.
     Thread(oneshot::Receiver<()>),
     /// A task that stands in for the thread in a simulation.
     Task(tokio::task::JoinHandle<()>),

@@ -59,8 +59,9 @@ impl DistributedRoomManager {
 
     /// Stops and unregisters this server; the backend stays connected.
     ///
-    /// If `graceful`, it [drains](Self::drain) first. Otherwise every room is disposed of, together with its snapshot,
-    /// provided that this server's lease is valid. Safe to call if the manager is stopped or has not started.
+    /// If `graceful`, it [drains](Self::drain) first. Otherwise single and named rooms are parked, and all other rooms
+    /// are disposed of with their snapshots, provided that this server's lease is valid. Safe to call if the manager is
+    /// stopped or has not started.
     ///
     /// # Errors
     /// The backend's error if the server could not be unregistered; its lease then ends by itself.
@@ -84,7 +85,8 @@ impl DistributedRoomManager {
         local.services.releases.flush().await;
         local.cancel.cancel();
         let outcome = match server {
-            // If any room could not be released, stay registered until the lease expires, so that its snapshot is kept.
+            // Unregistering deletes the snapshots of any rooms still owned, so in that case let the lease expire
+            // instead.
             Some(server) if graceful => {
                 local.unless_lease_lost(self.parts.hosting.unregister_if_roomless(&server)).await
             }
@@ -115,8 +117,8 @@ async fn summarise_rooms(local: Arc<LocalServer>) {
 }
 
 impl Hosting {
-    /// Aborts the tasks of rooms that still run, without their last hooks. This is normal when a whole cluster stops:
-    /// its last nodes have no majority.
+    /// Aborts the tasks of the remaining rooms, without running their final hooks. This is normal when a whole cluster
+    /// stops, because the last nodes have no quorum and cannot park their rooms.
     fn abort_rooms(&self) {
         for room in self.table.rooms() {
             log_limited!(warn, room = %room.id(), "a room could not be moved or parked: changes since its last snapshot are lost");
@@ -143,10 +145,10 @@ impl Hosting {
         Ok(())
     }
 
-    /// Disposes of all rooms, except that single rooms are parked.
+    /// Parks the single and named rooms, and disposes of all other rooms.
     async fn dispose_rooms(&self) {
         let deadline = Instant::now() + self.local.options.migration_timeout;
-        // A join that began before the phase changed may still start a room.
+        // Repeat until the table is empty: a join that began before the shutdown may still start a room.
         while self.table.len() > 0 {
             let rooms = self.table.rooms();
             for room in &rooms {

@@ -158,7 +158,7 @@ impl LocalServer {
                 break;
             }
             match ask().await {
-                // The retry was not sent, so the outcome is still unknown.
+                // The retry was not sent, so the outcome of the earlier attempt is still unknown.
                 Err(AdapterError::Unavailable(_)) => break,
                 known => answer = known,
             }

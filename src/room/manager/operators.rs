@@ -20,7 +20,7 @@ use crate::{
     util::task::spawn,
 };
 
-/// Event kind of the request to kick a player on whichever server it is.
+/// Kind of the event that asks all servers to kick a player.
 pub(super) const KICK: &str = "roomraft:kick";
 /// How long to wait for an operator's command to take effect.
 const ORDER_MAX: Duration = Duration::from_secs(5);

@@ -16,7 +16,8 @@ use crate::{
 pub(super) const LEAVE: &str = "roomraft:leave";
 /// Event kind of the reply that confirms that a player's seat was freed.
 const LEFT: &str = "roomraft:left";
-/// Timeout for the `LEFT` event. No event is sent if the player has no seat.
+/// How long to wait for another server to confirm that it freed a player's seat. No server replies if the player has no
+/// seat.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl DistributedRoomManager {
@@ -44,7 +45,7 @@ pub(super) fn carry_out(local: &Arc<LocalServer>, request: &EventPayload) {
     let Some(room) = local.services.sessions.room(&player_id) else { return };
     let (local, request) = (Arc::clone(local), request.clone());
     spawn(async move {
-        // Use a placeholder connection for the caller, so that the seated connection gets `$left`.
+        // Pretend that a new connection displaces the player, so that the player's real connection is sent `$left`.
         let (caller, _) = Connection::new(1);
         room.remove_player_and_wait(&player_id, Leaver::Newcomer(caller.id()), "left").await;
         local.services.releases.flush().await;

@@ -14,7 +14,7 @@ use crate::{
     util::{log_limit::log_limited, task::spawn},
 };
 
-/// Maximum number of concurrent room lookups. At the limit, all event handling waits.
+/// Maximum number of rooms that incoming messages may start concurrently. At the limit, all event handling waits.
 const STARTS_MAX: usize = 256;
 
 pub(super) struct RoomMessages {
@@ -61,8 +61,8 @@ impl RoomMessages {
         let local = &self.hosting.local;
         let Some(record) = local.adapter.room(room_id, Consistency::Linearizable).await? else { return Ok(()) };
         match local.registration() {
-            // The room fell asleep while the message was in flight. Wake the room here, because it could fall asleep
-            // again before each resend arrives.
+            // The room fell asleep while the message was in flight. Wake the room on this server: on another server it
+            // could fall asleep again before the resent message arrives.
             Some(server) if record.is_asleep() && self.hosting.table.returns_messages(room_id) => {
                 self.hosting.claim(&server, record.room_epoch()).await.map(drop)
             }

@@ -85,8 +85,8 @@ impl Seats {
         answer.inspect_err(|error| self.local.check_registration_after(error))
     }
 
-    /// Frees a seat that may have been granted although the player got an error. Repeats `ask` until its outcome is
-    /// known.
+    /// Frees a seat that a timed-out request may have taken. Repeats the request (`ask`) in the background until the
+    /// registry answers.
     fn free_unconfirmed_seat<F>(&self, ask: impl Fn(Arc<dyn DistributedAdapter>) -> F + Send + 'static)
     where
         F: Future<Output = AdapterResult<SeatGrant>> + Send,
@@ -168,8 +168,8 @@ impl Seats {
         (grants, failure)
     }
 
-    /// Frees seats in a room on any server. Only for seats whose ids were not handed out yet. On failure the seats
-    /// expire.
+    /// Frees seats in a room on any server. The seat ids must not have been sent to players. If freeing fails, the
+    /// seats expire on their own.
     pub(crate) async fn free_unused_seats(&self, grants: &[SeatGrant]) {
         let Some(owner) = grants.first().and_then(|grant| grant.room.server_id.as_ref()) else { return };
         let Ok(Some(owner)) = self.local.adapter.server(owner).await else { return };

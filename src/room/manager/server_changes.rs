@@ -13,8 +13,8 @@ use crate::{
     model::DistributedEvent,
 };
 
-/// Minimum interval between reads of the server list, multiplied by the number of servers. Keeps the total read rate
-/// independent of the cluster's size.
+/// Each server in the cluster adds this much to the minimum interval between reads of the server list. This keeps the
+/// total read rate independent of the cluster's size.
 const PAUSE_PER_SERVER: Duration = Duration::from_millis(5);
 /// Retry delay after a failed read.
 const RETRY: Duration = Duration::from_millis(500);

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn source_server_reclaims_room_that_is_still_its_own_returned_or_parked() {
+    fn source_server_reclaims_an_unclaimed_returned_or_parked_room() {
         let over = record(Some("source"), 3, None);
         let anew = record(Some("source"), 8, None);
         let back = record(Some("target"), 5, Some(MigrationStage::Returned));

@@ -54,7 +54,7 @@ pub struct RoomMoved {
     pub frozen: Duration,
 }
 
-/// Why a migration failed. The room continues on this server unless the error is [`Lost`](Self::Lost).
+/// Why a migration failed. A room that was still running here continues unless the error is [`Lost`](Self::Lost).
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum MigrationError {

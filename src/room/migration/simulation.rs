@@ -185,7 +185,7 @@ impl World {
         let claim = OrphanClaim { claimant, room_types: vec![room_type()], limit: 9 };
         let Reply::Rooms(records) = self.apply(Operation::ClaimOrphans(claim)) else { return };
         for record in records {
-            // Do not restore over a frozen room, which detects the regained ownership itself.
+            // If the host still has the room frozen, do not restore it: `check_record` will notice the new ownership.
             if self.hosts[host].copy == Copy::None {
                 self.arriving(host, Box::new(record));
             }

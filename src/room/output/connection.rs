@@ -69,8 +69,8 @@ struct Inner {
     /// lock.
     is_closed: AtomicBool,
     closed: CancellationToken,
-    /// Cancelled once the gateway has delivered all messages that it buffered from the player. Set by
-    /// `defer_disconnect`.
+    /// Cancelled once the gateway has passed all of the player's buffered messages to the room. Unset until
+    /// `defer_disconnect` is called.
     drained: OnceLock<CancellationToken>,
     /// Whether the client supports the compact encoding of a room's state.
     reads_compact: AtomicBool,
@@ -99,8 +99,8 @@ pub(crate) trait SharedQueue: fmt::Debug + Send + Sync {
 pub(crate) trait DirectSocket: fmt::Debug + Send + Sync {
     /// Buffers a message for the next [`flush`](Self::flush).
     fn buffer(&self, message: &Outgoing) -> Buffered;
-    /// Writes as much as possible without blocking. After a partial write, returns the size of the whole batch; the
-    /// connection's task must flush the rest.
+    /// Writes as much as possible without blocking. If data remains, returns the batch's full size in bytes, and the
+    /// connection's task must write the rest.
     fn flush(&self) -> Option<usize>;
 }
 
@@ -418,7 +418,7 @@ impl SendQueue {
         }
     }
 
-    /// Like `recv`, but also returns the `Queued::Rest` items of direct writes.
+    /// Receives the next item, which is either a message or the marker for a partly written batch.
     pub(crate) async fn next(&mut self) -> Option<Queued> {
         self.count_written();
         let next = self.messages.recv().await;

@@ -40,8 +40,8 @@ struct Queue {
     event_bytes: usize,
     /// The number of messages in `events` that were queued before the last hook ran.
     earlier: usize,
-    /// Messages that are still sent if a save fails, one list per batch in `unsaved`. They come from earlier hooks, and
-    /// were only waiting for a patch when the save was requested.
+    /// For each batch in `unsaved`, the messages that were already waiting for a state patch when the save was
+    /// requested. They do not depend on that save, so they are sent even if it fails.
     before_save: VecDeque<Messages>,
     /// Buffered patches and messages, in the order in which they will be sent.
     held: Messages,
@@ -155,8 +155,9 @@ impl Outbox {
         queue.flush();
     }
 
-    /// Like [`uncork`](Self::uncork), but delays sending until a later uncork, or the next send outside a hook. Returns
-    /// whether any messages remain buffered. If a save is pending, the messages move to that save's batch instead.
+    /// Like [`uncork`](Self::uncork), but sends nothing yet. The messages go out with the next `uncork` or the next
+    /// send outside a hook. If a save is pending, they join that save's batch instead. Returns whether any messages
+    /// still need a flush.
     pub(crate) fn uncork_later(&self) -> bool {
         let mut queue = self.queue.lock();
         queue.corked = false;
@@ -167,7 +168,7 @@ impl Outbox {
         !queue.held.is_empty()
     }
 
-    /// Starts a new batch, which holds the buffered and all later messages until the batch's save is stored.
+    /// Starts a new batch for a requested save. Messages buffered now or sent later are held until that save is stored.
     pub(crate) fn wait_for_save(&self) {
         let mut queue = self.queue.lock();
         let earlier = queue.events.iter().take(queue.earlier).cloned().collect();
@@ -215,7 +216,8 @@ impl Outbox {
         queue.unsaved_bytes = queue.unsaved.iter().map(bytes).sum();
     }
 
-    /// Drops the buffered messages, except those held for a save and those from earlier hooks that wait for a patch.
+    /// Drops the buffered messages. Messages held for a save are kept, as are earlier hooks' messages that wait for a
+    /// state patch.
     pub(crate) fn drop_held(&self) {
         let Queue { held, events, event_bytes, earlier, .. } = &mut *self.queue.lock();
         held.clear();

@@ -96,7 +96,8 @@ impl Writer {
     async fn run(self) {
         // Yield twice: after one yield, this task would run before the tasks whose sockets just became readable.
         let mut yields = 2;
-        // Stop yielding if this task moved to another thread: a thread flushes only its own batch before slow work.
+        // Flush at once if this task has moved to another thread. That thread would not flush this batch before running
+        // a slow hook.
         while yields > 0 && BATCH.with(|batch| Arc::ptr_eq(batch, &self.0)) {
             let before = self.0.len();
             yield_now().await;

@@ -39,7 +39,8 @@ pub(in crate::room) const ANSWER: &str = "roomraft:answer";
 
 /// Backoff between the attempts of a request.
 const REPEAT: Backoff = Backoff { first: Duration::from_millis(250), max: Duration::from_secs(1) };
-/// The number of unanswered requests that raises the backoff factor by one, so that retries do not worsen an overload.
+/// The retry delay is multiplied by `unanswered / UNANSWERED_STEP`, rounded up, so that retries do not worsen an
+/// overload.
 const UNANSWERED_STEP: usize = 128;
 const SLOWDOWN_MAX: u32 = 8;
 /// Size limit of an answer. It fits into an event on every backend, even if each byte is escaped.
@@ -148,7 +149,7 @@ impl Dispatcher {
                     () = &mut repeating => return None,
                 };
                 match answer.outcome {
-                    // Another attempt may still have been handled, so keep waiting for a later answer.
+                    // This attempt was not handled, but another attempt may have been. Keep waiting.
                     Err(RequestError::NotHandled(refusal)) if progress.lock().attempts > 1 => cause = refusal,
                     _ => return Some(answer),
                 }
@@ -241,7 +242,6 @@ impl Dispatcher {
     }
 }
 
-/// The state of a request's attempts.
 struct Progress {
     /// The number of attempts that may have reached the room.
     attempts: u32,

@@ -21,7 +21,7 @@ const ANSWERS_BYTES_MAX: usize = 128 * 1024;
 const PLAYER_BYTES_MIN: usize = 320;
 /// Additional space for request ids, shared by all players.
 const SHARED_BYTES_MAX: usize = 64 * 1024;
-/// Size limit of the request ids of one player, room or program.
+/// Size limit of the stored request ids of one sender, in bytes. All clients of a player count as one sender.
 const SENDER_BYTES_MAX: usize = 16 * 1024;
 /// How long the request ids of a player's previous client are kept after that client's last request, if space allows.
 const CLIENT_KEEP: Duration = Duration::from_mins(10);
@@ -33,7 +33,7 @@ pub(super) const KEEP_MARGIN: Duration = Duration::from_secs(30);
 /// Maximum number of tracked request senders other than players.
 pub(super) const REMOTE_SENDERS_MAX: usize = 4_096;
 
-/// A request's sender: player id and client name. The player id is `None` for a room or program.
+/// A request's sender: player id and client name. The player id is `None` if the sender is a room or application code.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Sender(pub(super) Option<PlayerId>, pub(super) String);
 
@@ -54,7 +54,7 @@ pub(super) struct Arrival {
     pub(super) previous: Option<u64>,
     /// Whether the sender may retry ids that it has acknowledged, as a room does after a rollback.
     pub(super) may_roll_back: bool,
-    /// How long the sender may retry the request. A player's ids are kept until the player leaves.
+    /// How long the sender may retry the request. Zero for players, whose request ids do not expire on a timer.
     pub(super) keep: Duration,
     pub(super) address: Option<ReturnAddress>,
 }
@@ -110,8 +110,8 @@ impl HandledRequests {
         self.change(sender, |history| admit_to(history, arrival, has_place)).unwrap_or(Admission::Postpone)
     }
 
-    /// Records the answer to an open request. Returns `None` if the request is not open. The inner value is the return
-    /// address if the sender is a room or program.
+    /// Records the answer to an open request. Returns `None` if the request is not open. The inner value is the
+    /// sender's return address, or `None` for a player.
     #[expect(clippy::option_option, reason = "a request can be open without an address")]
     pub(super) fn answer(&mut self, key: &RequestKey, outcome: &Outcome) -> Option<Option<ReturnAddress>> {
         let address = self.change(&key.sender, |history| {
@@ -284,7 +284,7 @@ fn admit_to(history: &mut History, arrival: &Arrival, has_place: bool) -> Admiss
         return Admission::Forgotten;
     }
     let grows = history.open_count() > 0 || !history.used().adjoins(id);
-    // Only acknowledgements free a sender's quota. Postponing a sender that sends none would block it forever.
+    // A sender frees its quota only by acknowledging answers. If it never does, a postponed request would wait forever.
     let never_acknowledges = arrival.previous.is_none() && (arrival.oldest == 0 || arrival.may_roll_back);
     if grows && !has_place && !never_acknowledges {
         return Admission::Postpone;

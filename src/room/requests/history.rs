@@ -22,7 +22,7 @@ pub(super) struct History {
     /// The longest retention time of any of the sender's requests.
     pub(super) keep: Duration,
     pub(super) expires: Duration,
-    /// Whether a receipt reported that retries may still be in flight.
+    /// Whether retries from this sender may still be in flight. Set by the sender's receipt, and after a restore.
     pub(super) has_repetitions: bool,
     answers: usize,
     answer_bytes: usize,

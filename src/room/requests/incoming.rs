@@ -140,7 +140,8 @@ impl RoomContext {
         self.requests.get_mut().as_ref().is_some_and(|requests| requests.handled.has_remote_senders())
     }
 
-    /// Drops the cached answers after a requested save has failed, so that a retry cannot get a discarded answer.
+    /// Drops the cached answers after a requested save has failed. Otherwise a retried request could get an answer that
+    /// describes unsaved state.
     pub(in crate::room) fn forget_answers(&mut self) {
         if let Some(requests) = self.requests.get_mut() {
             requests.handled.forget_answers();

@@ -21,8 +21,8 @@ const REQUEST_BYTES_MAX: usize = 64 * 1024;
 /// Per-room limits on the number and total size of unanswered requests.
 const OPEN_MAX: usize = 256;
 const OPEN_BYTES_MAX: usize = 128 * 1024;
-/// The room's request limits are doubled for a player (or the room itself) with fewer open requests than this. One
-/// player therefore cannot block all others.
+/// Allowance of open requests (count and bytes) for each player and for the room itself. Within this allowance the
+/// per-room limits are doubled, so that one player cannot block all others.
 const RESERVED: usize = 4;
 const RESERVED_BYTES: usize = 4 * 1024;
 
@@ -52,8 +52,8 @@ pub(crate) struct Request {
 pub(super) struct Sent {
     /// Requests with their deadlines. Deadlines use the wall clock, the only clock shared with the room's next owner.
     open: Vec<(Request, u64)>,
-    /// The client name under which this room sends requests, and the last request id. Not saved, because after a
-    /// rollback an id could be reused for a different request.
+    /// The client name under which this room sends requests, and the last request id. Not saved: a restored room picks
+    /// a new name, so that its new requests are not mistaken for duplicates.
     #[serde(skip)]
     client: Option<(String, u64)>,
 }

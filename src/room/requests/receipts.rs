@@ -28,7 +28,8 @@ pub(crate) struct Receipt {
 #[derive(Debug, Default)]
 pub(crate) struct Receipts {
     owed: BTreeMap<(RoomId, String), Owed>,
-    /// Whether a retried request went unrecorded because of `TARGETS_MAX`.
+    /// Whether a request with retries possibly in flight was not recorded because `owed` was full. If so, every later
+    /// receipt warns of retries.
     is_incomplete: bool,
 }
 

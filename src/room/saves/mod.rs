@@ -8,7 +8,7 @@
 //! | requested, by `ctx.save()` | the room's output | at once, or after the requested save that is in flight |
 //! | awaited, by `save_now`, a move or a stop | the room | at once |
 //!
-//! Output waits in two batches at most: the first for the requested save that is in flight, the second for the one after it.
+//! At most two batches of output are held: one for the requested save in flight, and one for the next requested save.
 
 pub(super) mod config;
 
@@ -31,7 +31,7 @@ const SMALL_BYTES: usize = 64 * 1024;
 /// The room pauses when its held output exceeds this size or age.
 const HELD_BYTES_MAX: usize = 4 * 1024 * 1024;
 const HELD_MAX: Duration = Duration::from_secs(2);
-/// Maximum number of snapshot ids sent with a standby's copy to identify the snapshots that it may be based on.
+/// A copy sent to the standby lists the snapshots that it may be based on. This is the maximum length of that list.
 const POSSIBLY_STORED_MAX: usize = 4;
 
 /// The state machine that decides when one room is saved.
@@ -45,8 +45,8 @@ pub(super) struct Saves {
     possibly_stored: Vec<SnapshotId>,
     /// The newest snapshot version that a standby's copy may be based on. A failover prefers the copy to that snapshot.
     copied_after: Option<u64>,
-    /// The snapshot writes in flight, at most one per [`Reason`]. Excludes saves that a caller awaits, because the
-    /// caller may cancel them.
+    /// The background snapshot writes in flight, at most one per [`Reason`]. Awaited saves, such as `save_now`, are not
+    /// tracked, because they can be cancelled without reporting a result.
     in_flight: Vec<Reason>,
     /// The start time of each held batch of output.
     held: VecDeque<Instant>,
@@ -100,7 +100,8 @@ pub(super) enum Step {
 /// The next step of a save that the room waits for, such as `save_now`.
 #[derive(Debug)]
 pub(super) enum Awaited {
-    /// Nothing has changed, but Redis may have lost the snapshot in a failover: read the record and call [`Saves::verified`].
+    /// The state is unchanged, but Redis may have lost the snapshot in a failover. Read the room's record and call
+    /// [`Saves::verified`].
     Verify(Box<Unsaved>),
     /// Write the snapshot and call [`Saves::written_now`].
     Write(Box<Unsaved>),
@@ -131,8 +132,8 @@ impl Saves {
         self.copied_after = Some(self.version);
     }
 
-    /// Prepares a rewrite of the stored snapshot: fills `snapshot` with the stored content and the next version.
-    /// Returns `None` if the room was never copied to a standby.
+    /// Fills `snapshot` with the last stored content and a new version. Writing it invalidates the standby's copies
+    /// after a rollback. Returns `None` if the room has no stored snapshot or was never copied.
     pub(super) fn stored_again(&mut self, mut snapshot: RoomSnapshot) -> Option<RoomSnapshot> {
         let (_, content) = self.stored.as_ref().filter(|_| self.copied_after.is_some())?;
         read_copy(content, &mut snapshot).ok()?;
@@ -150,7 +151,7 @@ impl Saves {
         self.stored.as_ref().map(|(version, _)| *version)
     }
 
-    /// Whether the room costs little to save.
+    /// Whether the room's last stored snapshot is small enough for early saves. `true` if none is stored.
     pub(super) fn is_small(&self) -> bool {
         self.stored.as_ref().is_none_or(|(_, content)| content.len() <= SMALL_BYTES)
     }

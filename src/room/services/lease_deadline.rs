@@ -13,9 +13,9 @@ use crate::clock::Clock;
 /// The longest time between two checks of the clock while waiting for the lease to end.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The deadline of a server's lease, on a clock that also counts suspended time. A room checks it before each action.
-/// No timer sets a flag, so a process that resumes after a pause notices the end of its lease before it acts. Only an
-/// action that has already passed the check can run after expiry.
+/// The deadline of a server's lease, on a clock that also counts suspended time. A room compares the deadline with the
+/// clock before each action, so a process that resumes after a pause notices an expired lease at once. Only an action
+/// that has already passed the check can run after expiry.
 #[derive(Debug)]
 pub(crate) struct LeaseDeadline {
     clock: Clock,

@@ -21,11 +21,11 @@ use crate::{
     util::task::until,
 };
 
-/// How long releases are collected before they are written.
+/// How long seat releases are collected before they are written to the registry.
 const GATHER: Duration = Duration::from_millis(50);
 /// Retry delay after a failed write.
 const RETRY: Duration = Duration::from_millis(500);
-/// Maximum number of releases per write. Applying a batch blocks consensus.
+/// Maximum number of seat releases per registry write. Consensus is blocked while a batch is applied.
 const BATCH_MAX: usize = 512;
 
 #[derive(Debug)]
@@ -56,7 +56,7 @@ impl Releases {
         let _ = self.orders.send(Order::Release(SeatRelease { room_id, seat_id, away_ms }));
     }
 
-    /// Prepares a seat for a reconnect: cancels its queued "away" release and waits for any release in flight. Returns
+    /// Cancels the queued release of a seat whose player is reconnecting, and waits for any write in flight. Returns
     /// `false`, without cancelling, if the player has left permanently.
     pub(crate) async fn cancel(&self, seat_id: SeatId) -> bool {
         self.order(|done| Order::Cancel(seat_id, done)).await.unwrap_or(false)
@@ -75,7 +75,7 @@ impl Releases {
     }
 }
 
-/// The releases that are not written yet, oldest first.
+/// The seat releases that are not yet written to the registry, oldest first.
 #[derive(Debug, Default)]
 struct Queue {
     /// The queued releases, by sequence number. A newer release of a seat replaces the older one in place.
@@ -93,7 +93,7 @@ impl Queue {
         self.releases.insert(number, release);
     }
 
-    /// Removes the release of a seat that is marked as away; `false` if the player has left for good.
+    /// Cancels a seat's queued release. Returns `false`, without cancelling, if the player has left permanently.
     fn cancel(&mut self, seat_id: SeatId) -> bool {
         let Some(number) = self.numbers.get(&seat_id) else { return true };
         if self.releases.get(number).is_some_and(|release| release.away_ms == 0) {

@@ -10,7 +10,8 @@ use tokio::time::Instant;
 
 use crate::model::RoomId;
 
-/// Delay before each restart within [`PERIOD`]. Gives a dependency, such as a database, time to recover.
+/// Delays before a room's first, second and third restart within [`PERIOD`]. They give a dependency, such as a
+/// database, time to recover.
 const PAUSES: [Duration; 3] = [Duration::ZERO, Duration::from_secs(2), Duration::from_secs(10)];
 const PERIOD: Duration = Duration::from_mins(10);
 

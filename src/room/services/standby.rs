@@ -20,7 +20,7 @@ use crate::{
 pub(crate) trait Standby: fmt::Debug + Send + Sync {
     /// Whether there is another server to keep copies.
     fn exists(&self) -> bool;
-    /// Returns the time of a room's next copy. Times are aligned across rooms, so that their copies share a write.
+    /// Returns when to send a room's next copy. Times are aligned across rooms, so that their copies are sent together.
     fn next_moment(&self, room_id: &RoomId, period: Duration, earliest: Instant) -> Instant;
     /// Replaces a room's copy. Returns `false` if the new copy equals the previous one.
     fn put(&self, room: &RoomEpoch, copy: NewCopy) -> bool;

@@ -11,8 +11,8 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-/// Maximum interval between the time slots in which periodic snapshots are written. Each snapshot interval also has at
-/// least `MOMENTS_EACH` slots.
+/// Periodic snapshots are written in time slots that are at most this far apart. With a short snapshot interval the
+/// slots are closer, so that each interval has `MOMENTS_EACH` slots.
 const MOMENTS_MAX: Duration = Duration::from_millis(200);
 const MOMENTS_EACH: u32 = 10;
 /// Size limit of the periodic snapshots in flight, in KiB. Saves requested by the game are not throttled.

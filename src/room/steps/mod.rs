@@ -26,8 +26,8 @@ pub struct Step {
 }
 
 impl Step {
-    /// The fractional tick at which the client displayed the other players when it made this input. Equals the current
-    /// tick if the client does not interpolate, and is never later. A client can claim any earlier tick; a
+    /// The (fractional) tick that the client was showing for other players when it made this input. Never later than
+    /// the current tick, and equal to it if the client does not interpolate. A client can report any earlier tick; a
     /// [`History`](crate::game::History) limits how far back.
     pub fn seen(&self) -> f64 {
         self.seen

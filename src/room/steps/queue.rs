@@ -9,7 +9,7 @@ use crate::protocol::json_bytes;
 
 /// Number of inputs that may stay queued after a tick, as a jitter buffer. Clients slow down while inputs are queued.
 pub(super) const SLACK: usize = 2;
-/// Limits catching up after a gap in a player's input to `1 / CREDIT_DIVISOR` seconds' worth of extra inputs.
+/// After a gap in a player's input, the player may catch up by at most `1 / CREDIT_DIVISOR` seconds of input.
 pub(super) const CREDIT_DIVISOR: u32 = 4;
 /// How many seconds of input a client keeps, and may resend in one burst after a restore.
 pub(super) const BURST_SECONDS: u32 = 2;
@@ -37,7 +37,7 @@ pub(super) struct Queue {
     last: Sent,
     /// Number of extra inputs that may be applied, beyond one per tick.
     credit: u32,
-    /// Remaining burst allowance after a restore. Each input received converts one unit into `credit`.
+    /// How many more inputs may bypass the rate limit after a restore. Each of them adds one to `credit` on arrival.
     #[serde(skip)]
     burst: u32,
     #[serde(skip)]
@@ -62,7 +62,7 @@ impl Queue {
     }
 
     /// Queues a step, given as `[number]` or `[number, input, seen?, repeated?]`. Ignores the step if it is out of
-    /// sequence, or if one second's worth of input is already queued. The client resends unacknowledged steps.
+    /// sequence or the queue is full; the client then resends it. The queue holds `rate + credit` inputs.
     pub(super) fn receive(&mut self, mut data: Value, rate: u32, now_ms: u64) -> Result<(), String> {
         let number = data[0].as_u64().ok_or("a step is [number, input, seen, repeated]")?;
         if number != self.received() + 1 || self.waiting.len() >= (rate + self.credit) as usize {

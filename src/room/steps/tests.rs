@@ -101,7 +101,7 @@ proptest! {
 
     #[test]
     fn input_rate_is_bounded_by_credit_and_burst(events in events()) {
-        // `lead` is the maximum of (inputs applied - ticks elapsed) over all intervals that end now.
+        // `lead` is how far the applied inputs are ahead of the elapsed ticks, measured from the worst starting point.
         let (mut lead, mut applied, mut allowed) = (0, 0, CREDIT);
         play(&events, |event, room, periods| {
             let now_applied = room.inputs.len() as u64;
@@ -150,7 +150,7 @@ fn skipped_ticks_do_not_slow_a_player_down() {
 }
 
 #[test]
-fn input_burst_allowed_after_restore_cannot_be_saved_for_later() {
+fn burst_allowance_applies_only_to_the_first_inputs_after_a_restore() {
     let mut room = Log::default();
     room.send_next(1);
     room.tick(1);

@@ -23,7 +23,8 @@ pub(crate) fn encoded_values(text: &str) -> Vec<Vec<u8>> {
     runs.flat_map(|run| [base64(run), hex(run)]).flatten().collect()
 }
 
-/// Decodes all base64 and hex digits at every alignment, so that fragments of a damaged key appear in some result.
+/// Decodes the base64 and hex digits in `text` from every possible alignment. Even if a key has lost characters, its
+/// intact parts appear in one of the results.
 pub(crate) fn encoded_fragments(text: &str) -> Vec<Vec<u8>> {
     let aligned = |digits: String, group: usize| {
         (0..group).filter_map(move |skip| digits.get(skip..).map(|rest| rest[..rest.len() / group * group].to_owned()))

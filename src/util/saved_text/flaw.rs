@@ -1,5 +1,5 @@
-//! Detects stray text in a value, such as quotes or a comment. Each result is a message fragment that follows the
-//! setting's name and never includes the value.
+//! Detects stray text in a value, such as quotes or a comment. Each check returns a description to print after the
+//! setting's name. The description never includes the value.
 
 const COMMENT: &str = "is a comment, which counts as the value and can be guessed";
 const TRAILING_COMMENT: &str = "ends with a comment, which counts as part of the value";

@@ -1,7 +1,7 @@
-//! Frees seats that are still taken although their players have left. This happens when Redis loses writes in a
-//! failover or a restart from an older dump.
+//! Frees stale seats: seats that the registry lists as taken although their players have left. They appear when Redis
+//! loses writes in a failover, or restarts from an older dump.
 //!
-//! Such a seat has no deadline. It would stay taken, and keep its room from ending.
+//! A stale seat never expires, so it would keep its room from ending.
 
 use std::collections::BTreeSet;
 
@@ -46,7 +46,8 @@ impl StaleSeats {
     }
 }
 
-/// Returns the running room if it has fewer players than its record, and no joins are pending.
+/// Returns the running room if it has fewer players than the registry lists. Skips a room that is starting, is
+/// migrating, or has pending joins.
 fn room_with_fewer_players(table: &RoomTable, record: &RoomRegistration) -> Option<RoomHandle> {
     let room = table.room(&record.room_id)?;
     let has_fewer = room.core().player_count() < record.player_count as usize;

@@ -34,9 +34,9 @@ struct Inner {
     /// cluster.
     over: HashMap<RoomEpoch, bool>,
     over_in_order: VecDeque<RoomEpoch>,
-    /// Recently ended rooms whose late messages must be resent.
+    /// Rooms that recently fell asleep or could not be restored here. Messages that still arrive for them are resent.
     returning: VecDeque<RoomId>,
-    /// Recently stopped ownerships that may restart here.
+    /// Recently stopped rooms that may restart here under the same epoch, for example after a panic.
     interrupted: VecDeque<RoomEpoch>,
 }
 
@@ -56,15 +56,16 @@ pub(crate) enum Admission<T> {
     New(RoomHandle, T),
     /// The room has already ended on this server under this epoch.
     Over,
-    /// `prepare` returned `None`.
+    /// The room was not added, because the caller's `prepare` callback returned `None`.
     Refused,
 }
 
 impl RoomTable {
-    /// Returns the running room of this ownership, or adds the room that `prepare` returns. The argument of `prepare`
-    /// is whether the ownership has run here before. The task must not be spawned under the table's lock: a runtime
-    /// that is shutting down drops the task at once, and a dropped task removes its room from the table, which takes
-    /// the lock.
+    /// Returns the room if it is already running, or adds the room that `prepare` builds. `prepare` receives `true` if
+    /// the room has run here before under this epoch.
+    ///
+    /// `prepare` runs under the table's lock and must not spawn the room's task. During shutdown the runtime drops a
+    /// new task at once, and the task's cleanup would deadlock on that lock.
     pub(crate) fn admit<T>(
         &self,
         room: &RoomEpoch,
@@ -130,7 +131,7 @@ impl RoomTable {
         self.inner.lock().over.get(room).is_some_and(|is_kept| *is_kept)
     }
 
-    /// Whether [`RoomCore::returns_messages`] is true for a room that is ending or recently ended here.
+    /// Whether messages for this room must be resent, because it recently fell asleep or could not be restored here.
     pub(crate) fn returns_messages(&self, room_id: &RoomId) -> bool {
         let inner = self.inner.lock();
         inner.rooms.get(room_id).is_some_and(|entry| entry.handle.core().returns_messages())

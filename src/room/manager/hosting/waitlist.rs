@@ -21,7 +21,7 @@ use crate::{
 
 /// Total timeout for a queued join.
 const WAIT_MAX: Duration = Duration::from_secs(5);
-/// How long a queued join waits while the players who occupy the seats fail to arrive.
+/// A queued join fails after this long if no player arrives to use the room's reserved seats.
 const IDLE_MAX: Duration = Duration::from_secs(1);
 /// Time between two reads of the room's record. Only the first join in the queue reads it.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -204,7 +204,7 @@ impl Joins {
 }
 
 /// Returns the session token of a player who is already in this full or locked room. The token is unknown if the player
-/// has not reconnected since a restore. In that case, removes the player to free the seat, unless the room is locked.
+/// has not reconnected since a restore. Such a player is removed to free the seat, unless the room is locked.
 async fn resumable_session(room: &RoomHandle, player_id: &PlayerId) -> Option<String> {
     // A room that is being restored does not know its players yet.
     tokio::time::timeout(END_LIMIT, room.begun()).await.ok()?.ok()?;

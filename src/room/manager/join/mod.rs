@@ -52,8 +52,8 @@ pub(super) struct Joins {
     shortcut_pause: ShortcutPause,
 }
 
-/// State shared by a player's consecutive join attempts on this server. Attempts continue during a drain, because the
-/// drain may have ended the room.
+/// State shared by a player's consecutive join attempts on this server. Only the first attempt checks that the server
+/// accepts joins, so a join that a drain interrupts can still retry.
 struct Round {
     server: ServerEpoch,
     began: Instant,
@@ -176,8 +176,8 @@ impl Joins {
             },
             attempt => return attempt,
         };
-        // The room may have no owner: since an earlier attempt took the seat, its restore or its server may have
-        // failed.
+        // An earlier attempt may have taken a seat in a room that has since lost its owner, through a crash or a failed
+        // restore.
         let Some(owner) = &redirect.server_id else { return Err(Setback::Moved(redirect.into())) };
         if self.handovers.is_suspect(owner) {
             Box::pin(self.handovers.wait_for_verdict(self.local.adapter.as_ref(), &redirect.room_id)).await;

@@ -28,8 +28,8 @@ impl Joins {
         let login = join.request.connection.login().of_player(player_id).read();
         let refused = |reason| JoinError::Refused { room_id: room_id.clone(), reason };
         (definition.factory)().check_create(&key, player_id, &login).map_err(|error| refused(error.to_string()))?;
-        // Count the room toward the address's limit before registering it, because the outcome may be unknown. If no
-        // room is created, the entry soon expires.
+        // Count the room toward the IP address's room limit first, because a registration that times out may still
+        // create the room. If no room is created, it soon stops counting.
         join.budget.record(room_id);
         single::register(self.local.adapter.as_ref(), room_id, &room_type).await.map_err(refusal)?;
         Ok(None)

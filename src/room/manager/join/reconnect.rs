@@ -29,7 +29,7 @@ const TAKEOVER_WAIT: Duration = Duration::from_secs(3);
 enum RoomLocation {
     /// The registry lists the room on this server; `None` if the room has already ended here.
     Here(Option<RoomHandle>),
-    /// On another server.
+    /// The room runs on another server.
     Elsewhere(Redirect),
 }
 
@@ -66,7 +66,7 @@ impl DistributedRoomManager {
         self.enter_detached(request).await
     }
 
-    /// Waits until the room has an owner other than `former`, becomes claimable, or is removed.
+    /// Waits until the room has an owner other than `former`, is parked, or is removed.
     #[cfg(feature = "gateway")]
     pub(crate) async fn wait_for_other_owner(&self, room_id: &RoomId, former: &ServerId) {
         let has_left = |record: &Option<crate::model::RoomRegistration>| {

@@ -30,7 +30,8 @@ const ROOMS_MAX: u64 = 5_000;
 /// Number of open rooms examined when guessing a player's room. One is not enough: the oldest may be parked, or on a
 /// draining server.
 const OPEN_ROOMS_MAX: usize = 32;
-/// How long the join shortcut is disabled after it guessed the wrong room, or found that all servers are nearby.
+/// How long the join shortcut stays disabled after a wrong guess. The pause also applies if all servers are nearby or
+/// the router ranks servers by proximity.
 const PAUSE: Duration = Duration::from_secs(5);
 
 /// When the join shortcut was last paused.
@@ -91,7 +92,7 @@ impl Joins {
             preferences: preferences.clone(),
             ..RoutingRequest::new(player_id.clone())
         };
-        // A proximity router prefers a new room nearby to an open one far away.
+        // Do not guess with a proximity router: it may create a room nearby instead of using this open room.
         if !matches!(self.placement.plan(routing, &servers), Plan::Anywhere(_)) {
             self.pause_shortcut();
             return None;

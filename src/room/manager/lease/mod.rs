@@ -27,7 +27,8 @@ use crate::{
     util::{log_limit::log_limited, task::spawn, threads::OwnThread},
 };
 
-/// How long startup waits for the lease of another node with the same server id to expire.
+/// Caps the wait at startup for another node's lease on this server id to expire. Startup waits up to two lease
+/// periods; this cap never reduces that below one period.
 const FORMER_LEASE_MAX: Duration = Duration::from_secs(30);
 /// Retry interval for registration while another node still holds a lease on this server id.
 const FORMER_LEASE_PAUSE: Duration = Duration::from_millis(100);
@@ -64,8 +65,8 @@ impl LeaseKeeper {
                 let epoch = self.local.adapter.register_server(self.local.description()).await?;
                 let server = ServerEpoch { server_id: options.server_id.clone(), epoch };
                 let lease = self.renew(&server).await?;
-                // Catch up so that local reads include this server. Otherwise routing would turn its first players
-                // away.
+                // Wait until the local copy of the registry lists this server. Otherwise the router would not find this
+                // server, and the first joins could fail.
                 if self.local.adapter.remote_registry().is_none() {
                     self.local.adapter.servers(Consistency::Linearizable).await?;
                 }

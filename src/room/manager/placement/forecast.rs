@@ -21,7 +21,8 @@ pub(super) struct Forecast {
     listed: ServerList,
     /// The number of rooms placed on each server since the server list was read.
     unlisted: HashMap<ServerId, u64>,
-    /// The server list with the `pending` and `unlisted` rooms added. Stored so that a cached list is copied only once.
+    /// The server list with the `pending` and `unlisted` rooms added. Kept between placements to avoid copying the list
+    /// each time.
     expected: ServerList,
 }
 

@@ -83,9 +83,9 @@ impl Placement {
         Self { local: Arc::clone(&hosting.local), hosting, handovers, forecast: Mutex::default() }
     }
 
-    /// Calls `attempt` with the router's plan and the server list behind that plan. With a remote registry, each
-    /// `NoCapacity` error causes a retry with a more expensive list: first this server alone, then the cached list,
-    /// then a fresh list.
+    /// Calls `attempt` with the router's plan and the server list used for that plan. With a remote registry, the
+    /// cheapest list is tried first: this server alone (if the router prefers it), then the cached list, then a fresh
+    /// list. Only a `NoCapacity` error moves on to the next list.
     pub(super) async fn place<T: Placed, F: Future<Output = AdapterResult<T>>>(
         &self,
         request: &RoutingRequest,
@@ -180,8 +180,8 @@ impl Placement {
         router.plan(&request, &fit, own, draw)
     }
 
-    /// Returns this server's round-trip times to all servers. They are the fallback for a player that sent no
-    /// measurements, who is assumed to be nearby.
+    /// Returns this server's round-trip times to all servers. If a player sends no measurements, the router uses these
+    /// times, assuming that the player is near this server.
     fn own_round_trips(&self) -> RoundTrips {
         let own = (self.local.options.server_id.as_str().to_owned(), Duration::ZERO);
         self.local.adapter.round_trips().into_iter().chain([own]).collect()
