@@ -82,7 +82,7 @@ impl Tape {
 
     /// Converts the last written node to a string key.
     #[inline]
-    fn resolve_room_key(&mut self, at: usize) -> Result<(), Unwritable> {
+    fn stringify_key(&mut self, at: usize) -> Result<(), Unwritable> {
         let start = place(self.text.len());
         let written = match self.node(at) {
             Node::Text { .. } | Node::Name(_) => return Ok(()),
@@ -408,7 +408,7 @@ impl SerializeMap for Open<'_> {
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Unwritable> {
         let at = self.tape.nodes.len();
         key.serialize(&mut *self.tape)?;
-        self.tape.resolve_room_key(at)
+        self.tape.stringify_key(at)
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Unwritable> {
