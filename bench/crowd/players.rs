@@ -72,8 +72,8 @@ pub fn serve() {
     });
 }
 
-/// Gives each player its own source address. With a shared address, the kernel scans thousands of used ports per
-/// connect once a gateway has 14,000 connections.
+/// Gives each player its own source address. If players shared one address, each `connect` call would make the kernel
+/// scan thousands of used ports once a gateway has 14,000 connections.
 fn address(process: usize, player: usize) -> Ipv4Addr {
     let byte = |number: usize| u8::try_from(number).expect("a process has few players");
     Ipv4Addr::new(127, byte(process), byte(player / 250), byte(player % 250 + 1))

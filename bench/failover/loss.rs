@@ -46,7 +46,7 @@ pub async fn measure(
     warm: Duration,
     broken: &mut Vec<String>,
 ) -> Compared<Loss> {
-    // Idle Raft nodes take too much CPU time for the clusters of both builds to run at once.
+    // On Raft, measure one build at a time. Even idle Raft nodes use too much CPU to run both builds together.
     let at_once = if backend == Backend::Raft { 1 } else { builds.len() };
     let (mut losses, machine) = (Compared::new(), Mutex::new(()));
     for builds in builds.chunks(at_once) {

@@ -69,7 +69,7 @@ fn end_to_end(backend: Backend, options: &Options) -> Vec<Figure> {
     let seconds = Duration::from_secs(options.number("--seconds", 3, 5) as u64);
     let mut fleet = Fleet::start(backend);
     let mut joining = Callers::connect(&fleet, 64);
-    // A ticket waits for the next tick, so it takes more callers to keep the servers busy.
+    // Each matchmaking ticket waits for the queue's next tick. Use many callers, so that the servers stay busy.
     let callers = 1536 / fleet.gateways().len();
     let mut queueing = Callers::connect(&fleet, options.number("--callers", callers, callers)).through_queue(&fleet);
     let turn = |_| (joining.run(&mut fleet, seconds), queueing.run(&mut fleet, seconds));

@@ -151,7 +151,8 @@ fn tell(fleet: &mut Fleet, rooms: Range<usize>, data: &Value, all: usize) -> Dur
     began.elapsed()
 }
 
-/// Waits until all rooms have been asleep for longer than the poll interval for due timers.
+/// Waits until all rooms stay asleep for a while. The wait is longer than the interval at which servers check for due
+/// timers.
 fn wait_for_sleep(server: &mut child::Child, all: usize) {
     let mut since = Instant::now();
     while since.elapsed() < TURN * 3 {

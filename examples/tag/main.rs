@@ -222,7 +222,8 @@ impl Tag {
         ctx.set_timer("phase", BREAK, &());
         let winner = self.runners.values().min_by(|one, other| one.seconds_it.total_cmp(&other.seconds_it));
         let Some(name) = winner.map(|winner| winner.name.clone()) else { return };
-        // Both this room and the hall call `save`, so the win counts exactly once even if a server dies.
+        // This room and the leaderboard room (`hall`) both call `save`. The win is therefore counted exactly once, even
+        // if a server dies.
         ctx.request("hall", "won", &name.clone(), move |_: &mut Self, ctx, place: Result<u32, RequestError>| {
             ctx.broadcast("won", &json!({ "name": name, "place": place.ok() }), None);
         });

@@ -28,7 +28,7 @@ use crate::{
     util::{log_limit::log_limited, task::join_all},
 };
 
-/// How long `register_server` waits for the rooms of the server's previous registration to be released.
+/// How long `register_server` waits for the registry to take all rooms away from the server's previous registration.
 const LEAVING_MAX: Duration = Duration::from_secs(10);
 /// Retry interval of `register_server` while the previous registration's rooms are being released.
 const LEAVING_PAUSE: Duration = Duration::from_millis(20);
@@ -233,8 +233,8 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         let give_up = Instant::now() + LEAVING_MAX;
         let epoch = loop {
             match outcome::epoch(self.propose(Operation::RegisterServer(server.clone())).await?) {
-                // Retry while the registry releases the previous registration's rooms. There may be tens of thousands,
-                // so they are released in batches.
+                // The server's previous registration still owns rooms, so retry. The registry takes those rooms away in
+                // batches, because there may be tens of thousands.
                 Err(AdapterError::Rejected(Rejection::ServerLeaving(_))) if Instant::now() < give_up => {
                     sleep(LEAVING_PAUSE).await;
                 }
@@ -353,8 +353,8 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     }
 
     async fn reserve_seat(&self, mut request: SeatRequest) -> AdapterResult<SeatGrant> {
-        // An odd address hash marks a held seat that other joins must not take over. Data format 1 does not support
-        // this marker, so clear the hash there.
+        // An odd address hash means that no other join may take over the held seat. Data format 1 does not have this
+        // rule, so clear an odd hash while the cluster uses that format.
         if !request.address_hash.is_multiple_of(2) && !self.reads_second_format().await? {
             request.address_hash = 0;
         }
@@ -397,8 +397,9 @@ impl<B: RegistryBackend> DistributedAdapter for B {
                 .is_some_and(|server| server.epoch == claim.claimant.epoch && server.status != ServerStatus::Offline);
             is_present && !registry.has_work_for(&claim.claimant.server_id, &claim.room_types)
         };
-        // Every server calls this once a second, so check for orphans first to keep empty claims out of the log. If the
-        // local read already finds orphans, skip the linearizable read, which would delay the claim.
+        // Every server calls this method once a second. To keep useless commands out of the log, first check whether
+        // there is a room to claim. Start with a local read. Use the slower linearizable read only if the local read
+        // finds no room.
         if has_nothing_to_claim(self.view(Consistency::Local).await?)
             && has_nothing_to_claim(self.view(Consistency::Linearizable).await?)
         {
@@ -425,8 +426,8 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         due.shuffle(&mut rand::rng());
         due.truncate(claim.limit as usize);
         let claims = due.into_iter().map(|room| self.claim_room(RoomClaim { claimant: claim.claimant.clone(), room }));
-        // Ignore errors. If a claim succeeded but its reply was lost, the server starts the room when it next compares
-        // its rooms with the registry.
+        // Ignore errors. A claim may have succeeded even though the reply was lost. In that case, the server finds the
+        // room during the next comparison with the registry, and starts the room.
         Ok(join_all(claims).await.into_iter().flatten().collect())
     }
 

@@ -109,7 +109,8 @@ impl<'a> Carrier<'a> {
         }
         let copy = self.to.register_room(&self.server, self.new_room(room)).await?.room_epoch();
         crash_point("carry_over::registered").await;
-        // Copy the lock state before the snapshot: a retry after a crash skips any room that already has a snapshot.
+        // Lock the room before saving the snapshot. A retry after a crash skips every room that has a snapshot, so the
+        // opposite order could leave the room unlocked.
         if room.is_locked {
             self.to.update_room(&copy, RoomUpdate { is_locked: Some(true), ..RoomUpdate::default() }).await?;
         }

@@ -59,7 +59,8 @@ struct Ring {
     /// The sequence number of `entries[0]`.
     first: u64,
     entries: VecDeque<Entry>,
-    /// The newest revision that the buffer cannot replay. A subscriber that resumes from an older one gets `Lagged`.
+    /// The newest revision whose events are missing from the buffer. A subscriber that resumes from an older revision
+    /// receives `Lagged`.
     forgotten: Revision,
     capacity: usize,
     /// The approximate memory of the entries.
@@ -180,7 +181,8 @@ impl EventHub {
         });
     }
 
-    /// Ends every subscription once it has read the buffered events. Later subscriptions end at once.
+    /// Closes the hub. Existing subscribers receive the buffered events before their streams end. A stream that is
+    /// opened after this call ends immediately.
     pub fn close(&self) {
         self.end.send_replace(None);
     }

@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_ends_one_length_after_the_last_heartbeat() {
+    fn lease_duration_is_counted_from_the_last_heartbeat() {
         let mut table = LeaseTable::new(LENGTH);
         table.renew(&server("a", 1), at(0), 7);
         table.renew(&server("a", 1), at(1000), 8);
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_servers_get_one_full_lease() {
+    fn server_added_to_the_lease_table_starts_with_a_full_lease() {
         let mut table = LeaseTable::new(LENGTH);
         table.watch([server("a", 1), server("b", 2)], at(5000));
         assert!(table.ended(at(6199)).is_empty());

@@ -113,8 +113,8 @@ pub struct HeldLock {
 /// A server's lease: how long it counts as alive after a heartbeat, and how often to send one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Lease {
-    /// The lease duration. As a safety margin, a server stops acting as an owner after 90 % of this time, counted from
-    /// when it sent its last heartbeat.
+    /// The lease duration. As a safety margin, a server stops acting as the owner of its rooms after 90 % of this
+    /// duration. The server measures from the time at which it sent its last heartbeat.
     pub length: Duration,
     /// Time between heartbeats.
     pub renewal: Duration,
@@ -206,8 +206,8 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
         inner.put_to_sleep(room, version, sleep).await
     }
 
-    /// Claims sleeping rooms whose timer is due. Call [`claim_orphans`](Self::claim_orphans) first: on Redis, it
-    /// determines which shards have a due timer.
+    /// Claims sleeping rooms whose timer is due. Call [`claim_orphans`](Self::claim_orphans) first. On Redis,
+    /// `claim_orphans` finds the shards that have a due timer.
     #[doc(hidden)]
     async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
         let Some(inner) = self.forward_defaults_to() else { return Ok(Vec::new()) };

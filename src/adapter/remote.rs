@@ -28,8 +28,8 @@ pub(crate) type ServerList = Arc<Vec<ServerRegistration>>;
 pub enum Freshness {
     /// The counts come from a cache. The more servers there are, the older the cache may be.
     Cached,
-    /// The counts are read after the call begins. If any server runs an older release, they are only as fresh as a
-    /// local read.
+    /// The counts are read after the server list is requested. If any server runs an older version of this crate, the
+    /// counts may be as stale as a local read.
     Current,
 }
 
@@ -57,9 +57,9 @@ pub(crate) async fn own_events(adapter: &dyn DistributedAdapter) -> AdapterResul
     adapter.subscribe(filter, None).await
 }
 
-/// Returns the special filter that makes `subscribe` use [`RemoteRegistry::own_events`]. Anywhere else, such as in a
-/// wrapper's own [`EventHub`](super::EventHub), it matches every event. [`EventFilter::from_pattern`] never returns
-/// this filter.
+/// Returns a special filter. A remote backend's `subscribe` recognizes the filter and calls
+/// [`RemoteRegistry::own_events`]. In other code, such as a wrapper's [`EventHub`](super::EventHub), the filter matches
+/// every event. [`EventFilter::from_pattern`] never returns this filter.
 pub(crate) fn own_events_filter() -> EventFilter {
     EventFilter::Kind(EventKind::from_name("*"))
 }

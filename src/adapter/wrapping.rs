@@ -18,8 +18,8 @@ type SaveKey = (usize, RoomId, Epoch, u64);
 static PENDING_LOGINS: Mutex<BTreeMap<SaveKey, SavedLogins>> = Mutex::new(BTreeMap::new());
 
 tokio::task_local! {
-    /// The recipient of the event that this task is publishing. If a wrapper publishes from another task, the event is
-    /// broadcast instead, and so still reaches the recipient.
+    /// The recipient of the event that this task is publishing. A wrapping adapter may publish from another task, where
+    /// this value is not set. The backend then broadcasts the event to all servers, including the recipient.
     static RECIPIENT: RefCell<Option<Recipient>>;
 }
 
@@ -57,7 +57,8 @@ pub(super) fn innermost(adapter: &dyn DistributedAdapter) -> &dyn DistributedAda
     adapter.forward_defaults_to().map_or(adapter, innermost)
 }
 
-/// Returns the logins that belong to a snapshot; empty unless a room is saving it through a wrapper.
+/// Returns the player logins to store with a snapshot. The result is empty unless the snapshot is being saved through a
+/// wrapping adapter.
 pub(crate) fn pending_logins(backend: &dyn DistributedAdapter, epoch: Epoch, snapshot: &RoomSnapshot) -> SavedLogins {
     PENDING_LOGINS.lock().get(&save_key(backend, epoch, snapshot)).cloned().unwrap_or_default()
 }

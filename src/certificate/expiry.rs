@@ -39,8 +39,8 @@ enum Stage {
 }
 
 impl ExpiryMonitor {
-    /// Starts monitoring `file`. The first check runs before this returns, so that its warning is logged even if an
-    /// expired certificate makes the node exit at startup.
+    /// Starts monitoring `file`. The first check runs before this function returns. An expired certificate can make the
+    /// node exit at startup, and the warning must be logged before that exit.
     pub(crate) fn start(file: &CertificateFile) -> Self {
         let task = file.validity.clone().map(|validity| {
             let report = reporter(file.flag, file.to_string(), validity);
@@ -96,7 +96,7 @@ impl Validity {
             #[expect(clippy::redundant_closure_for_method_calls, reason = "the method is not generic over lifetimes")]
             yasna::parse_der(der, |reader| reader.collect_sequence_of(|field| field.read_der())).ok()
         };
-        // Find the validity field by its shape: only it is a sequence of two timestamps (RFC 5280, 4.1).
+        // Find the validity field by its shape. No other field is a sequence of two timestamps (RFC 5280, 4.1).
         let times = |field: &Vec<u8>| {
             let both = |reader: BERReader| reader.read_sequence(|pair| Ok((time(pair.next())?, time(pair.next())?)));
             yasna::parse_der(field, both).ok()
@@ -106,8 +106,8 @@ impl Validity {
     }
 
     fn stage(&self, now: u64) -> Stage {
-        // Warn only in the last fifth of the certificate's lifetime. Automatic renewal usually happens when a third is
-        // left, so it causes no warning.
+        // Warn only in the last fifth of the certificate's lifetime. Automatic renewal usually replaces the certificate
+        // earlier, when a third of the lifetime is left.
         let notice = NOTICE_SECONDS_MAX.min(self.not_after.saturating_sub(self.not_before) / 5);
         match self.not_after.checked_sub(now) {
             None => Stage::Expired,

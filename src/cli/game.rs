@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn game_accepts_node_flags_or_a_subcommand() {
+    fn game_binary_accepts_either_node_flags_or_a_subcommand() {
         let command = |line: &str| {
             CommandLine::try_parse_from(line.split(' ')).map(|line| match line.command {
                 Some(Command::Operator(command)) => Some(*command),

@@ -19,7 +19,8 @@ pub(super) fn check(status: &Value) -> Result<(), Failure> {
     if problems.is_empty() { Ok(()) } else { Err(Failure::Degraded(format!("degraded: {}", problems.join("; ")))) }
 }
 
-/// Fails if the node could not read the registry, so that its empty lists are not mistaken for an empty cluster.
+/// Fails if the node could not read the registry. In that case `status` contains empty lists, which could be mistaken
+/// for an empty cluster.
 pub(super) fn require_registry(status: &Value) -> Result<(), Failure> {
     let unreadable = |error| Err(Failure::Fault(format!("the node cannot read the registry: {error}")));
     status["registry_error"].as_str().map_or(Ok(()), unreadable)
@@ -72,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn check_classifies_a_cluster_as_healthy_degraded_or_unavailable() {
+    fn health_check_distinguishes_healthy_from_degraded_and_unavailable() {
         assert!(with("/quorum", json!(true)).is_ok());
         assert!(matches!(with("/failed_rooms", json!(1)), Err(Failure::Degraded(_))));
         assert!(matches!(with("/members/0/reachable", json!(false)), Err(Failure::Degraded(_))));

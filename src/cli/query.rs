@@ -125,8 +125,8 @@ impl ChangeRequest {
     }
 }
 
-/// Returns the operator token. Tries, in order: deriving it from `--secret-file`, reading `ROOMRAFT_OPS_TOKEN`, and
-/// deriving it from the secret configured in the environment.
+/// Returns the operator token. If `--secret-file` is given, derives the token from that file. Otherwise reads
+/// `ROOMRAFT_OPS_TOKEN`. As a last resort, derives the token from the secret configured in the environment.
 pub(super) fn operators_token(secret_file: Option<&Path>) -> Result<String, Failure> {
     if !is_from_command_line(secret_file)
         && let Some(token) = ops_token()

@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn url_adds_the_default_scheme_if_missing() {
+    fn address_without_a_scheme_gets_the_default_scheme() {
         assert_eq!(url("game:3000", false).as_deref(), Ok("ws://game:3000/"));
         assert_eq!(url("game:3000", true).as_deref(), Ok("wss://game:3000/"));
         assert_eq!(url("game?token=x", false).as_deref(), Ok("ws://game/?token=x"));

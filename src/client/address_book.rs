@@ -9,8 +9,8 @@ use super::{
 
 /// How many addresses from redirects the client remembers.
 const REDIRECT_ADDRESSES_MAX: usize = 64;
-/// Maximum number of server-announced addresses to keep. This is more than one announcement contains, so that the
-/// client still remembers a server that was left out of the latest announcement while restarting.
+/// Maximum number of server-announced addresses to keep. A restarting server may be missing from the latest
+/// announcement. The limit is larger than one announcement, so that the client still remembers that server.
 const LEARNED_MAX: usize = 5;
 /// How long a failed address stays at the end of the connection order.
 const FAILURE_KEPT: Duration = Duration::from_mins(1);

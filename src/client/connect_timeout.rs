@@ -20,7 +20,8 @@ pub(super) struct ConnectTimeout {
 }
 
 impl ConnectTimeout {
-    /// Returns the timeout for the next attempt. It doubles whenever all addresses have timed out, at most twice.
+    /// Returns the timeout for the next attempt. The timeout doubles each time all addresses have timed out, up to four
+    /// times `configured`.
     pub(super) fn next(&self, configured: Duration, addresses: usize) -> Duration {
         let doubled = |times: usize| configured.saturating_mul(1 << times.min(DOUBLINGS_MAX));
         (self.last_success * 2).clamp(doubled(self.timeouts / addresses.max(1)), doubled(DOUBLINGS_MAX))

@@ -109,7 +109,8 @@ impl ClientError {
 
 /// Builds the message of [`ClientError::Refused`] from the server's message and the refusal reason.
 pub(crate) fn refusal_text(message: &str, reason: Option<RefusalReason>) -> String {
-    // Older servers report two fields that this client adds as unknown. Strip that text: the game cannot act on it.
+    // This client adds two fields that older servers do not know. Those servers list the fields in their error
+    // messages. Remove that part of the message, because the game cannot act on it.
     let message = message.trim_end_matches(&format!("; unknown fields: {WANTS_ADDRESSES}, {WANTS_REASONS}"));
     let ending = REASONS.iter().find(|(known, _)| Some(*known) == reason).map_or("", |(_, ending)| ending);
     format!("{message}{ending}")

@@ -19,7 +19,8 @@ pub(super) enum Exceeded {
 }
 
 impl Exceeded {
-    /// Returns the error for pending calls if retrying them might exceed the limit again. `None` allows a retry.
+    /// Returns the error with which pending calls must fail, because a retry might exceed the limit again. Returns
+    /// `None` if the calls may be retried.
     pub(super) fn final_error(self) -> Option<ClientError> {
         match self {
             Self::Incoming { bytes, limit } => Some(ClientError::TooLarge { bytes, limit }),

@@ -265,8 +265,8 @@ pub(super) async fn the_nearest_room_is_joined_or_made(cluster: &Cluster) {
         tiers: tiers.iter().map(|tier| tier.iter().map(|server| server.id().clone()).collect()).collect(),
         options: String::new(),
     };
-    // Creating a room on a near server is preferred to joining an open room on a far server, even if the far server is
-    // the caller.
+    // The far server has an open room and sends the join request itself. The registry must still prefer to create a
+    // room on the near server.
     let distant = far.room(&room_type).await;
     let first = far.join(nearest(&[&[&near], &[&next], &[&far]])).await.unwrap();
     assert_eq!((first.created, first.room.server_id.as_ref()), (true, Some(near.id())));

@@ -89,8 +89,8 @@ pub(super) async fn a_crash_is_detected_and_announced_once(cluster: &Cluster) {
     let orphan = cluster.present(&room).await;
     assert_eq!((orphan.state, orphan.server_id), (RoomState::Orphaned, None));
     assert_eq!(cluster.any().find_available_room(&room_type).await.unwrap(), None);
-    // Register again, so that the new online event marks where to stop reading. Exactly one offline event must precede
-    // that marker. The online event from before the crash may arrive late.
+    // Register the server again, and read events up to the resulting `ServerOnline`. Exactly one `ServerOffline` must
+    // come first. Ignore a `ServerOnline` that precedes `ServerOffline`: that event is from the first registration.
     let again = Server::start(server.handle.clone(), server.registered.clone()).await;
     let mut offline = 0;
     loop {

@@ -194,7 +194,8 @@ impl Feed {
 
     fn send_own(&mut self, ctx: &RoomContext, to: Connection, message: &Outgoing) -> Result<(), RoomError> {
         let Some(Viewer { own: Some(own), .. }) = self.viewers.get_mut(&to.id()) else { return Ok(()) };
-        // If the send fails, revert to the version that the player still has, so that the next patch is based on it.
+        // If the send fails, restore the previous view. The player still has that view, so the next patch must be
+        // computed from that view.
         ctx.send_state(&[to], message).inspect_err(|_| std::mem::swap(&mut own.last, &mut own.before))
     }
 }

@@ -18,10 +18,11 @@ use crate::{
 struct Saved<'a, S> {
     /// The `state_version` of the room that wrote this state.
     state_version: u32,
-    /// The oldest version that can read this state. `u32::MAX` if there are timers, so that releases without timer
-    /// support reject the state instead of dropping the timers.
+    /// The oldest `state_version` that can read this state. Set to `u32::MAX` if the room has timers. A library version
+    /// without timer support then rejects the state instead of dropping the timers.
     readable_by: u32,
-    /// Holds the real value of `readable_by` if the room has timers, in which case that field is `u32::MAX`.
+    /// The oldest `state_version` that can read this state. Set only if the room has timers, because `readable_by` is
+    /// then `u32::MAX`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     readable_with_timers_by: Option<u32>,
     state: S,
@@ -99,8 +100,8 @@ fn restorable<R: Room>(room: &R, pending: Pending<'_>) -> Result<Restorable, Roo
     Ok(Restorable { value, warning: describe(&non_finite, "NaN is saved as 0, and infinity as the largest f64") })
 }
 
-/// Appends the saved state as JSON text. Much faster than [`saved`], because it checks that the state deserializes only
-/// if it contains NaN or infinity.
+/// Appends the saved state as JSON text. Unlike [`saved`], this function normally skips the deserialization check, and
+/// is therefore much faster. The check runs only if the state contains NaN or infinity.
 pub(super) fn write_with_pending<R: Room>(room: &R, ctx: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
     Pending::of(ctx, |pending| write(room, pending, bytes))
 }

@@ -34,8 +34,8 @@ pub(super) fn check_config(ctx: &RoomContext) -> Result<(), RoomError> {
 
 pub(super) fn restore(ctx: &mut RoomContext, mut steps: Box<Steps>) {
     if ctx.is_after_panic {
-        // After a panic, drop all earlier inputs, since one may have caused it. To do so, skip to an input number that
-        // no client has reached: the wall-clock time in milliseconds.
+        // An input may have caused the panic, so drop all inputs sent so far. To drop them, advance each player's input
+        // number to the wall-clock time in milliseconds. No client has reached a number that high.
         for player in ctx.players() {
             steps.skip_to(player.id(), ctx.clock().wall_ms());
         }

@@ -56,7 +56,8 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
 fn take(request: &ChangeRequest, path: &Path) -> Result<Contents, Failure> {
     let cannot_write =
         |error: io::Error| Failure::Fault(format!("--output: cannot write {} ({error})", path.display()));
-    // Open the output first. Opening a pipe blocks until it has a reader, which would stall a download in progress.
+    // Open the output before starting the download. Opening a pipe blocks until the pipe has a reader, and that wait
+    // would stall a running download.
     let destination = Destination::open(path).map_err(cannot_write)?;
     let contents = Source::download(request)?.copy(destination.file(), cannot_write)?;
     destination.finish().map_err(cannot_write)?;

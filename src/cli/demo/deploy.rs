@@ -46,7 +46,7 @@ pub(super) struct Impact {
     rooms: usize,
     /// Duration of each rollout, in order.
     deployed: Vec<Duration>,
-    /// The longest wait for a reply during a node restart. Has one entry per restart and player who stayed connected.
+    /// The longest waits for a reply. Each node restart adds one entry for every player who stayed connected.
     stayed: Vec<Duration>,
     restarted: Vec<Duration>,
     /// One message for each lost room, seat or write.

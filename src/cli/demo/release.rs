@@ -41,7 +41,7 @@ enum Input {
 /// The last sequence number accepted from each player.
 type Counts = BTreeMap<PlayerId, u64>;
 
-/// Accepts `number` if it is next in sequence. Replies with the last accepted number and the release.
+/// Accepts `number` if it is next in sequence. Replies with the last accepted number and the game's version.
 fn count(counts: &mut Counts, player: &Player, number: u64, release: u32) {
     let last = counts.entry(player.id().clone()).or_default();
     if number == *last + 1 {

@@ -124,8 +124,8 @@ async fn copy(backup: File, source: &Registry, options: &RedisOptions, dry_run: 
 }
 
 async fn connect(options: &RedisOptions, dry_run: bool) -> Result<Box<dyn DistributedAdapter>, AdapterError> {
-    // In a dry run, an in-memory adapter stands in for an empty Redis. Connecting to Redis would create the registry
-    // and permanently set its shard count.
+    // If Redis has no registry yet, a dry run uses an in-memory adapter instead. Connecting the Redis adapter would
+    // create the registry and permanently set the shard count.
     let target: Box<dyn DistributedAdapter> = if dry_run && !registry_exists(options).await? {
         Box::new(MemoryAdapter::default())
     } else {

@@ -11,13 +11,13 @@ use crate::{
     protocol::{Packet, RedirectMessage, RoomMessage, StateUpdate, Taken, message},
 };
 
-/// The client gives up after this many short-lived connections in a row end with an oversize message. The likely cause
-/// is an oversize room state, which the server sends again on every reconnect.
+/// Limit on consecutive short-lived connections that fail because of an oversize message. At the limit, the client
+/// stops reconnecting. The likely cause is an oversize room state, which the server resends on every reconnect.
 const OVERSIZE_STREAK_MAX: u32 = 3;
 
 impl Session {
-    /// Handles a message from the server. If the message is a redirect, returns it; the caller follows the redirect
-    /// only if the player has a seat.
+    /// Handles a message from the server. Returns the redirect if the message contains one. The calling code follows
+    /// the redirect only if the player has a seat.
     pub(super) fn handle(&mut self, incoming: Incoming) -> Option<RedirectMessage> {
         match incoming {
             Incoming::Binary(data) => {

@@ -60,7 +60,7 @@ fn kicked_player_gets_reason_and_can_rejoin() {
 }
 
 #[test]
-fn all_players_leave_before_on_dispose() {
+fn all_players_leave_before_the_dispose_hook_runs() {
     let mut club = TestRoom::<Club>::new();
     let (ada, bob) = (club.join("ada"), club.join("bob"));
     club.say(&ada, Word::End);
@@ -71,7 +71,7 @@ fn all_players_leave_before_on_dispose() {
 }
 
 #[test]
-fn restart_preserves_lock_and_clock() {
+fn restarted_room_stays_locked_and_keeps_its_clock() {
     let mut club = TestRoom::<Club>::new();
     club.advance(Duration::from_secs(5));
     club.stage.context.lock();

@@ -55,8 +55,8 @@ use crate::util::{
     task::spawn,
 };
 
-/// Size of each connection's read buffer. Tungstenite zeroes the buffer before every read, which at 8 KiB thrashes the
-/// CPU caches. Most packets are small; larger ones take several reads.
+/// Size of each connection's read buffer. Tungstenite zeroes the buffer before every read, so an 8 KiB buffer would
+/// thrash the CPU caches. Most packets are small; larger packets take several reads.
 const READ_BYTES: usize = 1024;
 /// Size of each connection's write buffer. A WebSocket never frees this memory once it is allocated.
 const WRITE_BYTES: usize = 8 * 1024;
@@ -75,8 +75,8 @@ type Place = Result<Permit, (StatusCode, String)>;
 /// Counts a connection against the gateway's total and per-address limits.
 struct Permit {
     _of_all: OwnedSemaphorePermit,
-    /// Guard for the per-address limit. `None` for loopback, and behind a trusted proxy until the player's address is
-    /// known.
+    /// Counts this connection against the per-address limit. `None` for a loopback connection. For a connection from a
+    /// trusted proxy, `None` until the player's address is known.
     of_address: Option<Counted>,
 }
 
@@ -206,8 +206,8 @@ async fn upgrade(
     if let Some(token) = token.filter(|_| user.is_none()) {
         match shared.authenticate(&token).await {
             Ok(known) => user = Some(known),
-            // Accept the connection despite the bad token: browsers hide the reason for a refused handshake, and
-            // `ReconnectRoom` must work after the token has expired.
+            // Accept the connection even though the login token is invalid. A browser would hide the reason for a
+            // refused handshake. Also, `ReconnectRoom` must still work after the login token has expired.
             Err(refusal) => visitor.token_refusal = Some(refusal),
         }
     }

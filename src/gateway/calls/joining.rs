@@ -24,8 +24,8 @@ use crate::{
     },
 };
 
-/// Player data may contain one JSON value per this many bytes of its size limit. Values are limited separately because
-/// small objects use far more memory than strings of the same JSON size.
+/// Limits the number of JSON values in player data: the maximum is the byte limit divided by this constant. A byte
+/// limit alone is not enough, because small objects use far more memory than strings of the same JSON size.
 const PLAYER_DATA_VALUE_BYTES: usize = 8;
 /// Number of requests for unknown rooms after which responses are delayed, to slow the guessing of private room ids.
 const MISSES_MAX: u32 = 5;
@@ -90,7 +90,8 @@ impl Caller {
             JoinCheck::NoLogin => return Err((ErrorCode::Unauthorized, self.visitor.login_required())),
         }
         if let Some(user) = &self.user {
-            // Switch to the login's id. `Authenticate` does not change the id while the player is in a room.
+            // Use the logged-in user's player id. The current id can differ, because `Authenticate` leaves the id
+            // unchanged while the player is in a room.
             self.player_id = user.player_id.clone();
             // A failed ban lookup can be ignored: without the registry, the join fails anyway.
             if let Some(problem) = self.ban_of(&self.player_id).await {
@@ -152,8 +153,9 @@ impl Caller {
         }
     }
 
-    /// Removes the reservation from a join to another server if the player's address has used up its room quota. Given
-    /// an expired reservation, the other server could create a replacement room without checking the quota.
+    /// Removes the reservation from `input` if the room is on another server and the player's address has used up its
+    /// room quota. The reservation may have expired. The other server could then create a replacement room without
+    /// checking the quota.
     async fn drop_risky_reservation(&self, input: &mut JoinRoomInput, budget: &RoomBudget) {
         if let (Some(room_id), Some(seat_id)) = (&input.room_id, input.reservation)
             && budget.check().is_err()
@@ -209,8 +211,8 @@ impl Caller {
         self.connection.set_login(self.login().unwrap_or(KeptLogin::Anonymous));
         let keeps_reservations = input.reservations || input.reservation.is_some();
         self.set_follows_redirects(keeps_reservations);
-        // The client hash is needed only to find the held seat of a client that does not send its reservation. For a
-        // relayed client, this gateway sends the reservation.
+        // Some clients do not send their reservation after a redirect. The registry finds their held seats by
+        // `client_hash`. A relayed client does not need `client_hash`, because this gateway sends the reservation.
         let is_known = keeps_reservations || self.connection.gateway_reconnects();
         let address_hash = if is_known { self.visitor.address_hash } else { self.visitor.client_hash };
         let query = input.query.unwrap_or_default();
@@ -252,8 +254,8 @@ impl Caller {
         Some(format!("you may join no room for another {} s", left.as_secs() + 1))
     }
 
-    /// Removes the player from its room if the player is banned. This check is needed because issuing a ban can miss a
-    /// seat that is only reserved, or whose room has no owner.
+    /// Removes a banned player from the room. The ban command itself can miss the player's seat. That happens if the
+    /// seat is only reserved, or if the room has no owner at the time of the ban.
     pub(super) async fn kick_if_banned(&mut self) {
         let Some(reason) = self.ban_of(&self.player_id).await else { return };
         if let Some(seat) = &self.seat {

@@ -49,12 +49,12 @@ use crate::{
 pub(super) struct Caller {
     pub(super) shared: Arc<Shared>,
     pub(super) connection: Connection,
-    /// The player's address and its hashes. `client_hash` is reset to 0 after a join or redirect: legacy clients follow
-    /// a redirect on a new connection, so only a connection's first join needs the hash.
+    /// The player's address and the hashes derived from it. Legacy clients follow a redirect on a new connection, so
+    /// only a connection's first join needs `client_hash`. After a join or redirect, `client_hash` is reset to 0.
     pub(super) visitor: Visitor,
     pub(super) user: Option<User>,
-    /// The id under which the player joins rooms: the login's id or a random one. A join sets it to the player id
-    /// recorded in the seat.
+    /// The id under which the player joins rooms. Starts as the logged-in user's id or a random id. After a join, this
+    /// field holds the player id recorded in the seat.
     pub(super) player_id: PlayerId,
     /// `None` while this connection is not in a room.
     pub(super) seat: Option<Seat>,

@@ -46,8 +46,9 @@ impl Caller {
         let moved_from = lost.is_none().then(|| owner.clone());
         let unhandled = former.end_session();
         connection.defer_disconnect();
-        // If the player disconnects, give a running reconnect attempt time to finish before forwarding the unhandled
-        // messages. An attempt that succeeded afterwards would make the room's new owner drop those messages.
+        // The player may disconnect while the gateway is reconnecting to the room. Give the reconnect attempt time to
+        // finish, and only then forward the player's unhandled messages. In the opposite order, a successful reconnect
+        // would make the room's new owner drop the forwarded messages.
         let abandoned = async {
             connection.closed().await;
             sleep(LAST_ATTEMPT_MAX).await;

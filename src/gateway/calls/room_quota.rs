@@ -34,8 +34,8 @@ const CLEANUP_INTERVAL: Duration = Duration::from_mins(1);
 const ASLEEP_COUNTS: Duration = Duration::from_hours(24);
 /// How many rooms are looked up concurrently.
 const LOOKUP_BATCH: usize = 32;
-/// After an address's rooms are looked up, the next lookup waits this long per room. This limits the registry reads
-/// caused by rejected joins.
+/// Pause between two registry lookups of an address's rooms. The pause is multiplied by the number of rooms. This
+/// limits the registry reads that rejected joins can cause.
 const PAUSE_PER_ROOM: Duration = Duration::from_millis(1);
 /// Usage is counted in fractions of a room; one room is this many parts.
 const ROOM: usize = 10_000;
@@ -193,7 +193,8 @@ impl RoomQuota {
     async fn record(&self, room_id: &RoomId) -> AdapterResult<Option<RoomRegistration>> {
         let adapter = self.manager.adapter();
         match adapter.room(room_id, Consistency::Local).await? {
-            // Confirm that the room is gone: a new match can be charged before its record is replicated to this node.
+            // The local read found no room. The room may belong to a new match whose record has not reached this node
+            // yet, so check again with a linearizable read.
             None if adapter.remote_registry().is_none() => adapter.room(room_id, Consistency::Linearizable).await,
             record => Ok(record),
         }
@@ -201,7 +202,8 @@ impl RoomQuota {
 }
 
 impl Account {
-    /// Adds `claim` to the usage. Returns `false` if it would exceed the limit even without the joins in progress.
+    /// Adds `claim` to the account's usage. If only joins in progress prevent the claim from fitting within `limit`,
+    /// waits for those joins to finish. Returns `false` if the claim does not fit.
     async fn begin(&self, claim: Claim, limit: usize) -> bool {
         loop {
             {
