@@ -49,8 +49,8 @@ pub enum RedirectPolicy {
 }
 
 impl RedirectPolicy {
-    /// Whether to redirect a client. `follows`: the client supports redirects. `public`: the target server has a public
-    /// address.
+    /// Whether to redirect a client. `follows` is true if the client supports redirects. `public` is true if the target
+    /// server has a public address.
     pub(super) fn redirects(self, follows: bool, public: bool) -> bool {
         match self {
             Self::Auto => follows && public,

@@ -76,7 +76,8 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
     let (calls, queued) = mpsc::channel::<Waiting>(CALLS_WAITING);
     let reader = Reader::new(Arc::clone(&shared), connection.clone(), calls, Arc::clone(&state));
     let wire = Wire { shared: &shared, connection: &connection, state: &state, room_lost: &room_lost };
-    // Calls received before a disconnect still run. Wait for them, because a join can change the player's id.
+    // Calls that arrived before a disconnect still run. Wait for these calls before cleaning up, because a join can
+    // change the player's id.
     let (end, ()) = tokio::join!(wire.run(socket, reader, queue), execute_calls(&mut caller, queued));
     if !matches!(end, CloseReason::Closed | CloseReason::Stopping)
         && let Some((_, reason)) = end.code_and_text()
@@ -236,8 +237,8 @@ async fn wait_close_timeout(connection: &Connection) {
 
 async fn send_close(mut sink: SplitSink<PlayerSocket, Message>, end: CloseReason) {
     if matches!(end, CloseReason::Left | CloseReason::Gone) {
-        // Flush tungstenite's reply to the player's close frame. This applies to `Gone` too, because a close frame that
-        // interrupts a write is reported as `Gone`.
+        // If the player sent a close frame, tungstenite has queued a reply, so flush the reply. Flush on `Gone` too:
+        // when a close frame interrupts a write, the close reason is `Gone`.
         let _ = timeout(CLOSE_TIMEOUT, sink.flush()).await;
     }
     if let Some((code, reason)) = end.code_and_text() {

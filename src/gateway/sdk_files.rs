@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_csharp_client_has_each_source_file_once() {
+    fn csharp_bundle_includes_each_source_file_exactly_once() {
         let mut paths = vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/src/sdk/csharp"))];
         while let Some(path) = paths.pop() {
             if path.is_dir() {

@@ -30,8 +30,8 @@ pub(super) const ENDINGS_MAX: usize = 16;
 pub struct ConnectionInfo {
     /// The connection's id, unique in this process.
     pub id: ConnectionId,
-    /// The player's network address, or the proxy's if that proxy is not trusted. The port is 0 if a proxy reported
-    /// none.
+    /// The player's network address. Behind an untrusted proxy, this is the proxy's address. The port is 0 if a trusted
+    /// proxy reported an address without a port.
     pub remote: SocketAddr,
 }
 

@@ -125,8 +125,9 @@ impl RunningMatch {
         Self { team_sizes, free_seats, skill, region, attributes, server_id, server_address, former_players, room_key }
     }
 
-    /// Whether a player of this ticket was in the match before, and so should not be sent back. Also works for
-    /// anonymous players, whose id changes with each search, because clients list their recent matches.
+    /// Whether any player of `ticket` has been in this match before. A former player should not be sent back to the
+    /// match. An anonymous player gets a new id with each search, but is still recognized, because the client lists its
+    /// recent matches.
     pub fn has_had(&self, ticket: &Ticket) -> bool {
         ticket.players().iter().any(|player_id| self.former_players.contains(player_id))
             || self.room_key.is_some_and(|room_key| ticket.former_rooms().contains(&room_key))

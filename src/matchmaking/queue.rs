@@ -21,8 +21,8 @@ const PARTY_CODE_BYTES_MAX: usize = 128;
 /// Limit on the magnitude of a skill, so that sums cannot overflow.
 const SKILL_MAX: f64 = 1e9;
 const SEAT_HOLDS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_mins(10);
-/// Allowed range of the fill timeout. The maximum is below a resume token's lifetime, so that players of an unfilled
-/// match keep their waiting time.
+/// Allowed range of the fill timeout. When a match fails to fill, its players use their resume tokens to keep their
+/// waiting time. The maximum is therefore shorter than a token's lifetime.
 const FILL_TIMEOUTS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_mins(1);
 
 type Check = Arc<dyn Fn(Entrant) -> BoxFuture<'static, Result<Entrant, String>> + Send + Sync>;

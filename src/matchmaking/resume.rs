@@ -19,8 +19,8 @@ pub(super) struct TicketId {
 /// How long a token is accepted. Clients get a new one every few seconds, and try to reconnect for a minute.
 pub(super) const VALID_MS: u64 = 120_000;
 
-/// The key that signs resume tokens, and a queue's only saved state. The owner sends the key to the other servers,
-/// because a cluster may have no shared secret.
+/// The key that signs resume tokens. A queue saves no other state. The queue's owner sends the key to the other
+/// servers, because the cluster may have no shared secret from which to derive a key.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ResumeKey([u8; 32]);
 

@@ -81,8 +81,8 @@ impl Ticket {
         self.fixed.region.as_deref()
     }
 
-    /// Round-trip times to servers. For a party, each time is that of the slowest member. Members without measurements
-    /// are ignored, and a server is listed only if all other members measured it.
+    /// Round-trip times to servers. For a party, only the members who have measurements are considered. A server is
+    /// listed only if each of these members measured it, and the slowest member's time is used.
     pub fn round_trips(&self) -> &RoundTrips {
         &self.fixed.round_trips
     }

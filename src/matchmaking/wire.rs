@@ -1,8 +1,8 @@
 //! The JSON messages between a server and a queue's owner.
 //!
-//! Messages may be lost, so both directions are numbered within a session. After a gap, the server starts a new session
-//! and resends everything. An undecodable message would thus be resent forever, so items are decoded individually and
-//! only the bad item fails.
+//! Messages may be lost, so each message has a sequence number within its session. When a number is missing, the server
+//! starts a new session and resends everything. If one invalid item made a whole message fail, that message would be
+//! resent forever. Each item is therefore decoded separately.
 
 use std::time::Duration;
 
@@ -116,7 +116,8 @@ pub(super) enum Refusal {
 pub(super) struct PlayerTicket {
     pub(super) id: TicketId,
     pub(super) waited_ms: u64,
-    /// Whether the ticket is resent or resumed, so that an owner may already have seen it.
+    /// Whether the ticket is resent or resumed. If so, the queue's current or previous owner may already have seen the
+    /// ticket.
     pub(super) is_repeated: bool,
     /// Whether the ticket comes from a resume token. Set only by gateways that support [`Order::Restart`].
     #[serde(default)]

@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn from_json_rejects_malformed_events() {
+    fn parsing_rejects_malformed_json_events() {
         let no_text = json!({ "type": "room:message", "serverId": "a", "payload": { "data": 1 }, "timestamp": 1 });
         for bad in [json!(null), json!({ "type": "room:locked" }), no_text] {
             assert!(DistributedEvent::from_json(&bad).is_err(), "{bad}");

@@ -125,8 +125,8 @@ text_id!(
 
 /// Type suffix of private rooms. Players cannot request such a type, so they can join these rooms only by id.
 const PRIVATE: &str = "$private";
-/// Type suffix of single rooms. It ends in the private suffix, so that even older releases neither list these rooms nor
-/// let players join them by type.
+/// Suffix of the room type of a single room. The suffix ends in `$private`, so older roomraft versions treat the room
+/// as private. They do not list the room, and do not let players join it by type.
 const SINGLE: &str = "$single$private";
 /// Type suffix of named rooms, which are also single rooms.
 pub(super) const NAMED: &str = "$named$single$private";
@@ -145,8 +145,8 @@ impl RoomId {
     }
 
     /// Returns the room types from which a registry could have generated this id. Generated ids look like `arena-17`.
-    /// On Redis they include a shard number: `arena__0-hk3j` or `arena#0-hk3j`. Returns nothing for a private room's
-    /// id, which is recognized by the capital letters in its code.
+    /// On Redis they include a shard number: `arena__0-hk3j` or `arena#0-hk3j`. An id with a capital letter after the
+    /// last dash is treated as a private room's id, and yields no types.
     pub(crate) fn possible_types(&self) -> impl Iterator<Item = RoomType> {
         let name =
             self.as_str().rsplit_once('-').filter(|(_, number)| !number.contains(|c: char| c.is_ascii_uppercase()));

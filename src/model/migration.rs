@@ -49,8 +49,8 @@ impl RoomMigration {
 pub struct RoomOffer {
     /// The room, with the owner's epoch.
     pub room: RoomEpoch,
-    /// The server that may claim the room. It must be online, serve the room type and have free capacity. Until the
-    /// owner declares the room live, the previous owner is also a valid target.
+    /// The server that may claim the room. The server must be online, serve the room type and have free capacity. An
+    /// owner that has not yet declared the room live may also offer the room back to the previous owner.
     pub target: ServerId,
     /// The version of the room's last snapshot, which contains everything that the owner has acknowledged.
     pub version: u64,

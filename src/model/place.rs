@@ -147,7 +147,7 @@ mod tests {
     use super::{Coordinates, InvalidPlace, Metadata, Place};
 
     #[test]
-    fn distance_matches_known_values() {
+    fn computed_distances_agree_with_known_values() {
         let tokyo = Coordinates::new(35.68, 139.77).expect("a place");
         let frankfurt = Coordinates::new(50.11, 8.68).expect("a place");
         let distance = tokyo.distance_km(frankfurt);

@@ -69,8 +69,8 @@ pub struct RoomRegistration {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RoomFailure {
-    /// How many times the room has been claimed since it last ran. After the attempt limit is reached, a claim by a
-    /// newer release restarts the count.
+    /// How many times servers have claimed the room since it last ran. Once the attempt limit is reached, the count
+    /// restarts if a server on a newer release claims the room.
     pub attempts: u32,
     /// The human-readable error of the last restore attempt; empty if the restoring server died before reporting one.
     pub reason: String,
@@ -177,7 +177,7 @@ pub struct RoomUpdate {
     pub metadata: Option<Metadata>,
     /// The total number of seats. Must be at least the number of seats taken.
     pub max_players: Option<u32>,
-    /// The new state: [`RoomState::Live`] once the room is created or restored, or [`RoomState::Parked`] to release a
-    /// room that has a snapshot.
+    /// The room's new state. The owner sets [`RoomState::Live`] after creating or restoring the room. The owner sets
+    /// [`RoomState::Parked`] to give up ownership of a room that has a snapshot.
     pub state: Option<RoomState>,
 }

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn rejects_invalid_names_times_and_counts() {
+    fn parsing_rejects_invalid_entries_and_too_many_entries() {
         let many: BTreeMap<String, f64> = (0..=ROUND_TRIPS_MAX).map(|n| (n.to_string(), 1.0)).collect();
         let cases = [json!(many), json!({ "s1": -1 }), json!({ "s1": 1e9 }), json!({ "": 1 }), json!({ "s1": "slow" })];
         for wrong in cases {

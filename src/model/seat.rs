@@ -41,7 +41,8 @@ pub struct Seat {
 pub enum SeatTarget {
     /// Exactly this room.
     Room(RoomId),
-    /// An open room of a type. Prefers a room on the caller's server, then the oldest on any server, then a new room.
+    /// Any open room of a type. The first choice is a room on the requesting server. The second choice is the oldest
+    /// room on any server. The last choice is a new room.
     Type {
         /// The room type.
         room_type: RoomType,
@@ -60,9 +61,9 @@ pub enum SeatTarget {
         room_type: RoomType,
         /// Attributes that an existing room must have. A new room is created with them.
         metadata: Metadata,
-        /// Tiers of equally good servers, the best tier first; 8 servers at most in total. Within a tier,
-        /// open rooms of the caller come first, then the oldest open room, then a new room on the first
-        /// server that is online, has capacity left and serves the type.
+        /// Tiers of equally good servers, the best tier first; 8 servers at most in total. Within a tier, the first
+        /// choice is an open room on the requesting server. The second choice is the oldest open room. The last choice
+        /// is a new room on the first server that is online, has capacity left and serves the type.
         tiers: Vec<Vec<ServerId>>,
         /// The options for a new room's `on_create`, as JSON text of at most 16 KiB.
         options: String,
@@ -85,9 +86,9 @@ pub struct SeatRequest {
     pub token: TokenHash,
     /// How long a seat on another server is held, in milliseconds.
     pub hold_ms: u64,
-    /// A hash of the player's network address, used to limit held seats per address; 0 = unknown. An even hash marks a
-    /// player without a reservation. Instead of being refused or redirected, that player takes over a seat that is held
-    /// for the same hash.
+    /// A hash of the player's network address, used to limit held seats per address; 0 = unknown. The hash is an even
+    /// number if the client does not present reservations. If such a client would be refused or redirected, the client
+    /// instead takes over a seat that is held for the same hash.
     pub address_hash: u64,
 }
 
@@ -109,7 +110,8 @@ pub struct SeatConfirmation {
     pub room: RoomEpoch,
     /// The seat.
     pub seat_id: SeatId,
-    /// Hash of the session token. Stored if the seat is held; must match the stored hash if the seat is away or joined.
+    /// Hash of the session token. For a seat in the `Held` state, the registry stores this hash. For a seat in the
+    /// `Away` or `Joined` state, this hash must match the stored hash.
     pub token: TokenHash,
 }
 

@@ -24,7 +24,8 @@ pub struct Sleep {
 }
 
 impl Sleep {
-    /// Creates a sleep schedule. `wakes_at` is `None` if the room has no timer, and `ttl_ms` if the room never expires.
+    /// Creates a sleep schedule. `wakes_at` is `None` if the room has no timer. `ttl_ms` is `None` if the room never
+    /// expires.
     pub fn new(wakes_at: Option<u64>, ttl_ms: Option<u64>) -> Self {
         let limited = |ms: u64| ms.clamp(1, TIME_MAX);
         Self { wakes_at: wakes_at.map(limited), ttl_ms: ttl_ms.map(limited) }
@@ -74,7 +75,8 @@ impl RoomRegistration {
         self.state == RoomState::Live && is_first_claim && self.has_sleep_note()
     }
 
-    /// Whether the room has not run since it fell asleep, even if servers have tried to restore it.
+    /// Whether the room fell asleep and has not run since. Failed attempts to restore the room do not change the
+    /// result.
     pub(crate) fn has_sleep_note(&self) -> bool {
         self.state != RoomState::Creating && self.options.starts_with(ASLEEP)
     }

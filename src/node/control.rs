@@ -64,8 +64,8 @@ impl NodeControl for Control {
     }
 }
 
-/// Returns the reason why this node cannot leave the cluster, if local state shows one. This avoids a needless drain,
-/// because the leader's own check runs only after the node has been drained.
+/// Checks the local Raft status for a reason why this node cannot leave the cluster. The leader checks too, but only
+/// after the node has been drained. Checking here first avoids a needless drain.
 fn obstacle(status: &RaftStatus) -> Option<String> {
     let (own, others): (Vec<_>, Vec<_>) =
         status.members.iter().filter(|member| member.voter).partition(|voter| voter.node_id == status.node_id);

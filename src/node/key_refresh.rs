@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn keys_refresh_periodically_and_retry_on_failure() {
+    async fn keys_are_downloaded_periodically_and_failed_downloads_are_retried() {
         let (_refresh, mut downloads) = start(false, |second| (300..330).contains(&second));
         for second in [10, 311, 322, 333, 634] {
             assert_eq!(downloads.recv().await, Some(second));

@@ -225,7 +225,8 @@ async fn server(
     let mut builder = Server::builder()
         .bind_address(config.gateway.listen.ip())
         .port(config.gateway.listen.port())
-        // Set the server's tick rate to 0. Otherwise, room types with a tick rate of 0 would tick at the server's rate.
+        // A room type with a tick rate of 0 inherits the server's rate. Set the server's rate to 0 too, so that such
+        // rooms do not tick.
         .tick_rate(0)
         .duplicate_join_policy(config.gateway.duplicate_join_policy)
         .gateway(config.gateway.clone())

@@ -1,7 +1,8 @@
 //! Decides whether a node may start with a malformed secret, such as one that contains a comment or quotes.
 //!
-//! A cluster that already uses such a secret keeps it, because its certificates and operator token are derived from it.
-//! New nodes reject it. The text is never cleaned up, so the same file always yields the same secret.
+//! A cluster that already uses a malformed secret may keep it, because the certificates and the operator token are
+//! derived from the secret. A new node rejects a malformed secret. The secret's text is never cleaned up, so the same
+//! file always yields the same secret.
 
 use std::path::Path;
 

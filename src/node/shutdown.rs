@@ -1,7 +1,8 @@
 //! Stops the server and then its backend, in bounded time if the backend has stalled.
 //!
-//! A drain has no time limit while it makes progress, so this module detects stalls. Lease expiry would not reveal a
-//! hung disk, because renewing a lease writes nothing. Every drain step would then wait for its own timeout.
+//! A drain has no overall time limit. With a stalled backend, every step of the drain would wait for its own timeout,
+//! so this module detects stalls. Waiting for the lease to expire is not enough: a renewal writes nothing, so it
+//! succeeds even with a hung disk.
 
 use std::{pin::pin, time::Duration};
 
@@ -13,8 +14,8 @@ use crate::{adapter::RegistryBackend, raft::RaftAdapter, registry::Operation, se
 
 /// Time between two checks of the applied log index.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
-/// After this long without progress, a probe write distinguishes an idle cluster from a stalled one. Probing sooner
-/// would delay the drain on a slow disk.
+/// After this long without progress, the node attempts a write to find out whether the cluster is idle or stalled. An
+/// earlier write would delay the drain on a slow disk.
 const PROBE_AFTER: Duration = Duration::from_secs(3);
 /// Timeout for the probe write.
 const PROBE_MAX: Duration = Duration::from_secs(1);

@@ -143,7 +143,8 @@ async fn drain(state: &OpsState) -> Result<Reply, Refused> {
     if report.stayed() > 0 {
         return Ok(drained(&report));
     }
-    // A partitioned server also reports no remaining rooms, so confirm that the registry has recorded the drain.
+    // An empty list of remaining rooms does not prove success: a server that is cut off from the cluster has no rooms
+    // either. Confirm that the registry has recorded the drain.
     let problem = match state.manager.adapter().server(&state.manager.options().server_id).await {
         Ok(Some(server)) if server.status == ServerStatus::Online => "it still lists this server as online".to_owned(),
         Ok(_) => return Ok(drained(&report)),

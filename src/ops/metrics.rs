@@ -11,7 +11,8 @@ use tokio::{runtime::Handle, time::timeout};
 use super::{OpsState, Role};
 use crate::adapter::{Freshness, Totals, server_list};
 
-/// The timeout for reading the registry. A scrape must succeed while Redis is down, or no alert can report that.
+/// The timeout for reading the registry. A scrape must succeed even while Redis is down. Otherwise no alert could
+/// report the outage.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Upper bounds of the histogram buckets, in seconds.
@@ -92,8 +93,8 @@ const HISTOGRAMS: [(&str, &str); 9] = [
 
 static RECORDER: OnceLock<Option<PrometheusHandle>> = OnceLock::new();
 
-/// Installs the recorder of metrics for `GET /metrics`; a second call does nothing.
-/// `false` if the process already has another recorder: the metrics go there, and `/metrics` is empty.
+/// Installs the metrics recorder for `GET /metrics`. A second call does nothing. Returns `false` if the process already
+/// has another recorder. In that case the other recorder receives the metrics, and `/metrics` is empty.
 pub fn install_metrics() -> bool {
     RECORDER
         .get_or_init(|| {

@@ -88,8 +88,8 @@ pub(super) fn authorize(token: Option<&OpsToken>, headers: &HeaderMap) -> Result
 fn is_from_another_page(headers: &HeaderMap) -> bool {
     let is_same_origin = match headers.get("sec-fetch-site") {
         Some(site) => site == "same-origin",
-        // Browsers omit `Sec-Fetch-Site` over plain HTTP. The token header then proves the origin, because sending it
-        // cross-origin needs a CORS preflight, which is never granted.
+        // Browsers omit `Sec-Fetch-Site` over plain HTTP, so check for the token header instead. A page from another
+        // origin can send the token header only after a CORS preflight. This listener never approves a preflight.
         None => headers.contains_key(TOKEN_HEADER),
     };
     !is_same_origin && origin_differs_from_host(headers)

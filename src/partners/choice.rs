@@ -14,8 +14,8 @@ use crate::{
 
 /// How many partners a server has.
 pub(super) const PARTNERS: usize = 2;
-/// Number of partner candidates that each server considers. Servers prefer partners on other machines, so without this
-/// limit, a lone server on a second machine would be chosen by every other server.
+/// Number of partner candidates that each server considers. Servers prefer partners on other machines. Suppose that all
+/// servers but one share a machine. Without this limit, they would all choose that one server.
 const CONSIDERED: usize = 8;
 /// Granularity of distances, in kilometres.
 const DISTANCE_STEP_KM: f64 = 100.0;
@@ -49,8 +49,8 @@ impl Member {
         self.attribute.machine == other.attribute.machine
     }
 
-    /// Ranks the distance to `other`: 0 within a region, otherwise 1 plus 1 per `DISTANCE_STEP_KM`. Infinite if
-    /// unknown.
+    /// Ranks the distance to `other`. The rank is 0 within a region. Otherwise the rank starts at 1, and grows by 1 for
+    /// every `DISTANCE_STEP_KM`. The rank is infinite if the distance is unknown.
     fn distance_to(&self, other: &Self) -> f64 {
         if self.place.region.is_some() && self.place.region == other.place.region {
             return 0.0;

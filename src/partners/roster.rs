@@ -34,8 +34,8 @@ pub(super) struct Roster {
 }
 
 impl Roster {
-    /// Creates a roster that lists this server as recently dead. If this process replaces one that crashed, its own
-    /// partners hold the copies of the lost rooms.
+    /// Creates a roster that lists this server itself as recently dead. The server may have just restarted after a
+    /// crash. In that case, the server's own partners hold the copies of the rooms that it lost.
     pub(super) fn new(own: Member, now: Instant) -> Self {
         Self { left: vec![(own.clone(), now)], own, online: Vec::new(), older: Vec::new(), older_left_at: None }
     }
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn immediate_restart_counts_as_a_death() {
+    fn server_that_restarts_immediately_still_counts_as_recently_dead() {
         let (before, mut after) = (fleet(100), fleet(100));
         after[7].server.epoch = Epoch(2);
         let (mut other, now) = settled(&before);
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn roster_records_exit_or_restart_of_a_server_on_an_older_release() {
+    fn records_when_a_server_on_an_older_version_exits_or_restarts() {
         let (mut roster, now) = settled(&fleet(3));
         let older = |epoch| vec![ServerEpoch { server_id: "older".parse().unwrap(), epoch: Epoch(epoch) }];
         let left = [(older(1), 1), (older(1), 2), (older(2), 3), (Vec::new(), 4)].map(|(online, minute)| {

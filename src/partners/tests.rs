@@ -44,7 +44,7 @@ pub(super) async fn chosen(of: &Partners, names: &[&str]) -> Vec<Partner> {
 }
 
 #[tokio::test]
-async fn partner_selection_follows_membership_and_skips_older_releases() {
+async fn partners_change_with_membership_and_exclude_servers_on_older_versions() {
     let adapter = Arc::new(MemoryAdapter::default());
     let (one, two) = (start("one", &adapter).await, start("two", &adapter).await);
     adapter.register_server(NewServer::new(ServerId::new("older").unwrap(), "older", 1)).await.unwrap();

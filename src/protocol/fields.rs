@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn known_fields_match_the_input_types() {
+    fn lists_of_known_fields_agree_with_the_input_structs() {
         let preferences = Preferences {
             preferred_server_id: Some("s1".parse().unwrap()),
             place: Place { region: Some("eu".to_owned()), ..Place::default() },

@@ -24,7 +24,8 @@ pub(in crate::gateway) struct Seat {
     pub(in crate::gateway) session: Option<Arc<dyn Session>>,
     /// The room's server, if the player is relayed.
     pub(in crate::gateway) host: Option<RelayHost>,
-    /// Makes a drain wait until the gateway has reconnected this player to its room's new owner.
+    /// While this token exists, a draining server waits for the gateway to reconnect the player to the room's new
+    /// owner.
     _bound: Option<TaskTrackerToken>,
     /// Whether a message was lost while the room was moving.
     pub(in crate::gateway) has_dropped: bool,
@@ -69,7 +70,8 @@ impl Seat {
     }
 
     async fn forward(&mut self, item: Forwarded, manager: &DistributedRoomManager) {
-        // Skip the remaining items after a failure: each would block for seconds while the room has no owner.
+        // Once forwarding has failed, skip the remaining messages. While the room has no owner, each attempt would
+        // block for seconds.
         self.has_dropped = self.has_dropped || !manager.forward(&self.joined.room_id, item).await;
     }
 

@@ -75,7 +75,8 @@ fn changes(before: &[RoomInfo], now: &[RoomInfo]) -> Value {
     let (positions, changed): (Vec<_>, Vec<_>) =
         now.iter().enumerate().filter(|(_, room)| known.get(&room.room_id) != Some(room)).unzip();
     let mut message = json!({ "rooms": changed, "removed": removed });
-    // Clients append added rooms by default. Send positions if an older room reappears earlier in the list.
+    // By default, a client appends each added room to its list. If an added room belongs before a room that the client
+    // already has, send explicit positions.
     if !ids(now).take(kept.len()).eq(kept) {
         message["positions"] = positions.into();
     }

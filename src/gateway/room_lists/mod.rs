@@ -32,7 +32,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 const OUTAGE_MAX: Duration = Duration::from_secs(3);
 /// List updates to a player are delayed while the player's send queue holds more than this many bytes.
 const UNWRITTEN_BYTES_MAX: usize = 16 * 1024;
-/// An address may create one room list per this many allowed connections, and at least [`PER_ADDRESS_MIN`] lists.
+/// Determines how many room lists one IP address may create. The limit is the address's connection limit divided by
+/// this number, but at least [`PER_ADDRESS_MIN`].
 const CONNECTIONS_PER_LIST: usize = 8;
 const PER_ADDRESS_MIN: usize = 16;
 
@@ -135,8 +136,9 @@ impl Subscription {
     }
 }
 
-/// Updates the lists of one type from a single read. Returns the time spent, or `None` if the read failed. Time yielded
-/// to other tasks is excluded, because it dominates on a busy server.
+/// Reads the registry once and updates all lists of one room type. Returns the time spent, or `None` if the read
+/// failed. Other tasks run between two lists. Their time is not counted, because it would dominate the result on a busy
+/// server.
 async fn update(manager: &DistributedRoomManager, lists: Vec<List>) -> Option<Duration> {
     let query = match &lists[..] {
         _ if !manager.is_serving() => return None,

@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn short_step_packet_equals_its_long_form() {
+    fn short_and_long_forms_of_a_step_packet_are_equivalent() {
         let long = sort(&mut Sorter::new(1), r#"[3,"RoomMessage",{"type":"$step","data":[7,{"dx":1}]}]"#);
         assert_eq!(sort(&mut Sorter::new(1), r#"[8,7,{"dx":1}]"#), long);
     }
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn list_rooms_with_null_input_has_no_filter() {
+    fn listing_rooms_with_null_input_applies_no_filter() {
         let action = sort(&mut Sorter::new(2), r#"[0,"a","ListRooms",null]"#);
         let id = CallId { id: json!("a"), unknown_fields: Vec::new(), wants_reason: false };
         assert_eq!(action, Action::Call(Call::List { id, input: Public::parse(ListRoomsInput::default()).unwrap() }));

@@ -108,7 +108,8 @@ impl Reader {
                 Ok(found) => break found,
                 Err(_) => _ = self.connection.send(busy(json!({}))),
             }
-            // No pong can arrive while reading is paused, so wake `probe_liveness` to avoid a deadlock.
+            // `probe_liveness` may be waiting for a pong, but no pong can arrive while reading is paused. Wake the
+            // probe to avoid a deadlock.
             self.state.answered.notify_waiters();
         };
         self.state.hear(Instant::now());
@@ -135,7 +136,8 @@ impl Reader {
         };
         match action {
             Action::Ignore(reason) => count_dropped(reason),
-            // A heartbeat reply acknowledges all earlier messages. If some may be lost, send `$busy` instead.
+            // The client treats a heartbeat reply as an acknowledgement of all its earlier messages. If any of those
+            // messages may have been lost, reply with `$busy` instead.
             Action::Reply(Packet::Heartbeat) if self.state.is_delivery_uncertain.load(Ordering::Acquire) => {
                 self.connection.send(busy(json!({})));
             }

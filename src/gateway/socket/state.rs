@@ -24,7 +24,7 @@ use crate::{
     room::{Connection, Outgoing, PlayerMessage, Session},
 };
 
-/// Number of check intervals with incoming data after which a player counts as alive, even without a pong.
+/// A player counts as alive, even without a pong, once data has arrived in this many check intervals.
 const TRAFFIC_CHECKS: usize = 3;
 const TRAFFIC_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 

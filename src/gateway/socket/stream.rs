@@ -39,7 +39,8 @@ pub(in crate::gateway) type HttpStream = Either<TcpStream, Box<TlsStream<TcpStre
 
 /// Maximum header size of an outgoing frame.
 const HEAD_BYTES: usize = 10;
-/// Buffer size at which a flush is required. A slow player's backlog thus stays in the send queue, which is bounded.
+/// The write buffer must be flushed when it reaches this size. This limit keeps a slow player's backlog in the send
+/// queue, which is bounded.
 const BUFFER_BYTES: usize = 64 * 1024;
 
 thread_local! {
@@ -114,8 +115,8 @@ impl DirectSocket for Shared {
         for message in announcement.iter().chain([message]) {
             append_frame(&mut wire.frames, message);
         }
-        // Each thread must flush the frames that it adds. Another thread may have a flush pending, but could stay busy
-        // for a long time.
+        // Each thread must flush the frames that it adds. Relying on another thread's pending flush could delay the
+        // frames, because the other thread may stay busy for a long time.
         let thread = THREAD.with(|thread| *thread);
         match wire.added_by.replace(thread) == Some(thread) {
             _ if wire.frames.len() >= BUFFER_BYTES => Buffered::Full,

@@ -1,8 +1,9 @@
 //! Distinguishes a slow connection from a dead one while a large message is in transit.
 //!
-//! Pings, pongs and heartbeats queue up behind a large message, so both sides appear silent. The gateway can observe
-//! upload progress. Socket buffers and proxies hide download progress, so a download gets extra time according to its
-//! size. A browser can observe neither, so the gateway reports both with `$busy`.
+//! Pings, pongs and heartbeats queue up behind a large message, so both sides appear silent. During an upload, the
+//! gateway sees the bytes arrive. During a download, socket buffers and proxies hide the progress, so the gateway
+//! extends its timeout according to the message size. A browser sees no progress in either direction, so the gateway
+//! sends `$busy` to keep the browser from timing out.
 
 use std::{
     future::poll_fn,
@@ -30,7 +31,8 @@ use crate::{
 const LARGE_BYTES: usize = 16 * 1024;
 /// The slowest supported download speed, in bytes per ping interval. Equals 64 kbit/s at the default interval.
 const BYTES_PER_PING_INTERVAL: u32 = 80_000;
-/// Large downloads extend the silence timeout by at most the time needed to transfer this many bytes.
+/// A backlog of large downloads extends the silence timeout by at most the time needed to transfer this many bytes. A
+/// single write that is larger than this limit still gets its full transfer time.
 const BACKLOG_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// How often the progress of an upload is reported.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -88,8 +90,8 @@ impl Transfers {
         }
     }
 
-    /// Builds the next periodic ping. The payload is empty only if no earlier ping is unanswered, so an empty pong
-    /// always answers the oldest ping.
+    /// Builds the next periodic ping. The payload is normally empty, but is `again` while an earlier ping is
+    /// unanswered. A pong echoes the payload, so an empty pong always answers the oldest unanswered ping.
     pub(in crate::gateway) fn ping(&self) -> Message {
         let mut downloads = self.downloads.lock();
         if downloads.at_ping.is_some() {

@@ -195,7 +195,8 @@ impl Link {
         None
     }
 
-    /// Frees a held seat in a separate task, so that the request proceeds while this task sends or sleeps.
+    /// Frees a held seat. The request runs in its own task, so it makes progress even while the caller is sending or
+    /// sleeping.
     fn free(&self, room_id: RoomId, seat_id: SeatId) {
         let manager = self.client.queue.manager.clone();
         let task =

@@ -56,7 +56,8 @@ impl Reports {
         self.matches.values_mut().for_each(|watched| watched.reported = None);
     }
 
-    /// Returns an immediate report for the match if this seat's player has left since the last report.
+    /// Checks whether the player in this seat has left since the match was last reported. If so, returns a new report
+    /// to send at once.
     pub(super) fn departure(&mut self, room_id: &RoomId, seat_id: SeatId) -> Option<Update> {
         let watched = self.matches.get_mut(room_id)?;
         let has_left = watched.room.core().former_players().iter().any(|(_, seat)| *seat == seat_id);

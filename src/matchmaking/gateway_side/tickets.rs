@@ -28,7 +28,8 @@ pub(super) struct Tickets {
     waiting: HashMap<PlayerId, Waiting>,
     /// Updates not yet sent to the owner; `None` without a session.
     unsent: Option<Vec<Update>>,
-    /// Matched tickets cancelled while there was no session with the queue's owner. The next session reports them.
+    /// Tickets that were matched and then cancelled while this server had no session with the queue's owner. The
+    /// cancellations are sent when the next session starts.
     cancelled: Vec<TicketId>,
     status: Option<Status>,
     capacity: usize,

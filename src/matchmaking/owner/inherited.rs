@@ -25,7 +25,8 @@ pub(super) async fn held_seats(queue: &DefinedQueue) -> AdapterResult<Vec<(Playe
 }
 
 async fn held_in(queue: &DefinedQueue, room: &RoomRegistration) -> AdapterResult<Vec<(PlayerId, Seat)>> {
-    // An ownerless room gets this server's id as a placeholder, until its next owner reports it.
+    // If the room has no owner, use this server's id as a placeholder. The first report from the room's next owner
+    // replaces the placeholder.
     let server_id = room.server_id.as_ref().unwrap_or(&queue.manager.options().server_id);
     let seat = |seat_id| Seat { server_id: server_id.clone(), room_id: room.room_id.clone(), seat_id };
     let held = queue.manager.adapter().held_seats(&room.room_id).await?.into_iter();

@@ -15,7 +15,8 @@ use crate::{
     room::FORMER_PLAYERS_MAX,
 };
 
-/// How long to remember a match's seats after losing the session with its server. The match may be reported again.
+/// How long the queue's owner remembers a match's seats after losing the session with the match's server. During this
+/// time, a server may report the match again.
 const LOST_MAX: Duration = Duration::from_secs(5);
 /// How long a matched player can still resume its ticket.
 const RESUME_MAX: Duration = Duration::from_millis(VALID_MS);
@@ -151,7 +152,8 @@ impl Matches {
     /// Whether the player has taken a seat with this ticket, or with a later one.
     pub(super) fn is_used(&mut self, ticket: &TicketId, now: Instant) -> bool {
         let used = self.used.get_mut(&ticket.player_id).filter(|(entered_us, _)| ticket.entered_us <= *entered_us);
-        // Extend the expiry, because the gateway has just signed a new token for this ticket.
+        // The gateway has just signed a new resume token for this ticket. Remember that the ticket is used until the
+        // new token expires.
         used.map(|(_, until)| *until = now + RESUME_MAX).is_some()
     }
 
@@ -226,8 +228,8 @@ impl Matches {
         self.rooms.get(room_id)?.view(self.teams, now)
     }
 
-    /// Maps each missing party member to the party's match. The key is [`member_key`] rather than the party code, which
-    /// an outsider could also send.
+    /// Maps each missing party member to the party's match. Members are identified by [`member_key`]. The party code
+    /// alone is not enough, because a player outside the party could send the same code.
     pub(super) fn awaited(&self) -> HashMap<u32, &RoomId> {
         let mut awaited = Vec::new();
         for (room_id, known) in &self.rooms {

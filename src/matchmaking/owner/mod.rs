@@ -67,8 +67,8 @@ pub(super) async fn run(queue: Arc<DefinedQueue>, mut inbox: Inbox) {
         state.on_batch(batch, Instant::now());
         let mut owner = Owner { queue: Arc::clone(&queue), run, room, state, seatings: JoinSet::new() };
         owner.serve(&mut inbox).await;
-        // Let the tasks that reserve seats finish: aborting one could leave a room without seats. The matched players
-        // are not notified, so their seats expire.
+        // Let the tasks that reserve seats finish. An aborted task could leave behind a new room with no reserved
+        // seats. Nobody notifies the matched players any more, so the reservations will expire.
         owner.seatings.detach_all();
         gauge!("roomraft_queue_players", "queue" => queue.name.clone()).set(0);
     }

@@ -41,8 +41,8 @@ impl Member {
         }
     }
 
-    /// Returns the player's routing preferences. The player's gateway wins among equally near servers, which avoids a
-    /// relay or redirect.
+    /// Returns the player's routing preferences. Among equally near servers, the server that the player is connected to
+    /// is preferred. A room on that server needs no relay or redirect.
     fn preferences(&self) -> Preferences {
         Preferences {
             preferred_server_id: Some(self.gateway.clone()),

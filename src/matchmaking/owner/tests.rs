@@ -135,7 +135,7 @@ fn seat_of(name: &str, orders: &[Order]) -> SeatId {
 }
 
 #[test]
-fn resent_ticket_gets_the_same_seat() {
+fn ticket_that_is_sent_again_gets_the_same_seat() {
     let mut rig = Rig::new(false);
     rig.send("a", vec![entered("ada", None), entered("ben", None)]);
     let lost = rig.run(1);
@@ -199,7 +199,7 @@ fn lost_batch_forces_a_new_session() {
 }
 
 #[test]
-fn tickets_of_a_silent_server_expire_unmatched() {
+fn tickets_of_an_unresponsive_server_expire_without_being_matched() {
     let mut rig = Rig::new(false);
     rig.send("dead", vec![entered("ghost", None)]);
     rig.serials.clear();
@@ -279,7 +279,7 @@ fn outsider_cannot_enter_a_running_match_with_a_party_code() {
 }
 
 #[test]
-fn late_member_follows_its_party_into_a_backfilled_match() {
+fn member_who_arrives_late_joins_the_running_match_of_its_party() {
     let (mut rig, party) = (Rig::new(false), Party::new("friends", 2));
     let cy = ("cy", SeatId::in_match(0, None));
     rig.send("a", vec![running("old", &[cy], 3), entered("ada", Some(&party)), entered("dan", Some(&party))]);

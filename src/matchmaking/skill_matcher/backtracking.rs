@@ -143,7 +143,8 @@ impl Search<'_> {
         None
     }
 
-    /// Picks the size and team of each ticket to add to `first`, which is in team 0. Tries the largest match first.
+    /// Plans a match around the ticket `first`, which is in team 0. Chooses how many players each further ticket must
+    /// have, and which team the ticket joins. Larger matches are tried before smaller ones.
     fn pack(&mut self, counts: &mut [usize], smallest: &RangeInclusive<usize>) -> Option<Vec<(usize, usize)>> {
         let (Teams { count: teams, players_max, difference_max, .. }, own) = (self.teams, self.sorted[self.first].size);
         let players = counts.iter().enumerate().map(|(size, count)| size * count).sum();

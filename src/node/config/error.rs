@@ -31,8 +31,9 @@ impl ConfigError {
 
 /// Formats a command-line error from clap as one line.
 pub(crate) fn clap_line(error: &clap::Error) -> String {
-    // For an unknown flag, print only its name. clap cuts the argument at the first `=`, which may be inside a URL's
-    // password. The password would then escape redaction, which looks for the `@` that follows it.
+    // For an unknown flag, print only the flag's name. clap cuts the argument at the first `=`. If that `=` is inside a
+    // URL's password, the cut removes the `@` after the password. Redaction needs the `@` to find a password, so the
+    // start of the password would be printed.
     if error.kind() == ErrorKind::UnknownArgument
         && let Some(ContextValue::String(argument)) = error.get(ContextKind::InvalidArg)
         && argument.starts_with("--")

@@ -69,9 +69,9 @@ impl SettingFlaw {
         TOKENS.into_iter().filter_map(|name| Self::of(name, &std::env::var(variable_of(name)).ok()?))
     }
 
-    /// Whether this flaw prevents a new node from starting. That requires a definite mistake in a setting that is hard
-    /// to change later. Other flaws are tolerated, because the node may be joining a cluster that already uses the
-    /// value.
+    /// Whether this flaw prevents a new node from starting. A flaw does so only if the value is certainly a mistake and
+    /// the setting is hard to change later. Other flaws are tolerated, because the node may be joining a cluster that
+    /// already uses the value.
     pub(crate) fn stops_new_node(&self, backend: &Backend) -> bool {
         let is_hard_to_change = match self.name.as_str() {
             "data-dir" | "server-id" => true,
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn env_file_artifacts_are_detected() {
+    fn stray_characters_from_env_files_are_detected() {
         for (value, cause) in [
             ("\"/data\"", "quotes"),
             ("/data\r", "Windows line ending"),

@@ -89,8 +89,8 @@ fn room(text: &str) -> Result<(RoomType, RelaySpec), ConfigError> {
     Ok((name, spec))
 }
 
-/// Returns the `playerData` limit at which a full room's player data fills half a snapshot. The result is capped at
-/// `most`, but is at least 1 KiB.
+/// Returns the size limit of one player's `playerData`. The limit is chosen so that all players of a full room together
+/// use half of the snapshot size limit. The result is capped at `most`, but is at least 1 KiB.
 pub(crate) fn player_data_share(most: usize, snapshot_bytes_max: usize, seats: u32) -> usize {
     let seats = usize::try_from(seats).unwrap_or(usize::MAX).max(1);
     most.min(snapshot_bytes_max / 2 / seats).max(1024)

@@ -26,8 +26,9 @@ pub(crate) fn log_json_error(message: &str) {
 /// Replaces the default panic hook, which neither prints JSON nor escapes its output. Does nothing if the program has
 /// installed its own hook.
 pub(super) fn log_panics(format: LogFormat) {
-    // `take_hook` leaves the default hook in place, so the second call returns the default hook. The pointer comparison
-    // may wrongly report a custom hook; panics then keep their default format.
+    // The first `take_hook` returns the current hook and installs the default hook. The second call therefore returns
+    // the default hook. Comparing the two pointers may mistake the default hook for a custom one. In that case, panics
+    // keep their default format.
     let (current, default) = (panic::take_hook(), panic::take_hook());
     let is_default = std::ptr::eq(current.as_ref(), default.as_ref());
     panic::set_hook(if is_default { Box::new(move |panic| log_panic(panic, format)) } else { current });

@@ -17,8 +17,8 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// Interval between fetch attempts. Retries are limited by count instead of time, so that a pause of this process does
-/// not use them all up.
+/// Interval between fetch attempts. The retry loop counts attempts instead of measuring elapsed time. Otherwise, a
+/// pause of this process could use up the time for all retries.
 const ATTEMPT: Duration = Duration::from_millis(100);
 /// Limit on consecutive attempts without progress: about 5 s, after which a stalled server loses its lease.
 const ATTEMPTS_MAX: u32 = 50;

@@ -143,7 +143,7 @@ mod tests {
         }
 
         #[test]
-        fn arbitrary_deltas_respect_the_size_limit(old: Vec<u8>, delta in vec(0..140_u8, 0..30)) {
+        fn applying_an_arbitrary_delta_never_exceeds_the_size_limit(old: Vec<u8>, delta in vec(0..140_u8, 0..30)) {
             prop_assert!(apply(&old, &delta, 50).is_none_or(|new| new.len() <= 50));
         }
     }

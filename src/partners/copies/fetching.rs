@@ -74,8 +74,9 @@ impl Partners {
         let own = self.inner.copies.store.lock().take(wanted, process, offered_at);
         let own = own.into_iter().map(|(offer, content)| Found { offer, offered_at, content });
         let others = join_all(holders.iter().map(|holder| self.copies_of(holder, wanted))).await;
-        // Ignore copies that were released before a server on an older release went offline. That server may have run
-        // the room in the meantime, and older releases do not invalidate copies.
+        // After an owner gives up a room, a server on an older roomraft version may run the room. Older versions do not
+        // invalidate standby copies, so the copy would be stale. Therefore ignore a copy if such a server went offline
+        // after the owner gave up the room.
         let older_left_at = self.inner.roster.lock().older_server_left_at();
         let is_valid = |copy: &Found| {
             let age = Duration::from_millis(copy.offer.released_ms);

@@ -148,8 +148,8 @@ impl Outbox {
             if let State::Queued { key, .. } = std::mem::replace(&mut slot.state, State::Refused { at: now }) {
                 self.queue.remove(&key);
             }
-            // Clear the delta base, but keep it `Some`, so that `end` still notifies the standby. The standby may hold
-            // an older copy.
+            // The standby refused this copy, so the next delta must start from empty data. The standby may still hold
+            // an older copy. Keep `sent` as `Some`, so that `end` notifies the standby when the room ends.
             slot.sent = slot.sent.as_ref().map(|_| Bytes::new());
         }
     }

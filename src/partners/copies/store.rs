@@ -94,8 +94,9 @@ impl Store {
         self.bytes -= expired.map(|(_, kept)| kept.bytes()).sum::<usize>();
     }
 
-    /// Returns the copies that match the snapshot ids in `wanted`, and reserves them for `taker`. No other process can
-    /// fetch a reserved copy, so a state that crashes one server cannot crash the next.
+    /// Returns the copies that match the snapshot ids in `wanted`, and reserves them for the process `taker`. No other
+    /// process can fetch a reserved copy. If restoring a copy crashes `taker`, the same copy therefore cannot crash a
+    /// second server.
     pub(super) fn reserve(&mut self, wanted: &Wanted, taker: NodeId, now: Instant) -> Vec<(Offer, Bytes)> {
         let reserve = |(position, (room_id, snapshot)): (usize, &(RoomId, SnapshotId))| {
             let kept = self.copies.get_mut(room_id).filter(|kept| kept.follows.contains(snapshot))?;
@@ -141,7 +142,8 @@ impl Store {
         self.bytes_max.saturating_sub(others + OVERHEAD_BYTES).min(SNAPSHOT_BYTES_MAX)
     }
 
-    /// Stores a copy unless it is invalid or outdated, so a stale owner cannot overwrite its successor's copy.
+    /// Stores a copy unless it is invalid or outdated. Rejecting outdated copies keeps a room's former owner from
+    /// overwriting the current owner's copy.
     fn insert(&mut self, room_id: &RoomId, copy: Kept) -> bool {
         let is_outdated = self.copies.get(room_id).is_some_and(|kept| kept.serial > copy.serial);
         if is_outdated || copy.content.is_empty() || copy.follows.len() > FOLLOWS_MAX {

@@ -97,7 +97,7 @@ fn rejected_copy_is_stored_once_space_is_free() {
 }
 
 #[test]
-fn copy_expires_only_after_release_or_stream_end() {
+fn standby_copy_expires_only_after_the_owner_releases_it_or_disconnects() {
     let mut store = Store::new(10_000);
     let mut owner = Owner::new(&mut store, 1);
     owner.put("lost", "1");

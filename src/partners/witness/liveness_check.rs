@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_alone_is_inconclusive() {
+    fn missing_response_alone_does_not_prove_that_a_process_died() {
         assert!(matches!(verdict(1, &[], 1_000), Verdict::Pending(_)));
         assert_eq!(verdict(1, &[], 1_018), Verdict::Unclear);
         assert_eq!(verdict(1, &[(PortUnknown, 1)], 20), Verdict::Unclear);

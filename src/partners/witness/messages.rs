@@ -10,7 +10,8 @@ use crate::model::ServerEpoch;
 pub(super) const ACCEPTED: u8 = b'A';
 /// Response to a nonce that this process issued but that is already used or withdrawn.
 pub(super) const SAME_PROCESS: u8 = b'S';
-/// Response to a nonce that another process issued. Tells the witness that the watched process has lost its port.
+/// The response when a witness presents a nonce that this process did not issue. The witness concludes that the watched
+/// process no longer owns the port.
 pub(super) const OTHER_PROCESS: u8 = b'O';
 /// The close notice, sent by either side before it closes the connection on purpose.
 pub(super) const CLOSING: u8 = b'F';

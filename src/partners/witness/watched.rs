@@ -122,8 +122,8 @@ impl Watched {
         }
     }
 
-    /// Asks `partner` to watch this server, and waits until it stops watching. Returns how long it watched, or zero if
-    /// it could not connect directly.
+    /// Asks `partner` to watch this server, and waits until the watch ends. Returns the duration of the watch, or zero
+    /// if the partner could not connect directly.
     async fn request_watch(&self, own: &ServerEpoch, partner: &Partner) -> Result<Duration, QuicError> {
         let (mut send, mut receive) = partner.open(Kind::Witness).await?;
         let ((nonce, connection), address) = (self.port.issue(), self.address.clone());

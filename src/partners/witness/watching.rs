@@ -81,8 +81,8 @@ impl Partners {
         Ok((socket.receive().await?, socket))
     }
 
-    /// Checks which process listens on the port. Blocks if that process is paused, since its kernel still accepts
-    /// connections.
+    /// Checks which process listens on the port. If the listening process is paused, the kernel accepts the connection
+    /// but no answer arrives, so this call keeps waiting.
     async fn probe(&self, address: String, nonce: &Nonce) -> Evidence {
         for _ in 0..PROBES_MAX {
             match self.present(&address, nonce).await.map_err(|error| error.kind()) {
@@ -107,8 +107,9 @@ impl Partners {
         if let Err(error) = manager.adapter().report_death(report).await {
             warn!(server = %name, %error, "the report was not taken: the server's lease decides");
         }
-        // Keep routing players away from the server while a second witness may still confirm its death. The caller ends
-        // this suspicion on return, unless the server has already gone offline.
+        // Wait, because a second witness may still confirm the death. Meanwhile the watched server stays marked as
+        // suspect, so players are routed elsewhere. After this function returns, the caller removes the mark, unless
+        // the watched server has gone offline.
         sleep(REPORT_LIFETIME).await;
     }
 }

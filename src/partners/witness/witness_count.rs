@@ -9,8 +9,8 @@ use crate::{
     model::ServerId,
 };
 
-/// If two witnesses disconnect within this time, their reports may together get this server declared dead. Includes the
-/// 1 s needed to detect a partition.
+/// A witness that loses its connection may report this server as dead. If two witnesses disconnect within this time,
+/// the backend may accept their reports. The time includes the 1 s needed to detect a partition.
 const TOGETHER: Duration = REPORT_LIFETIME.saturating_mul(2);
 
 /// Tracks this server's connected and recently lost witnesses. The caller passes in the time.

@@ -34,8 +34,8 @@ fn ignores_or_handles_hangup(status: &str) -> Option<bool> {
     Some((mask("SigIgn:")? | mask("SigCgt:")?) & 1 == 1)
 }
 
-/// Whether this process ignores SIGHUP. Tests a child process, which inherits ignored signals. This needs neither
-/// `/proc` nor an unsafe `sigaction` call.
+/// Whether this process ignores SIGHUP. A child process inherits ignored signals, so this function checks whether a
+/// child survives SIGHUP. The check needs neither `/proc` nor an unsafe `sigaction` call.
 fn child_survives_hangup() -> bool {
     Command::new("/bin/sh").args(["-c", "kill -HUP $$"]).output().is_ok_and(|output| output.status.success())
 }

@@ -1,7 +1,7 @@
 //! Reads the key that verifies players' tokens: a public key, a certificate, a key set or a shared secret.
 //!
-//! Any text can be a shared secret, but a public key that is mistaken for one lets everybody sign tokens. So text is a
-//! secret only if it shows no trace of a key.
+//! Any text can be a shared secret. If a public key were mistaken for a secret, anybody could sign tokens. Text is
+//! therefore accepted as a secret only if no part of the text looks like a key.
 
 mod der;
 mod json;
