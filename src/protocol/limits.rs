@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn size_error_names_the_field_and_the_limit() {
+    fn oversized_field_is_reported_with_its_name_and_the_limit() {
         let told = check_stored_size("playerData", &json!("x".repeat(99)), 100).expect_err("101 bytes");
         assert!(told.contains("playerData") && told.contains("101") && told.contains("100"), "{told}");
         assert_eq!(check_stored_size("playerData", &json!("x".repeat(98)), 100), Ok(()));
@@ -96,7 +96,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn prescan_never_undercounts_json_values(text in r#"[\[\]{}0-9",a\\:]*"#) {
+        fn check_before_parsing_never_undercounts_json_values(text in r#"[\[\]{}0-9",a\\:]*"#) {
             if let Ok(value) = serde_json::from_str::<Value>(&text) {
                 prop_assert!(Shape::of(text.as_bytes()).values >= values(&value));
             }

@@ -46,8 +46,9 @@ pub(super) async fn accept_all(
         }
         let handshake = handshakes.begin(incoming.remote_address().ip());
         let (identity, handler, refusals) = (identity.clone(), Arc::clone(&handler), Arc::clone(&refusals));
-        // Subscribe before reading the config, so that no change is missed. The endpoint's own config may be stale:
-        // quinn captures it when the first packet arrives.
+        // Subscribe to revocations before reading the TLS config, so that no revocation is missed. Do not use the
+        // endpoint's default config: quinn captured that config when the connection's first packet arrived, and the
+        // certificates may have changed since.
         let (revocations, config) = (certificates.revocations(), certificates.server());
         spawn(async move {
             let accepted = tokio::select! {

@@ -78,8 +78,8 @@ impl Dial<'_> {
         let (began, mut first_handshake) = (Instant::now(), None);
         let mut next_attempt = began;
         loop {
-            // Give the hello exchange its own timeout: after an outage, the QUIC handshake often uses up almost all of
-            // the first one.
+            // Restart the timeout when the first QUIC handshake completes. After an outage, the handshake often takes
+            // almost the whole timeout, which would leave no time to exchange hellos.
             let deadline = first_handshake.unwrap_or(began) + HANDSHAKE_MAX;
             let (target, error) = tokio::select! {
                 biased;

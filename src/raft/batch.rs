@@ -119,7 +119,7 @@ mod tests {
     use crate::registry::ProposerId;
 
     #[test]
-    fn batch_round_trips_and_garbage_is_rejected() {
+    fn encoded_batch_can_be_decoded_and_garbage_is_rejected() {
         let gate = Operation::AcquireLock { key: "gate".to_owned(), ttl_ms: 5 };
         let id = CommandId { proposer: ProposerId { node: 7, incarnation: 1 }, serial: 3, settled_below: 2 };
         let proposals =

@@ -325,13 +325,13 @@ mod tests {
     }
 
     #[test]
-    fn own_address_in_peers_is_counted_once() {
+    fn node_that_lists_itself_as_a_peer_is_counted_once() {
         let config = config(&["localhost:7400", "127.0.0.1:7401", "127.0.0.1:7402", "127.0.0.1:7402"]);
         assert_eq!(config.expected_nodes(&config.own_address()), Ok(3));
     }
 
     #[test]
-    fn peer_list_with_only_this_node_needs_an_explicit_node_count() {
+    fn node_count_must_be_set_if_a_node_lists_only_itself_as_a_peer() {
         assert_eq!(config(&[]).validate(), Ok(()));
         let mut alone = config(&["127.0.0.1:7400"]);
         assert_eq!(alone.validate(), Err(RaftConfigError::OnlyItself));
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_address_error_names_the_flag() {
+    fn invalid_address_is_reported_with_the_name_of_its_flag() {
         for bad in ["", "host", "host:", ":7400", "host:0", "host:70000", "ho st:1", "[::1:7400"] {
             let error = config(&[bad]).validate().expect_err(bad);
             assert!(error.to_string().starts_with("--peers"), "{error}");

@@ -161,8 +161,8 @@ impl Core {
             match self.shard_step(script, shard, call, extra).await? {
                 Outcome::Done(answer) => return Ok(Some(answer)),
                 Outcome::Nothing => return Ok(None),
-                // A seat request (recognised by `hold_ms`) must not create a shard for a room type that no server runs:
-                // players can request any type name, and shards are never deleted.
+                // Do not create a shard when a player requests a seat in a room type that no server runs. Players can
+                // send any type name, and shards are never deleted. `hold_ms` identifies the call as a seat request.
                 Outcome::Stale(_) if call.contains_key("hold_ms") && !self.is_served(shard).await? => return Ok(None),
                 Outcome::Stale(server_id) => {
                     let again = fetched.contains(&server_id);

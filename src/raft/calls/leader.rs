@@ -116,7 +116,8 @@ impl Leader {
         }
         let term = self.ready_term().await?;
         let (responder, outcome) = ProgressResponder::complete_only();
-        // Restrict the write to this term: in a later term its timestamp could be ahead of cluster time.
+        // Accept the write only in the current term. Cluster time can fall back at an election, so in a later term the
+        // batch's timestamp could lie in the future.
         let leader = LeaderId { term, node_id: *self.raft.node_id() };
         let proposed = self.raft.write(batch.at(self.now_ms(term))).with_leader(leader).responder(responder).await;
         proposed.map_err(|fatal| ApplicationRefusal::NotReady(fatal.to_string()))?;

@@ -27,8 +27,8 @@ pub(in crate::raft) struct LeaseWatch {
     /// Time of the last quorum response, as of the previous check. `None` if that check found no quorum.
     answered: Option<Duration>,
     table: LeaseTable,
-    /// Servers whose expiry was proposed in this term. Even a failed proposal may still commit, so their leases are no
-    /// longer renewed.
+    /// Servers whose expiry was proposed in this term. The leader no longer renews these servers' leases, because a
+    /// proposal may commit even after it has returned an error.
     ending: BTreeSet<ServerEpoch>,
     /// Servers being expired because two witnesses reported them dead. Their leases are no longer renewed.
     witnessed: BTreeSet<ServerEpoch>,
@@ -49,9 +49,10 @@ impl LeaseWatch {
         self.length
     }
 
-    /// Sets the lease length that this node wants to grant; call before each check. Within a term, does nothing until
-    /// the previous length is committed as the maximum (`limit`). Otherwise a pending proposal could lower the maximum
-    /// below a lease that was already granted.
+    /// Sets the lease length that this node wants to grant. Call this method before each lease check. `limit` is the
+    /// committed maximum lease length. Within a term, a new length is ignored until `limit` equals the previous length.
+    /// Otherwise a proposal of the previous length could commit late, and make the maximum shorter than a lease that
+    /// was already granted.
     pub(in crate::raft) fn adapt(&mut self, term: u64, length: Duration, limit: Duration, now: Duration) {
         if length != self.length && (self.term != Some(term) || limit == self.length) {
             (self.length, self.since) = (length, now);
@@ -238,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn proposed_expiry_blocks_lease_renewal_until_the_next_term() {
+    fn lease_is_not_renewed_in_the_term_in_which_its_expiry_was_proposed() {
         let mut watch = watch();
         assert!(!check(&mut watch, 10_000, 0));
         assert!(watch.renew(&server(), at(10_100), 5));

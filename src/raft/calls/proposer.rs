@@ -256,8 +256,8 @@ async fn send_until_answered(route: &Route, mut unanswered: Vec<Waiting>) {
         if unanswered.is_empty() {
             return;
         }
-        // Mark the commands as sent. If this attempt is refused, the flags return to their previous values, because an
-        // earlier attempt may have reached a leader.
+        // Mark the commands as sent, and remember the previous flags. If this attempt is refused, the previous flags
+        // are restored. Clearing the flags would be wrong, because an earlier attempt may have reached a leader.
         let before: Vec<bool> = unanswered.iter().map(|waiting| waiting.sent.swap(true, Ordering::Relaxed)).collect();
         let batch = Batch::new(unanswered.iter().map(|waiting| &waiting.proposal));
         let tried = route.node.leader();

@@ -114,8 +114,9 @@ impl<T> Tracker<T> {
         (now - self.waiting_since?).checked_sub(election_max)
     }
 
-    /// Whether heartbeats are paused. A leader without a quorum pauses them periodically: if it can send but not
-    /// receive, its heartbeats would keep the followers from electing a new leader.
+    /// Whether heartbeats are paused. A leader that gets no response from a quorum may still be able to send. The
+    /// followers would then keep receiving heartbeats, and would never elect a new leader. So a leader without a quorum
+    /// pauses its heartbeats periodically.
     pub(super) fn is_paused(&self, election_max: Duration, now: Instant) -> bool {
         let period = PAUSE_MIN.max(election_max * 4);
         self.overdue(election_max, now)
@@ -138,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn ack_confirms_its_own_and_earlier_heartbeats_but_not_later_ones() {
+    fn acknowledging_a_heartbeat_confirms_earlier_ones_but_not_later_ones() {
         let (mut tracker, now) = tracker();
         let [_, second, third] = ["first", "second", "third"].map(|name| tracker.begin(three(), name, MS(100), now).0);
         tracker.finish(3, third, false, now);

@@ -169,8 +169,8 @@ impl Admission {
     /// Records for the next start why the data directory was rejected. Returns the error message.
     async fn save(&self, cause: Cause) -> io::Result<String> {
         if cause == Cause::Displaced {
-            // This directory is up to date. Skip the incarnation numbers that the other process used, or the next start
-            // would reject the directory as outdated.
+            // This data directory is up to date, but a duplicate process has used further incarnations (start counts).
+            // Skip those numbers. Otherwise the next start would reuse one, and would reject the directory as outdated.
             let storage = Arc::clone(&self.storage);
             threads::blocking(move || storage.skip_used_incarnations()).await?.map_err(io::Error::other)?;
             return Ok(format!("{cause}: stop that process, and start this node again"));

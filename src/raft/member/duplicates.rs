@@ -80,8 +80,9 @@ impl Duplicates {
         };
         match self.links.ask(known, Some(node), PeerRequest::Process, timeout).await {
             Ok(response) => matches!(response, PeerResponse::Process(process) if process != new.process),
-            // An "unknown request" error must come from an older release, so the responder is not the new process.
-            // Older releases return this error without checking the node id, so verify the id with a status request.
+            // Only an older version replies with "unknown request", so the responder is not the process that has just
+            // introduced itself. An older version sends this error without checking the node id. So request the
+            // responder's status to verify its node id.
             Err(error) => error.is_unknown_request() && self.status(node, known).await.is_some(),
         }
     }
@@ -93,8 +94,8 @@ impl Duplicates {
         }
     }
 
-    /// Caches a member's new address locally. Only a leader can store the address in the membership, and electing a
-    /// leader may need that member's vote.
+    /// Caches a member's new address locally, so that this node can reach the member during an election. Only a leader
+    /// can store the address in the membership, and there may be no leader until that member has voted.
     fn note_address(&self, from: &Hello, address: &str) {
         // A certificate proves either the node id or the server id. Require both ids to match the membership, so that a
         // peer can update only its own address.

@@ -131,8 +131,8 @@ impl Elections {
                 return false;
             }
         }
-        // Abort if another candidate has appeared or the leader is back. On a slow disk, ignore the leader, because the
-        // votes collected above have already deposed it.
+        // Abort if another candidate has appeared or the old leader has made contact again. On a slow disk, contact
+        // from the old leader does not count: this node has already collected real votes, which depose the old leader.
         let is_unchanged = |now: VoteState| now.vote == state.vote && (slow || now.heard == state.heard);
         self.voter.state().await.is_ok_and(is_unchanged) && self.raft.trigger().elect(false).await.is_ok()
     }

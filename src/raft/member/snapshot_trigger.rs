@@ -20,7 +20,8 @@ use crate::raft::{
 
 /// Interval between checks of the log.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// A Raft snapshot is rebuilt if it exceeds 1.5 times the size of the current state by more than this many bytes.
+/// Margin in bytes for oversized Raft snapshots. A snapshot is rebuilt if it is larger than
+/// `1.5 * current state size + SPARE_BYTES`.
 const SPARE_BYTES: u64 = 16 * 1024 * 1024;
 
 /// Triggers a Raft snapshot whenever one is due, until the node stops.
@@ -92,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn log_purge_waits_for_slow_followers_until_it_is_overdue() {
+    fn slow_followers_delay_a_log_purge_only_until_the_purge_is_overdue() {
         assert_eq!(required(None, None, None), 0);
         assert_eq!(required(Some(50), None, Some(10)), 0, "it has less");
         assert_eq!(required(Some(50), Some(10), Some(10)), 0, "all of that is purged");

@@ -37,8 +37,8 @@ pub(super) struct VoteState {
 }
 
 impl VoteState {
-    /// Whether the log lacks an entry that this node has acknowledged to `leader`. An entry is synced before it is
-    /// acknowledged, and only a later leader may remove it.
+    /// Whether the log has lost an entry that this node acknowledged to `leader`. A node syncs each entry before
+    /// acknowledging it. So a missing entry means data loss, unless a later leader has removed the entry.
     pub(super) fn has_lost(&self, acknowledged: LogId, leader: Vote) -> bool {
         self.vote == leader && self.last < Some(acknowledged)
     }

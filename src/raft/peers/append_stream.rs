@@ -144,7 +144,8 @@ impl Answers {
     }
 
     /// Turns the response into an error if the follower lags so far that it blocks a log purge. openraft keeps all
-    /// entries that an open stream may still send. After an error it purges them and sends a Raft snapshot.
+    /// entries that an open stream may still send. The error ends the stream. openraft then purges the entries and
+    /// sends the follower a Raft snapshot.
     fn unless_too_slow(&self, answer: StreamAppendResult<TypeConfig>) -> Item {
         match &answer {
             Ok(Some(matching)) if matching.index < self.links.log_required() => {

@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn gate_closes_and_reports_why_when_a_command_is_superseded() {
+    async fn superseded_command_closes_the_gate_and_is_reported_as_the_cause() {
         let superseded = Reply::Rejected(Rejection::Superseded);
         assert_eq!(Gate::default().check_reply(&superseded), Err(Cause::Superseded));
         let gate = Gate::new(&Binding::Fresh);

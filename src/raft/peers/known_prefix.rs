@@ -20,8 +20,8 @@ pub(super) enum KnownPrefix {
 }
 
 impl KnownPrefix {
-    /// Returns a committed entry to look for in the follower's log. Returns `None` if finding the entry would not let
-    /// `trim` shorten `request`.
+    /// Returns a committed entry to look for in the follower's log. If the follower has the entry, `trim` can shorten
+    /// `request`. Returns `None` if the lookup would not help.
     pub(super) fn entry_to_check(self, request: &Request) -> Option<LogId> {
         let first = request.entries.first()?.log_id;
         request.leader_commit.filter(|committed| self == Self::Unchecked && first <= *committed)

@@ -132,7 +132,8 @@ impl Links {
     pub(in crate::raft) fn list(&self, members: &BTreeMap<NodeNumber, Member>) {
         let mut places = self.shared.places.lock();
         places.listed = members.iter().map(|(node, member)| (*node, member.addr.clone())).gather();
-        // Drop stale discovered addresses, or they would apply again if a node returned to its earlier address.
+        // Forget a node's discovered address once the node's address in the membership changes. Otherwise the stale
+        // address would be used again if the membership later changed back.
         let Places { listed, found } = &mut *places;
         found.retain(|node, (then, _)| listed.get(node) == Some(then));
     }

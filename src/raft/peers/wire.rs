@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn append_frame_round_trips() {
+    fn append_request_is_unchanged_by_encoding_and_decoding() {
         let tick = Proposal::new(&Operation::Tick).expect("plain data");
         let batch = Batch::new([&tick]).expect("plain data").at(5);
         let entry = |index, payload| Entry { log_id: log_id(index), payload };
@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_frame_round_trips() {
+    fn snapshot_frame_is_unchanged_by_encoding_and_decoding() {
         let last_membership = StoredMembership::new(Some(log_id(4)), membership());
         let meta = SnapshotMeta { last_log_id: Some(log_id(5)), last_membership };
         let vote = Vote { leader_id: LeaderId { term: 4, node_id: 1 }, committed: true };

@@ -28,7 +28,7 @@ const PIECES_MAX: usize = 4;
 /// snapshots forever.
 const READ_MAX: Duration = Duration::from_secs(30);
 
-/// Streams a backup of the current state. After an error in the stream, the backup is unusable.
+/// Streams a backup of the current state. If the stream yields an error, the backup is unusable.
 ///
 /// `wall_ms_of` converts the backup's cluster time to wall-clock time, which a reader of the file could not do.
 pub(in crate::raft) fn stream(

@@ -103,8 +103,8 @@ impl RecordFile {
             Err(error) => return Err(error),
         };
         if record.node != node {
-            // Do not overwrite the file: it may hold a pledge to join a cluster, and losing a pledge could let a second
-            // cluster form.
+            // Do not overwrite the file, which may record a promise to join a cluster. A node that forgets its promise
+            // could help to form a second cluster.
             return Err(invalid(format!(
                 "it belongs to node {:016x}: empty the whole data directory, not a part of it",
                 record.node

@@ -128,7 +128,8 @@ impl Storage {
         // Remove crash leftovers before writing anything, because they may have filled the disk.
         let snapshots = SnapshotFolder::open(snapshot_folder.clone()).map_err(io)?;
         remove_unclean(data_dir).map_err(|error| StorageError::io("remove", &data_dir.join("sled"), &error))?;
-        // The log is created and synced before the identity, so an identity without a log means data loss.
+        // A new node creates and syncs its log before it writes the identity file. So if the identity file exists and
+        // the log does not, the log has been lost.
         let log = LogStore::open(&log_folder, known.is_some(), log_file_bytes)?;
         let identity = check_identity(data_dir, known, &log)?;
         identity.save(data_dir)?;
@@ -166,12 +167,13 @@ impl Storage {
         Ok(())
     }
 
-    /// Raises the stored incarnation (start count), so that the next start uses a higher one than any process that ran
-    /// from a copy of this directory. Blocks on I/O.
+    /// Increases the stored incarnation (start count) after another process has run from a copy of this directory. The
+    /// next start then uses a higher incarnation than the other process did. Blocks on I/O.
     pub(in crate::raft) fn skip_used_incarnations(&self) -> Result<(), StorageError> {
         let mut identity = self.identity.lock();
         let used = self.registry.read(|registry| registry.incarnation_of(identity.node_id));
-        // Advance by at least one: the local registry may not have applied the other process's command yet.
+        // `used` may be too low, because the local registry may not have applied the duplicate process's commands yet.
+        // So always increase the incarnation by at least one.
         identity.incarnation = used.max(identity.incarnation + 1);
         identity.save(&self.data_dir)
     }

@@ -1,7 +1,9 @@
 //! Records that a data directory is outdated or a copy, and sets outdated files aside.
 //!
-//! The rejection is saved to disk because a later start might not detect the problem again: each restart raises an
-//! outdated start count, and a new leader does not know which entries were acknowledged to the previous one.
+//! The rejection is saved to disk because a later start might not detect the problem again. One sign of an outdated
+//! directory is a start count that the cluster has already seen. But every restart increments the count, so that sign
+//! eventually disappears. Another sign is a log that lacks an acknowledged entry. But a new leader does not know which
+//! entries the node acknowledged to the previous leader.
 
 use std::{
     fs, io,
@@ -19,8 +21,8 @@ use super::{
 use crate::{quic::ClusterId, raft::types::NodeNumber};
 
 const FILE: &str = "rejected.json";
-/// The files to move aside when a node is outdated. The identity is last, so that the next start completes an
-/// interrupted move.
+/// The files to move aside when a data directory is outdated. The identity file is moved last. If a crash interrupts
+/// the move, the next start still finds the rejected node's identity, and moves the remaining files.
 const NODE_FILES: [&str; 6] = ["sled.clean", "sled", "log", "snapshots", "binding.json", "identity.json"];
 
 /// Why a data directory was rejected as outdated or as a copy.
@@ -34,8 +36,8 @@ pub(in crate::raft) enum Cause {
     LostEntries { acknowledged: u64 },
     #[error("the cluster has newer commands from another process with this node's id")]
     Superseded,
-    /// Another process took over this node id after the cluster had accepted a command from this process. The local
-    /// data directory is therefore not outdated. This cause is never saved to disk.
+    /// The cluster accepted a command from this process, which shows that the local data directory is up to date.
+    /// Later, another process took over the node id. This cause is never saved to disk.
     #[error("a process with a copy of this node's data directory has written to the cluster")]
     Displaced,
 }
@@ -151,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rejection_does_not_apply_to_a_recovered_node() {
+    fn rejected_data_directory_is_usable_again_after_recovery() {
         let directory = tempfile::tempdir().unwrap();
         fill(directory.path(), ClusterId(2), "");
         assert!(!rejection().applies_to(directory.path()).unwrap());

@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn silent_voter_is_excluded_from_the_majority_and_later_forgotten() {
+    fn silent_voter_is_ignored_for_quorum_latency_and_later_forgotten() {
         let (mut latencies, now, voters) = (Latencies::default(), Instant::now(), [1, 2, 3].into());
         for _ in 0..SAMPLES {
             latencies.record(2, MS(1), now);

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn configured_lease_is_kept_with_a_warning_if_too_short() {
+    fn configured_lease_that_is_too_short_is_used_but_causes_a_warning() {
         let explicit = settings(1200, FixedTimeouts { lease: true, ..FixedTimeouts::default() });
         assert_eq!(explicit.timeouts(distance(300, 300)).lease, MS(1200));
         assert_eq!(explicit.warning(distance(150, 150)), None);

@@ -38,7 +38,8 @@ impl Queue {
         self.hub.publish([event]);
     }
 
-    /// Reports missed events to current subscribers, and to later ones that resume from before `until`.
+    /// Notifies the current subscribers that they may have missed events. A future subscriber is also notified if it
+    /// resumes from a revision before `until`.
     pub(super) fn lag(&self, until: Revision) {
         let mut last = self.last.lock();
         *last = next_revision(*last, until);
@@ -90,8 +91,8 @@ impl Inbox {
             Source::Fleet => self.own.push(event),
             Source::All | Source::Node => {
                 if event.kind == EventKind::ServerOffline {
-                    // Adapters on data format 5 send no claim request when rooms lose their owner, so create one
-                    // locally.
+                    // When rooms lose their owner, the other servers must be asked to claim the rooms. Older adapters
+                    // (data format 5) do not send that request, so create the request locally.
                     self.own.push(claim_request());
                 }
                 self.all.push(event.clone());

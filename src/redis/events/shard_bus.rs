@@ -60,8 +60,8 @@ struct Master {
 }
 
 impl Master {
-    /// Fails with `MOVED` unless this node is the master of the channel's slot. `SSUBSCRIBE` would succeed on a replica
-    /// too, where scripts do not see the subscriber.
+    /// Fails with `MOVED` unless this Redis node is the master of the channel's slot. `SSUBSCRIBE` cannot check this,
+    /// because it also succeeds on a replica. Scripts run on the master, and do not see a replica's subscribers.
     async fn probe(&self, channel: &str) -> RedisResult<()> {
         redis::cmd("EXISTS").arg(channel).exec_async(&mut self.connection.clone()).await
     }

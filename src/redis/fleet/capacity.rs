@@ -88,7 +88,8 @@ impl Core {
             timeout(PART_MAX, self.shard_plain(&scripts::READS, shard, call))
         });
         let mut older: u64 = 0;
-        // Skip unresponsive shards: they cannot gain rooms, and their rooms were counted before this one was created.
+        // Skip shards that do not respond. No room can be created in such a shard, and the shard's existing rooms were
+        // counted before the new room was created.
         for mut answer in join_all(reads).await.into_iter().flatten().flatten() {
             older += answer.number::<u64>()?;
         }

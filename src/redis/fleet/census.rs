@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Largest fleet in which orphaned rooms are divided exactly and each migration is broadcast. Both involve every
-/// server, so they cost too much in larger fleets.
+/// Maximum number of servers in a small fleet. A small fleet divides orphaned rooms exactly among its servers, and
+/// broadcasts each migration. Both operations involve every server, so they cost too much in larger fleets.
 pub(in crate::redis) const SMALL_FLEET_MAX: u32 = 16;
 /// Average number of servers that check for expired deadlines in each tick interval.
 const TICKING_SERVERS: f64 = 3.0;
@@ -47,8 +47,9 @@ impl Census {
         is_within(self.legacy_at, LEGACY_LINGER)
     }
 
-    /// Returns the probability that this adapter runs a given maintenance tick. Returns 1 if the adapter's last
-    /// heartbeat is older than `patience`, because the server count may be stale and no other server may be left.
+    /// Returns the probability that this adapter runs a given maintenance tick. The probability falls as the number of
+    /// servers grows. If the adapter's last heartbeat is older than `patience`, that number may be stale, and all other
+    /// servers may be gone. The probability is then 1.
     pub(super) fn tick_probability(&self, patience: Duration) -> f64 {
         if is_within(self.heartbeat_at, patience) { (TICKING_SERVERS / f64::from(self.servers)).min(1.0) } else { 1.0 }
     }

@@ -28,7 +28,8 @@ use crate::{
 /// Maximum interval between full reloads of the server list. Redis remembers deleted servers for one hour, so an
 /// incremental update of an older list could miss a deletion.
 const RELOAD_AFTER: Duration = Duration::from_mins(30);
-/// TTL of a cached server record. Server events also invalidate the cache, but an unresponsive shard can delay them.
+/// TTL of a cached server record. Server events normally invalidate the record sooner. The TTL is needed because an
+/// unresponsive shard can delay those events.
 const RECORD_AGE: Duration = Duration::from_secs(5);
 
 impl Core {

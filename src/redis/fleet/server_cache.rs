@@ -107,8 +107,9 @@ pub(in crate::redis) struct Cached<T> {
 }
 
 impl<T> Cached<T> {
-    /// Whether this result is fresh enough for a request made at `asked_at`. All callers that were waiting when the
-    /// read began share its result, even an error, so they do not each repeat the read.
+    /// Whether this cached result is fresh enough for a request made at `asked_at`. A successful result may be up to
+    /// `age_max` older than the request. An error is reused only if the request was already waiting when the read
+    /// began, so that waiting callers do not each repeat a failing read.
     pub(super) fn serves(&self, asked_at: Duration, age_max: Duration) -> bool {
         self.read_at >= if self.outcome.is_ok() { asked_at.saturating_sub(age_max) } else { asked_at }
     }

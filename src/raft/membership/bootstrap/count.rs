@@ -35,7 +35,8 @@ fn nodes_at(addresses: &[&String], answers: &BTreeMap<String, NodeNumber>) -> us
     nodes.len() + addresses.iter().filter(|address| !answers.contains_key(address.as_str())).count()
 }
 
-/// The number of nodes required to bootstrap when peers are configured. At least two: DNS may not list the others yet.
+/// The number of nodes required to bootstrap when peers are configured. The result is at least two, because DNS may
+/// list only this node while the other nodes are starting.
 pub(super) fn expected_nodes(configured: Option<usize>, listed: usize) -> usize {
     configured.unwrap_or(listed).max(listed / 2 + 1).max(2)
 }

@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn promise_to_join_holds_until_the_founding_node_gives_up() {
+    fn node_keeps_its_promise_to_join_until_the_founding_node_gives_up() {
         let pledged = Binding::Pledged { cluster_id: ClusterId(7), founder: 1, founder_address: "a:1".to_owned() };
         let with = |seen: &[Presence]| decide(&own(5), &pledged, seen);
         assert!(matches!(with(&[]), Step::Wait(_)), "silence is no answer");

@@ -115,7 +115,7 @@ async fn acknowledged_entries_survive_a_torn_final_write() {
 }
 
 #[tokio::test]
-async fn corruption_error_names_the_file() {
+async fn corruption_is_reported_with_the_file_name() {
     let folder = tempfile::tempdir().expect("a folder");
     let name = write_log(folder.path(), 6).await;
     let whole = fs::read(&name).expect("read");

@@ -142,7 +142,8 @@ impl GroupCommit {
         Ok(entries)
     }
 
-    /// Whether the newest entries are held in a [`KeptTail`], because raft-log may be unable to read them.
+    /// Whether the newest entries are held in a [`KeptTail`]. That cache is used while raft-log may be unable to read
+    /// the entries from disk.
     #[cfg(test)]
     pub(in crate::raft) fn keeps_tail(&self) -> bool {
         self.kept.is_active()

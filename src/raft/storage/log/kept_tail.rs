@@ -57,15 +57,17 @@ impl KeptTail {
         self.entries.range(from..to).map(|(_, entry)| entry.clone())
     }
 
-    /// Drops the cached entries if raft-log has closed and synced a file since the truncation, and so can read them.
+    /// Drops the cached entries once raft-log can read them from disk. raft-log must first close and sync the log file
+    /// that was open during the truncation.
     pub(in crate::raft) fn release_if_readable(&mut self, log: &RaftLog<impl Types>) {
         if !self.active {
             return;
         }
         let stat = log.stat();
         let truncated_in = *self.file.get_or_insert(stat.open_chunk.chunk_id);
-        // raft-log evicts entries up to the last log id of a closed file. This is safe if the file was closed after the
-        // truncation, because log ids only increase from there.
+        // raft-log evicts entries from its own cache up to the log id `droppable`. Check that `droppable` is the last
+        // log id of a file that was closed after the truncation. Later entries then have higher log ids, so raft-log
+        // evicts only entries that it can read back.
         let droppable = stat.payload_cache_last_evictable.as_ref();
         let mut ended = stat.closed_chunks.iter().filter(|file| file.chunk_id >= truncated_in);
         if ended.any(|file| file.log_state.last() == droppable) {

@@ -264,7 +264,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut group = self.shared.lock();
         let state = group.log()?.log_state();
         let Some(committed) = committed.map(StoredLogId) else { return Ok(()) };
-        // Skip a log id beyond the log's end. It comes from a Raft snapshot that is about to replace the log.
+        // Do not save a committed log id that lies beyond the end of the log. openraft passes such an id when a Raft
+        // snapshot is about to replace the log.
         if Some(&committed) > state.last() || Some(&committed) <= state.committed() {
             return Ok(());
         }
@@ -287,8 +288,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         group.complete_when_durable(callback)
     }
 
-    /// Removes the entries after `last_log_id` and waits for the flush. A Raft snapshot may be saved next, and must
-    /// never be on disk together with conflicting entries.
+    /// Removes the entries after `last_log_id`, and waits until the removal is on disk. openraft may next save a Raft
+    /// snapshot that conflicts with the removed entries. Without the wait, a crash could leave both the snapshot and
+    /// those entries on disk.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         let index = last_log_id.map_or(0, |log_id| log_id.index + 1);
         let (callback, durable) = TypeConfig::oneshot();

@@ -15,8 +15,8 @@ use super::{
 };
 use crate::raft::storage::files::sync_folder;
 
-/// Looks for a gap in the sequence of log files, and deletes the files before it if all entries up to the end of the
-/// gap were purged. Blocks on I/O.
+/// Deletes log files that an interrupted purge left behind. Looks for a gap in the sequence of files. If the files
+/// after the gap record that all earlier entries were purged, deletes the files before the gap. Blocks on I/O.
 ///
 /// A gap can also precede the last file, which may be created before its predecessor is fully written.
 /// [`torn_tail`](super::torn_tail) handles that case. If there is any other gap, nothing is deleted.

@@ -65,8 +65,9 @@ pub(in crate::raft) fn prepare(
     sync: impl Fn(&File) -> io::Result<()>,
 ) -> Result<Prepared, StorageError> {
     let mut files = log_files(folder).map_err(|error| StorageError::io("read", folder, &error))?;
-    // A newer file that has content but no valid record, if one was found. Its content proves that all older files were
-    // synced, so a torn write in an older file counts as damage.
+    // The loop visits the files from newest to oldest, and remembers here a file that has content but no valid record.
+    // A file receives content only after all older files are synced. So once this variable is set, an incomplete record
+    // in an older file counts as damage.
     let mut unfinished: Option<PathBuf> = None;
     while let Some(path) = files.pop() {
         let io = |error| StorageError::io("prepare", &path, &error);
@@ -107,8 +108,8 @@ pub(in crate::raft) fn remains(bytes: &[u8]) -> Option<&[u8]> {
     (!is_damaged).then(|| &bytes[..found.end])
 }
 
-/// Empties a file, so that raft-log removes it. Verify the older files first: this file's content is the only proof
-/// that they were synced.
+/// Empties a log file, so that raft-log removes it. The caller must verify the older log files first, because emptying
+/// this file destroys the only proof that the older files were synced.
 fn empty(file: Option<&Path>, sync: impl Fn(&File) -> io::Result<()>) -> Result<(), StorageError> {
     let Some(path) = file else { return Ok(()) };
     let emptied = File::options().write(true).truncate(true).open(path).and_then(|file| sync(&file));
@@ -201,7 +202,8 @@ fn is_mark(record: &Record) -> bool {
 /// Whether the record at `start` is a torn write, as opposed to later corruption.
 fn is_torn(bytes: &[u8], start: usize, broken: &Broken, marked: bool) -> bool {
     if broken.error.kind() == io::ErrorKind::UnexpectedEof {
-        // An entry's length has its own checksum, so the record really does extend past the end of the file.
+        // The file ends in the middle of the record, so the write was torn. A corrupt length cannot cause this error,
+        // because an entry's length has its own checksum.
         return true;
     }
     if !has_lost_bytes(bytes, start, broken.read_to) {
@@ -219,8 +221,9 @@ fn has_lost_bytes(bytes: &[u8], start: usize, read_to: usize) -> bool {
     let mut from = start;
     while from < read_to {
         let zeros = bytes[from..].iter().take_while(|byte| **byte == 0).count();
-        // If the flush's first sector was lost, the zeros extend to the sector boundary. Require more than three zero
-        // bytes, because every valid record starts with three.
+        // If the first sector of a flush never reached the disk, the record reads as zeros up to the next sector
+        // boundary. Every valid record also starts with three zero bytes. So the zeros indicate a loss only if the
+        // boundary is more than three bytes away.
         let to_next_sector = SECTOR - start % SECTOR;
         let lost_sector = from == start && zeros >= to_next_sector && to_next_sector > 3;
         let lost_end = zeros > 0 && from + zeros == bytes.len() && !contradicts_checksum(&bytes[start..]);
@@ -232,8 +235,9 @@ fn has_lost_bytes(bytes: &[u8], start: usize, read_to: usize) -> bool {
     false
 }
 
-/// Whether a record is complete but fails its checksum, ignoring the checksum's trailing zeros. Such zeros alone do not
-/// prove a torn write, because one checksum in 256 ends in a zero.
+/// Whether a record is complete but has a wrong checksum, which indicates corruption instead of a torn write. Zeros at
+/// the end of the stored checksum are not compared, because those bytes may be unwritten. The zeros alone do not prove
+/// a torn write: one valid checksum in 256 also ends in a zero.
 fn contradicts_checksum(record: &[u8]) -> bool {
     let Some((content, stored)) = record.split_last_chunk::<8>() else { return false };
     let computed = u64::from(crc32fast::hash(content)).to_be_bytes();

@@ -43,8 +43,8 @@ const ROOM_BYTES: u8 = b'b';
 const CACHE_BYTES: u64 = 16 * 1024 * 1024;
 /// Number of changes after which sled's replaced pages are freed. Each change leaves kilobytes of garbage.
 const CHANGES_PER_CLEANUP: usize = 64;
-/// Maximum size of a value stored in sled, in bytes. Keeps a full page below 128 KiB, above which sled moves the page
-/// to its own file.
+/// Maximum size of a value stored in sled, in bytes. sled moves any page larger than 128 KiB to a separate file. This
+/// limit keeps even a full page below that size.
 const SMALL_BYTES_MAX: usize = 6 * 1024;
 /// Extra disk space in bytes that sled may use, beyond a multiple of the live data, before the store is compacted.
 const SPARE_BYTES: u64 = 32 * 1024 * 1024;
@@ -218,8 +218,8 @@ impl Store {
         self.is_temporary.store(is_temporary, Ordering::Relaxed);
     }
 
-    /// Replaces or removes a value, not atomically. This is safe because readers read only room snapshots, which never
-    /// change.
+    /// Replaces or removes a value. The change is not atomic. Concurrent readers are still safe: they read only room
+    /// snapshots, and a stored room snapshot is never modified.
     fn set(&self, key: &[u8], value: Option<&[u8]>) -> io::Result<()> {
         let large = value.filter(|value| value.len() > SMALL_BYTES_MAX);
         let small = if large.is_some() { Some(&[][..]) } else { value };
@@ -265,8 +265,8 @@ impl Drop for Store {
     }
 }
 
-/// Frees sled's replaced pages periodically; `count` is the index of the change within a write. sled relies on
-/// crossbeam-epoch, which frees them too slowly: under load a node would use gigabytes.
+/// Periodically frees the memory of sled's obsolete pages. `count` is the index of the current change within a write.
+/// sled leaves this work to crossbeam-epoch, which is so slow that a busy node would use gigabytes.
 fn free_old_pages(count: usize) {
     // Each change leaves about four obsolete pages, and one call to crossbeam's `flush` frees up to 512.
     if count.is_multiple_of(CHANGES_PER_CLEANUP) {
@@ -443,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_and_its_original_do_not_change_each_other() {
+    fn copied_store_is_independent_of_the_original() {
         let folder = tempfile::tempdir().expect("a folder");
         let [original, copy] = ["1", "2"].map(|name| Store::create(&folder.path().join(name)).expect("created"));
         let sizes = [(1, 10), (2, 100_000)];
