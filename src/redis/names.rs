@@ -40,8 +40,8 @@ impl Core {
         }
     }
 
-    /// Guesses a named room's shard from its id. A room of another type may have an id of the same form, so a miss must
-    /// be confirmed with [`shard_of`](Self::shard_of).
+    /// Guesses a named room's shard from the room id. The guess can be wrong, because a room of another type may have
+    /// an id of the same form. If the room is not in the guessed shard, call [`shard_of`](Self::shard_of).
     pub(super) fn likely_shard(&self, room_id: &RoomId) -> Option<ShardName> {
         let (room_type, _) = room_id.type_and_key()?;
         let is_served = self.named_types.lock().contains(&room_type);
@@ -65,8 +65,8 @@ impl Core {
             self.ask::<bool>(redis::Cmd::exists(key)).await?.then_some(shard)
         });
         let shard = join_all(reads).await.into_iter().flatten().next()?;
-        // The value is `SHARD|RESERVED_AT`. Recent reservations cannot be freed, so write time 0 to let the key be
-        // freed as soon as the room ends.
+        // The value is `SHARD|RESERVED_AT`. A key with a recent `RESERVED_AT` is protected from deletion. Write 0, so
+        // that the key can be deleted as soon as the room ends.
         let mut write = redis::Cmd::set(format!("{}shard", name_base(prefix, room_id)), format!("{shard}|0"));
         write.arg("NX");
         self.ask::<redis::Value>(write).await;

@@ -44,8 +44,9 @@ impl Core {
             "single": room.room_type.is_single(),
         });
         call.extend(records::spec(&room.spec)?);
-        // A single room's shard must not depend on the server. Otherwise, a server that recreates the room would have
-        // to wait until the id's reservation for the previous shard expires.
+        // Choose a single room's shard independently of the server. A room id stays reserved for its shard for a while.
+        // If another server recreated the room in a different shard, that server would have to wait for the reservation
+        // to expire.
         let mut shard = match room.room_id.as_ref().filter(|_| room.room_type.is_single()) {
             Some(name) => ShardName::of_single(&room.room_type, name, self.options.shards),
             None => ShardName::of_server(&room.room_type, &server.server_id, self.options.shards),
@@ -103,8 +104,8 @@ impl Core {
             None => {}
             Some(RoomState::Live) => drop(call.insert("state".to_owned(), "live".into())),
             Some(RoomState::Parked) => {
-                // Add a call id so that the script recognises a retry. Parking removes the room's owner, so the retry
-                // would otherwise be fenced.
+                // Add a call id so that the script recognises a retry. The first attempt parks the room and removes its
+                // owner. Without the id, a retry would be rejected because the caller is no longer the owner.
                 call.insert("state".to_owned(), "parked".into());
                 call.insert("once".to_owned(), call_name().into());
             }

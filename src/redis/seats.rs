@@ -28,13 +28,14 @@ use crate::{
 
 /// Maximum join attempts per shard. A join is retried if the room that it created exceeds the server's capacity.
 const PLACINGS_MAX: usize = 3;
-/// Number of reservations that an IP address may hold in one shard before its reservations in other shards are counted
-/// too. The allowance keeps a typical join at one script call.
+/// Threshold for counting an IP address's reservations across all shards. Until the address exceeds the threshold in
+/// one shard, the other shards are not queried. A typical join therefore needs only one script call.
 const HELD_UNCOUNTED: u64 = 4;
 
 impl Core {
-    /// Reserves a seat, in one script call if the type has one shard. Otherwise searches the caller's shard for an open
-    /// room, then the other shards, and finally creates a room in the caller's shard.
+    /// Reserves a seat. If the room type has one shard, this takes one script call. With several shards, first searches
+    /// the calling server's shard for an open room, then searches the other shards. If no room is open, creates a room
+    /// in the calling server's shard.
     pub(super) async fn reserve_seat(&self, request: &SeatRequest) -> AdapterResult<SeatGrant> {
         limits::hold(request.hold_ms)?;
         let mut call = arguments!({

@@ -84,8 +84,9 @@ impl Registry {
         }
     }
 
-    /// Resets a room's failed restore attempts, so that any server may retry. The failure reason is kept until the room
-    /// runs, so that the room does not expire and its players get a new grace period.
+    /// Resets a room's failed restore attempts, so that any server may retry. The failure reason stays recorded until
+    /// the room runs. A room with a recorded reason does not expire, and its players get a new grace period after the
+    /// restore.
     pub(super) fn clear_failure(&mut self, effects: &mut Effects, room_id: &RoomId) -> Outcome {
         let number = self.room_number(room_id).ok_or_else(|| Rejection::RoomUnknown(room_id.clone()))?;
         if self.rooms.get(&number).is_some_and(|room| room.registration.failure.is_some()) {

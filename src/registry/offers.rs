@@ -81,8 +81,8 @@ impl Registry {
         }
     }
 
-    /// Withdraws the offers made to a server. Offers to take back a room that the server owned before are withdrawn
-    /// only if `returns_too` is set.
+    /// Withdraws the room offers made to a server. After a failed migration, a room is offered back to its former
+    /// owner. These return offers are withdrawn only if `returns_too` is set.
     pub(super) fn withdraw_offers_to(&mut self, effects: &mut Effects, server_id: &ServerId, returns_too: bool) {
         let Some(server) = self.servers.get(server_id) else { return };
         for number in &server.offered.clone() {

@@ -203,8 +203,8 @@ impl Registry {
     }
 }
 
-/// Returns the migration state after an offer is claimed. `None` if the room returned to its previous owner, since no
-/// other server is waiting for it to go live.
+/// Returns the migration state to record after a server claims an offered room. Returns `None` if the former owner took
+/// the room back, because no other server then waits for the room to go live.
 fn migration_once_claimed(offer: &RoomMigration) -> Option<RoomMigration> {
     let arriving = RoomMigration { stage: MigrationStage::Claimed, deadline_ms: 0, ..offer.clone() };
     (offer.stage == MigrationStage::Offered).then_some(arriving)

@@ -14,8 +14,9 @@ const PLAUSIBLE_MICROS: Range<u64> = 1 << 50..1 << 52;
 impl Registry {
     /// Advances the command index past any index that the lost cluster may have used.
     ///
-    /// Uses the current time in microseconds, which grows faster than a cluster applies commands. A fixed step is only
-    /// the fallback, because it reuses indexes if one backup is restored twice.
+    /// The new command index is the current time in microseconds, because a cluster applies less than one command per
+    /// microsecond. If the clock is unusable, the index advances by a fixed step instead. The fixed step reuses indexes
+    /// if one backup is restored twice.
     pub(crate) fn skip_lost_commands(&mut self, now_ms: u64) {
         let micros = now_ms.saturating_mul(1000);
         let is_usable = PLAUSIBLE_MICROS.contains(&micros) && micros > self.last_index;

@@ -117,8 +117,9 @@ impl Registry {
         self.take_seat(effects, number, request, false).is_ok()
     }
 
-    /// Whether a held seat may be matched to this player by IP address. An odd `address_hash` marks a client that
-    /// presents a reservation id instead, and is used only to enforce [`HELD_BY_ADDRESS_MAX`].
+    /// Whether a held seat may be matched to this player by IP address. A client with an odd `address_hash` identifies
+    /// its seat by reservation id, so the address is not matched. An odd hash is used only to enforce
+    /// [`HELD_BY_ADDRESS_MAX`].
     pub(super) fn is_known_by_address(&self, address_hash: u64) -> bool {
         address_hash != 0 && (self.format < Format::Second || address_hash.is_multiple_of(2))
     }

@@ -8,8 +8,8 @@ use super::{
 use crate::model::{EventKind, EventPayload, RoomEpoch, RoomState, RoomType, ServerEpoch, Sleep};
 
 impl Registry {
-    /// Puts an empty room to sleep. Rejected unless `version` is the latest snapshot's version, because a newer
-    /// snapshot may contain a timer that the wake-up time in `sleep` does not account for.
+    /// Puts an empty room to sleep. The command is rejected unless `version` is the latest snapshot's version. A newer
+    /// snapshot may contain a new timer, so the wake-up time in `sleep` could be wrong.
     pub(super) fn put_to_sleep(
         &mut self,
         effects: &mut Effects,

@@ -297,7 +297,8 @@ impl Inner {
         known
     }
 
-    /// Ends the streams to a server whose process has ended, so that its players need not wait for the QUIC timeout.
+    /// Closes the streams to a server whose process has ended. The players on these streams then need not wait for the
+    /// QUIC timeout.
     fn forget_dead_peer(&self, server_id: &ServerId) {
         if let Some(known) = self.peers.lock().remove(server_id) {
             known.ended.cancel();

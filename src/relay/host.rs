@@ -175,8 +175,9 @@ impl RemotePlayers<'_> {
 }
 
 impl RemotePlayer {
-    /// Returns a callback that queues the join response and the `Entered` frame together. If the stream were lost
-    /// between them, the client would be in the room while its gateway treats the join as failed.
+    /// Returns a callback that queues the join response and the `Entered` frame together. If the two were sent
+    /// separately, the stream could fail after the response. The client would then see a successful join, but the
+    /// gateway would see a failed one.
     fn responder(&self, call: Option<CallId>) -> Responder {
         let (connection, queue) = (self.connection.clone(), Arc::clone(&self.queue));
         Box::new(move |joined| {

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn deleting_a_key_frees_space_in_a_full_state() {
+    fn deleting_a_key_frees_space_when_the_state_is_at_its_size_limit() {
         let mut room = RelayRoom::default();
         let half = "x".repeat(STATE_BYTES_MAX / 2);
         assert!(set(&mut room, "a", json!(half)).is_ok());

@@ -97,7 +97,7 @@ pub(crate) enum Ended {
     GivenUp(String),
     /// The room was saved and released for another server to claim.
     Parked,
-    /// The room was saved and released until a join, a message or a timer wakes it.
+    /// The room was saved and has no owner. A join, a message or a timer wakes the room.
     Asleep,
     /// The room migrated to another server. Holds the new record.
     Moved(Box<RoomRegistration>),

@@ -49,8 +49,8 @@ impl Core {
         let epoch = Epoch(self.servers_call(&call).await?.number()?);
         self.own_servers.lock().insert(server.server_id.clone(), epoch);
         match join(self.finish_of(&server.server_id), self.sweep_unknown(&server.room_types)).await.0 {
-            // One full or unreachable shard must not block registration. A later maintenance tick copies the server's
-            // record to that shard, unless a call needs the record sooner and copies it first.
+            // One full or unreachable shard must not block registration. The server's record is copied to the shard
+            // later, by a maintenance tick or by the first call that needs the record.
             Err(error) if is_of_one_shard(&error) => {
                 tracing::warn!(server = %server.server_id, %error, "a part of Redis does not know of this server yet");
             }
@@ -104,8 +104,9 @@ impl Core {
         self.finish_of(&server.server_id).await
     }
 
-    /// Releases rooms whose owner has no record and thus no lease that could expire. This happens if a Redis Cluster
-    /// loses the server records. Errors are ignored: after such a loss, every server re-registers and runs this sweep.
+    /// Removes the owner of each room whose owner has no server record. If a Redis Cluster loses the server records, no
+    /// lease is left to expire, so the rooms would keep their owner forever. Errors are ignored, because every server
+    /// re-registers after the loss and repeats this sweep.
     async fn sweep_unknown(&self, room_types: &BTreeMap<RoomType, RoomTypeSpec>) {
         let shards = room_types.keys().flat_map(|room_type| ShardName::of_type(room_type, self.options.shards));
         let checks = shards.map(|shard| async move {

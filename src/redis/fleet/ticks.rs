@@ -41,8 +41,8 @@ const TICKS_MAX: usize = 8;
 /// Interval at which an adapter renews its request that the shards publish all events. The request expires after three
 /// intervals.
 const REQUEST_PERIOD: Duration = Duration::from_secs(5);
-/// Limits how many servers' pending changes one maintenance tick completes, so that cleaning up after a mass failure
-/// does not starve heartbeats.
+/// One maintenance tick completes the pending changes of at most this many servers. Without a limit, the cleanup after
+/// a mass failure would starve heartbeats.
 const FINISHED_SERVERS_MAX: usize = 32;
 
 /// Runs ticks forever; the next tick retries failed work. Ticks run concurrently, so that an unresponsive shard does
@@ -65,9 +65,9 @@ pub(in crate::redis) async fn keep_ticking(core: Arc<Core>) {
     }
 }
 
-/// Periodically asks the shards to publish all events, while this process has subscribers for them. The maintenance
-/// tick also enables publishing when it finds subscribers, but it cannot see those on Redis Cluster nodes without
-/// slots.
+/// Periodically asks the shards to publish all events, while this process has subscribers to all events. The
+/// maintenance tick also enables publishing, but the tick cannot detect a subscriber that is connected to a Redis
+/// Cluster node without slots.
 pub(in crate::redis) async fn keep_requesting_events(core: Arc<Core>) {
     loop {
         sleep(REQUEST_PERIOD).await;

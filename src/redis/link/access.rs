@@ -182,8 +182,8 @@ impl Access {
 
     pub(super) fn cluster_client(&self, nodes: Vec<ConnectionInfo>) -> RedisResult<ClusterClient> {
         let mut builder = ClusterClient::builder(nodes)
-            // Keep this timeout short. The client waits for an unresponsive node twice: once as a seed node and once as
-            // a slot owner. Other calls are also delayed whenever the client refreshes its slot map.
+            // Keep this timeout short. The cluster client waits twice for an unresponsive node, because the node is
+            // both a seed node and a slot owner. Each refresh of the client's slot map also delays other calls.
             .connection_timeout(self.opening * 3 / 4)
             .response_timeout(self.attempt)
             .tcp_settings(tcp_settings())

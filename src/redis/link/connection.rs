@@ -101,8 +101,9 @@ impl Connection {
 
 /// Returns the command that runs a script, given by its hash or its code.
 ///
-/// The command declares two keys that never exist, so that a Redis Cluster rejects it with `TRYAGAIN` during a slot
-/// migration. With one key, the script would run on the target node before all data has arrived.
+/// The command declares two keys that never exist. During a slot migration, a Redis Cluster rejects a multi-key command
+/// with `TRYAGAIN` if keys are missing. With only one key, the script would run on the target node before all data has
+/// arrived.
 fn script_call(command: &str, script: &str, base: &str, args: &[Vec<u8>]) -> Cmd {
     let mut call = redis::cmd(command);
     call.arg(script).arg(2).arg(base).arg(format!("{base}-")).arg(args);

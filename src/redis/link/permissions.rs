@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn acl_check_covers_every_script_command() {
+    fn acl_check_covers_every_command_used_by_the_scripts() {
         let checked: Vec<&str> = COMMANDS.iter().flat_map(|(_, names)| names.split(' ')).collect();
         for file in std::fs::read_dir("src/redis/scripts").unwrap() {
             let code = std::fs::read_to_string(file.unwrap().path()).unwrap();

@@ -108,9 +108,9 @@ struct Reports {
 }
 
 impl Reports {
-    /// Records a report, and returns the new master if it changed. A higher epoch always wins. Reconfigured Sentinels
-    /// restart at epoch 0, so a lower epoch wins if a majority reports it and none disagrees. A minority is not enough,
-    /// since it may have missed a failover.
+    /// Records a Sentinel's report, and returns the new master if the master changed. A report with a higher epoch is
+    /// always adopted. Reconfigured Sentinels restart at epoch 0, so a lower epoch can be valid too. A lower epoch is
+    /// adopted only if a majority of Sentinels respond and all responses agree. A minority may have missed a failover.
     fn record(&mut self, index: usize, report: Option<Report>) -> Option<NodeAddress> {
         self.latest[index].clone_from(&report);
         let report =

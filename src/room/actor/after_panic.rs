@@ -64,7 +64,8 @@ impl RoomActor {
         let _ = timeout_at(Instant::now() + LAST_MAX, told).await;
         let away_ms = millis(self.core().config.reconnect_grace.max(MOVE_GRACE));
         for player in self.core().players() {
-            // Mark the seat as away, or it would leak if the player is not in the snapshot and never reconnects.
+            // Mark the seat as away, so that the seat can expire. Otherwise the seat would stay taken forever if the
+            // player is not in the snapshot and never reconnects.
             self.release(player.seat_id(), away_ms);
         }
         Ended::Panicked(reason)

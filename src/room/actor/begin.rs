@@ -156,8 +156,9 @@ impl RoomActor {
         }
     }
 
-    /// Adds the snapshot's players and marks them as away. They have the grace period to reconnect, but at least 15 s.
-    /// The minimum is longer after a failed restore, because clients have stopped retrying continuously by then.
+    /// Adds the snapshot's players and marks them as away. The players must reconnect within the grace period or 15 s,
+    /// whichever is longer. After a failed restore the players get more time, because their clients are no longer
+    /// retrying continuously.
     fn expect_players(&mut self, snapshot: &RoomSnapshot, logins: &SavedLogins, has_failed: bool) {
         let core = self.handle.core();
         let (grace, wait) = if has_failed { (REPAIRED_WAIT, REPAIRED_WAIT) } else { (MOVE_GRACE, RESTORED_WAIT) };

@@ -115,7 +115,8 @@ pub(super) enum Vacancy {
 pub(crate) enum Stop {
     /// End the room permanently.
     Dispose(String),
-    /// Save the room and release it for another server to claim. A room with no state to save is disposed of.
+    /// Save the room and give up ownership, so that another server can claim the room. A room with no state to save is
+    /// disposed of.
     Park,
     /// Stop without further writes, because this server no longer owns the room.
     Abandon(String),

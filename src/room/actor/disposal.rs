@@ -1,7 +1,7 @@
 //! Ends a room for good.
 //!
-//! A crash can bring the room back until the registry has removed it. Output held for a save is therefore also held
-//! until the removal.
+//! Until the registry has removed the room, the room can still be restored after a crash. Output that waits for a save
+//! must therefore also wait for the removal.
 
 use super::{Hook, RoomActor, ending::RETRY, is_loss, wait_for_abandon};
 use crate::{
@@ -15,8 +15,8 @@ impl RoomActor {
     pub(super) async fn prepare_disposal(&mut self) -> Result<(), Ended> {
         self.wait_for_lease().await?;
         self.collect_last_output();
-        // Save to verify that this server still owns the room. Unregistering cannot verify ownership: it also succeeds
-        // if a later owner has ended the room.
+        // Save the room, because a save succeeds only if this server is still the owner. Unregistering is no proof of
+        // ownership: that call also succeeds if another server has taken over the room and ended it.
         while self.gate.is_holding() && self.core().has_started() {
             match self.save_now().await {
                 Err(RoomError::Save(error)) if is_loss(&error) => return Err(Ended::Lost(error.to_string())),

@@ -106,8 +106,8 @@ impl RoomActor {
         self.release_ownership().await
     }
 
-    /// Parks the room with its last snapshot, or disposes of the room if the registry refuses to park it. Retries until
-    /// the registry answers; the code that stopped the room enforces the timeout.
+    /// Parks the room with its last snapshot. If the registry refuses, disposes of the room instead. Retries without a
+    /// time limit until the registry answers. The code that requested the stop is responsible for the timeout.
     pub(super) async fn release_ownership(&mut self) -> Ended {
         // Include any pending change of `is_locked` now, because it cannot be applied after parking.
         let is_changing = self.record.is_busy || self.record.update.is_locked.is_some();

@@ -54,7 +54,8 @@ impl RoomActor {
         let confirmation = SeatConfirmation { room: self.core().room_epoch(), seat_id, token: entry.token.hash() };
         let services = std::sync::Arc::clone(&self.services);
         self.work.push(Box::pin(async move {
-            // Cancel any queued release of this seat, so that it is not written after the seat is confirmed.
+            // A request to free this seat may still be queued. Cancel the request, or it could free the seat after the
+            // reconnect has confirmed the seat.
             let answer = if services.releases.cancel(seat_id).await {
                 services.adapter.confirm_seat(confirmation).await
             } else {
@@ -83,7 +84,8 @@ impl RoomActor {
             }
             (Err(error), present) => {
                 if !was_here && matches!(error, AdapterError::Timeout(_)) {
-                    // Release the seat: the confirmation may have succeeded, but the room has no player on it.
+                    // The registry may have confirmed the seat, but no player in the room occupies the seat. Release
+                    // the seat.
                     let grace = millis(self.core().config.reconnect_grace).max(MOVE_GRACE_MS);
                     self.release(entry.seat_id, grace);
                 }
@@ -168,8 +170,9 @@ impl RoomActor {
         let _ = entry.reply.send(Ok(joined));
     }
 
-    /// Notifies the room's loop when the connection closes. The code that closes the connection cannot do so, because
-    /// it may not know the player's id yet. Call only once per connection, even if the player reconnects on it.
+    /// Watches a player's connection, and notifies the room's loop when the connection closes. A watcher is needed
+    /// because the code that closes the connection may not know the player's id yet. Call only once per connection,
+    /// even if the player reconnects on the same connection.
     pub(super) fn watch_connection(&self, player: &Player, connection: Connection) {
         let (player_id, closing) = (player.id().clone(), player.closing(connection.clone()));
         self.work.push(Box::pin(async move {

@@ -364,8 +364,8 @@ impl RoomActor {
         if !runs_no_hook {
             self.copy_soon();
         }
-        // Flush the batched socket writes now, because handling the item may be slow. A player's message is the
-        // exception, since it is likely to add more writes to the batch.
+        // Flush the batched socket writes now, because handling the item may be slow. Skip the flush if the item is a
+        // player's message, which is likely to add more writes to the batch.
         if matches!(item, Item::Command(RoomCommand::Message { .. })) {
             write_batch::write_if_due();
         } else {

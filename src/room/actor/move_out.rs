@@ -33,8 +33,8 @@ use crate::{
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a frozen room waits for background work. After that, the room resumes and the migration is postponed.
 const FROZEN_FOR_WORK_MAX: Duration = Duration::from_millis(500);
-/// How long a frozen room waits for background work in a forced migration. Some rooms are never idle, so a postponed
-/// migration is forced once half of its remaining time has passed.
+/// How long a frozen room waits for background work in a forced migration. Background work normally postpones a
+/// migration, but some rooms are never idle. The migration is therefore forced halfway to its deadline.
 const FROZEN_WHEN_FORCED_MAX: Duration = Duration::from_secs(2);
 /// How long a frozen room waits for answers to its requests. Unanswered requests are resent after the migration.
 const FROZEN_FOR_ANSWERS_MAX: Duration = Duration::from_millis(400);

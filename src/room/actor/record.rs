@@ -99,8 +99,8 @@ impl RoomActor {
     }
 }
 
-/// Runs registry calls in a separate task. The calls hold a concurrency permit that other rooms need, and in the room's
-/// own task a slow hook would delay its release.
+/// Runs registry calls in a separate task. The calls hold a concurrency permit that other rooms need. If the calls ran
+/// in the room's task, a slow hook would stall them and keep the permit from the other rooms.
 pub(super) async fn in_own_task<T: Send + 'static>(
     calls: impl Future<Output = AdapterResult<T>> + Send + 'static,
 ) -> AdapterResult<T> {

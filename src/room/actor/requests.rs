@@ -40,7 +40,8 @@ impl RoomActor {
         self.work_done(Ok(self.context.close_request(open, asked.outcome))).await;
     }
 
-    /// Tells target rooms which requests will never be resent: those that the stored snapshot no longer lists as open.
+    /// Sends receipts to the rooms that received this room's requests. A receipt confirms that a request will never be
+    /// resent. This is certain once the stored snapshot no longer lists the request as open.
     pub(super) fn send_receipts(&mut self) {
         let stored = self.context.saves.stored_version().unwrap_or(0);
         let due = self.receipts.take_due(stored, |target| self.context.is_waiting_for(target));
@@ -84,8 +85,9 @@ impl RoomActor {
     }
 }
 
-/// Resolves when the room has ended here, so that its pending requests can be cancelled: the restored room resends
-/// them. Never resolves for a disposed room, whose requests must still complete.
+/// Resolves when the room has ended on this server but may be restored. The caller can then cancel pending requests,
+/// because the restored room resends them. Never resolves if the room was disposed of, because the requests must then
+/// complete here.
 async fn has_left(core: &RoomCore) {
     core.gone.cancelled().await;
     if matches!(core.ended.get(), Some(Ended::Disposed(_))) {

@@ -54,8 +54,8 @@ impl RoomActor {
         }
     }
 
-    /// Notifies all clients that the final state is saved. The next owner cannot do so, because it does not know
-    /// whether the snapshot was final.
+    /// Notifies all clients that the room's final state on this server is saved. The next owner cannot send this
+    /// notification, because the next owner does not know whether the state changed after the snapshot.
     pub(super) fn tell_of_last_save(&self) {
         let saved = Outgoing::message(SAVED, json!({}));
         for player in self.core().players().into_iter().chain(self.core().spectators()) {

@@ -111,8 +111,8 @@ impl RoomActor {
         }
     }
 
-    /// Stores the last snapshot again after a rollback, which invalidates all standby copies of the discarded state.
-    /// Asking the standby to delete its copy is not enough, since that message may be lost.
+    /// Stores the last snapshot again after a rollback. The new write invalidates all standby copies of the discarded
+    /// state. A delete request to the standby would not be enough, because the request may be lost.
     pub(super) async fn void_copies(&mut self) -> Result<(), Ended> {
         let (room_id, room_type) = (self.core().room_id.clone(), self.core().saved_type.clone());
         let timestamp = self.core().clock.wall_ms();

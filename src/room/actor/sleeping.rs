@@ -67,8 +67,8 @@ impl RoomActor {
     }
 
     fn is_at_rest(&mut self) -> bool {
-        // Stay awake until the entries that deduplicate incoming requests have expired. Waking resets their expiry, so
-        // they would never expire if the room slept earlier.
+        // The room remembers incoming requests for a while, to detect duplicates. Stay awake until these entries have
+        // expired. Each wake-up restarts the expiry period, so a room that slept sooner would keep the entries forever.
         self.context.expire_requests();
         let has_requests = self.context.has_open_requests() || self.context.keeps_remote_requests();
         let is_due_soon = self.context.next_timer_in().is_some_and(|wait| Some(wait) <= self.saving.sleep_after);
@@ -87,7 +87,8 @@ impl RoomActor {
         let is_refused = loop {
             match services.adapter.put_to_sleep(&room, version, terms).await {
                 Err(error) if error.is_temporary() => {}
-                // Treat lost ownership as success: a retry is fenced if the first attempt put the room to sleep.
+                // Treat lost ownership as success. An earlier attempt may have put the room to sleep, which ends this
+                // server's ownership. The registry then rejects the retry.
                 answer => break answer.is_err_and(|error| !is_loss(&error)),
             }
             tokio::select! {

@@ -7,8 +7,8 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::ticks::{Ticks, next_slot};
 
-/// Maximum delay of the snapshot after a room's creation or a join. Until that snapshot, a crash loses the room or the
-/// player's data.
+/// After a room is created or a player joins, a snapshot is taken within this time. A crash before the snapshot loses
+/// the new room or the new player's data.
 const SOON: Duration = Duration::from_secs(1);
 
 /// Ticks and snapshots delayed by this much are recorded as a sign of CPU overload.

@@ -81,8 +81,9 @@ pub(crate) trait PlayerGateway: Send {
         Ok(Entered::Redirected(redirect))
     }
 
-    /// Returns a redirect to the room's owner, if the player can follow one. Used when the registry shows the room as
-    /// full or locked: only the owner knows whether the player is already in the room, or a seat is about to be free.
+    /// Returns a redirect to the room's owner, if the player can follow redirects. Used when the registry shows the
+    /// room as full or locked. The join may still succeed if the player is already in the room or a seat is about to be
+    /// free. Only the owner can detect these cases.
     async fn ask_owner(&mut self, _room_id: &RoomId) -> Option<Redirect> {
         None
     }

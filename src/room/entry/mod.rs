@@ -33,8 +33,9 @@ pub struct JoinRequest {
     pub connection: Connection,
     /// Builds the response packet.
     pub respond: Responder,
-    /// A hash of the player's network address, used to limit reservations per address; 0 if the address is unknown. An
-    /// even hash also identifies an old client that drops its reservation when redirected.
+    /// A hash of the player's network address, used to limit reservations per address; 0 if the address is unknown. Old
+    /// clients drop their reservation id when redirected. If the hash is an even number, it is also used to find the
+    /// seat held for such a client.
     pub address_hash: u64,
     /// The player's server preferences.
     pub preferences: Preferences,

@@ -67,7 +67,8 @@ pub(crate) trait Session: Send + Sync {
     fn set_reentering(&self, _is_reentering: bool) {}
 }
 
-/// A session in a local room. Bound to the room task that admitted the player, even if the room later restarts here.
+/// A player's session in a local room. The session belongs to the room task that admitted the player. If the room
+/// restarts on this server, the session does not carry over to the new task.
 pub(in crate::room) struct LocalSession {
     /// The session's room and player; `None` if the room ended here or removed the player right after the join.
     place: Option<Place>,

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn token_round_trips_with_dots_in_the_room_id() {
+    fn token_is_parsed_correctly_when_the_room_id_contains_dots() {
         let room_id = RoomId::new("arena.eu.1-4f").expect("a valid id");
         let token = SessionToken::random(SeatId(7));
         let (room, parsed) = SessionToken::parse(&token.text(&room_id)).expect("its own text");

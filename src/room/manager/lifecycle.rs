@@ -85,8 +85,8 @@ impl DistributedRoomManager {
         local.services.releases.flush().await;
         local.cancel.cancel();
         let outcome = match server {
-            // Unregistering deletes the snapshots of any rooms still owned, so in that case let the lease expire
-            // instead.
+            // Unregistering a server deletes the snapshots of its rooms. If this server still owns rooms, stay
+            // registered and let the lease expire.
             Some(server) if graceful => {
                 local.unless_lease_lost(self.parts.hosting.unregister_if_roomless(&server)).await
             }

@@ -119,8 +119,8 @@ impl DistributedRoomManager {
             .ok_or_else(|| AdapterError::Unavailable("this server is not registered: ask another one".to_owned()))?;
         let claim = RoomClaim { claimant, room: record.room_epoch() };
         let claimed = match adapter.claim_room(claim.clone()).await {
-            // Clear the room's recorded failure only if it blocks the claim: clearing also lets other servers try to
-            // restore the room.
+            // The room's recorded failure blocks the claim, so clear the failure and claim again. The failure is not
+            // cleared up front, because clearing also lets other servers try to restore the room.
             Err(AdapterError::Rejected(Rejection::RoomFailed { .. })) => {
                 adapter.retry_room(&record.room_id).await?;
                 adapter.claim_room(claim).await?

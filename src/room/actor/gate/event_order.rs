@@ -16,8 +16,9 @@ const WAIT_MAX: Duration = Duration::from_millis(100);
 /// Time charged to the CPU budget for each node of the state that is compared. About 20 times the real CPU time, so
 /// comparisons use about 5% of a core.
 const NODE_COST: Duration = Duration::from_nanos(50);
-/// Measured time is multiplied by this factor before it is charged to a CPU budget. This limits a small but slow `view`
-/// to a quarter of a core. The factor is low because the measurement includes time in which the thread was preempted.
+/// The measured duration of a state comparison or patch is multiplied by this factor, then charged to a CPU budget. A
+/// slow `view` function can thus use at most a quarter of a core, even if the state is small. The factor is low because
+/// the measurement includes time in which the thread was preempted.
 const ELAPSED_FACTOR: u32 = 4;
 /// How much of the CPU budget for state comparisons may be spent in advance.
 const BURST: Duration = Duration::from_millis(50);

@@ -51,7 +51,8 @@ impl Hosting {
             return Err(JoinError::Unavailable(unknown));
         };
         let admission = self.table.admit(&record.room_epoch(), |has_run| {
-            // The registration is cleared before all rooms are stopped, so no room can start after that stop.
+            // When a registration ends, the server first clears `registered` and then stops all rooms. This check
+            // therefore prevents a room from starting after the other rooms were stopped.
             let is_registered = self.local.registered.borrow().as_ref() == Some(server);
             is_registered.then(|| self.prepare(record, definition, how_to_start(record, snapshot, has_run)))
         });
@@ -130,8 +131,8 @@ impl Hosting {
     }
 }
 
-/// Decides whether to create or restore a room. `has_run` means that the room already ran under this epoch. Its start
-/// then counts as a rollback, even if the record still says that the room is waking from sleep.
+/// Decides whether to create or restore a room. `has_run` is true if the room already ran under this epoch. In that
+/// case the restart counts as a rollback, even if the record still shows the room as waking from sleep.
 fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, SavedLogins)>, has_run: bool) -> Start {
     let keeps_empty = record.seat_count == 0;
     if record.state != RoomState::Creating {

@@ -120,8 +120,8 @@ impl Hosting {
 
     async fn update_reservation(&self, server: &ServerEpoch, room_types: &[RoomType]) -> AdapterResult<()> {
         let claim = self.claim_of(server, room_types);
-        // Only a full server starts reserving capacity. If capacity is left after claiming, the remaining ownerless
-        // rooms belong to other servers' fair shares.
+        // Start reserving capacity for ownerless rooms only if this server is full. A server with free capacity has
+        // already claimed its fair share, so other servers will claim the remaining rooms.
         if claim.limit > 0 && !self.is_reserving() {
             return Ok(());
         }

@@ -104,8 +104,8 @@ impl Hosting {
         }
     }
 
-    /// Starts a room that this server owns. If the room already ended here, parks or unregisters it instead: a Redis
-    /// failover may have lost the write that ended or moved the room.
+    /// Starts a room that the registry assigns to this server. If the room has already ended here, a Redis failover may
+    /// have lost the write that removed or moved the room. In that case, parks or unregisters the room instead.
     pub(crate) async fn start_or_clear(
         self: &Arc<Self>,
         server: &ServerEpoch,

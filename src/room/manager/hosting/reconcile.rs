@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn comparison_finds_rooms_to_start_and_rooms_to_recheck() {
+    fn reconciliation_finds_rooms_to_start_and_rooms_to_recheck() {
         let running = [("both", 3), ("newer", 9), ("older", 1), ("unlisted", 4)];
         let running = running.map(|(name, epoch)| RoomRegistration::sample(name, epoch).room_epoch());
         let listed = vec![

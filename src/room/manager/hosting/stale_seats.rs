@@ -23,8 +23,8 @@ pub(super) struct StaleSeats {
 }
 
 impl StaleSeats {
-    /// Frees the seats that have no player in two consecutive scans. Scans are `seat_hold` apart, since a player takes
-    /// its seat shortly before it enters the room.
+    /// Frees the seats that have no player in two consecutive scans, which are `seat_hold` apart. One scan is not
+    /// enough, because a joining player takes a seat shortly before entering the room.
     pub(super) async fn free(&mut self, hosting: &Hosting, records: &[RoomRegistration]) -> AdapterResult<()> {
         let Some(remote) = hosting.local.adapter.remote_registry() else { return Ok(()) };
         if self.at.is_some_and(|at| at.elapsed() < hosting.local.options.seat_hold) {

@@ -53,7 +53,7 @@ pub(super) struct Joins {
 }
 
 /// State shared by a player's consecutive join attempts on this server. Only the first attempt checks that the server
-/// accepts joins, so a join that a drain interrupts can still retry.
+/// accepts joins. If the server starts draining during a join, the join can therefore still be retried.
 struct Round {
     server: ServerEpoch,
     began: Instant,

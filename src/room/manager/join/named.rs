@@ -28,8 +28,8 @@ impl Joins {
         let login = join.request.connection.login().of_player(player_id).read();
         let refused = |reason| JoinError::Refused { room_id: room_id.clone(), reason };
         (definition.factory)().check_create(&key, player_id, &login).map_err(|error| refused(error.to_string()))?;
-        // Count the room toward the IP address's room limit first, because a registration that times out may still
-        // create the room. If no room is created, it soon stops counting.
+        // Count the room toward the IP address's room limit before registering the room. A registration that times out
+        // may still create the room. If no room was created, the entry soon stops counting toward the limit.
         join.budget.record(room_id);
         single::register(self.local.adapter.as_ref(), room_id, &room_type).await.map_err(refusal)?;
         Ok(None)

@@ -116,8 +116,9 @@ impl Joins {
         }
     }
 
-    /// Returns a redirect if the local registry shows that the room has moved from `former` to a third server. This
-    /// saves a request to the leader; the new owner verifies its ownership itself.
+    /// Returns a redirect if the local copy of the registry shows a new owner that is neither `former` nor this server.
+    /// The local read saves a request to the leader. A stale result is safe, because the redirect's target checks that
+    /// it owns the room.
     pub(super) async fn redirect_after_move(&self, token: &str, former: &ServerId) -> Option<Redirect> {
         if self.local.adapter.remote_registry().is_some() || !self.local.services.lease.may_act() {
             return None;

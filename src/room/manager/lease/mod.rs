@@ -1,8 +1,9 @@
 //! Registers this server, and renews its lease on a thread of its own.
 //!
-//! Game code can block the rooms' threads. If heartbeats ran there, two slow hooks on two cores would expire a healthy
-//! server, and then the server that takes over its rooms. Heartbeats stop only after the rooms' threads have made no
-//! progress for [`STUCK_AFTER`], so that other servers take over.
+//! Game code can block the rooms' threads. If heartbeats ran on those threads, two slow hooks on two cores would let a
+//! healthy server's lease expire. Another server would take over the rooms and lose its lease in the same way.
+//! Heartbeats stop only after the rooms' threads have made no progress for [`STUCK_AFTER`], so that other servers take
+//! over.
 
 mod pulse;
 
@@ -27,8 +28,8 @@ use crate::{
     util::{log_limit::log_limited, task::spawn, threads::OwnThread},
 };
 
-/// Caps the wait at startup for another node's lease on this server id to expire. Startup waits up to two lease
-/// periods; this cap never reduces that below one period.
+/// Limits the startup wait when another node still holds a lease on this server id. Startup waits for two lease periods
+/// or for this duration, whichever is shorter, but for at least one lease period.
 const FORMER_LEASE_MAX: Duration = Duration::from_secs(30);
 /// Retry interval for registration while another node still holds a lease on this server id.
 const FORMER_LEASE_PAUSE: Duration = Duration::from_millis(100);
@@ -178,7 +179,8 @@ impl LeaseKeeper {
     }
 
     /// Whether another process is registered with this server id. If two processes share a node id, a remote registry
-    /// treats each registration as a restart. Without this check they would displace each other at every heartbeat.
+    /// treats each registration as a restart. Without this check, each process would replace the other's registration
+    /// at every heartbeat.
     async fn is_displaced(&self) -> bool {
         if self.local.adapter.remote_registry().is_none() {
             return false;

@@ -49,8 +49,8 @@ impl Pulse {
     }
 }
 
-/// Adds `passed` to the stall time, capped at two periods, so that a pause of the whole process is not taken for a
-/// stall.
+/// Adds `passed` to the stall time, but adds at most two periods. The cap keeps a pause of the whole process from
+/// counting as a stall.
 fn add_stall_time(silence: Duration, passed: Duration, period: Duration) -> Duration {
     silence + passed.min(period * 2)
 }

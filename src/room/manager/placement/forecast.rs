@@ -45,7 +45,8 @@ impl Forecast {
 
     /// Returns the servers with their expected loads. Each forecast room is assumed to have `seats` occupied seats.
     pub(super) fn expected(&mut self, servers: &ServerList, seats: u32) -> ServerList {
-        // A single server needs no forecast. Return early, so that the counts for the cached server list are not reset.
+        // With only one server there is no choice to make. Return early, because the code below would treat `servers`
+        // as a refreshed list and reset the counts of new rooms.
         if servers.len() < 2 {
             return Arc::clone(servers);
         }

@@ -64,7 +64,8 @@ impl Placement {
         }
     }
 
-    /// If `target` is a room type with the name of a single room, changes `target` to that room.
+    /// If `target` requests a room type whose name belongs to a single room, changes `target` to request the single
+    /// room.
     pub(crate) async fn resolve_single(&self, target: &mut JoinTarget) -> Result<(), JoinError> {
         let JoinTarget::Type { room_type, .. } = target else { return Ok(()) };
         if self.local.types.definition(room_type).is_some() {
