@@ -26,8 +26,8 @@ use crate::{
 /// Size limit of the messages buffered for a player after a migration or restart, in bytes. On overflow the whole
 /// buffer is dropped.
 const WAITING_BYTES_MAX: usize = 64 * 1024;
-/// Bytes added to the size of each buffered message. This limits the number of messages, so that they all fit into a
-/// default send queue when the player reconnects.
+/// Overhead in bytes that each buffered message counts in addition to its size. The overhead caps the number of small
+/// messages, so that the whole buffer fits into a default send queue when the player reconnects.
 const MESSAGE_BYTES: usize = 128;
 
 /// A player as its room sees it. Cheap to clone; all clones are the same player.
@@ -211,7 +211,8 @@ impl Player {
     /// Returns the connection to send `message` to, if any. Buffers the message if the player's reconnect is pending.
     pub(crate) fn connection_for(&self, message: &Outgoing) -> Option<Connection> {
         let mut state = self.inner.state.lock();
-        // Buffer even if a connection is set: the player may have reconnected on a connection that was already closed.
+        // A player can reconnect on a connection that has already closed. Buffering must then continue, so check for
+        // the buffer even if a connection is set.
         if let Some(waiting) = &mut state.waiting {
             waiting.bytes += message.bytes() + MESSAGE_BYTES;
             waiting.messages.push((message.clone(), self.inner.outbox.join_attempt()));
@@ -294,8 +295,9 @@ impl Player {
         self.inner.state.lock().session_token.as_deref() == Some("")
     }
 
-    /// Returns a token that is cancelled when the player leaves, the room ends here, or `connection` loses the seat
-    /// without being closed.
+    /// Returns a token that signals that `connection` no longer has this seat. The token is cancelled when the player
+    /// leaves or the room ends on this server. The token is also cancelled if `connection` loses the seat but stays
+    /// open.
     pub(crate) fn unseated(&self, connection: ConnectionId) -> CancellationToken {
         let state = self.inner.state.lock();
         if state.connection.as_ref().is_none_or(|present| present.id() == connection) {

@@ -14,8 +14,8 @@ pub(crate) struct PlayerMessage {
     pub(crate) content: RoomMessage,
     /// Sequence number, starting at 1. Only set for relayed players.
     pub(crate) number: u64,
-    /// Permit that charges the message to the sender's memory limit until it is handled; `None` if the sender has no
-    /// limit.
+    /// Counts the message against the sender's memory limit until the room has handled the message. `None` if the
+    /// sender has no limit.
     #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only players of gateways have a limit"))]
     pub(crate) memory: Option<OwnedSemaphorePermit>,
     /// Receives this message if the room does not handle it, so that the gateway can resend it. If `None`, a migrating
@@ -44,8 +44,8 @@ impl PlayerMessage {
         }
     }
 
-    /// Hands an unhandled message back to its gateway after the room has ended here. Returns the content if the room
-    /// must forward it instead.
+    /// Hands an unhandled message back to the gateway after the room has ended on this server. If the gateway will not
+    /// resend the message, returns the content for the room to forward.
     pub(crate) fn give_back(mut self) -> Option<RoomMessage> {
         match self.tracker.take() {
             Some(tracker) if tracker.is_sent_again() => tracker.keep(self),
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn once_a_message_is_kept_for_resending_later_ones_are_kept_too() {
+    fn keeping_one_message_for_resending_also_keeps_all_later_messages() {
         let unhandled = Unhandled::new(Connection::new(1).0);
         assert_eq!(give_back(&unhandled), None);
         unhandled.connection.close();

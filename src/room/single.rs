@@ -95,7 +95,8 @@ pub(super) async fn send_or_wake(
     Err(Rejection::RoomOrphaned(room_id.clone()).into())
 }
 
-/// Resends, in the background, messages that arrived while their room fell asleep or failed to wake.
+/// Resends messages in a background task. Used for messages that arrived while the target room was falling asleep or
+/// failing to wake.
 pub(super) fn send_again(adapter: &Arc<dyn DistributedAdapter>, room_id: &RoomId, messages: Vec<Message>) {
     let (adapter, room_id) = (Arc::clone(adapter), room_id.clone());
     spawn(async move {
@@ -129,7 +130,8 @@ async fn wake(adapter: &dyn DistributedAdapter, room_id: &RoomId) -> AdapterResu
     }
 }
 
-/// Claims an ownerless room on behalf of a server that serves its type, has capacity and is allowed to restore it.
+/// Assigns an ownerless room to a server. The server must serve the room's type, have free capacity and be allowed to
+/// restore the room.
 pub(super) async fn claim_for_any_server(
     adapter: &dyn DistributedAdapter,
     record: &RoomRegistration,
@@ -138,7 +140,8 @@ pub(super) async fn claim_for_any_server(
     let is_suited =
         |server: &&ServerRegistration| server.room_types.contains_key(&record.room_type) && may_restore(server, record);
     let mut servers: Vec<&ServerRegistration> = servers.iter().filter(is_suited).collect();
-    // Pick at random: cached room counts would send a burst of claims to the same server.
+    // Pick a server at random. The room counts are cached, so picking the least loaded server would assign a whole
+    // burst of rooms to the same server.
     servers.shuffle(&mut rand::rng());
     for server in servers {
         match adapter.claim_room(RoomClaim { claimant: server.server_epoch(), room: record.room_epoch() }).await {

@@ -107,8 +107,8 @@ pub trait Router: Send + Sync + fmt::Debug + 'static {
     }
 
     /// Whether the plan for this request is always [`Plan::Anywhere`] with `local` first; `false` by default. On Redis,
-    /// `true` lets the server try itself first, without reading the server list. Of the counters in `local`, only
-    /// `room_count` is set.
+    /// `true` lets the server try to place the room locally before it reads the server list. `room_count` is the only
+    /// counter that is set in `local`.
     fn chooses_local(&self, _request: &RoutingRequest, _local: &ServerRegistration) -> bool {
         false
     }

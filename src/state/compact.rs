@@ -64,7 +64,8 @@ impl Tape {
         [MARK, &[if own { 2 } else { 0 }], &encoder.data].concat()
     }
 
-    /// Whether this value must be sent in full: it differs from `old`, and the two are not both lists or both objects.
+    /// Whether this value must be sent in full because no patch can turn `old` into it. A patch can only describe
+    /// changes between two lists or between two objects. Returns `false` for equal values.
     pub fn replaces(&self, old: &Self) -> bool {
         !self.is_alike(old) && !self.is_same(old)
     }

@@ -204,7 +204,7 @@ struct Fighter {
 }
 
 #[test]
-fn uniform_movement_has_little_patch_overhead() {
+fn patch_overhead_is_small_when_all_entities_move() {
     let fighter = |place: u16| Fighter { x: f32::from(place), y: f32::from(place) / 3.0, name: "one" };
     let mut fighters: BTreeMap<String, Fighter> =
         (0..100).map(|place| (format!("p-{place}"), fighter(place))).collect();

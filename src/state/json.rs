@@ -14,7 +14,8 @@ use super::{
 #[derive(Debug)]
 pub(crate) struct Patch {
     pub(crate) data: String,
-    /// A JSON array of the key paths at which a null in `data` means "set to null" rather than "remove".
+    /// The key paths of the fields that this patch sets to null, as a JSON array. Any other null field in `data` means
+    /// that the field is removed.
     pub(crate) nulls: Option<String>,
 }
 

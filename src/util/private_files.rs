@@ -23,8 +23,8 @@ pub(crate) fn open_lock(path: &Path) -> io::Result<File> {
     private_file().write(true).create(true).truncate(false).open(path)
 }
 
-/// Sets owner-only permissions, recursively, on the entries named in `own`. `folder` itself may be shared, so it is
-/// restricted only if it has no other entries. Blocks.
+/// Recursively sets owner-only permissions on the entries of `folder` that `own` lists. Other programs may share
+/// `folder`, so `folder` itself is restricted only if it has no other entries. Performs blocking I/O.
 pub(crate) fn restrict_to_owner(folder: &Path, own: &[&str]) -> io::Result<()> {
     let mut holds_others = false;
     for entry in fs::read_dir(folder)? {

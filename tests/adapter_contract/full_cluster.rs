@@ -112,7 +112,7 @@ async fn waiting_rooms_get_the_free_places(handle: impl Fn() -> Handle) {
 }
 
 #[tokio::test]
-async fn orphans_have_priority_over_new_rooms_in_memory() {
+async fn orphans_have_priority_over_new_rooms_on_the_in_memory_backend() {
     let root = MemoryAdapter::new(MemoryOptions { server_ttl: LEASE, ..MemoryOptions::default() });
     waiting_rooms_get_the_free_places(|| Arc::new(root.sibling())).await;
 }

@@ -1,4 +1,5 @@
-//! A wrapper keeps the features of its backend, and its own methods are still called.
+//! Tests that an adapter that wraps a backend keeps the backend's features, and that the wrapper's overriding methods
+//! are called.
 
 use std::{sync::Arc, time::Duration};
 
@@ -39,12 +40,12 @@ async fn start_server(adapter: impl DistributedAdapter, name: &str) -> Distribut
 }
 
 #[tokio::test(start_paused = true)]
-async fn nested_wrappers_pass_every_case_in_memory() {
+async fn nested_wrappers_around_the_in_memory_backend_pass_the_contract_suite() {
     contract::run(async || backend(nested).without_skips()).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn custom_adapter_skips_the_sleep_case() {
+async fn contract_suite_skips_the_sleep_case_for_a_custom_adapter() {
     contract::run_case(SLEEP_CASE, backend(without_forwarding)).await;
 }
 
@@ -115,7 +116,7 @@ async fn check_events(handle: impl Fn() -> Wrapper) {
 }
 
 #[tokio::test]
-async fn events_pass_through_the_wrapper_in_memory() {
+async fn events_pass_through_a_wrapper_around_the_in_memory_backend() {
     let root = MemoryAdapter::default();
     check_events(|| nested(root.sibling())).await;
 }

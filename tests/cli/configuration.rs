@@ -15,7 +15,7 @@ pub(crate) fn assert_refused(told: &str, ended: &Ended, words: &[&str]) {
 }
 
 #[test]
-fn invalid_flag_error_names_the_flag() {
+fn invalid_flag_is_named_in_the_error() {
     let cases: &[(&str, &[&str])] = &[
         ("node", &["--secret-file", "cert secret"]),
         ("node --nosuch 1", &["--nosuch"]),
@@ -101,7 +101,7 @@ fn invalid_flag_error_names_the_flag() {
 }
 
 #[test]
-fn invalid_config_file_error_names_the_key() {
+fn invalid_config_file_key_is_named_in_the_error() {
     let cases: &[(&str, &[&str])] = &[
         ("capcity = 7", &["capcity", "unknown key"]),
         ("capacity = \"many\"", &["capacity", "many"]),
@@ -121,7 +121,7 @@ fn invalid_config_file_error_names_the_key() {
 }
 
 #[test]
-fn invalid_variable_error_names_the_variable() {
+fn invalid_environment_variable_is_named_in_the_error() {
     let told = roomraft().args(["node", "--adapter", "memory"]).env("ROOMRAFT_CAPACITY", "many").output();
     assert_refused("ROOMRAFT_CAPACITY=many", &ended(told.expect("it starts")), &["ROOMRAFT_CAPACITY", "many"]);
 }

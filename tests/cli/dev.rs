@@ -243,13 +243,14 @@ async fn dev_uses_loopback_and_ignores_cluster_settings() {
 }
 
 #[tokio::test]
-async fn default_data_directory_is_under_target() {
+async fn default_data_directory_is_inside_the_cargo_target_directory() {
     let folder = tempfile::tempdir().expect("a folder");
     let (debug, real_data) = (folder.path().join("target/debug"), folder.path().join("real"));
     std::fs::create_dir_all(&debug).expect("a folder");
     std::fs::write(debug.join(".cargo-lock"), "").expect("written");
     let (built, program) = (Path::new(env!("CARGO_BIN_EXE_roomraft")), debug.join("arena"));
-    // Copy with `cp`: if this process wrote the file, a child could inherit the descriptor and make `exec` fail.
+    // Copy with `cp`. If this process opened the file for writing, another test's child process could inherit the
+    // descriptor. Executing the file would then fail, because it would still be open for writing.
     assert!(std::process::Command::new("cp").args([built, &program]).status().expect("cp").success());
     let mut node = Node::dev(folder.path()).with_variable("ROOMRAFT_DATA_DIR", real_data.to_str().expect("UTF-8"));
     (node.program, node.data_dir) = (Some(program), "".into());

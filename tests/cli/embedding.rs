@@ -8,7 +8,7 @@ use test_support::redis::RedisServer;
 mod example;
 
 #[tokio::test]
-async fn an_embedded_room_outlives_its_servers_in_memory() {
+async fn an_embedded_room_outlives_its_servers_on_the_in_memory_backend() {
     assert_eq!(example::run(None).await.expect("every step works"), json!({ "count": 2 }));
 }
 

@@ -19,7 +19,7 @@ async fn until_check_gives(node: &Node, code: i32, reason: &str) {
 }
 
 #[tokio::test]
-async fn status_check_exit_code_reflects_cluster_health() {
+async fn exit_code_of_the_status_check_reflects_cluster_health() {
     let mut cluster = Cluster::started(3, &[]).await;
     until_check_gives(&cluster.nodes[0], 0, "").await;
     let leader = cluster.leader().await;

@@ -124,7 +124,7 @@ async fn interrupted_move_can_be_rerun_immediately() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn diverged_room_is_reported_not_overwritten() {
+async fn diverged_room_is_reported_instead_of_being_overwritten() {
     let mut game = Move::new().await;
     game.expect("drain", 0, "2 parked");
     game.expect("move-to-redis", 0, "no server on this Redis");

@@ -100,7 +100,7 @@ async fn expiry_is_reported_for_the_certificate_in_use() {
 }
 
 #[tokio::test]
-async fn incomplete_certificate_is_fatal_only_for_a_new_joining_node() {
+async fn certificate_without_a_required_field_is_fatal_only_on_first_join() {
     let files = Files::new();
     let mut node = files.node(CLUSTER).with(&["--peers", &free_address().to_string()]);
     for (names, usages, missing) in [

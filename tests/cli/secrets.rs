@@ -69,7 +69,7 @@ async fn new_cluster_rejects_a_comment_as_its_secret() {
 }
 
 #[tokio::test]
-async fn comment_already_used_as_the_secret_works_and_can_be_rotated() {
+async fn existing_cluster_can_use_and_rotate_a_secret_that_is_a_comment_line() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
     write(folder, &[COMMENT, SECRET]);

@@ -102,7 +102,7 @@ fn arena() -> JoinOptions {
 }
 
 #[tokio::test]
-async fn join_reports_round_trips_of_responsive_servers() {
+async fn join_request_includes_round_trip_times_of_responsive_servers() {
     let (near, silent) = (Scripted::start().await, Scripted::start().await);
     let config = ClientConfig { measure_limit: Some(Duration::from_secs(1)), ..ClientConfig::default() };
     let addresses = [near.address.clone(), silent.address.clone()];

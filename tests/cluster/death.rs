@@ -74,8 +74,8 @@ async fn paused_leader_resumes_as_a_follower() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_pause_does_not_expire_any_lease() {
-    // The lease is longer than any pause here. It expires only if a leader mistakes its own pause for missed
-    // heartbeats.
+    // The lease is longer than any process pause in this test. A lease can therefore expire only through a bug, in
+    // which a resumed leader counts its own pause as missed heartbeats.
     let cluster = Cluster::started(3, &["--lease-ms", "60000", "--room", "arena=relay,max_players=1"]).await;
     let mut players = Vec::new();
     for node in &cluster.nodes {

@@ -61,7 +61,7 @@ async fn store_and_raft_snapshot_shrink_after_rooms_end() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the release before the last"]
-async fn store_older_than_last_release_shrinks_after_upgrade() {
+async fn store_written_before_the_last_release_shrinks_after_an_upgrade() {
     let mut cluster = alone("reconnect_grace_ms=600000,snapshot_interval_ms=300", &[]);
     cluster.nodes[0].program = Some(Release::BeforeLast.program());
     cluster.start().await;

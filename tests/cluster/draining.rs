@@ -124,7 +124,7 @@ async fn leave_is_refused_if_it_would_break_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn last_voter_cannot_leave_and_drain_needs_a_token() {
+async fn leaving_as_the_last_voter_or_draining_with_a_wrong_token_is_refused() {
     let cluster = Cluster::started(1, &["--bootstrap-expect", "1"]).await;
     let problem = operate(&cluster, "leave", &cluster.nodes[0]).await.expect_err("it is the cluster");
     assert!(problem.contains("only voter"), "{problem}");

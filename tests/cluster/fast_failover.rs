@@ -85,7 +85,7 @@ async fn graceful_stop_is_not_reported_as_a_death() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn blocked_or_reset_connections_cause_no_failover() {
+async fn blocking_or_resetting_connections_does_not_trigger_a_failover() {
     let (mut cluster, _network) = Cluster::far_apart(3, Duration::ZERO, &ARGUMENTS).await;
     cluster.start().await;
     let place = cluster.follower().await;
@@ -144,7 +144,8 @@ async fn failure_to_bind_the_witness_port_is_logged_but_not_fatal() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
 async fn fast_failover_is_compatible_with_last_release() {
-    // Only one node runs the current build: first the node that is killed, then one of its witnesses.
+    // In each round, only one node runs the current build. In the first round, that node is killed. In the second
+    // round, that node is a witness of the killed node.
     for older in [[1, 2], [0, 1]] {
         let mut cluster = Cluster::new(3, &ARGUMENTS);
         for place in older {

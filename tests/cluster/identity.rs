@@ -53,7 +53,7 @@ async fn rejoins(cluster: &Cluster, place: usize, former: u64, cause: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_rolled_back_to_an_earlier_run_rejoins_as_a_new_member() {
+async fn node_with_an_outdated_data_directory_rejoins_as_a_new_member() {
     let mut cluster = Cluster::started(3, &ROOM).await;
     let (place, copy) = (cluster.follower().await, cluster.folder.path().join("copy"));
     let node = &mut cluster.nodes[place];

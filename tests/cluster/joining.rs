@@ -49,7 +49,8 @@ async fn concurrent_joins_fill_every_room_without_overfilling() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn joins_succeed_or_fail_cleanly_on_leader_crash() {
-    // The killed server's players never return. Their seats must not expire and be given away while the joins last.
+    // The killed server's players never reconnect. Use a long grace period, so that their seats are not given to new
+    // players during the test.
     let mut cluster = Cluster::started(3, &["--room", "arena=relay,max_players=4,reconnect_grace_ms=600000"]).await;
     let leader = cluster.leader().await;
     let mut joins = crowd(&cluster.gateways(), PLAYERS);

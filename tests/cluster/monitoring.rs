@@ -162,7 +162,7 @@ async fn prometheus_evaluates_every_alert_and_panel() {
 }
 
 #[test]
-fn query_ranges_span_at_least_four_minutes() {
+fn time_ranges_in_metric_queries_are_at_least_four_minutes() {
     for file in ["alerts.yaml", "dashboard.json"] {
         let text = fs::read_to_string(format!("{FILES}/{file}")).expect("the example");
         let ranges = text.split('[').filter_map(|rest| Some(rest.split_once("])")?.0));

@@ -22,7 +22,7 @@ async fn newly_created_room_survives_an_owner_crash() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
-async fn copies_are_compatible_with_last_release() {
+async fn standby_copies_are_compatible_with_the_last_release() {
     for older in [&[1, 2][..], &[0]] {
         let mut cluster = Cluster::new(3, &ARENA);
         for place in older {
@@ -35,7 +35,7 @@ async fn copies_are_compatible_with_last_release() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the release before the last"]
-async fn copies_tolerate_a_node_from_before_last_release() {
+async fn standby_copies_work_when_one_node_predates_the_last_release() {
     let mut cluster = Cluster::new(3, &ARENA);
     // The older node relays the player but never takes over a room.
     let mut older = cluster.nodes.remove(2).with(&["--enable-failover", "false"]);
@@ -48,7 +48,8 @@ async fn copies_tolerate_a_node_from_before_last_release() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
 async fn fetching_a_standby_copy_is_compatible_with_last_release() {
-    // Id hashing makes node 2 the standby of node 0. Disable failover there, so that node 1 must fetch the copy.
+    // The hash of the server ids makes node 2 the standby of node 0. Disable failover on node 2, so that node 1 takes
+    // over the room and must fetch the copy from node 2.
     let (taker, standby) = (1, 2);
     for older in [taker, standby] {
         let mut cluster = Cluster::new(3, &ARENA);

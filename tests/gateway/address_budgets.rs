@@ -38,7 +38,7 @@ async fn room_lookups_are_rate_limited_per_address() {
 }
 
 #[tokio::test]
-async fn watched_lists_are_limited_per_address() {
+async fn each_ip_address_can_watch_a_limited_number_of_room_lists() {
     let server = server().await;
     let watch = |address, table: usize| {
         call(&server, address, "WatchRooms", json!({ "type": RELAY, "metadata": { "table": table } }))

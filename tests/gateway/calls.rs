@@ -50,7 +50,7 @@ async fn responses_match_the_protocol() {
 }
 
 #[tokio::test]
-async fn list_rooms_applies_filters_and_paging() {
+async fn listing_rooms_applies_filters_and_paging() {
     let server = alone().await;
     let _full = two_in(&server, DUEL).await;
     let _one = Player::join(&address(&server), RELAY).await.expect("a seat");

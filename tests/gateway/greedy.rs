@@ -52,7 +52,8 @@ async fn deeply_nested_player_data_is_rejected() {
     server.manager().save_snapshot(room.id()).await.expect("it can be saved");
 }
 
-/// `serde_json` has a private key whose string value it parses as JSON. Accepting that key would bypass all limits.
+/// `serde_json` treats one internal object key specially: it parses that key's string value as JSON. A client could use
+/// the key to hide JSON from the gateway's limits.
 #[tokio::test]
 async fn serde_json_raw_value_key_is_rejected() {
     let server = alone().await;

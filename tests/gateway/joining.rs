@@ -110,7 +110,7 @@ async fn disconnect_during_reconnect_marks_player_away() {
 }
 
 #[tokio::test]
-async fn leave_sent_just_before_disconnect_takes_effect() {
+async fn leave_request_takes_effect_even_if_sent_just_before_disconnecting() {
     let server = alone().await;
     let (mut ada, _) = Player::join(&address(&server), RELAY).await.expect("a seat");
     ada.send_text(r#"[0,9,"LeaveRoom",{}]"#).await.expect("sent");

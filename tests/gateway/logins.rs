@@ -181,7 +181,7 @@ async fn standby_copy_preserves_logins_across_a_crash() {
 #[cfg(feature = "cli")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the release before the last"]
-async fn login_is_unknown_via_a_redis_node_older_than_last_release() {
+async fn login_is_unknown_if_relayed_by_a_redis_node_older_than_last_release() {
     use roomraft::redis::{RedisAdapter, RedisOptions};
 
     use test_support::{process::Node, redis::RedisServer, releases::Release};
@@ -213,7 +213,7 @@ async fn login_is_unknown_via_a_redis_node_older_than_last_release() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn oversized_login_is_unknown_until_user_reconnects() {
+async fn login_that_is_too_large_to_save_is_lost_until_the_user_reconnects() {
     let [a, b] = in_memory().await;
     let room = hall(&a, SNAPSHOT_BYTES_MAX - 2000).await;
     let (large, small) = (json!({ "sub": "ada", "roles": "\"".repeat(500) }), profile("bob"));

@@ -97,7 +97,7 @@ async fn unicode_equivalent_keys_share_one_room([first, second]: [Arc<dyn Distri
 on_every_backend!(unicode_equivalent_keys_share_one_room);
 
 #[tokio::test]
-async fn room_creation_check_receives_the_login_through_any_gateway() {
+async fn every_gateway_passes_the_login_to_the_room_creation_check() {
     let memory = MemoryAdapter::default();
     let (host, gateway) = (start(on(Arc::new(memory.sibling())), true).await, start(on(Arc::new(memory)), false).await);
     for (server, key) in [(&host, "royal-1"), (&gateway, "royal-2")] {
@@ -135,7 +135,7 @@ async fn join_recreates_a_disposed_room_or_reports_why_not() {
 }
 
 #[tokio::test]
-async fn named_rooms_count_towards_the_address_limit() {
+async fn named_rooms_count_towards_the_room_limit_per_ip_address() {
     let trusted_proxies = vec!["127.0.0.1".parse().expect("a range")];
     let config = GatewayConfig { trusted_proxies, ..GatewayConfig::default() };
     let server = start(on(Arc::new(MemoryAdapter::default())).gateway(config).rooms_per_address(1), true).await;

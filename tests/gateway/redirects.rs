@@ -69,7 +69,7 @@ async fn legacy_clients_are_redirected_at_most_once() {
 }
 
 #[tokio::test]
-async fn reserved_seat_cannot_be_taken_from_the_same_ip() {
+async fn another_player_with_the_same_ip_cannot_take_a_reserved_seat() {
     let (a, b) = pair().await;
     let (_ada, place) = at(&a, "a", DUEL).await;
     let mut late = Player::connect(&address(&b)).await.expect("connected");

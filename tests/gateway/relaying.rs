@@ -70,7 +70,7 @@ async fn relay_preserves_order_and_binary_messages() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn policy_and_client_and_address_decide_whether_to_redirect() {
+async fn redirect_depends_on_the_policy_the_client_and_the_server_address() {
     let memory = MemoryAdapter::default();
     let start = async |name: &str, host: &str, redirect| {
         let distributed = roomraft::room::ManagerOptions {
@@ -183,7 +183,8 @@ async fn graceful_stop_is_transparent_to_relayed_players() {
     for (player, said) in [(&mut bob, 200), (&mut cleo, 1000)] {
         assert_eq!(ledger(player, Value::Null).await, json!([said, []]));
     }
-    // The host's gateway has stopped, but the messages it had read reached the room without gaps.
+    // The player `host` was connected to the stopped server. The messages that the server read before stopping must
+    // have reached the room without gaps.
     assert_eq!(ledger(&mut bob, json!(hosts.player_id)).await[1], json!([]));
 }
 
@@ -251,7 +252,7 @@ async fn newest_relayed_connection_takes_over_the_seat() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stale_gateway_does_not_reclaim_a_seat() {
+async fn old_gateway_does_not_reclaim_a_seat_after_its_player_reconnects_elsewhere() {
     let options = MemoryOptions { server_ttl: Duration::from_secs(2), ..MemoryOptions::default() };
     let memory = MemoryAdapter::new(options);
     let gateway = GatewayConfig { ping_interval: Duration::from_secs(3), ..GatewayConfig::default() };

@@ -45,7 +45,8 @@ pub(super) fn carry_out(local: &Arc<LocalServer>, request: &EventPayload) {
     let Some(room) = local.services.sessions.room(&player_id) else { return };
     let (local, request) = (Arc::clone(local), request.clone());
     spawn(async move {
-        // Pretend that a new connection displaces the player, so that the player's real connection is sent `$left`.
+        // A connection that asks to leave is not sent `$left`. Make the request from a dummy connection, so that the
+        // player's real connection does receive `$left`.
         let (caller, _) = Connection::new(1);
         room.remove_player_and_wait(&player_id, Leaver::Newcomer(caller.id()), "left").await;
         local.services.releases.flush().await;

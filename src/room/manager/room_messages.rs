@@ -61,8 +61,8 @@ impl RoomMessages {
         let local = &self.hosting.local;
         let Some(record) = local.adapter.room(room_id, Consistency::Linearizable).await? else { return Ok(()) };
         match local.registration() {
-            // The room fell asleep while the message was in flight. Wake the room on this server: on another server it
-            // could fall asleep again before the resent message arrives.
+            // The room fell asleep while the message was in flight, so wake the room on this server. Waking the room
+            // elsewhere would require resending the message, and the room could fall asleep again meanwhile.
             Some(server) if record.is_asleep() && self.hosting.table.returns_messages(room_id) => {
                 self.hosting.claim(&server, record.room_epoch()).await.map(drop)
             }

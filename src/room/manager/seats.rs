@@ -51,8 +51,8 @@ pub(crate) struct Seats {
 impl Seats {
     /// Frees a seat in a local room if the seat is held but not yet joined. Returns whether the seat is free now.
     pub(crate) async fn free_held_seat(&self, room: &RoomHandle, seat_id: SeatId) -> bool {
-        // The seat id may come from a client, so verify that the seat is merely held: confirming with a random token
-        // fails for any other seat.
+        // The seat id may come from a client, so check that no player has joined on this seat. The check confirms the
+        // seat with a random token, which succeeds only while the seat is still held.
         match self.confirm_seat(room.core().room_epoch(), seat_id, SessionToken::random(seat_id).hash()).await {
             Ok(_) => {
                 self.give_back(room.id().clone(), seat_id);
@@ -85,8 +85,8 @@ impl Seats {
         answer.inspect_err(|error| self.local.check_registration_after(error))
     }
 
-    /// Frees a seat that a timed-out request may have taken. Repeats the request (`ask`) in the background until the
-    /// registry answers.
+    /// Cleans up after a seat request that timed out but may have taken a seat. A background task repeats the request
+    /// (`ask`) until the registry answers. If the answer grants a seat, the task frees that seat.
     fn free_unconfirmed_seat<F>(&self, ask: impl Fn(Arc<dyn DistributedAdapter>) -> F + Send + 'static)
     where
         F: Future<Output = AdapterResult<SeatGrant>> + Send,
@@ -120,8 +120,8 @@ impl Seats {
         }
     }
 
-    /// Finds a held seat in a local room by player id, and confirms it. Ignores seats in a match, which can only be
-    /// taken with their reservation.
+    /// Finds the seat that a local room holds for a player, and marks the seat as joined. Ignores seats assigned by
+    /// matchmaking, because a player must present the reservation to take one.
     pub(crate) async fn confirm_by_player(
         &self,
         seat: &SeatRequest,

@@ -13,8 +13,8 @@ use crate::{
     model::DistributedEvent,
 };
 
-/// Each server in the cluster adds this much to the minimum interval between reads of the server list. This keeps the
-/// total read rate independent of the cluster's size.
+/// The minimum interval between reads of the server list is this duration times the number of servers. The cluster's
+/// total read rate therefore stays constant as the cluster grows.
 const PAUSE_PER_SERVER: Duration = Duration::from_millis(5);
 /// Retry delay after a failed read.
 const RETRY: Duration = Duration::from_millis(500);

@@ -8,8 +8,8 @@ use crate::model::PlayerId;
 /// Message type that carries one [`Forwarded`] item to the room's new owner. Never passed to the game's hooks.
 pub(crate) const FORWARDED: &str = "$forwarded";
 
-/// An item from the former owner's mailbox. The new owner drops it if the player has already reconnected, because it
-/// would arrive out of order.
+/// An item that a migrated room's former owner forwards from its mailbox to the new owner. If the player has already
+/// reconnected, the item would be out of order, so the new owner drops the item.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", tag = "kind")]
 pub(crate) enum Forwarded {

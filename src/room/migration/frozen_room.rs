@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn orphan_is_reclaimed_only_after_the_deadline() {
+    fn ownerless_room_is_reclaimed_only_after_the_deadline() {
         let orphan = RoomRegistration { state: RoomState::Orphaned, ..record(None, 5, None) };
         assert_eq!(next_step(Some(&orphan), false), NextStep::Wait);
         assert_eq!(next_step(Some(&orphan), true), NextStep::Reclaim(orphan.room_epoch()));

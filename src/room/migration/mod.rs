@@ -54,7 +54,8 @@ pub struct RoomMoved {
     pub frozen: Duration,
 }
 
-/// Why a migration failed. A room that was still running here continues unless the error is [`Lost`](Self::Lost).
+/// Why a migration failed. If the room was running on this server, the room keeps running after every error except
+/// [`Lost`](Self::Lost).
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum MigrationError {

@@ -31,7 +31,8 @@ struct Host {
     server: ServerEpoch,
     up: bool,
     copy: Copy,
-    /// The room and epoch that this host has read and will claim. The record may change before the claim.
+    /// The room id and epoch that this host read from the registry and will use in its next claim. The room's record
+    /// may change before that claim.
     about_to_claim: Option<RoomEpoch>,
 }
 

@@ -144,7 +144,8 @@ struct Load {
     /// Bytes that are queued or being written; each message counts as one byte at least.
     bytes: AtomicUsize,
     bytes_max: usize,
-    /// The size of the one queued message that is larger than `bytes_max`, or 0. It does not count against that limit.
+    /// Size in bytes of the oversized message in the queue, or 0 if there is none. The queue may hold one message
+    /// larger than `bytes_max`, and that message does not count against `bytes_max`.
     oversized: AtomicUsize,
     /// Notified when bytes were written.
     written: Notify,

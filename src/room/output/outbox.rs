@@ -16,8 +16,8 @@ use parking_lot::Mutex;
 use super::join_output::JoinAttempt;
 use crate::room::{Connection, ConnectionId, Outgoing, services::lease_deadline::LeaseDeadline};
 
-/// Maximum number of messages buffered during a hook. Above the limit, messages are sent while the hook still runs, or
-/// as soon as it returns if the room has synchronized state.
+/// Maximum number of messages buffered during a hook. Above the limit, the messages are sent while the hook still runs.
+/// A room with synchronized state instead sends the messages as soon as the hook returns.
 const HELD_MAX: usize = 65_536;
 
 /// The send queue of one room. Messages are buffered in order while the queue is corked. They are sent only while the
@@ -40,8 +40,8 @@ struct Queue {
     event_bytes: usize,
     /// The number of messages in `events` that were queued before the last hook ran.
     earlier: usize,
-    /// For each batch in `unsaved`, the messages that were already waiting for a state patch when the save was
-    /// requested. They do not depend on that save, so they are sent even if it fails.
+    /// Messages to send even if a save fails, with one entry per batch in `unsaved`. These messages were already
+    /// waiting for a state patch before the save was requested, so they do not depend on the save.
     before_save: VecDeque<Messages>,
     /// Buffered patches and messages, in the order in which they will be sent.
     held: Messages,
@@ -216,8 +216,8 @@ impl Outbox {
         queue.unsaved_bytes = queue.unsaved.iter().map(bytes).sum();
     }
 
-    /// Drops the buffered messages. Messages held for a save are kept, as are earlier hooks' messages that wait for a
-    /// state patch.
+    /// Drops the buffered messages, with two exceptions. Messages that wait for a save are kept. Messages from earlier
+    /// hooks are kept if they are waiting for a state patch.
     pub(crate) fn drop_held(&self) {
         let Queue { held, events, event_bytes, earlier, .. } = &mut *self.queue.lock();
         held.clear();

@@ -16,8 +16,8 @@ use crate::util::task::spawn;
 
 /// Maximum age of a batch on a busy thread. A running hook can delay the flush further.
 const WAIT_MAX: Duration = Duration::from_millis(4);
-/// The thread counts as still busy if this many sockets were added to its batch during one yield. The check is needed
-/// because Tokio resumes a yielded task after about 60 tasks, even if more are ready.
+/// If this many sockets join a batch while its writer task yields once, the thread counts as busy. Returning from a
+/// yield does not prove that the thread is idle: Tokio resumes the writer after about 60 other tasks.
 const BUSY_SOCKETS: usize = 32;
 
 thread_local! {
@@ -41,7 +41,8 @@ struct Waiting {
     has_writer: bool,
 }
 
-/// Schedules a flush of the socket. Outside a task, flushes at once: the runtime of a `block_on` may not run again.
+/// Schedules a flush of the socket. If the caller is not in a Tokio task, flushes at once, because a scheduled flush
+/// might never run after `block_on` returns.
 pub(super) fn add(socket: Arc<dyn Flush>) {
     let Some(batch) = task::try_id().and_then(|_| BATCH.try_with(Arc::clone).ok()) else { return socket.flush() };
     let mut waiting = batch.0.lock();
@@ -96,8 +97,8 @@ impl Writer {
     async fn run(self) {
         // Yield twice: after one yield, this task would run before the tasks whose sockets just became readable.
         let mut yields = 2;
-        // Flush at once if this task has moved to another thread. That thread would not flush this batch before running
-        // a slow hook.
+        // Stop waiting if Tokio has moved this task to another thread. Each thread flushes only its own batch before a
+        // slow hook, so a hook on the new thread could delay this batch.
         while yields > 0 && BATCH.with(|batch| Arc::ptr_eq(batch, &self.0)) {
             let before = self.0.len();
             yield_now().await;

@@ -99,8 +99,8 @@ pub(crate) struct Dispatcher {
     clock: Clock,
     /// The answer channels of pending requests, keyed by the number in their [`ReturnAddress`].
     waiting: Mutex<HashMap<u64, mpsc::UnboundedSender<RemoteAnswer>>>,
-    /// Pool of idle client names for application requests, each with its last request id. A client makes one request at
-    /// a time, so a room caches only one answer per client.
+    /// Pool of unused client names, each with its last request id. Application code borrows a name for one request at a
+    /// time, so the target room needs to cache only one answer per name.
     idle_clients: Mutex<Vec<(String, u64)>>,
     program_requests: Semaphore,
 }

@@ -25,8 +25,9 @@ const SHARED_BYTES_MAX: usize = 64 * 1024;
 const SENDER_BYTES_MAX: usize = 16 * 1024;
 /// How long the request ids of a player's previous client are kept after that client's last request, if space allows.
 const CLIENT_KEEP: Duration = Duration::from_mins(10);
-/// Number of clients per player that are always kept for `CLIENT_KEEP`. Older clients can be evicted, so that a player
-/// can start a new client even if other players have used up the shared space.
+/// A player's most recent clients, up to this number, keep their request ids for the full `CLIENT_KEEP` period. Older
+/// clients can be evicted early. Eviction makes space for the player's next client even if other players have filled
+/// the shared space.
 const CLIENTS_KEPT: usize = 4;
 /// Extra retention time for an id after its last possible retry, to allow for network delay and clock skew.
 pub(super) const KEEP_MARGIN: Duration = Duration::from_secs(30);
@@ -52,7 +53,8 @@ pub(super) struct Arrival {
     pub(super) oldest: u64,
     /// The id of the sender's closest earlier request that is still unanswered, if given.
     pub(super) previous: Option<u64>,
-    /// Whether the sender may retry ids that it has acknowledged, as a room does after a rollback.
+    /// Whether the sender may repeat a request even after acknowledging its answer. A sending room does this when it is
+    /// rolled back to an earlier state.
     pub(super) may_roll_back: bool,
     /// How long the sender may retry the request. Zero for players, whose request ids do not expire on a timer.
     pub(super) keep: Duration,
@@ -284,7 +286,8 @@ fn admit_to(history: &mut History, arrival: &Arrival, has_place: bool) -> Admiss
         return Admission::Forgotten;
     }
     let grows = history.open_count() > 0 || !history.used().adjoins(id);
-    // A sender frees its quota only by acknowledging answers. If it never does, a postponed request would wait forever.
+    // A postponed request waits until its sender frees space by acknowledging answers. Some senders never acknowledge
+    // answers. Do not postpone their requests, because the wait would never end.
     let never_acknowledges = arrival.previous.is_none() && (arrival.oldest == 0 || arrival.may_roll_back);
     if grows && !has_place && !never_acknowledges {
         return Admission::Postpone;

@@ -43,7 +43,7 @@ fn request_ids_are_scoped_to_player_and_client() {
 }
 
 #[test]
-fn flooding_player_evicts_only_its_own_answers() {
+fn request_flood_from_one_player_evicts_no_answers_of_other_players() {
     let mut handled = HandledRequests::default();
     let large = "7".repeat(ANSWER_BYTES_MAX);
     handle(&mut handled, &from_player("ada", "a", 1, 1), &large);

@@ -115,8 +115,8 @@ impl History {
         }
     }
 
-    /// Shrinks the history to `id_bytes`. First fills the oldest gaps between used ids, then drops the oldest open
-    /// requests except `stays_open`.
+    /// Shrinks the stored request ids towards a size of `id_bytes`. First merges the oldest id ranges by marking the
+    /// ids between them as used. If that is not enough, drops the oldest open requests, but never `stays_open`.
     pub(super) fn shrink_to(&mut self, id_bytes: usize, stays_open: u64) {
         while self.id_bytes() > id_bytes && self.used.ranges().len() > 1 {
             self.used.fill_lowest_gap();

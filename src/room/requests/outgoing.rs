@@ -21,8 +21,9 @@ const REQUEST_BYTES_MAX: usize = 64 * 1024;
 /// Per-room limits on the number and total size of unanswered requests.
 const OPEN_MAX: usize = 256;
 const OPEN_BYTES_MAX: usize = 128 * 1024;
-/// Allowance of open requests (count and bytes) for each player and for the room itself. Within this allowance the
-/// per-room limits are doubled, so that one player cannot block all others.
+/// Number of unanswered requests reserved for each player and for the room itself. A requester within this number and
+/// `RESERVED_BYTES` is checked against twice the per-room limits. One player who exhausts the normal limits therefore
+/// cannot block the others.
 const RESERVED: usize = 4;
 const RESERVED_BYTES: usize = 4 * 1024;
 
@@ -33,8 +34,9 @@ pub(crate) struct Request {
     pub(super) id: u64,
     /// The id of the sender's oldest unanswered request to this target, at the time this request was made.
     pub(super) oldest: u64,
-    /// The id of the sender's closest earlier unanswered request to this target, or 0. A room uses one id sequence for
-    /// all targets, so the target needs this value to know which ids may still arrive.
+    /// The id of the sender's previous request to this target that is still unanswered, or 0 if there is none. A room
+    /// uses one id sequence for all targets, so each target sees gaps. This value tells the target which missing ids
+    /// may still arrive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) previous: Option<u64>,
     pub(super) target: RoomId,

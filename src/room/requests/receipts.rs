@@ -28,8 +28,8 @@ pub(crate) struct Receipt {
 #[derive(Debug, Default)]
 pub(crate) struct Receipts {
     owed: BTreeMap<(RoomId, String), Owed>,
-    /// Whether a request with retries possibly in flight was not recorded because `owed` was full. If so, every later
-    /// receipt warns of retries.
+    /// Set when `owed` is too full to record a request whose retries may still be in flight. From then on, every
+    /// receipt warns its target that retries may still arrive.
     is_incomplete: bool,
 }
 

@@ -31,7 +31,8 @@ const SMALL_BYTES: usize = 64 * 1024;
 /// The room pauses when its held output exceeds this size or age.
 const HELD_BYTES_MAX: usize = 4 * 1024 * 1024;
 const HELD_MAX: Duration = Duration::from_secs(2);
-/// A copy sent to the standby lists the snapshots that it may be based on. This is the maximum length of that list.
+/// Maximum number of snapshot ids sent with a standby copy. The ids identify the snapshots that the copy may be applied
+/// to.
 const POSSIBLY_STORED_MAX: usize = 4;
 
 /// The state machine that decides when one room is saved.
@@ -132,8 +133,9 @@ impl Saves {
         self.copied_after = Some(self.version);
     }
 
-    /// Fills `snapshot` with the last stored content and a new version. Writing it invalidates the standby's copies
-    /// after a rollback. Returns `None` if the room has no stored snapshot or was never copied.
+    /// Fills `snapshot` with the last stored content under a new version number. After a rollback, the caller writes
+    /// the result to invalidate the standby's copies. Returns `None` if the room has no stored snapshot or was never
+    /// copied.
     pub(super) fn stored_again(&mut self, mut snapshot: RoomSnapshot) -> Option<RoomSnapshot> {
         let (_, content) = self.stored.as_ref().filter(|_| self.copied_after.is_some())?;
         read_copy(content, &mut snapshot).ok()?;
@@ -325,7 +327,8 @@ impl Saves {
         self.version += 1;
         unsaved.snapshot.version = self.version;
         if self.possibly_stored.len() == POSSIBLY_STORED_MAX {
-            // Keep the first entry, which is known to be stored, and the newest, which may be in flight.
+            // The list is full, so drop its second entry. The first entry must stay because that snapshot is known to
+            // be stored. The newest entries must stay because their writes may be in flight.
             self.possibly_stored.remove(1);
         }
         self.possibly_stored.push(SnapshotId::of(&unsaved.snapshot));

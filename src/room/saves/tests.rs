@@ -148,7 +148,7 @@ fn only_periodic_saves_wait_for_a_write_in_flight() {
 }
 
 #[test]
-fn save_after_a_failed_write_is_not_skipped_even_if_the_state_reverted() {
+fn failed_write_forces_the_next_save_even_if_the_state_has_reverted() {
     let mut room = Room::default();
     room.save_now().expect("stored");
     room.state = 1;
@@ -171,7 +171,7 @@ fn a_snapshot_that_the_backend_has_lost_is_written_again() {
 }
 
 #[test]
-fn new_snapshot_gets_a_higher_version_than_an_earlier_owner_stored() {
+fn new_snapshot_version_exceeds_the_version_stored_by_an_earlier_owner() {
     let mut room = Room { backend: (7, 0), ..Room::default() };
     room.hook(1, true);
     room.answer(0, None);
@@ -183,7 +183,7 @@ fn new_snapshot_gets_a_higher_version_than_an_earlier_owner_stored() {
 }
 
 #[test]
-fn ownership_loss_during_a_write_releases_no_output() {
+fn held_output_is_not_sent_if_ownership_is_lost_during_a_save() {
     let mut room = Room::default();
     room.hook(1, true);
     let steps = room.saves.written(Reason::Requested, Err(AdapterError::Disconnected));

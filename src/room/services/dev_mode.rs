@@ -1,5 +1,5 @@
-//! In `dev` mode, a saved room that cannot be restored is dropped. In production, the room and its players wait for a
-//! newer release.
+//! In `dev` mode, a saved room that cannot be restored is dropped. In production, the room and its players wait until a
+//! newer version of the game is deployed.
 
 use parking_lot::Mutex;
 

@@ -42,7 +42,7 @@ pub(crate) struct Releases {
 }
 
 impl Releases {
-    /// Creates the queue and its writer. `server` is the registration under which releases are written.
+    /// Creates the queue of seats to free, and its writer. `server` identifies this server in the registry writes.
     pub(crate) fn new(
         adapter: Arc<dyn DistributedAdapter>,
         server: watch::Receiver<Option<ServerEpoch>>,
@@ -56,8 +56,8 @@ impl Releases {
         let _ = self.orders.send(Order::Release(SeatRelease { room_id, seat_id, away_ms }));
     }
 
-    /// Cancels the queued release of a seat whose player is reconnecting, and waits for any write in flight. Returns
-    /// `false`, without cancelling, if the player has left permanently.
+    /// Keeps the seat of a reconnecting player: cancels the queued seat release and waits for any registry write in
+    /// flight. If the player has left permanently, cancels nothing and returns `false`.
     pub(crate) async fn cancel(&self, seat_id: SeatId) -> bool {
         self.order(|done| Order::Cancel(seat_id, done)).await.unwrap_or(false)
     }
@@ -78,7 +78,8 @@ impl Releases {
 /// The seat releases that are not yet written to the registry, oldest first.
 #[derive(Debug, Default)]
 struct Queue {
-    /// The queued releases, by sequence number. A newer release of a seat replaces the older one in place.
+    /// The queued seat releases, by sequence number. If a seat is queued again, the new entry replaces the old entry
+    /// and keeps its position.
     releases: BTreeMap<u64, SeatRelease>,
     numbers: HashMap<SeatId, u64>,
     next: u64,
@@ -230,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn flush_completes_after_all_earlier_releases() {
+    fn flush_completes_once_all_previously_queued_seats_are_freed() {
         let mut queue = Queue::default();
         let [first, second, third] = [(); 3].map(|()| SeatId::random());
         queue.put(release(first, 0));

@@ -12,7 +12,8 @@ use crate::{
     room::{RoomHandle, core::RoomCore},
 };
 
-/// The players on this server. Apart from side seats, each player is in one room or has one join in progress.
+/// Tracks which room each player on this server is in or is joining. A player has one regular seat at most, but may
+/// also hold side seats.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
     players: Mutex<HashMap<PlayerId, PlayerState>>,

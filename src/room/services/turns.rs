@@ -11,8 +11,8 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-/// Periodic snapshots are written in time slots that are at most this far apart. With a short snapshot interval the
-/// slots are closer, so that each interval has `MOMENTS_EACH` slots.
+/// Maximum time between the slots in which periodic snapshots are written. If the snapshot interval is short, the slots
+/// are closer together, so that one interval still contains `MOMENTS_EACH` slots.
 const MOMENTS_MAX: Duration = Duration::from_millis(200);
 const MOMENTS_EACH: u32 = 10;
 /// Size limit of the periodic snapshots in flight, in KiB. Saves requested by the game are not throttled.

@@ -100,8 +100,8 @@ impl Steps {
         self.queues.remove(player);
     }
 
-    /// Drops a player's inputs up to this number, including any that are resent. The client then snaps to the server's
-    /// state.
+    /// Drops a player's inputs with sequence numbers up to `number`, even if the client resends them later. The client
+    /// then replaces its prediction with the server's state.
     pub(crate) fn skip_to(&mut self, player: &PlayerId, number: u64) {
         self.queues.insert(player.clone(), Queue::after(number));
     }

@@ -9,7 +9,8 @@ use crate::protocol::json_bytes;
 
 /// Number of inputs that may stay queued after a tick, as a jitter buffer. Clients slow down while inputs are queued.
 pub(super) const SLACK: usize = 2;
-/// After a gap in a player's input, the player may catch up by at most `1 / CREDIT_DIVISOR` seconds of input.
+/// Limits how much a player can catch up after a gap in their input. At most `1 / CREDIT_DIVISOR` seconds' worth of
+/// extra inputs are applied.
 pub(super) const CREDIT_DIVISOR: u32 = 4;
 /// How many seconds of input a client keeps, and may resend in one burst after a restore.
 pub(super) const BURST_SECONDS: u32 = 2;
@@ -100,8 +101,8 @@ impl Queue {
         self.waiting.drain(..count as usize)
     }
 
-    /// Returns the last applied number, the queue length and, if known, the milliseconds since the last applied input
-    /// arrived.
+    /// Returns the sequence number of the last applied input, then the queue length. If that input's arrival time is
+    /// known, a third value gives the milliseconds since its arrival.
     pub(super) fn report(&self, now_ms: u64) -> impl Iterator<Item = u64> {
         let held_ms = self.applied_arrived_ms.map(|arrived_ms| now_ms.saturating_sub(arrived_ms));
         [self.applied, self.waiting.len() as u64].into_iter().chain(held_ms)

@@ -100,8 +100,9 @@ proptest! {
     }
 
     #[test]
-    fn input_rate_is_bounded_by_credit_and_burst(events in events()) {
-        // `lead` is how far the applied inputs are ahead of the elapsed ticks, measured from the worst starting point.
+    fn applied_inputs_outpace_ticks_only_by_a_bounded_amount(events in events()) {
+        // Normally one input is applied per tick. `lead` is the largest excess of applied inputs over elapsed ticks in
+        // any period that ends now.
         let (mut lead, mut applied, mut allowed) = (0, 0, CREDIT);
         play(&events, |event, room, periods| {
             let now_applied = room.inputs.len() as u64;

@@ -29,7 +29,8 @@ pub(crate) fn unescape(text: &str) -> String {
     text.replace("\\n", "\n").replace("\\r", "\n").replace('\\', "")
 }
 
-/// Formats a path for logging. Redacts it if it looks like a key or secret passed instead of a file name.
+/// Formats a path for logging. A user may pass a key or secret where a file name is expected, so a path that looks like
+/// a key or secret is redacted.
 pub(crate) fn shown_path(path: &Path) -> String {
     let text = path.display().to_string();
     let is_random = text.len() >= 20

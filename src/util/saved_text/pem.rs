@@ -38,7 +38,8 @@ pub(crate) fn certificates(bytes: &[u8]) -> Result<Parsed<Vec<CertificateDer<'st
         let value: Vec<_> = CertificateDer::pem_slice_iter(&pem).collect::<Result<_, _>>().ok()?;
         (!value.is_empty()).then_some(Parsed { value, pem })
     };
-    // Fall back to the original bytes: repairing can expose a damaged block that rustls would have skipped.
+    // If the repaired text does not parse, try the original bytes. The repair may have exposed a damaged block that
+    // rustls skips in the original.
     parse(repair(bytes).into()).or_else(|| parse(bytes.into())).ok_or_else(|| cause(bytes, CERTIFICATE_CAUSES))
 }
 

@@ -40,7 +40,7 @@ mod tests {
     }
 
     #[test]
-    fn secret_flaws_report_their_cause_and_line() {
+    fn malformed_secret_is_reported_with_cause_and_line() {
         let encoded = STANDARD.encode(URL_SAFE_NO_PAD.encode([7; 32]) + "\n");
         let cases = [
             (encoded.as_str(), 1, "base64"),

@@ -92,7 +92,7 @@ async fn rooms_of_an_exclusive_queue_cannot_be_joined_directly() {
 }
 
 #[test]
-fn test_room_keeps_its_queue_name_after_restart() {
+fn restart_keeps_the_queue_name_of_a_test_room() {
     #[derive(Default, Serialize, Deserialize)]
     struct Origins(Vec<Option<String>>);
 

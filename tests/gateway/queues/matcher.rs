@@ -90,7 +90,7 @@ fn unmatchable_parties_do_not_block_others() {
 }
 
 #[test]
-fn backfill_avoids_former_players_and_uneven_teams() {
+fn backfill_never_returns_a_player_to_a_former_match_or_unbalances_teams() {
     let mut pool = Pool::new(Teams::new(2, 1..=4), vec![ticket(3, 0.0, 0)]);
     pool.running = vec![running(vec![1, 1], 6, 0.0)];
     let filling = SkillMatcher::new().find_matches(&pool);

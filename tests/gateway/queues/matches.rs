@@ -161,7 +161,7 @@ async fn requeueing_after_migration_frees_the_held_seat(adapters: Adapters) {
 }
 
 #[tokio::test]
-async fn only_members_rejoin_a_party_after_migration() {
+async fn only_original_members_can_rejoin_a_party_after_the_queue_migrates() {
     let matcher = SkillMatcher::new().fill_wait(Duration::ZERO).skill_range_max(100.0);
     let queue = Queue::new(ARENA).players(2..=4).matcher(matcher).seat_hold(Duration::from_secs(3));
     let fixture = Fixture::start(memory(), queue).await;

@@ -25,7 +25,8 @@ use tokio::time::{Instant, sleep};
 /// Number of simulated players. Players 0 and 1 form one party; players 2 and 3 form another.
 const PLAYERS: usize = 9;
 const STEP: Duration = Duration::from_millis(50);
-/// How long a seat is held for a matched player. Outlasts `Action::Rest`, so that its checks can see leaked seats.
+/// How long a seat is held for a matched player. Longer than `Action::Rest`, so that a leaked seat is still held when
+/// that action checks for leaks.
 const SEAT_HOLD: Duration = Duration::from_secs(12);
 const FILL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum time to detect an unresponsive player: ping interval + pong timeout + two heartbeats.

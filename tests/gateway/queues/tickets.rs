@@ -87,7 +87,7 @@ async fn second_tab_replaces_the_first_ticket() {
 }
 
 #[tokio::test]
-async fn only_a_valid_resume_token_keeps_waiting_time() {
+async fn time_spent_in_the_queue_is_kept_only_with_a_valid_resume_token() {
     let fixture = Fixture::start(memory(), Queue::new(ARENA).players(8)).await;
     let mut ada = fixture.enter(0, "ada", json!({})).await;
     let progress = ada.progress(|progress| progress["waitedMs"].as_u64() > Some(2000)).await;
