@@ -80,7 +80,7 @@ async fn filtered_lists_track_rooms_on_other_servers([first, second]: [Arc<dyn D
 on_every_backend!(filtered_lists_track_rooms_on_other_servers);
 
 #[tokio::test]
-async fn more_watchers_or_filters_cause_no_extra_registry_reads() {
+async fn registry_read_count_is_independent_of_watchers_and_filters() {
     let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
     // The test is single-threaded, so a thread-local recorder sees all of the server's metrics.
     let _recording = metrics::set_default_local_recorder(&recorder);

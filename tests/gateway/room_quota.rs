@@ -115,7 +115,7 @@ async fn matches_count_towards_the_quota() {
 }
 
 #[tokio::test]
-async fn quota_limits_tickets_per_address() {
+async fn matchmaking_tickets_are_limited_per_client_address() {
     let [a, _b] = servers().await;
     let tickets = join_all((0..9).map(|map| enter(&a, SCHOOL, map))).await;
     let mut waiting: Vec<Raw> = tickets.into_iter().flatten().collect();

@@ -41,7 +41,7 @@ async fn start<R: Room>(memory: &MemoryAdapter, name: &str) -> (Server, String) 
 }
 
 #[tokio::test]
-async fn startup_reports_a_new_field_without_a_default() {
+async fn startup_logs_an_error_if_snapshots_lack_a_newly_required_field() {
     let memory = MemoryAdapter::default();
     let (old, _) = start::<Race<Old>>(&memory, "old").await;
     let room = old.manager().create(&"race".parse().unwrap(), Value::Null).await.unwrap();

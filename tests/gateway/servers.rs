@@ -45,7 +45,7 @@ async fn wildcard_bind_registers_a_reachable_address() {
 }
 
 #[tokio::test]
-async fn server_can_send_to_the_connection_id_passed_to_its_hooks() {
+async fn connection_id_from_the_connect_hook_can_be_used_to_send_messages() {
     let (heard, mut events) = mpsc::unbounded_channel::<(&str, ConnectionInfo)>();
     let ended = heard.clone();
     let hooked = builder(MemoryAdapter::default(), "hooked")

@@ -147,7 +147,7 @@ async fn nothing_is_lost_while_a_room_falls_asleep(adapters: [Arc<dyn Distribute
     let (a, b) = (&a, &b);
     join_all((0..24_u16).map(async |number| {
         let (id, server) = (den(number.into()), [a, b][usize::from(number % 2)]);
-        // The message records the same text as a join does, because the two may arrive in either order.
+        // The message and a join may arrive in either order. Both record the text "join", so the order does not matter.
         tell(a.manager(), &id, "join", None).await;
         sleep(LINGER.saturating_sub(Duration::from_millis(10)) + Duration::from_millis(2) * number.into()).await;
         if number % 4 < 2 {
@@ -204,10 +204,10 @@ async fn lagging_server_never_loads_a_stale_snapshot(adapters: [Arc<dyn Distribu
 }
 on_every_backend!(lagging_server_never_loads_a_stale_snapshot);
 
-/// A late message must wake the room on the server that receives it. Otherwise a server whose events always lag could
-/// forward the message forever.
+/// A message can reach a room's former owner after the room has gone to sleep. The former owner must then wake the room
+/// itself. Otherwise a server that always learns of ownership changes late could forward the message forever.
 #[tokio::test(start_paused = true)]
-async fn messages_to_a_former_owner_wake_the_room_there_and_stay_in_order() {
+async fn former_owner_wakes_a_sleeping_room_and_delivers_messages_in_order() {
     let cluster = TestGame::new().named::<Den>("den").start(3).await;
     for id in (0..12).map(den) {
         tell(&cluster.manager(0), &id, "first", None).await;
@@ -286,7 +286,7 @@ async fn message_wakes_room_elsewhere_if_restore_fails([first, second]: [Arc<dyn
 }
 on_every_backend!(message_wakes_room_elsewhere_if_restore_fails);
 
-async fn timers_and_admin_orders_work_after_carry_over(adapters: [Arc<dyn DistributedAdapter>; 2]) {
+async fn timers_and_admin_commands_work_after_moving_to_another_backend(adapters: [Arc<dyn DistributedAdapter>; 2]) {
     let memory = MemoryAdapter::default();
     let (former, (a, _b), id) = (start(Arc::new(memory.sibling())).await, pair(adapters).await, den(1));
     memory.connect().await.expect("memory");
@@ -306,7 +306,7 @@ async fn timers_and_admin_orders_work_after_carry_over(adapters: [Arc<dyn Distri
     a.manager().order(&id, &RoomOrder::Dispose { reason: "unused".to_owned() }).await.expect("it is deleted");
     assert_eq!(adapter.rooms(&RoomQuery::default(), Consistency::Linearizable).await.expect("a backend"), []);
 }
-on_every_backend!(timers_and_admin_orders_work_after_carry_over);
+on_every_backend!(timers_and_admin_commands_work_after_moving_to_another_backend);
 
 #[tokio::test]
 async fn sleeping_room_counts_towards_quota_for_a_day() {
@@ -354,7 +354,7 @@ async fn sleeping_rooms_fire_timers_once_despite_a_crash_and_later_expire() {
 #[cfg(feature = "cli")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the release before the last"]
-async fn on_redis_a_node_older_than_last_release_disables_new_features() {
+async fn new_features_stay_off_on_redis_while_a_node_predates_the_last_release() {
     use test_support::{process::Node, redis::RedisServer, releases::Release};
 
     let (redis, folder) = (RedisServer::start(&[]), tempfile::tempdir().expect("a folder"));

@@ -1,5 +1,5 @@
-//! Large messages on slow connections. Each transfer must outlast the ping timeout, so the tests open a second, idle
-//! connection and keep transferring until that one times out.
+//! Tests large messages on slow connections. Each transfer must last longer than the ping timeout. The tests therefore
+//! open a second, idle connection and keep transferring until the idle connection times out.
 
 use std::time::Duration;
 

@@ -136,8 +136,8 @@ impl<M> Default for Seen<M> {
 }
 
 impl<M: Model> Seen<M> {
-    /// Records `past`. Returns `false` if the same state was already reached with a subset of its unknown-outcome
-    /// calls.
+    /// Records `past` as visited. Returns `false` if `past` is redundant: the search has already reached the same state
+    /// using only a subset of the unanswered calls in `past.used`.
     fn insert(&mut self, explained: usize, past: &Past<M>) -> bool {
         let others = self.pasts.entry((explained, past.state.clone(), past.done.clone())).or_default();
         let is_new = !others.iter().any(|other| other.is_subset(&past.used));
@@ -176,7 +176,8 @@ impl<'a> Search<'a> {
         Self { open: open.collect(), older: previous_equal_calls(&calls), by_end, calls }
     }
 
-    /// Returns all ways to extend `partial` by one call: either `ending`, which returns next, or a concurrent call.
+    /// Returns all ways to extend `partial` by one call. The added call is either `ending` (the next call to complete)
+    /// or a concurrent call.
     fn next<M: Model>(&self, partial: &Partial<M>, ending: usize) -> Vec<Partial<M>> {
         let Partial { explained, before, from, past, .. } = partial;
         let mut all = Vec::new();
@@ -246,8 +247,8 @@ impl<'a> Search<'a> {
     }
 }
 
-/// Maps each unknown-outcome call to the previous one with an equal request. Such calls are interchangeable, so the
-/// search uses the older one first. Saves are excluded, because each has unique content.
+/// For each unanswered call, returns the index of the previous unanswered call with an equal request. The two calls are
+/// interchangeable, so the search uses the older call first. Saves are excluded, because each save has unique content.
 fn previous_equal_calls(calls: &[&Call]) -> Vec<Option<usize>> {
     let is_alike = |at: usize| calls[at].answer.is_none() && !matches!(calls[at].request, Request::Save { .. });
     let is_equal = |at: usize, other: usize| is_alike(other) && calls[other].request == calls[at].request;

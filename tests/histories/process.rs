@@ -120,7 +120,8 @@ async fn serve_game(adapter: Arc<RaftAdapter>, node: RaftConfig) {
     server.define("lobby", RoomConfig::default(), RelayRoom::default).unwrap();
     // Retry indefinitely: starting needs a quorum, and faults may prevent one for a long time.
     while server.start().await.is_err() {}
-    // Creating the room fails without a quorum. Ignore that: the room only adds standby and failover load.
+    // Ignore the error if the room cannot be created for lack of a quorum. The room exists only to add standby and
+    // failover load.
     let _ = server.manager().create(&RoomType::new("lobby").unwrap(), serde_json::Value::Null).await;
     std::future::pending::<()>().await;
 }

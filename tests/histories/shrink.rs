@@ -9,8 +9,9 @@ use crate::{
 /// Search limit for each candidate history.
 const EFFORT: usize = 30_000;
 
-/// Shrinks a non-linearizable history by removing calls. A removal must not change which call fails, or allow new
-/// states before that call. If the failing call is a load, the matching save is kept.
+/// Shrinks a non-linearizable history by removing calls. After each removal, the check must still fail at the same
+/// call, and no additional state may be reachable before the failing call. If the failing call loaded a snapshot, the
+/// call that saved the snapshot is never removed.
 pub fn shrink(calls: &[Call]) -> Vec<Call> {
     let Verdict::Wrong { call: wrong, before } = check_object(calls, usize::MAX) else { return calls.to_vec() };
     let answer = calls.iter().find(|call| call.number == wrong).and_then(Call::answer);

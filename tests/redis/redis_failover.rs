@@ -55,7 +55,8 @@ async fn pubsub_moves_to_new_master_after_failover() {
     assert_delivered(&early, &mut early_events).await;
 
     new.cli(&["replicaof", "no", "one"]);
-    // The old master cannot reach the new one, so its subscribers get no replicated events.
+    // Make the old master a replica of an unused port. Clients that stay subscribed to the old master then receive no
+    // events from the new master.
     old.cli(&["replicaof", "127.0.0.1", &free_port().to_string()]);
     target.send_replace(new.port);
 
@@ -67,7 +68,7 @@ async fn pubsub_moves_to_new_master_after_failover() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn adapter_follows_sentinel_while_old_master_is_up() {
+async fn adapter_follows_a_sentinel_failover_even_if_the_old_master_is_up() {
     let [old, new] = master_and_replica();
     let mut sentinel = sentinel_of(&old);
     let urls = [url(free_port()), format!("{}/3?sentinel_master=game", url(sentinel.port))];

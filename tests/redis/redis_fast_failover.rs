@@ -1,4 +1,5 @@
-//! Fast failover on Redis. The leases outlast the tests, so only witnesses can end a registration.
+//! Tests fast failover on Redis. No lease expires during these tests, so a server is declared dead only if witnesses
+//! report it.
 
 use std::time::Duration;
 
@@ -71,8 +72,8 @@ async fn fast_failover_without_secret_logs_a_warning() {
 async fn server_reported_dead_stays_online_if_it_responds_via_redis() {
     let redis = RedisServer::start(&[]);
     let fleet = fleet(3, &redis).await;
-    // 500 ms is long enough for a loaded machine to reply, and short enough that the first death report is still valid
-    // when the second arrives.
+    // Two servers report a live server as dead. A round trip of 500 ms gives the live server time to reply on a busy
+    // machine. With a much longer round trip, the first report would expire before the second report arrives.
     let (server, round_trip) = (fleet[0].server_epoch().unwrap(), Duration::from_millis(500));
     tokio::join!(report(&fleet[1], &server, round_trip), report(&fleet[2], &server, round_trip));
     assert_eq!(status(fleet[1].adapter().as_ref(), &server).await, ServerStatus::Online);

@@ -52,7 +52,7 @@ async fn not_ready(node: &Node) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn flushall_ends_rooms_and_servers_reregister() {
+async fn rooms_end_and_servers_reregister_after_redis_is_flushed() {
     let redis = RedisServer::start(&[]);
     let cluster = started(3, &[redis.url()], &TIMES).await;
     let (mut player, place) = Player::join(&cluster.nodes[0].gateway, "arena").await.expect("a seat");

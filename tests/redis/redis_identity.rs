@@ -8,7 +8,7 @@ use crate::nodes::started;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn duplicate_server_id_logs_both_addresses() {
+async fn both_addresses_are_logged_when_two_nodes_share_a_server_id() {
     let redis = RedisServer::start(&[]);
     let cluster = started(1, &[redis.url()], &["--server-ttl-ms", "2000"]).await;
     let (original, mut copy) = (&cluster.nodes[0], cluster.another("s1"));

@@ -117,7 +117,7 @@ async fn connecting_to_a_replica_gives_a_clear_error() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn failed_bgsave_is_reported_until_next_save() {
+async fn calls_fail_with_a_clear_error_while_redis_cannot_save_to_disk() {
     let redis = RedisServer::start(&["--save", "3600 1000000"]);
     let handle = connected(RedisOptions::new([redis.url()])).await;
     let token = handle.acquire_lock("door", TTL).await.expect("an answer").expect("a free lock");

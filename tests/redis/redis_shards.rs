@@ -1,4 +1,4 @@
-//! Tests that a shard that fails or loses data affects neither other shards nor leases.
+//! Tests that the failure or data loss of one shard does not affect other shards or server leases.
 
 use std::{sync::Arc, time::Duration};
 
@@ -213,7 +213,7 @@ async fn newly_started_process_does_not_expire_leases_after_an_outage() {
     let registry = Registry { redis: RedisServer::start(&[]), clock: Clock::system() };
     let handle = registry.handle().await;
     let server = register(&handle, "alive").await;
-    // Simulate an outage by backdating the stored times of the last registry call and of the lease expiry.
+    // Simulate an outage by moving two stored timestamps into the past: the last registry call and the lease expiry.
     handle.disconnect().await.expect("disconnected");
     registry.redis.cli(&["set", "dist:{servers}:called", "1"]);
     registry.redis.cli(&["zadd", "dist:{servers}:leases", "1", "alive"]);

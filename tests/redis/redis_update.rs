@@ -82,7 +82,8 @@ async fn joins_by_metadata_meet(release: Release) {
         if clock.starts_with('0') { Ok(()) } else { Err(clock) }
     })
     .await;
-    // The old server fills one room and opens another. The index is now stale, although its size is still correct.
+    // The server on the old release fills one room and creates another, without updating the attribute index. The index
+    // is then stale, although its size is still correct.
     guests.push(join(old, at_table(1)).await);
     assert!(guests.iter().all(|(_, place)| place.room_id == first.room_id));
     let (_second, second) = join(old, at_table(2)).await;

@@ -40,7 +40,7 @@ fn fail(world: &mut World, room: &RoomRegistration) {
 }
 
 #[test]
-fn failed_room_keeps_its_reason_and_never_expires() {
+fn failed_room_keeps_its_failure_reason_and_never_expires() {
     let mut world = World::default();
     let room = orphan(&mut world);
     let second = server(&mut world, "second", 1);
@@ -103,7 +103,7 @@ fn retrying_a_failed_room_after_its_snapshot_ttl_does_not_delete_it() {
 }
 
 #[test]
-fn only_a_newer_release_may_claim_a_room_after_three_failed_restores() {
+fn claiming_a_room_after_three_failed_restores_needs_a_newer_game_version() {
     let mut world = World::default();
     let room = orphan(&mut world);
     for name in ["a", "b", "c"] {
@@ -126,7 +126,7 @@ fn only_a_newer_release_may_claim_a_room_after_three_failed_restores() {
 }
 
 #[test]
-fn room_is_not_claimed_after_three_owner_crashes() {
+fn room_is_not_claimed_again_after_three_of_its_owners_have_crashed() {
     let mut world = World::default();
     let room = orphan(&mut world);
     for name in ["a", "b", "c"] {

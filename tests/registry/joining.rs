@@ -35,7 +35,7 @@ fn join_prefers_a_local_room_to_an_older_one() {
 }
 
 #[test]
-fn a_seat_on_another_server_is_held_until_its_owner_confirms_it() {
+fn remote_seat_is_held_until_the_server_of_the_room_confirms_it() {
     let mut world = World::default();
     let (a, b) = (world.server("a", 10), world.server("b", 10));
     world.room(&a);

@@ -85,7 +85,7 @@ fn invalid_seat_requests_are_rejected() {
 }
 
 #[test]
-fn oversized_seat_release_batches_and_snapshots_are_rejected() {
+fn oversized_snapshots_and_oversized_batches_of_freed_seats_are_rejected() {
     let mut world = World::default();
     let server = world.server("a", 10);
     let room = world.room(&server);

@@ -195,7 +195,7 @@ fn migration_keeps_seats_even_if_the_room_has_no_grace_period() {
 }
 
 #[test]
-fn join_retried_after_migration_gets_a_held_seat() {
+fn join_retried_after_migration_gets_a_reservation_on_the_new_owner() {
     let mut world = World::default();
     let (source, target, room) = two_servers(&mut world);
     let request = world.seat_request(&source, SeatTarget::Room(room.room_id.clone()));

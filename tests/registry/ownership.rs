@@ -50,7 +50,7 @@ fn server_may_exceed_its_fair_share_of_orphans_after_one_second() {
 }
 
 #[test]
-fn full_server_is_excluded_from_fair_shares() {
+fn orphaned_rooms_are_divided_only_among_servers_with_free_capacity() {
     let mut world = World::default();
     let (full, fit) = (world.server("full", 0), world.server("fit", 100));
     orphans(&mut world, 6);
@@ -88,7 +88,7 @@ fn unclaimed_orphans_are_parked_or_disposed_of() {
 }
 
 #[test]
-fn parked_room_expires_with_its_snapshot_ttl() {
+fn parked_room_expires_when_its_snapshot_ttl_ends() {
     let mut world = World::default();
     let server = world.server("a", 10);
     let room = world.room(&server);
@@ -133,7 +133,7 @@ fn orphan_keeps_seats_for_at_least_15_seconds() {
 }
 
 #[test]
-fn since_format_4_orphans_keep_seats_even_with_no_grace_period() {
+fn orphaned_room_without_a_grace_period_keeps_its_seats_since_format_4() {
     for (format, seats) in [(Format::Third, 0), (Format::Fourth, 1)] {
         let mut world = World::with_format(format);
         let server = world.server("a", 10);

@@ -65,7 +65,7 @@ proptest! {
     }
 
     #[test]
-    fn counts_match_the_records_and_respect_limits(steps in steps(80)) {
+    fn stored_counts_agree_with_the_records_and_stay_within_limits(steps in steps(80)) {
         let registry = run(&steps, |registry, _| counts_are_those_of_the_rows(registry));
         counts_are_those_of_the_rows(&registry);
     }

@@ -14,7 +14,7 @@ fn on_node(node: u64) -> Operation {
 }
 
 #[test]
-fn a_server_id_belongs_to_one_node_while_its_lease_runs() {
+fn another_node_cannot_take_a_server_id_until_the_lease_expires() {
     let mut world = World::default();
     let Reply::Epoch(first) = world.apply(on_node(1)) else { panic!("refused") };
     assert_eq!(rejected(world.apply(on_node(2))), Rejection::ServerIdTaken(server_id("a")));
@@ -86,7 +86,7 @@ fn an_expiry_of_an_older_registration_does_nothing() {
 }
 
 #[test]
-fn an_offline_server_may_do_nothing_until_it_registers_again() {
+fn commands_of_an_offline_server_are_refused_until_it_registers_again() {
     let mut world = World::default();
     let server = world.server("a", 10);
     world.expire(&server);

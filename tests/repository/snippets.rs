@@ -55,8 +55,8 @@ async fn nodes_on_redis_warn_that_standbys_need_a_secret() {
     until("a warning from both", async || nodes.iter().all(warns).then_some(()).ok_or_else(|| nodes[0].log())).await;
 }
 
-/// Runs a script that starts three nodes, numbered from `first`. Kills the only node whose address the player was
-/// given, and checks that the player reconnects with the room's state intact.
+/// Runs a script that starts three nodes, numbered from `first`. A player is given the address of only one node. Kills
+/// that node, and checks that the player reconnects with the room's state intact.
 async fn survives_a_kill(script: &str, first: usize) {
     let folder = tempfile::tempdir().expect("a folder");
     // The script starts the processes, so the `Node` values serve only to provide addresses and make HTTP calls.

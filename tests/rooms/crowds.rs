@@ -47,8 +47,8 @@ impl<'a> MakeWriter<'a> for Log {
 }
 
 fn logged() -> (Log, tracing::subscriber::DefaultGuard) {
-    // Register a second subscriber. With only one, `tracing` permanently disables any log statement that another test's
-    // thread reaches first.
+    // Register a second subscriber. Another test's thread may be the first to reach a log statement. With only one
+    // subscriber, `tracing` would then disable the statement permanently.
     let _ = tracing::subscriber::set_global_default(tracing::subscriber::NoSubscriber::new());
     let log = Log::default();
     let lines = tracing_subscriber::fmt().with_max_level(tracing::Level::INFO).with_ansi(false);

@@ -77,8 +77,8 @@ async fn join_racing_with_disposal_gets_a_live_room() {
     for round in 0..40 {
         let (ann, mut bob) = (Guest::new(&format!("a{round}")), Guest::new(&format!("b{round}")));
         ann.enter(&manager).await;
-        // Delay the join more in each round, so that it races with the seat release (batched for 50 ms) and with the
-        // room's disposal.
+        // Delay the join more in each round. The join then races with the freeing of the previous player's seat
+        // (batched for 50 ms) and with the room's disposal.
         let join = async {
             for _ in 0..round * 4 {
                 tokio::task::yield_now().await;

@@ -115,7 +115,7 @@ async fn drain_rewrites_a_lost_snapshot() {
 }
 
 #[tokio::test]
-async fn drain_before_start_does_nothing() {
+async fn draining_a_server_that_has_not_started_does_nothing() {
     let backend = backend();
     let manager = bare(&backend, "s1", |_| {});
     assert_eq!(manager.drain().await.rooms, []);

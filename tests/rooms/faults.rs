@@ -92,7 +92,7 @@ async fn room_restarts_from_its_snapshot_after_a_panic() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn crash_looping_room_waits_for_a_newer_release() {
+async fn room_that_keeps_crashing_waits_for_a_newer_game_version() {
     let backend = backend();
     let script = Script::saving();
     let manager = serving(&backend, "s1", seats(1), &script).await;

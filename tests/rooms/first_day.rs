@@ -71,7 +71,7 @@ impl Room for Stadium {
 }
 
 #[tokio::test(start_paused = true)]
-async fn test_cluster_supports_several_room_types_and_player_data() {
+async fn several_room_types_and_player_data_work_in_a_test_cluster() {
     let game = TestGame::new().room::<Race>("race").single::<Stadium>("stadium").share("faster");
     let mut cluster = game.clone().start(2).await;
     let mut fan = cluster.join_type("fan", "stadium", Value::Null).await;
@@ -86,7 +86,7 @@ async fn test_cluster_supports_several_room_types_and_player_data() {
 }
 
 #[test]
-fn test_room_loads_every_snapshot_format() {
+fn every_snapshot_format_can_be_loaded_into_a_test_room() {
     let fields = json!({ "runners": [{ "name": "Ada", "x": 1.25 }] });
     let saved = TestRoom::<Race>::from_saved(&fields).saved();
     assert_eq!(saved["state"], fields);
@@ -100,6 +100,6 @@ fn test_room_loads_every_snapshot_format() {
 
 #[test]
 #[should_panic(expected = "runners[0]: missing field `x`")]
-fn test_room_panics_when_loading_a_snapshot_with_a_missing_field() {
+fn loading_a_snapshot_with_a_missing_field_panics_in_a_test_room() {
     TestRoom::<Race>::from_saved(json!({ "runners": [{ "name": "Ada" }] }));
 }

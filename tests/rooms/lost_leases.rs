@@ -91,7 +91,7 @@ async fn restore_waits_for_lease_renewal() {
 }
 
 #[tokio::test]
-async fn on_leave_waits_for_lease_renewal() {
+async fn the_leave_hook_waits_for_lease_renewal() {
     let (server, ann) = Server::with_player().await;
     server.lose_lease_before(&ann, "quit").await;
     server.resume_heartbeats();
@@ -99,7 +99,7 @@ async fn on_leave_waits_for_lease_renewal() {
 }
 
 #[tokio::test]
-async fn on_dispose_waits_for_lease_renewal() {
+async fn the_dispose_hook_waits_for_lease_renewal() {
     let (server, mut ann) = Server::with_player().await;
     server.lose_lease_before(&ann, "dispose").await;
     server.resume_heartbeats();

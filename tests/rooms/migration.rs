@@ -134,7 +134,8 @@ async fn messages_are_buffered_for_migrating_players() {
     for number in 0..4 {
         assert_eq!(second.next_of("said").await, json!(number), "each once, in order");
     }
-    // Once a player has reconnected after the migration, messages are no longer buffered if it disconnects again.
+    // The room buffers messages for a player only until the player's first reconnect after the migration. Messages sent
+    // during a later disconnect are dropped.
     second.drop_connection(&target);
     say(&target, &first, "say", json!(4)).await;
     say(&target, &first, "say", json!(5)).await;

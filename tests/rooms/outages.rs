@@ -203,7 +203,7 @@ async fn shutdown_stops_waiting_for_the_registry_once_the_lease_expires() {
 }
 
 #[tokio::test]
-async fn stop_during_a_short_outage_loses_no_state() {
+async fn stopping_a_server_during_a_short_outage_loses_no_state() {
     let (backend, flaky, adapter) = flaky();
     let clock = Clock::manual(1_000_000);
     let manager = bare(&adapter, "s1", |options| {

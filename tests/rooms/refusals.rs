@@ -35,7 +35,7 @@ async fn refused_join_is_not_replayed_after_migration() {
 }
 
 #[test]
-fn test_room_warns_if_a_refused_join_changes_state() {
+fn refused_join_that_changes_state_causes_a_warning_in_a_test_room() {
     let mut room = TestRoom::<Sandbox>::new();
     let ann = room.join("ann");
     assert_eq!(room.try_join("banned", Value::Null).expect_err("refused").to_string(), "you are banned");

@@ -41,7 +41,7 @@ async fn message_is_relayed_to_others_with_the_sender_id() {
 }
 
 #[tokio::test]
-async fn set_message_updates_a_state_key_and_null_deletes_the_key() {
+async fn player_can_set_a_state_key_and_delete_it_by_sending_null() {
     let backend = backend();
     let manager = relaying(&backend).await;
     let (mut ann, mut bob) = (Guest::new("ann"), Guest::new("bob"));
@@ -67,7 +67,7 @@ async fn set_message_updates_a_state_key_and_null_deletes_the_key() {
 }
 
 #[tokio::test]
-async fn invalid_set_message_is_reported_only_to_its_sender() {
+async fn invalid_state_update_is_reported_only_to_its_sender() {
     let backend = backend();
     let manager = relaying(&backend).await;
     let (mut ann, mut bob) = (Guest::new("ann"), Guest::new("bob"));

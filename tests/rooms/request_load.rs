@@ -32,8 +32,8 @@ impl Room for Counter {
     }
 }
 
-/// A room that sends `add` requests to `Counter`. Its creation option is either the number of requests, or a string
-/// that selects when the room ends after a single request.
+/// A room that sends `add` requests to `Counter`. If the creation option is a number, the room sends that many
+/// requests. If the option is a string, the room sends one request, and the string selects when the room ends.
 #[derive(Default, Serialize, Deserialize)]
 struct Reporter {
     left: u64,

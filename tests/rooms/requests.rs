@@ -179,7 +179,7 @@ async fn request_sent_by_the_create_hook_waits_for_the_save() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn test_player_retries_its_request_after_a_crash() {
+async fn request_of_a_test_player_is_retried_after_a_crash() {
     let mut cluster = TestCluster::start::<Shop>("shop", 2).await;
     let mut ada = cluster.join("ada").await;
     assert_eq!(ada.request("buy", json!({ "id": "hat" })).await, Ok(json!(1)));
@@ -283,7 +283,7 @@ async fn remote_requests_cannot_be_forged() {
 }
 
 #[test]
-fn test_room_simulates_requests_and_timeouts() {
+fn requests_and_timeouts_can_be_simulated_in_a_test_room() {
     let mut shop = TestRoom::<Shop>::new();
     let ada = shop.join("ada");
     assert_eq!(shop.request(&ada, Order::Buy { id: "hat".into() }), Ok(json!(1)));

@@ -160,7 +160,7 @@ async fn rooms_are_parked_on_shutdown_and_restored_when_joined_by_id() {
 }
 
 #[tokio::test]
-async fn stop_during_restore_keeps_the_snapshot() {
+async fn stopping_a_server_during_a_restore_keeps_the_snapshot() {
     let (backend, script) = (backend(), Script::saving());
     let first = serving(&backend, "s1", graceful(), &script).await;
     let ann = Guest::new("ann");

@@ -1,4 +1,4 @@
-//! If a hook calls `ctx.save()`, its output is held back until a crash can no longer undo the hook.
+//! If a hook calls `ctx.save()`, the hook's output is held back until a crash can no longer undo the hook's changes.
 
 use std::{
     sync::{Arc, atomic::Ordering},

@@ -73,7 +73,7 @@ async fn periodic_snapshots_skip_unchanged_state() {
 }
 
 #[tokio::test]
-async fn fenced_save_is_rejected_and_ends_the_room() {
+async fn saving_with_an_outdated_epoch_fails_and_ends_the_room() {
     let backend = backend();
     let script = Script::saving();
     let manager = bare(&backend, "s1", |options| options.enable_failover = false);

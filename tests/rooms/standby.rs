@@ -173,7 +173,7 @@ async fn new_room_fails_over_with_state_and_players() {
 }
 
 #[tokio::test]
-async fn room_without_copies_rolls_back_to_its_snapshot() {
+async fn room_without_a_standby_copy_rolls_back_to_its_snapshot() {
     let pair = Pair::start().await;
     let (uncopied, copied) = tokio::join!(pair.settled("uncopied"), pair.settled("copied"));
     pair.tell(&uncopied, "set", 7).await;

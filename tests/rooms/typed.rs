@@ -124,7 +124,7 @@ async fn players_get_the_full_state_and_then_patches() {
 }
 
 #[tokio::test]
-async fn updates_are_marked_as_a_pair_only_if_shared_and_private_views_change() {
+async fn shared_and_private_updates_are_paired_only_if_both_views_change() {
     let manager = serving(&backend(), "s1").await;
     let (mut ann, mut ben) = (Guest::new("ann"), Guest::new("ben"));
     let next = async |guest: &mut Guest, count| {

@@ -77,7 +77,7 @@ fn non_finite_numbers_are_replaced_at_any_depth() {
 }
 
 #[test]
-fn infinity_in_an_option_becomes_none_with_a_warning() {
+fn optional_field_holding_infinity_is_cleared_with_a_warning() {
     let mut room = TestRoom::<World>::new();
     room.target = Some(f32::INFINITY);
     room.restart();
@@ -144,7 +144,7 @@ fn integers_too_large_for_javascript_cause_one_warning() {
 }
 
 #[test]
-fn integer_keys_and_integers_wrapped_in_exact_arrive_as_strings() {
+fn integers_arrive_as_strings_when_used_as_keys_or_in_the_exact_wrapper() {
     let account = 76_561_198_000_000_123;
     let mut room = TestRoom::<World>::new();
     let ann = room.join("ann");

@@ -20,7 +20,7 @@ fn serve() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_arena_survives_five_server_crashes() {
+async fn arena_game_in_chromium_survives_five_server_crashes() {
     let mut cluster = Cluster::new(3, &["--fast-failover", "true"]);
     for node in &mut cluster.nodes {
         node.serve_by("arena::serve");

@@ -37,7 +37,7 @@ fn started() -> (Demo, String) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_demo_page_recovers_after_its_button_kills_the_server() {
+async fn demo_page_in_chromium_recovers_after_its_button_kills_the_server() {
     let (_demo, address) = tokio::task::spawn_blocking(started).await.expect("the demo runs");
     let browser = Browser::start();
     let mut page = browser.open(&address).await;

@@ -18,7 +18,7 @@ const SHOWN: &str = "[room.status, room.state, rollbacks]";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_seat_survives_server_restart_page_reload_and_crash() {
+async fn player_in_chromium_keeps_its_seat_across_restart_and_reload_and_crash() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = Node::dev(folder.path()).with(&["--latency-ms", "50"]);
     node.start();

@@ -114,7 +114,7 @@ async fn newest_page_takes_over_the_seat() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn client_tolerates_disconnect_races() {
+async fn client_tolerates_race_conditions_when_disconnecting() {
     let browser = Browser::start();
     let (_cluster, mut page) = cluster(&browser).await;
     let script = format!(

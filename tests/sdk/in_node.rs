@@ -6,7 +6,7 @@ use test_support::process::Node;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs node"]
-async fn client_plays_on_a_real_server_in_node() {
+async fn client_in_nodejs_plays_on_a_real_server() {
     run_with_server("in_node.mjs").await;
 }
 

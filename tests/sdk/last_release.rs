@@ -15,25 +15,25 @@ use crate::{
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium and the program of the last release"]
-async fn the_old_client_plays_on_new_servers_in_chromium() {
+async fn old_client_in_chromium_plays_on_new_servers() {
     Box::pin(play_through_a_kill(Some(Release::Last.program()), None)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium and the program of the last release"]
-async fn the_new_client_plays_on_old_servers_in_chromium() {
+async fn new_client_in_chromium_plays_on_old_servers() {
     Box::pin(play_through_a_kill(None, Some(Release::Last.program()))).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium and the program of the release before the last"]
-async fn oldest_client_plays_on_new_servers_in_chromium() {
+async fn oldest_client_in_chromium_plays_on_new_servers() {
     Box::pin(play_through_a_kill(Some(Release::BeforeLast.program()), None)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium and the program of the release before the last"]
-async fn new_client_plays_on_oldest_servers_in_chromium() {
+async fn new_client_in_chromium_plays_on_oldest_servers() {
     Box::pin(play_through_a_kill(None, Some(Release::BeforeLast.program()))).await;
 }
 

@@ -32,7 +32,7 @@ async fn asleep_after(cluster: &Cluster, version: u64) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_turn_timer_survives_room_sleep_and_a_server_crash() {
+async fn game_in_chromium_keeps_its_turn_timer_across_sleep_and_a_server_crash() {
     const SHOWN: &str = "document.body.innerText";
     let mut cluster = Cluster::new(3, &[]);
     for node in &mut cluster.nodes {

@@ -8,7 +8,7 @@ use crate::chromium::Browser;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_page_shows_a_failover_and_can_lock_a_room() {
+async fn page_in_chromium_shows_a_failover_and_can_lock_a_room() {
     let mut cluster = Cluster::started(3, &["--snapshot-interval-ms", "100"]).await;
     let watched = cluster.follower().await;
     let (_player, place) = Player::join(&cluster.nodes[watched].gateway, "relay").await.expect("a seat");

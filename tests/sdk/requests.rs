@@ -21,7 +21,7 @@ fn serve() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_requests_run_once_despite_a_server_crash() {
+async fn requests_made_in_chromium_run_once_despite_a_server_crash() {
     let mut cluster = Cluster::new(3, &[]);
     for node in &mut cluster.nodes {
         node.serve_by("requests::serve");

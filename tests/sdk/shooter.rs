@@ -1,7 +1,7 @@
 //! Runs the `shooter` example in a browser with a 120 ms round trip. `shooter.mjs` controls the player.
 //!
-//! `ROUNDS=20 cargo test --test sdk shooter::in_chromium -- --ignored --nocapture --test-threads 1` prints measurements
-//! for twenty server kills, shots and key presses.
+//! `ROUNDS=20 cargo test --test sdk shooter::player_in_chromium -- --ignored --nocapture --test-threads 1` prints
+//! measurements for twenty server kills, shots and key presses.
 
 use roomraft::node::Game;
 use serde_json::{Value, json};
@@ -30,19 +30,19 @@ fn serve() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_server_crash_does_not_rewind_a_directly_connected_player() {
+async fn player_in_chromium_is_not_rewound_by_failover_when_connected_directly() {
     Box::pin(kill_while_running(&["--fast-failover", "true"], false)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_server_crash_does_not_rewind_a_relayed_player() {
+async fn player_in_chromium_is_not_rewound_by_failover_when_relayed() {
     Box::pin(kill_while_running(&["--redirect", "never"], true)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_aimed_shots_hit_a_moving_target() {
+async fn player_in_chromium_hits_a_moving_target_with_aimed_shots() {
     let (cluster, browser) = (game(3, "shooter::serve", &[]).await, Browser::start());
     let mut page = open(&browser, &cluster).await;
     for round in 1..=rounds() {

@@ -52,7 +52,7 @@ pub(crate) fn corpus() -> NamedTempFile {
 
 #[test]
 #[ignore = "needs node"]
-fn in_node_decoded_state_matches_the_server_state() {
+fn state_decoded_in_nodejs_matches_the_server_state() {
     let file = corpus();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sdk/states.mjs");
     let played = Command::new("node").arg(script).arg(file.path()).output().expect("node");

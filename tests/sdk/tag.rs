@@ -43,7 +43,7 @@ async fn submit(page: &mut Page, input: &str, text: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium and mono"]
-async fn in_chromium_and_in_mono_queue_survives_a_server_crash() {
+async fn players_in_chromium_and_in_mono_are_matched_despite_a_server_crash() {
     let program = Program::compile(Runtime::Mono, &[&served_client().await, include_str!("tag.cs")], &[]).await;
     let mut cluster = game(3, "tag::serve", &[]).await;
     let (browser, gateways) = (Browser::start(), cluster.gateways());
@@ -79,7 +79,7 @@ async fn in_chromium_and_in_mono_queue_survives_a_server_crash() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_page_handles_valid_and_dead_room_links() {
+async fn page_in_chromium_handles_valid_and_dead_room_links() {
     let mut cluster = game(1, "tag::serve", &["--bootstrap-expect", "1"]).await;
     let (browser, home) = (Browser::start(), format!("http://{}/", cluster.any().gateway));
     let mut ada = enter(&browser, &format!("{home}#tag-AAAAAAAA"), "Ada").await;

@@ -37,8 +37,8 @@ pub async fn start_manager(
     manager
 }
 
-/// Joins a new player, who stays connected. Uses the held seat if one is given, and otherwise any room of the given
-/// type. Returns the newly held seat if the player is redirected.
+/// Joins a new player to a room and keeps the player connected. The player takes the seat `held` if given, and
+/// otherwise joins any room of `room_type`. If the player is redirected, returns the seat reserved on the other server.
 pub async fn join(
     manager: &DistributedRoomManager,
     room_type: &str,

@@ -16,8 +16,8 @@ use tokio::{net::UdpSocket, task::JoinSet, time::sleep};
 /// Larger than any datagram.
 const DATAGRAM_MAX: usize = 65_536;
 
-/// IP address of the proxies that add latency. They need their own address, because a node can advertise a different
-/// host for relay traffic but not a different port.
+/// IP address of the proxies that add latency. For relay traffic, a node can advertise a different host but not a
+/// different port. Each proxy therefore uses its node's port on this separate address.
 pub const FAR_HOST: &str = "127.0.0.2";
 
 /// A set of proxies, which stop when this is dropped.

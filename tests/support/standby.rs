@@ -33,8 +33,8 @@ pub async fn a_kill_spares_a_new_room(cluster: &mut Cluster, owner: usize, gatew
     set(&mut player, "move", &json!(1)).await;
 }
 
-/// Makes a player move, and kills the room's server once the move is on a standby but not yet in a snapshot. Returns
-/// the restored state, which must include the move.
+/// Sends a move for a player and waits until a standby has copied the move. Then kills the room's server before any
+/// snapshot contains the move. Returns the restored state, which must include the move.
 async fn kill_after_a_copied_move(cluster: &mut Cluster, owner: usize, player: &mut Player, room_id: &str) -> Value {
     let version = async || cluster.nodes[owner].snapshot_version(room_id).await.expect("a snapshot from the start");
     let mut last = String::new();

@@ -26,7 +26,8 @@ pub struct Lock {
 enum Holder {
     #[default]
     Nobody,
-    /// Acquired by a call with an unknown outcome. The token is unknown, but larger than all earlier tokens.
+    /// The lock was acquired by a call that got no answer. The lock's token is unknown, but larger than all earlier
+    /// tokens.
     Unknown,
     Token(u64),
 }
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn release_frees_the_lock_and_extend_keeps_it() {
+    fn lock_is_free_once_released_and_stays_held_when_extended() {
         let after = |request, answer| [taken(0, 5, 1), (900, request, Some((905, answer))), taken(1100, 1105, 2)];
         assert_eq!(verdict(&after(Request::Release { token: 1 }, Answer::Done)), Verdict::Fine);
         let extended = Request::Extend { token: 1, ttl_ms: 1000 };
@@ -131,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn acquire_with_unknown_outcome_may_hold_the_lock() {
+    fn unanswered_call_may_have_acquired_the_lock() {
         let held_after = |first| [(0, SECOND, first), (100, SECOND, Some((101, Answer::Held)))];
         assert_eq!(verdict(&held_after(None)), Verdict::Fine);
         assert!(verdict(&held_after(Some((50, Answer::Failed("no leader".to_owned()))))).is_wrong());

@@ -85,7 +85,7 @@ impl Servers {
         until("silence", async || if deaf() >= time { Ok(()) } else { Err(deaf()) }).await;
     }
 
-    /// Waits until every server has a new heartbeat acknowledged, and another one a full lease period later.
+    /// Waits until every server has had two more heartbeats acknowledged, at least one lease period apart.
     async fn heard_again(&self) {
         let healed = Instant::now();
         let heard_since = async |since: Instant| {

@@ -12,7 +12,7 @@ use test_support::wait::until;
 use super::three_nodes::place;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_servers_get_the_leaders_lease_length() {
+async fn leader_sets_the_lease_length_for_all_servers() {
     let nodes = place(|options| {
         let seconds = match options.node.server_id.as_str() {
             "s0" => 10,

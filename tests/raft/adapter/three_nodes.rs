@@ -93,7 +93,8 @@ fn snapshot_of(room: &RoomRegistration, version: u64, state: &str) -> RoomSnapsh
     }
 }
 
-/// Acquires distinct locks. A retried command that was applied twice would find its lock already held.
+/// Acquires a different lock with each command. This detects a command that is applied twice, because the second
+/// attempt would find the lock already held.
 async fn take_locks(handle: Arc<RaftAdapter>, taker: usize) -> BTreeMap<String, u64> {
     let mut tokens = BTreeMap::new();
     for number in 0..150 {

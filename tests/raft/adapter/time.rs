@@ -62,7 +62,8 @@ async fn held_lock_stays_visible_when_cluster_time_lags_the_wall_clock() {
     let handles = &nodes.handles;
     assert!(handles[0].acquire_lock("first", Duration::from_secs(9)).await.unwrap().is_some());
     let first = nodes.leader().expect("a write needs a leader");
-    // Nothing is written for 5 s, so the next leader's cluster time lags: it resumes from the log's last timestamp.
+    // Let 5 s pass without a write. The next leader resumes cluster time from the last timestamp in the log, so cluster
+    // time then lags behind the wall clock.
     clock.advance(Duration::from_secs(5));
     lead(handles, (first + 1) % 3).await;
     assert!(handles[0].acquire_lock("held", Duration::from_secs(3)).await.unwrap().is_some());

@@ -86,7 +86,8 @@ async fn successive_leaders_can_leave_until_one_node_remains() {
     let why = nodes[0].leave().await.expect_err("somebody must keep what there is");
     assert!(why.contains("only voter"), "{why}");
 
-    // A node that has left cannot reuse its data directory. With the directory deleted, it joins as a new node.
+    // A node that has left the cluster cannot reuse its data directory. Once the directory is deleted, the node joins
+    // as a new member.
     let first_gone = first_gone.expect("one has left");
     let place = places.iter().find(|place| place.config.server_id.as_str() == first_gone).expect("its place");
     let again = RaftNode::start(place.config.clone(), roomraft::adapter::EventHub::default()).await;

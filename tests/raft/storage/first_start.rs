@@ -1,4 +1,5 @@
-//! Tests a node's first start: the node id is never used without its log, and the data directory is private.
+//! Tests a node's first start. A node must never reuse its id after losing its log. Only the owner of the data
+//! directory may read the directory.
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
@@ -14,7 +15,8 @@ async fn open_fails_if_the_log_is_missing_after_a_crash_in_the_first_run() {
     copy(folder.path(), crashed.path());
     let log = crashed.path().join("log");
     fs::remove_dir_all(&log).expect("removed");
-    // With its old id and an empty log, the node could vote twice in one term.
+    // Opening must fail, because the node's vote was deleted with the log. If the node started under its old id, it
+    // could vote twice in one term.
     for attempt in 1..=3 {
         let error = open(crashed.path()).await.expect_err("the vote is gone");
         assert!(matches!(&error, StorageError::Damaged { path, .. } if *path == log), "attempt {attempt}: {error}");

@@ -64,7 +64,7 @@ async fn store_is_rebuilt_if_missing_or_not_closed_cleanly() {
 }
 
 #[tokio::test]
-async fn crash_leftovers_are_deleted_before_any_write() {
+async fn files_left_by_a_crash_are_deleted_before_any_write() {
     let folder = tempfile::tempdir().expect("a folder");
     let expected = stopped(folder.path()).await;
     fs::remove_file(folder.path().join("sled.clean")).expect("removed");
@@ -213,7 +213,7 @@ async fn installed_snapshot_replaces_state_durably() {
 }
 
 #[tokio::test]
-async fn snapshot_excludes_entries_applied_while_it_is_built() {
+async fn entries_applied_during_a_snapshot_build_are_not_in_the_snapshot() {
     let folder = tempfile::tempdir().expect("a folder");
     let storage = open(folder.path()).await.expect("opened");
     run(&storage, 0, 30).await;

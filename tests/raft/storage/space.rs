@@ -14,7 +14,8 @@ use roomraft::{
 use super::helpers::{command, files, log_id, open};
 
 const MB: u64 = 1024 * 1024;
-/// Disk overhead allowed for the store. Part of the 100 MB that the manual budgets in addition to the log.
+/// Disk overhead allowed for the store. The manual budgets 100 MB in addition to the log, and this overhead counts
+/// towards that budget.
 const SPARE_BYTES: u64 = 34 * MB;
 
 /// A store with equally sized rooms. Entries are applied directly, bypassing the log.

@@ -24,8 +24,8 @@ use super::{
 const TTL: Duration = Duration::from_secs(10);
 /// The maximum time that the clock advances between two heartbeats, except in [`Both::leap`].
 const RENEWAL_MS: u64 = 4000;
-/// Time until servers without heartbeats have expired and their rooms are parked. The rest of a longer wait advances
-/// the clock in steps of [`LEAP_MS`].
+/// Time after the last heartbeat by which a server has expired and its rooms are parked. Once a wait has lasted this
+/// long, the clock advances in larger steps of [`LEAP_MS`].
 const SETTLED_MS: u64 = 44_000;
 const LEAP_MS: u64 = 600_000;
 /// The kind of the event that marks the end of a sequence.
@@ -156,7 +156,8 @@ impl Both {
     /// Advances the clock by more than a lease, without expiring any server.
     async fn leap(&self, ms: u64) {
         self.long_leases.connect().await.unwrap();
-        // Ignore errors, which are expected for unregistered servers. The caller compares the next heartbeats' results.
+        // Ignore errors, because heartbeats of unregistered servers are expected to fail. The caller sends more
+        // heartbeats afterwards and compares the results of both backends.
         for number in 0..SERVERS {
             let _ = self.long_leases.heartbeat(&self.sides[1].server(number, false)).await;
         }

@@ -23,9 +23,10 @@ impl Index {
         redis::Script::new(code).key(base).invoke(&mut self.connection).unwrap()
     }
 
-    /// Corrupts the index of room type `number` by deleting it. With `by_earlier_release`, imitates an attribute change
-    /// by an older release instead: the room count stays correct, but the `clock` key loses the leading zero that marks
-    /// the index as valid.
+    /// Corrupts the attribute index of room type `number`. By default, deletes the index. If `by_earlier_release` is
+    /// set, leaves the index stale instead, as an older roomraft version does when it changes an attribute. In that
+    /// case the room count stays correct, but the value of the `clock` key loses its leading zero. The zero marks the
+    /// index as valid.
     pub fn spoil(&mut self, number: usize, by_earlier_release: bool) {
         let outdate = "redis.call('ZREMRANGEBYLEX', KEYS[1] .. 'attributes', '-', '(r') \
                        local clock = tonumber(redis.call('GET', KEYS[1] .. 'clock') or 0) \

@@ -43,7 +43,7 @@ fn compare(cases: u32, sequence: impl Strategy<Value = Vec<Step>>, side: impl As
 
 #[test]
 #[ignore = "needs redis-server"]
-fn random_sequences_on_redis_match_the_registry() {
+fn random_operations_give_the_same_results_on_redis_and_in_memory() {
     let server = RedisServer::start(&[]);
     compare(100, sequence(), async || Both::start(&server.url(), None).await);
 }
@@ -64,7 +64,7 @@ fn redis_treats_failed_rooms_as_the_registry_does() {
 
 #[test]
 #[ignore = "needs redis-server"]
-fn newer_release_claims_all_failed_rooms_on_redis() {
+fn server_with_a_newer_game_version_claims_all_failed_rooms_on_redis() {
     let server = RedisServer::start(&[]);
     compare(1, Just(claim_of_given_up_rooms()), async || Both::start(&server.url(), None).await);
 }

@@ -1,4 +1,5 @@
-//! Two optimisations for named rooms must not change results: deriving the shard from the id, and a cached room count.
+//! Tests that two optimisations for named rooms do not change any result. One derives a room's shard from the room id.
+//! The other caches the room count.
 
 use std::time::Duration;
 

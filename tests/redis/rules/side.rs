@@ -95,8 +95,8 @@ impl Side {
         }
     }
 
-    /// Returns the index of a room's type, or `TYPES` for the nonexistent room. Each index has its own seat ids,
-    /// because a seat id must not be reused with a different target.
+    /// Returns the number of a room's type, or `TYPES` if the id belongs to no type. Each number selects a separate set
+    /// of seat ids, because a seat id must not be reused with a different join target.
     fn type_of(room_id: &RoomId) -> usize {
         ["x", "y"].iter().position(|kind| room_id.as_str().starts_with(kind)).unwrap_or(TYPES)
     }

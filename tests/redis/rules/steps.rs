@@ -346,8 +346,8 @@ pub fn sequence_of_failures() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 1..50).prop_map(|steps| three_saved_rooms().chain(steps).collect())
 }
 
-/// Builds a sequence in which three servers each give up a room, in descending order of their game release. A server
-/// with an even newer release then claims all three rooms at once.
+/// Builds a sequence in which three servers each mark one room as failed. The server with the newest game version goes
+/// first. A fourth server with an even newer game version then claims all three rooms at once.
 pub fn claim_of_given_up_rooms() -> Vec<Step> {
     let failures = (0..3).map(|room| Step::Fail { room, stale: false, is_final: true });
     three_saved_rooms().chain(failures).chain([register(0, 4, 3), claim_orphans(0, 3)]).collect()

@@ -112,7 +112,8 @@ async fn joins(adapter: &RedisAdapter, caller: &ServerEpoch, metadata: &Metadata
         },
         caller: caller.clone(),
         token: TokenHash([1; 32]),
-        // Hold seats for long, so that freeing expired seats does not add to the measured cost of a join.
+        // Use a long hold time, so that no seat expires. Freeing expired seats would add to the measured cost of a
+        // join.
         hold_ms: 300_000,
         address_hash: 5,
     };
@@ -128,7 +129,8 @@ async fn make_rooms(adapter: &RedisAdapter, owner: &ServerEpoch, count: usize) {
     };
     let made = (0..count).map(|_| adapter.register_room(owner, room.clone()));
     let rooms: Vec<_> = stream::iter(made).buffer_unordered(32).try_collect().await.unwrap();
-    // Wait for any timed-out capacity check that is still queued in Redis, by reading on the same connection.
+    // A capacity check may have timed out and still be queued in Redis. This read uses the same connection, so the read
+    // returns only after the check has run.
     adapter.room(&rooms[0].room_id, Consistency::Linearizable).await.unwrap();
 }
 

@@ -53,7 +53,7 @@ on_both_runtimes! {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs dotnet"]
-async fn in_dotnet_client_compiles_without_warnings_in_a_new_project() {
+async fn new_project_in_dotnet_compiles_the_client_without_warnings() {
     let program =
         r#"System.Console.WriteLine(Roomraft.JsonValue.Parse("{\"by_id\": 3}").As<Hit>()); record Hit(int ById);"#;
     let client = served_client().await;

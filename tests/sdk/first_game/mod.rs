@@ -34,7 +34,7 @@ fn the_tested_program_is_the_one_in_the_manual() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium"]
-async fn in_chromium_game_continues_after_a_server_is_killed() {
+async fn game_in_chromium_continues_after_a_server_is_killed() {
     let (mut cluster, browser) = (game(3, "first_game::program::serve", &[]).await, Browser::start());
     let file = cluster.folder.path().join("page.html");
     let html = snippet(PAGE, "Run it", "html").replace("127.0.0.1:3000", &cluster.nodes[0].gateway);

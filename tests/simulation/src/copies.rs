@@ -18,8 +18,8 @@ pub(crate) fn choose_older(cluster: &Cluster, dice: &mut StdRng) {
     cluster.world.rules(|rules| rules.timelines.older.extend(older));
 }
 
-/// Generates extra faults. Cuts nodes off from their partners around the time of some faults in `others`, and kills one
-/// node after all faults have ended.
+/// Generates extra faults that exercise standbys. For some of the faults in `others`, cuts a random node off from its
+/// partners at about the same time. After all faults have ended, kills one node.
 pub(crate) fn draw(dice: &mut StdRng, others: &[Fault], nodes: usize) -> Vec<Fault> {
     let (mut faults, share) = (Vec::new(), if dice.random_bool(0.5) { 0.5 } else { 0.0 });
     for other in others {
@@ -36,7 +36,8 @@ pub(crate) fn draw(dice: &mut StdRng, others: &[Fault], nodes: usize) -> Vec<Fau
     faults
 }
 
-/// If `fault` is a kill with no other recent fault, records the standby copies that the takeover must restore.
+/// Records the standby copies that must be restored after `fault`. Copies are required only if `fault` kills a node and
+/// no other fault happened recently.
 pub(crate) fn before_fault(cluster: &Cluster, fault: &Fault, all: &[(usize, Fault)]) {
     let is_recent = |other: &Fault| (other.from_ms..=other.to_ms + RECOVERED_MS).contains(&fault.from_ms);
     let is_alone = all.iter().filter(|(_, other)| is_recent(other)).count() == 1;

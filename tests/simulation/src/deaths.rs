@@ -36,7 +36,8 @@ pub(crate) enum Scenario {
     QuickRestart,
     /// A machine loses its power, and a node without fast failover is killed.
     NoSign,
-    /// Connections are reset and refused while the server answers; then they are reset while it is paused.
+    /// First, a running server's connections are reset and new connections are refused. Later, the server is paused and
+    /// its connections are reset again.
     FalseAlarms,
     /// A firewall isolates a server and makes it look dead.
     Imitation,
@@ -181,8 +182,8 @@ fn imitation(cluster: &mut Cluster) -> Checked {
     await_witnesses(cluster, node)
 }
 
-/// Checks that a follower with a slow disk keeps its lease during an election. The follower cannot learn of the new
-/// leader until it has written its vote to disk.
+/// Checks that a follower with a slow disk keeps its lease during an election. The follower must write its vote to disk
+/// first, and only then learns of the new leader.
 fn slow_follower(cluster: &mut Cluster) -> Checked {
     let leader = leader(cluster)?;
     let slow = (leader + 1) % cluster.nodes.len();

@@ -19,7 +19,8 @@ use crate::{
 
 /// Simulation step sizes: [while the link is up, while the link is cut].
 const STEPS_MS: [u64; 2] = [5, 100];
-/// Limit on the p95 reconnect time: about half a lease, leaving time for an election and a heartbeat.
+/// Limit on the p95 reconnect time. The limit is about half a lease period, so that an election and a heartbeat fit
+/// into the other half.
 const LOCAL_MAX_MS: u64 = 700;
 const ROUND_TRIPS_MAX: u64 = 4;
 

@@ -136,8 +136,9 @@ impl Usage {
     }
 }
 
-/// Checks for steady growth in resource usage. The baseline is the peak in the second quarter of `rests`; the first
-/// quarter is cache warm-up. Fails if `now` and the whole last quarter exceed the baseline by more than `rise_max`.
+/// Checks for steady growth in resource usage. `rests` holds the usage measured in each idle phase. The first quarter
+/// of the measurements is ignored, because caches are still warming up. The peak of the second quarter is the baseline.
+/// Fails if `now` and every measurement in the last quarter exceed the baseline by more than `rise_max`.
 pub(super) fn check_rise(rests: &[Usage], now: Usage) -> Result<(), String> {
     let quarter = rests.len() / 4;
     for resource in Resource::ALL {

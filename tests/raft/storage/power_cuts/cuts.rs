@@ -60,8 +60,8 @@ pub(crate) fn go_to(moment: &mut impl Moment, calls: usize) {
     }
 }
 
-/// Picks about `count` points in the recording for power cuts, in order. Favours the rare points where directory
-/// updates can be reordered.
+/// Picks about `count` points in the recording at which to simulate a power cut, and returns the points in order.
+/// Favours the rare points at which a power cut could reorder directory updates.
 pub(crate) fn moments<M: Moment>(begin: impl Fn() -> M, count: usize, chance: &mut StdRng) -> Vec<usize> {
     let mut moment = begin();
     let (mut changes, mut of_names) = (Vec::new(), Vec::new());

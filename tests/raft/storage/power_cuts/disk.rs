@@ -106,7 +106,8 @@ impl<C: Change> Cached<C::State, C> {
         self.settled + self.unsynced.len()
     }
 
-    /// Completes a sync, which makes the oldest changes durable. `changes` is the change count when the sync began.
+    /// Completes a sync. `changes` is the number of changes that had been made when the sync began. Only those changes
+    /// become durable.
     pub(crate) fn sync(&mut self, changes: usize) {
         let covered = changes.saturating_sub(self.settled);
         for change in self.unsynced.drain(..covered) {

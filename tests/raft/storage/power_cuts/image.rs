@@ -70,8 +70,8 @@ impl Loss {
         }
     }
 
-    /// Reduces a failure to a minimal data loss, by leaving one more file or directory intact at a time. Returns the
-    /// reduced `Loss` and the paths that still lose data.
+    /// Minimizes the data loss that causes a failure. Undoes the loss in one file or directory at a time, and leaves
+    /// the loss undone if the failure still occurs. Returns the reduced `Loss` and the paths that still lose data.
     pub(crate) async fn smallest(
         mut self,
         disk: &Disk,

@@ -1,5 +1,5 @@
-//! Simulates power cuts on a whole node that bootstraps a cluster, grants locks and compacts its log. The node must
-//! always restart in the same cluster with every granted lock.
+//! Simulates power cuts on a whole node that bootstraps a cluster, grants locks and compacts its log. After each power
+//! cut, the node must restart in the same cluster, and every granted lock must still be held.
 
 use std::{
     fs::{self, File},

@@ -38,8 +38,8 @@ pub(crate) struct Promises {
 }
 
 impl Promises {
-    /// Creates the initial guarantees from the storage's state right after opening (`found`) and after openraft's
-    /// startup (`started`).
+    /// Creates the initial set of states that are allowed after a power cut. `found` is the storage's state right after
+    /// opening. `started` is the state after openraft's startup.
     pub(crate) fn new(found: &State, started: &State) -> Self {
         Self {
             state: started.clone(),

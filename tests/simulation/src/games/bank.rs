@@ -28,8 +28,8 @@ const TRANSFERS_EACH_TICK: usize = 25;
 /// Timeout of a transfer. Longer than any simulation run, so it never expires.
 const TIMEOUT: Duration = Duration::from_mins(10);
 
-/// Size of a large payment, sent to an account whose node has just failed. Exceeds both the sender's limit of pending
-/// requests and the receiver's deduplication window.
+/// Number of coins in a large payment, which goes to an account whose node has just failed. Each coin is one request.
+/// The number exceeds both the sender's limit of pending requests and the receiver's deduplication window.
 const LARGE_COINS: u32 = 500;
 /// Number of large payments per run. Kept low, because large payments use most of a run's CPU time.
 const LARGE_PAYMENTS: usize = 2;

@@ -55,7 +55,8 @@ impl Client {
         self.shared.world.rules(|rules| rules.games.service.served(self.id.as_str(), now_ms));
     }
 
-    /// Sleeps for a random time, but wakes just before the next fault so that the fault interrupts an operation.
+    /// Sleeps for a random time. If a fault is due earlier, wakes just before the fault, so that the fault interrupts
+    /// the player's next operation.
     pub(super) async fn pause(&mut self, ms: Range<u64>) {
         let soon_ms = self.shared.world.now_ms() + self.dice.random_range(BEFORE_FAULT_MS);
         let until_faults = self.shared.faults.iter().filter_map(|fault| fault.from_ms.checked_sub(soon_ms));

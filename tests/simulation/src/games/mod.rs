@@ -36,7 +36,8 @@ use crate::{cluster::Cluster, node::Node, plan::Fault, rules::matches::TWO_SEATS
 pub(crate) enum Game {
     /// Players set timers in rooms, and leave.
     Alarms,
-    /// Accounts, one of them a single room, pay each other by requests when players order it.
+    /// Players trigger payments between account rooms, which transfer coins through room-to-room requests. One of the
+    /// accounts is a single room.
     Bank,
     /// Rooms that award one prize and then close.
     Chests,

@@ -27,7 +27,7 @@ const ARENA: &str = "arena";
 /// Player numbers, grouped by party.
 const GROUPS: [&[usize]; 6] = [&[0, 1], &[2, 3], &[4], &[5], &[6], &[7]];
 const SEAT_HOLD: Duration = Duration::from_secs(3);
-/// How long a party waits for its second member, once the first has a seat or was refused.
+/// How long a party waits for its second member. The wait starts when the first member gets a seat or is refused.
 const PARTY_PATIENCE: Duration = Duration::from_secs(8);
 /// Interval between checks that no player has two seats.
 const LOOK_EVERY_MS: u64 = 50;

@@ -47,8 +47,8 @@ impl Records {
         self.rooms.iter().filter(|(_, record)| !record.state.is_null()).map(|(room, record)| (room.as_str(), record))
     }
 
-    /// Reads registry changes and reports new snapshots to the invariant checkers. A command has no visible effect
-    /// until at least one node applies it.
+    /// Reads registry changes and reports new snapshots to the invariant checkers. Checks every node, because a command
+    /// can have visible effects as soon as any one node has applied it.
     pub(super) fn read(&mut self, nodes: &[Node], world: &World) {
         for node in nodes.iter().filter_map(|node| node.server()?.adapter.node()) {
             if node.registry().read(Registry::last_index) > self.index {

@@ -2,18 +2,18 @@
 
 use std::collections::VecDeque;
 
-/// How far back from a lease expiry to search for its cause: one lease plus commit time. Time without a quorum does not
-/// count, because the expiry cannot commit without one.
+/// When a lease expires, the checker searches this far into the past for the cause. The window covers one lease period
+/// plus the time to commit the expiry. Time without a quorum does not count, because nothing can be committed then.
 const WINDOW_MS: u64 = 6_000;
-/// How long a server must have been unreachable to justify a lease expiry. Shorter than a lease, because a connection
-/// needs time to recover after a partition.
+/// How long a server must have been unreachable to justify a lease expiry. An outage shorter than a lease can be
+/// enough, because the connection needs additional time to recover.
 const AWAY_MIN_MS: u64 = 500;
 
 /// Tracks when each server was unreachable from each potential leader.
 #[derive(Debug)]
 pub(crate) struct Leases {
     /// `missed[leader][server]` lists the periods in which `server` was unreachable from `leader`, oldest first. The
-    /// timestamps do not count time without a possible leader.
+    /// timestamps come from a clock that stops whenever no node could be leader.
     missed: Vec<Vec<VecDeque<(u64, u64)>>>,
     /// Total time during which no node could have been leader.
     leaderless_ms: u64,

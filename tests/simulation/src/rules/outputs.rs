@@ -1,5 +1,5 @@
-//! Checks that when a hook requests a save, its output is held until the save is stored. Also checks that stored
-//! changes are never lost.
+//! Checks that the output of a hook that requests a save is held back until the snapshot is stored. Also checks that
+//! stored changes are never lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 

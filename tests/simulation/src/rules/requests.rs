@@ -16,7 +16,7 @@ struct Request {
     handled: Vec<Moment>,
     /// The sender's state version each time it received `NotHandled`.
     declined: Vec<Moment>,
-    /// The last error after which the sender could not know whether the request was handled.
+    /// The most recent error that left the sender unsure whether the request was handled.
     doubt: Option<String>,
 }
 

@@ -1,8 +1,10 @@
-//! Witnesses may end a registration only if the server has fast failover and was killed or blocked by a firewall.
+//! Checks that witnesses declare a server dead only if two conditions hold. The server has fast failover enabled, and
+//! the server was killed or blocked by a firewall.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How long a server may keep running rooms after a firewall makes it look dead: one lease, even between distant nodes.
+/// How long a server may keep running rooms after a firewall has made the server look dead. The limit covers one lease
+/// period, even with the longer leases of distant nodes.
 const OVERLAP_MS: u64 = 5_000;
 
 #[derive(Debug, Default)]

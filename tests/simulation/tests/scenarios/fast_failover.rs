@@ -33,7 +33,7 @@ fn unwitnessed_crashes_fall_back_to_lease_expiry() {
 }
 
 #[test]
-fn connection_resets_do_not_evict_a_live_server() {
+fn live_server_is_not_evicted_when_its_connections_are_reset() {
     play(["--death", "false-alarms"]);
 }
 
