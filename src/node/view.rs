@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_with_a_majority_is_reported() {
+    fn view_shows_a_leader_while_it_has_a_majority() {
         assert_eq!(reported(Role::Leader, true, 1, false), (Role::Leader, true, true), "before the first poll");
         assert_eq!(reported(Role::Follower, true, 3, false), (Role::Follower, true, true));
         assert_eq!(reported(Role::Follower, true, 2, true), (Role::Follower, true, true), "it reaches only the leader");

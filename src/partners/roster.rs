@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn records_when_a_server_on_an_older_version_exits_or_restarts() {
+    fn roster_records_the_exit_or_restart_time_of_an_older_server() {
         let (mut roster, now) = settled(&fleet(3));
         let older = |epoch| vec![ServerEpoch { server_id: "older".parse().unwrap(), epoch: Epoch(epoch) }];
         let left = [(older(1), 1), (older(1), 2), (older(2), 3), (Vec::new(), 4)].map(|(online, minute)| {

@@ -180,7 +180,7 @@ async fn redis_cluster_publishes_join_events_only_if_there_is_a_subscriber() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn room_messages_arrive_once_after_shard_failover() {
+async fn room_messages_are_not_lost_or_duplicated_after_shard_failover() {
     let redis = RedisCluster::start();
     redis.never_fails_over();
     let fleet = fleet(2, &redis.urls(), DEADLINE, &ManagerOptions::default()).await;

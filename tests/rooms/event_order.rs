@@ -119,7 +119,7 @@ async fn event_arrives_after_the_private_view() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn event_is_not_delayed_by_the_views_of_other_players() {
+async fn event_does_not_wait_for_a_private_state_update_to_another_player() {
     let (mut table, mut ben) = (Table::new(RoomConfig::new().tick_rate(20)).await, Guest::new("ben"));
     ben.enter(&table.manager).await;
     ben.next_of("joined").await;

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn client_hash_depends_on_address_and_software() {
+    fn client_hash_depends_on_ip_and_user_agent() {
         let at = |address: &str, is_own| Sender { address: SocketAddr::new(address.parse().unwrap(), 1), is_own };
         let fox = headers(&[("user-agent", "fox"), ("x-other", "1")]);
         let hash = client_hash(at("5.5.5.5", true), &fox);

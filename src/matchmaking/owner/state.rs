@@ -1,7 +1,5 @@
-//! The decisions of a queue's owner. No I/O and no clock.
-//!
-//! A player is in at most one match of the queue: a ticket is not matched while its player has a seat. The old seat is
-//! withdrawn first.
+//! State machine of a queue's owner. No I/O and no clock. A player is in at most one match per queue: if a player with
+//! a seat queues again, the owner withdraws that seat before matching the new ticket.
 
 use std::{collections::HashMap, time::Duration};
 

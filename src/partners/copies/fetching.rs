@@ -24,7 +24,7 @@ const CONNECTIONS_KEPT: Duration = Duration::from_secs(10);
 /// Bytes of copies to deliver before yielding to other tasks. Restoring thousands of rooms at once would keep this
 /// server from answering other servers' fetches for seconds.
 const TURN_BYTES: usize = 256 * 1024;
-/// Minimum size that each room counts towards `TURN_BYTES`.
+/// Each room counts as at least this many bytes towards `TURN_BYTES`.
 const ROOM_BYTES_MIN: usize = 16 * 1024;
 
 /// A room's request for its copy. `reply` is dropped if no copy exists.

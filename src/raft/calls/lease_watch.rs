@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn partitioned_leader_restarts_all_leases() {
+    fn leader_restarts_all_leases_after_a_partition() {
         let mut watch = watch();
         assert!(!check(&mut watch, 10_000, 0));
         // No quorum for two seconds.

@@ -118,8 +118,9 @@ impl Admission {
         self.ask_members(&membership).await
     }
 
-    /// Probes this node's address in the stored membership. Returns the address if another process with the same node
-    /// id responds there. Works with every release, and needs no other members.
+    /// If this node's address has changed, probes the old one from the stored membership. Returns that address if a
+    /// process with the same node id and cluster responds. The probe works with any roomraft version and needs no other
+    /// members.
     async fn original(&self, membership: &StoredMembership) -> Option<String> {
         let Own { node, member, .. } = &self.own;
         let listed = &membership.get_node(node)?.addr;

@@ -80,7 +80,7 @@ pub(super) struct HandledRequests {
     senders: BTreeMap<Sender, History>,
     remote_senders: usize,
     answer_bytes: usize,
-    /// Bytes of request ids that players use beyond their guaranteed [`PLAYER_BYTES_MIN`] each.
+    /// Shared space in use for request ids: each player's bytes above [`PLAYER_BYTES_MIN`], summed.
     shared_bytes: usize,
 }
 

@@ -6,7 +6,8 @@ const TRAILING_COMMENT: &str = "ends with a comment, which counts as part of the
 pub(crate) const ASSIGNMENT: &str = "begins with a variable name, which counts as part of the value";
 pub(crate) const UNEXPANDED: &str = "has shell syntax ($ or ~) that was not expanded";
 
-/// Checks one line of a secret or password file. `is_only_word` is whether the whole file is a single word.
+/// Describes a likely mistake in one line of a secret or password file, if any. Set `is_only_word` if the whole file is
+/// one word; the line is then not treated as a comment.
 pub(crate) fn of_secret_line(line: &str, is_only_word: bool) -> Option<&'static str> {
     let visible = line.trim_start_matches('\u{feff}');
     // Avoid false positives: a generated password may begin with `#`, and base64 may begin with `//`.

@@ -29,7 +29,8 @@ use crate::{
 /// Lower and upper bound on concurrent migrations. Other rooms keep running meanwhile. Lower concurrency shortens each
 /// room's pause.
 const PARALLEL: (usize, usize) = (2, 8);
-/// The room count is divided by this value to get the number of concurrent migrations, so a full server drains in time.
+/// A drain runs one concurrent migration per this many rooms, clamped to `PARALLEL`, so that a full server drains in
+/// time.
 const ROOMS_FOR_ONE_MORE: usize = 64;
 /// How long a room waits for a migration permit before it moves without one. The rooms that hold the permits may be
 /// stuck on background work or on an unresponsive server.
