@@ -117,7 +117,6 @@ async fn orphans_have_priority_over_new_rooms_on_the_in_memory_backend() {
     waiting_rooms_get_the_free_places(|| Arc::new(root.sibling())).await;
 }
 
-#[cfg(feature = "raft")]
 #[tokio::test]
 async fn orphans_have_priority_over_new_rooms_on_raft() {
     let folder = tempfile::tempdir().unwrap();
@@ -127,7 +126,6 @@ async fn orphans_have_priority_over_new_rooms_on_raft() {
     node.disconnect().await.unwrap();
 }
 
-#[cfg(feature = "redis")]
 #[tokio::test]
 #[ignore = "needs redis-server"]
 async fn orphans_have_priority_over_new_rooms_on_redis() {

@@ -6,9 +6,7 @@
 
 mod full_cluster;
 mod memory;
-#[cfg(feature = "raft")]
 mod raft;
-#[cfg(feature = "redis")]
 mod redis;
 mod wrapper;
 mod wrapping;
@@ -16,15 +14,9 @@ mod wrapping;
 use roomraft::contract_tests;
 
 contract_tests!(in_memory, crate::memory::start);
-#[cfg(feature = "raft")]
 contract_tests!(raft_one_node, crate::raft::start_one);
-#[cfg(feature = "raft")]
 contract_tests!(raft_three_nodes, crate::raft::start_three);
-#[cfg(feature = "redis")]
 contract_tests!(redis_alone, crate::redis::start_one, "needs redis-server");
-#[cfg(feature = "redis")]
 contract_tests!(redis_cluster, crate::redis::start_cluster, "needs redis-server");
-#[cfg(feature = "redis")]
 contract_tests!(redis_three_shards, crate::redis::start_three_shards, "needs redis-server");
-#[cfg(feature = "redis")]
 contract_tests!(redis_wrapped, crate::redis::start_wrapped, "needs redis-server");

@@ -121,7 +121,6 @@ async fn events_pass_through_a_wrapper_around_the_in_memory_backend() {
     check_events(|| nested(root.sibling())).await;
 }
 
-#[cfg(feature = "redis")]
 mod on_redis {
     use roomraft::{
         adapter::DeathReport,

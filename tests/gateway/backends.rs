@@ -1,7 +1,6 @@
 //! Helpers for running a test on every backend.
 
 /// Two Raft nodes with leases long enough for an overloaded machine.
-#[cfg(feature = "raft")]
 pub(crate) fn raft_pair(folder: &std::path::Path) -> [std::sync::Arc<dyn roomraft::adapter::DistributedAdapter>; 2] {
     use roomraft::raft::{RaftAdapter, RaftConfig, RaftOptions};
 
@@ -29,14 +28,12 @@ macro_rules! on_every_backend {
                 super::$case([Arc::new(memory.sibling()), Arc::new(memory)]).await;
             }
 
-            #[cfg(feature = "raft")]
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn on_raft() {
                 let folder = tempfile::tempdir().unwrap();
                 super::$case(crate::backends::raft_pair(folder.path())).await;
             }
 
-            #[cfg(feature = "redis")]
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             #[ignore = "needs redis-server"]
             async fn on_redis() {

@@ -178,7 +178,6 @@ async fn standby_copy_preserves_logins_across_a_crash() {
     assert!(login(&until("the takeover", restored).await, &place) == Login::User(profile));
 }
 
-#[cfg(feature = "cli")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the release before the last"]
 async fn login_is_unknown_if_relayed_by_a_redis_node_older_than_last_release() {

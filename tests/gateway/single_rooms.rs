@@ -106,7 +106,6 @@ async fn single_room_survives_being_empty_and_a_hard_stop() {
     assert_eq!(welcome[0], 2);
 }
 
-#[cfg(feature = "redis")]
 #[tokio::test]
 #[ignore = "needs redis-server"]
 async fn single_room_never_expires_on_redis() {

@@ -161,7 +161,6 @@ async fn nothing_is_lost_while_a_room_falls_asleep(adapters: [Arc<dyn Distribute
 }
 on_every_backend!(nothing_is_lost_while_a_room_falls_asleep);
 
-#[cfg(feature = "redis")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
 async fn rooms_sleep_and_wake_on_a_sharded_redis_cluster() {
@@ -351,7 +350,6 @@ async fn sleeping_rooms_fire_timers_once_despite_a_crash_and_later_expire() {
     assert_eq!(adapter.rooms(&RoomQuery::default(), Consistency::Linearizable).await.unwrap(), []);
 }
 
-#[cfg(feature = "cli")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server and the program of the release before the last"]
 async fn new_features_stay_off_on_redis_while_a_node_predates_the_last_release() {

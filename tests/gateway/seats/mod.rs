@@ -56,14 +56,12 @@ cases! {
     Reject: [leaving_frees_the_seat_of_a_broken_connection],
 }
 
-#[cfg(feature = "raft")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_cases_hold_on_raft() {
     let folder = tempfile::tempdir().unwrap();
     all_cases(super::backends::raft_pair(folder.path())).await;
 }
 
-#[cfg(feature = "redis")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
 async fn all_cases_hold_on_redis() {
