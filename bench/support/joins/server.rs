@@ -4,12 +4,13 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use roomraft::{
-    adapter::{DistributedAdapter, MemoryAdapter},
+    adapter::{Consistency, DistributedAdapter, MemoryAdapter, RegistryBackend},
     gateway::GatewayConfig,
     matchmaking::Queue,
     model::RoomType,
     raft::RaftAdapter,
     redis::{RedisAdapter, RedisOptions},
+    registry::Registry,
     relay::RelayOptions,
     room::{ManagerOptions, RoomConfig, RoomHooks},
     server::Server,
@@ -52,8 +53,8 @@ pub fn serve(role: &Value) {
             json!(rooms)
         }
         _ if command == "commands" => {
-            let node = node.as_ref().and_then(|adapter| adapter.node());
-            json!(node.map_or(0, |node| node.registry().view().last_index()))
+            let index = node.as_ref().map(|node| runtime.block_on(node.look(Consistency::Local, Registry::last_index)));
+            json!(index.map_or(0, |index| index.expect("a local read")))
         }
         _ => json!(server.address().to_string()),
     });
