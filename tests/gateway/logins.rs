@@ -5,12 +5,12 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use roomraft::{
-    adapter::{DistributedAdapter, MemoryAdapter},
+    adapter::{Consistency, DistributedAdapter, MemoryAdapter},
     game::{TestRoom, hosted},
     gateway::{AuthError, Authenticator, User},
     model::{Login, NewServer},
     prelude::{self, Deserialize, Room, RoomConfig, RoomContext, RoomError, SaveConfig, Serialize},
-    room::{ManagerOptions, RelayRoom, RoomHandle},
+    room::{Connection, ManagerOptions, RelayRoom, RoomHandle},
     server::Server,
 };
 use serde_json::{Value, json};
@@ -273,4 +273,16 @@ fn restart_keeps_up_to_256_kib_of_logins() {
     room.restart();
     let logins: Vec<Login> = room.context().players().iter().map(prelude::Player::login).collect();
     assert!(logins == [login.clone(), login, Login::Unknown]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn logged_in_player_gets_its_held_seat_by_room_id() {
+    let [owner, other] = in_memory().await;
+    let room = hall(&owner, 0).await;
+    let (connection, _queue) = Connection::new(1);
+    other.manager().join_by_id(room.id(), "ada".parse().expect("an id"), connection).await.expect("a redirect");
+    let mut ada = connect(&owner, Some(&profile("ada"))).await;
+    ada.call("JoinRoom", json!({ "roomId": room.id() })).await.expect("a seat");
+    let record = owner.manager().adapter().room(room.id(), Consistency::Linearizable).await.expect("a read");
+    assert_eq!(record.map(|record| (record.player_count, record.seat_count)), Some((1, 1)));
 }

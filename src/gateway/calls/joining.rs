@@ -238,7 +238,7 @@ impl Caller {
             preferences: input.preferences,
             watches: input.watch,
         })?;
-        join.may_have_held_seat = !is_known && self.user.is_some();
+        join.may_have_held_seat = !keeps_reservations && self.user.is_some();
         join.may_rejoin = self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::AutoLeave;
         (join.budget, join.wanted) = (budget, wanted.map(Public::parse).transpose()?);
         Ok(join)
