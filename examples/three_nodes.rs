@@ -91,7 +91,8 @@ pub(crate) async fn run() -> Outcome<u64> {
     let north = north_runtime.spawn(server(north));
     let (north, south, west) = tokio::try_join!(async { north.await? }, server(south), server(west))?;
 
-    let (ada, mut events) = Client::connect([north.address().to_string()], ClientConfig::default()).await?;
+    let addresses = [&north, &south, &west].map(|server| server.address().to_string());
+    let (ada, mut events) = Client::connect(addresses, ClientConfig::default()).await?;
     let joined = ada.join(JoinOptions::room_type(RoomType::new("counter")?)).await?;
     println!("Ada plays in {} on north", joined.room_id);
     while next_count(&mut events).await? < 20 {

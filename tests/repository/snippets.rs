@@ -5,8 +5,10 @@ use std::{
     os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::{Child, Command},
+    time::Duration,
 };
 
+use futures_util::FutureExt;
 use nix::{
     sys::signal::{Signal, kill, killpg},
     unistd::Pid,
@@ -16,12 +18,14 @@ use serde_json::json;
 use test_support::{
     command::binary,
     manual::snippet,
+    player::Player,
     ports::free_port,
     process::Node,
     redis::RedisServer,
     standby::standby_bytes,
     wait::{DEADLINE, until},
 };
+use tokio::time::interval;
 
 #[tokio::test]
 async fn cluster_started_as_in_the_readme_survives_a_killed_node() {
@@ -65,13 +69,18 @@ async fn survives_a_kill(script: &str, first: usize) {
     for node in nodes {
         node.ready().await;
     }
+    until_addresses_are_announced(&nodes[0]).await;
     let (client, mut events) =
         Client::connect([nodes[0].gateway.clone()], ClientConfig::default()).await.expect("a node");
     let joined = client.join(JoinOptions::room_type("relay".parse().expect("a type"))).await.expect("a seat");
     assert_eq!(nodes[0].runs(&joined.room_id.as_str().replace('#', "%23")).await, Ok(true));
     let drawing = "x".repeat(10_000);
-    client.send("$set", json!({ "key": "drawing", "value": drawing })).await.expect("a connection");
+    let has_drawing = |event: &Event| matches!(event, Event::Message { data, .. } if data["drawing"] == drawing);
+    let mut moves = interval(Duration::from_millis(200));
     until("the drawing on a standby", async || {
+        // The player keeps playing: a server copies only changes made after it has chosen its standby.
+        client.send("$set", json!({ "key": "drawing", "value": drawing })).await.expect("a connection");
+        moves.tick().await;
         let bytes = standby_bytes(&nodes[1]).await?.max(standby_bytes(&nodes[2]).await?);
         if bytes > drawing.len() { Ok(()) } else { Err(format!("{bytes} bytes")) }
     })
@@ -81,7 +90,18 @@ async fn survives_a_kill(script: &str, first: usize) {
     let victim = jobs.lines().nth_back(2).and_then(|id| id.parse().ok()).expect("three nodes");
     kill(Pid::from_raw(victim), Signal::SIGKILL).expect("the node runs");
     receive(&mut events, |event| matches!(event, Event::Reconnected)).await;
-    receive(&mut events, |event| matches!(event, Event::Message { data, .. } if data["drawing"] == drawing)).await;
+    receive(&mut events, has_drawing).await;
+}
+
+/// A node reports that it is ready a moment before it has read the list of the other servers.
+async fn until_addresses_are_announced(node: &Node) {
+    until("the addresses of other servers", async || {
+        let mut player = Player::connect(&node.gateway).await.expect("a connection");
+        player.call("WatchRooms", json!({ "addresses": true })).await.expect("a list");
+        // The addresses come before the response.
+        player.message("$addresses").now_or_never().and_then(Result::ok).ok_or("none")
+    })
+    .await;
 }
 
 async fn receive(events: &mut Events, is_wanted: impl Fn(&Event) -> bool) {
