@@ -22,6 +22,7 @@ use crate::{
         Revision, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomState,
         RoomType, RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, SeatState,
         ServerEpoch, ServerId, ServerRegistration, ServerStatus, ServerUpdate, Sleep,
+        encoding::address_hash::presents_reservation,
     },
     protocol::check_readable,
     registry::{Format, Operation, Registry, Rejection, Reply, SNAPSHOT_BYTES_MAX},
@@ -355,7 +356,7 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     async fn reserve_seat(&self, mut request: SeatRequest) -> AdapterResult<SeatGrant> {
         // An odd address hash means that no other join may take over the held seat. Data format 1 does not have this
         // rule, so clear an odd hash while the cluster uses that format.
-        if !request.address_hash.is_multiple_of(2) && !self.reads_second_format().await? {
+        if presents_reservation(request.address_hash) && !self.reads_second_format().await? {
             request.address_hash = 0;
         }
         outcome::seat(self.propose(Operation::ReserveSeat(request)).await?)

@@ -10,8 +10,8 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::{AdapterError, AdapterResult, Consistency, DistributedAdapter};
 use crate::{
     model::{
-        NewRoom, NewServer, RoomClaim, RoomId, RoomQuery, RoomRegistration, RoomSnapshot, RoomState, RoomType,
-        RoomTypeSpec, RoomUpdate, ServerEpoch, ServerId, ServerRegistration,
+        NewRoom, NewServer, RoomClaim, RoomId, RoomPhase, RoomQuery, RoomRegistration, RoomSnapshot, RoomState,
+        RoomType, RoomTypeSpec, RoomUpdate, ServerEpoch, ServerId, ServerRegistration,
     },
     registry::Rejection,
     util::{crash_point::crash_point, gather::Gather},
@@ -116,7 +116,7 @@ impl<'a> Carrier<'a> {
         }
         self.to.save_snapshot(copy.epoch, snapshot).await?;
         crash_point("carry_over::saved").await;
-        if let Some(sleep) = room.sleep() {
+        if let RoomPhase::Asleep(sleep) = room.phase() {
             match self.to.put_to_sleep(&copy, snapshot.version, sleep).await {
                 // The new backend does not support sleep, so park the room instead.
                 Err(AdapterError::Rejected(_)) => {}

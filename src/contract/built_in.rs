@@ -9,7 +9,7 @@ use super::{
 use crate::{
     adapter::{Consistency, EventFilter, own_events},
     model::{
-        DistributedEvent, EventKind, EventPayload, KeptLogin, OrphanClaim, PlayerSnapshot, RoomRegistration,
+        DistributedEvent, EventKind, EventPayload, KeptLogin, OrphanClaim, PlayerSnapshot, RoomPhase, RoomRegistration,
         RoomSnapshot, RoomState, RoomUpdate, SavedLogins, SeatState, Sleep,
     },
     registry::Rejection,
@@ -27,7 +27,7 @@ pub(super) async fn a_room_sleeps_until_a_join_wakes_it(cluster: &Cluster) {
     assert_eq!(other.handle.claim_orphans(claim_of(&other)).await.unwrap(), []);
     let grant = other.join(by_id(&room)).await.unwrap();
     assert_eq!((grant.room.server_id.as_ref(), grant.seat.state), (Some(other.id()), SeatState::Joined));
-    assert!(cluster.present(&room).await.is_waking() && grant.room.epoch > room.epoch);
+    assert!(cluster.present(&room).await.phase() == RoomPhase::Waking && grant.room.epoch > room.epoch);
     assert_eq!(other.handle.load_snapshot(&room.room_id).await.unwrap(), Some(snapshot(&room, 1)));
 }
 

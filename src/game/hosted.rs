@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{Room, feed::Feed, input, saved, stepping};
 use crate::{
-    model::{Login, PlayerId, RoomType},
+    model::{Login, PlayerId, RoomKind, RoomType},
     protocol::message::{ERROR, REQUEST, STEP},
     room::{
         DistributedRoomManager, InvalidRoomType, Player, Problem, RoomContext, RoomError, RoomHooks, SaveConfig,
@@ -24,14 +24,6 @@ pub fn hosted<R: Room>() -> impl RoomHooks {
     Hosted::<R>::default()
 }
 
-/// How players find the rooms of a type.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum RoomKind {
-    Ordinary,
-    Single,
-    Named,
-}
-
 /// Registers `R` with the manager as an ordinary, single or named room type, according to `kind`.
 pub(crate) fn define<R: Room>(
     manager: &DistributedRoomManager,
@@ -39,8 +31,8 @@ pub(crate) fn define<R: Room>(
     kind: RoomKind,
 ) -> Result<(), InvalidRoomType> {
     match kind {
-        RoomKind::Ordinary => manager.define(name, R::CONFIG, hosted::<R>),
-        RoomKind::Single => manager.define_single(name, R::CONFIG, hosted::<R>),
+        RoomKind::Ordinary | RoomKind::Private | RoomKind::Match => manager.define(name, R::CONFIG, hosted::<R>),
+        RoomKind::Single | RoomKind::Queue => manager.define_single(name, R::CONFIG, hosted::<R>),
         RoomKind::Named => manager.define_named(name, R::CONFIG, hosted::<R>),
     }?;
     if let Ok(room_type) = RoomType::new(name) {

@@ -60,8 +60,8 @@ mod testing;
 
 pub use exact::Exact;
 pub use history::History;
+pub(crate) use hosted::define;
 pub use hosted::hosted;
-pub(crate) use hosted::{RoomKind, define};
 pub use room::Room;
 #[cfg(feature = "gateway")]
 pub(crate) use saved_check::SavedCheck;

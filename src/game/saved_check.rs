@@ -49,13 +49,7 @@ impl SavedCheck {
 
     async fn oldest_snapshot(&self, adapter: &dyn DistributedAdapter) -> AdapterResult<Option<RoomSnapshot>> {
         let name = RoomType::new(&self.name)?;
-        let registered = [
-            Some(name.clone()),
-            name.private(),
-            RoomType::of_single(&name.as_room_id()),
-            RoomType::of_named(&self.name).ok(),
-        ];
-        for room_type in registered.into_iter().flatten() {
+        for room_type in name.registered_forms() {
             let query = RoomQuery { room_type: Some(room_type), limit: Some(ROOMS_MAX), ..RoomQuery::default() };
             let rooms = adapter.rooms(&query, Consistency::Local).await?;
             for room in rooms.iter().filter(|room| room.snapshot_version.is_some()) {

@@ -9,20 +9,20 @@ use rand::seq::IndexedRandom;
 
 use crate::{
     adapter::{AdapterResult, Freshness, server_list},
-    model::{EventKind, Metadata, Place, ServerId, ServerRegistration, ServerStatus},
+    model::{
+        EventKind, Metadata, Place, ServerId, ServerRegistration, ServerStatus, encoding::server_keys::PUBLIC_ADDRESS,
+    },
     relay::RelayHost,
     room::{DistributedRoomManager, ServerChange},
     util::gather::Gather,
 };
 
-/// Server attribute that marks the address as public. Servers with a relay use the relay's attribute instead.
-const PUBLIC: &str = "publicAddress";
 /// Maximum number of addresses sent to a client.
 const ANNOUNCED_MAX: usize = 3;
 
 /// Returns `metadata` with the attribute that marks the server's address as public. For servers without a relay.
 pub(crate) fn publish_as_public(metadata: &Metadata) -> Metadata {
-    metadata.with(PUBLIC, Some(true.into()))
+    metadata.with(PUBLIC_ADDRESS, Some(true.into()))
 }
 
 /// The other servers that are online and have a public address. Cheap to clone.
@@ -94,7 +94,8 @@ impl Addresses {
 }
 
 fn is_public(server: &ServerRegistration) -> bool {
-    RelayHost::of(server).map_or_else(|| server.metadata.value(PUBLIC) == Some(&true.into()), |host| host.is_public())
+    RelayHost::of(server)
+        .map_or_else(|| server.metadata.value(PUBLIC_ADDRESS) == Some(&true.into()), |host| host.is_public())
 }
 
 #[cfg(test)]

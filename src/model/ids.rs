@@ -123,27 +123,7 @@ text_id!(
     PlayerId, "player id"
 );
 
-/// Type suffix of private rooms. Players cannot request such a type, so they can join these rooms only by id.
-const PRIVATE: &str = "$private";
-/// Suffix of the room type of a single room. The suffix ends in `$private`, so older roomraft versions treat the room
-/// as private. They do not list the room, and do not let players join it by type.
-const SINGLE: &str = "$single$private";
-/// Type suffix of named rooms, which are also single rooms.
-pub(super) const NAMED: &str = "$named$single$private";
-/// Id prefix of the single room that runs a queue.
-const QUEUE: &str = "$queue:";
-
 impl RoomId {
-    /// Returns the id of the single room that runs the queue `name`.
-    #[cfg(feature = "gateway")]
-    pub(crate) fn of_queue(name: &str) -> Result<Self, InvalidId> {
-        Self::new(format!("{QUEUE}{name}"))
-    }
-
-    pub(crate) fn is_queue(&self) -> bool {
-        self.0.starts_with(QUEUE)
-    }
-
     /// Returns the room types from which a registry could have generated this id. Generated ids look like `arena-17`.
     /// On Redis they include a shard number: `arena__0-hk3j` or `arena#0-hk3j`. An id with a capital letter after the
     /// last dash is treated as a private room's id, and yields no types.
@@ -159,40 +139,13 @@ impl RoomId {
 }
 
 impl RoomType {
-    /// The type under which private rooms of this type are registered; `None` if the name would be too long.
-    pub(crate) fn private(&self) -> Option<Self> {
-        Self::new(format!("{self}{PRIVATE}")).ok()
-    }
-
-    /// Whether this is the type of a private room.
-    pub(crate) fn is_private(&self) -> bool {
-        self.0.ends_with(PRIVATE)
-    }
-
-    /// The type under which the single room of this name is registered; `None` if the name would be too long.
-    pub(crate) fn of_single(name: &RoomId) -> Option<Self> {
-        Self::new(format!("{name}{SINGLE}")).ok()
-    }
-
-    /// Whether this is the type of a single room.
-    pub(crate) fn is_single(&self) -> bool {
-        self.0.ends_with(SINGLE)
-    }
-
-    /// Whether this is the type of a named room.
-    pub(crate) fn is_named(&self) -> bool {
-        self.0.ends_with(NAMED)
-    }
-
     /// The id of the single room that has this name.
     pub(crate) fn as_room_id(&self) -> RoomId {
         RoomId(Arc::clone(&self.0))
     }
 
-    /// The type as the game defined it, without internal suffixes.
-    pub(crate) fn defined(&self) -> Self {
-        let name = [NAMED, SINGLE, PRIVATE].into_iter().find_map(|suffix| self.0.strip_suffix(suffix));
-        name.map_or_else(|| self.clone(), |name| Self(Arc::from(name)))
+    pub(super) fn without_suffix(&self, suffix: &str) -> Option<Self> {
+        self.0.strip_suffix(suffix).map(|name| Self(Arc::from(name)))
     }
 }
 

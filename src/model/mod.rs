@@ -4,11 +4,11 @@
 //! This module has only plain data, parsing and serialization. JSON field names are camelCase. The logic is in
 //! [`registry`](crate::registry) and [`routing`](crate::routing).
 
+pub(crate) mod encoding;
 mod event;
 mod ids;
 mod json_only;
 mod login;
-mod match_seat;
 mod metadata;
 mod migration;
 mod numbers;
@@ -21,14 +21,13 @@ mod round_trips;
 mod route;
 mod seat;
 mod server;
-mod sleep;
 mod snapshot;
 
+pub(crate) use encoding::{kind::RoomKind, match_seat::MATCH_LABEL, sleep::RoomPhase};
 pub use event::{DistributedEvent, EventKind, EventPayload, InvalidEvent, Revision};
 pub use ids::{Epoch, InvalidId, LockToken, NodeId, PlayerId, RoomId, RoomType, SeatId, ServerId};
 pub use login::Login;
 pub(crate) use login::{KeptLogin, SavedLogins};
-pub(crate) use match_seat::MATCH_LABEL;
 pub use metadata::Metadata;
 pub use migration::{MigrationStage, RoomMigration, RoomOffer};
 pub(crate) use numbers::{SAFE_INTEGER_MAX, safe_integer};
@@ -48,7 +47,7 @@ pub use server::{NewServer, RoomTypeSpec, ServerEpoch, ServerRegistration, Serve
 // Public only for tests. This type may change with any release.
 #[cfg(feature = "internals")]
 #[doc(hidden)]
-pub use sleep::Sleep;
+pub use encoding::sleep::Sleep;
 #[cfg(not(feature = "internals"))]
-pub(crate) use sleep::Sleep;
+pub(crate) use encoding::sleep::Sleep;
 pub use snapshot::{PlayerSnapshot, RoomSnapshot};

@@ -48,7 +48,11 @@ impl<T> Deref for Public<T> {
 impl Names for RoomType {
     fn check_names(&self) -> Result<(), InternalName> {
         // Also reject the id of a queue's room, because clients can pass a single room's id as a room type.
-        if self.is_private() || self.as_room_id().is_queue() { Err(InternalName::Type(self.clone())) } else { Ok(()) }
+        if self.kind().is_unlisted() || self.as_room_id().is_queue() {
+            Err(InternalName::Type(self.clone()))
+        } else {
+            Ok(())
+        }
     }
 }
 

@@ -39,7 +39,7 @@ impl RoomQuery {
             && self.server_id.as_ref().is_none_or(|wanted| room.server_id.as_ref() == Some(wanted))
             && self.has_space.is_none_or(|wanted| wanted == room.has_space())
             && self.not_locked.is_none_or(|wanted| wanted != room.is_locked)
-            && self.is_private.is_none_or(|wanted| wanted == (room.room_type.is_private() || room.is_asleep()))
+            && self.is_private.is_none_or(|wanted| wanted == (room.room_type.kind().is_unlisted() || room.is_asleep()))
             && room.metadata.contains_all(&self.metadata)
     }
 }

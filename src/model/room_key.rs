@@ -3,7 +3,7 @@
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use icu_normalizer::ComposingNormalizerBorrowed;
 
-use super::{InvalidId, RoomId, RoomType, ids::NAMED};
+use super::{InvalidId, RoomId, RoomType, encoding::kind::NAMED};
 
 /// Maximum lengths of the type and the key, chosen so that the longest encoding just fits in an id.
 const TYPE_BYTES_MAX: usize = 30;

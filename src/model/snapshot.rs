@@ -46,6 +46,6 @@ pub struct RoomSnapshot {
 impl RoomSnapshot {
     /// How long the snapshot of a parked room is kept, given the backend's setting. Zero means forever.
     pub(crate) fn ttl(&self, configured: Duration) -> Duration {
-        if self.room_type.is_single() { Duration::ZERO } else { configured }
+        if self.room_type.kind().has_fixed_id() { Duration::ZERO } else { configured }
     }
 }

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::{OpsState, failure};
 use crate::{
     adapter::{Consistency, Freshness, is_served},
-    model::{RoomId, RoomQuery, RoomRegistration, RoomType, ServerId},
+    model::{RoomId, RoomKind, RoomQuery, RoomRegistration, RoomType, ServerId},
     util::gather::Gather,
 };
 
@@ -127,13 +127,15 @@ fn stats_of(state: &OpsState, room_id: &RoomId) -> Option<Value> {
     state.manager.room(room_id).map(|room| json!(*room.core().stats.lock()))
 }
 
-/// A room as the ops listener reports it: the registry record with wall-clock times, plus `is_asleep` and `key`.
+/// A room as the ops listener reports it: the registry record with wall-clock times, and the facts encoded in it.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ShownRoom {
     #[serde(flatten)]
     record: RoomRegistration,
     is_asleep: bool,
+    kind: RoomKind,
+    defined_type: RoomType,
     key: Option<String>,
 }
 
@@ -142,11 +144,17 @@ fn shown(state: &OpsState, mut room: RoomRegistration) -> ShownRoom {
     for time in [&mut room.created_at, &mut room.updated_at].into_iter().chain(deadline) {
         *time = state.manager.adapter().display_time_ms(*time);
     }
-    ShownRoom { is_asleep: room.is_asleep(), key: key_of(&room), record: room }
+    ShownRoom {
+        is_asleep: room.is_asleep(),
+        kind: room.kind(),
+        defined_type: room.room_type.defined(),
+        key: key_of(&room),
+        record: room,
+    }
 }
 
 fn key_of(room: &RoomRegistration) -> Option<String> {
-    room.room_type.is_named().then(|| room.room_id.type_and_key())?.map(|(_, key)| key)
+    (room.room_type.kind() == RoomKind::Named).then(|| room.room_id.type_and_key())?.map(|(_, key)| key)
 }
 
 fn mentions(room: &RoomRegistration, text: &str) -> bool {

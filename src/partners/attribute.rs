@@ -2,10 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{model::Metadata, platform::segments};
+use crate::{
+    model::{Metadata, encoding::server_keys::PARTNER},
+    platform::segments,
+};
 
-/// The attribute's key in a server's metadata. Older releases do not publish it, so they never receive partner streams.
-const NAME: &str = "partner";
 /// The version of the streams between partners.
 const VERSION: u32 = 1;
 
@@ -31,11 +32,11 @@ impl Attribute {
         let host = || address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
         let machine = machine.unwrap_or_else(host);
         let own = Self { address: address.to_owned(), version: VERSION, machine, marks_tcp: segments::CAN_LIMIT };
-        metadata.with(NAME, Some(serde_json::json!(own)))
+        metadata.with(PARTNER, Some(serde_json::json!(own)))
     }
 
     /// Reads the attribute from a server's metadata. Returns `None` if the server cannot be a partner.
     pub(crate) fn of(metadata: &Metadata) -> Option<Self> {
-        Self::deserialize(metadata.value(NAME)?).ok()
+        Self::deserialize(metadata.value(PARTNER)?).ok()
     }
 }

@@ -9,7 +9,7 @@
 
 use std::{fmt, ops::RangeInclusive};
 
-use crate::model::{RoomId, RoomType, ServerId};
+use crate::model::{RoomId, RoomKind, RoomType, ServerId};
 
 /// Maximum bytes of the room type in a shard name. Leaves space in a room id for the shard number and 11 digits.
 const TYPE_BYTES_MAX: usize = 100;
@@ -42,7 +42,11 @@ impl ShardName {
 
     /// Returns the shard for a single room: chosen by a hash of the id for a named room, and shard 0 otherwise.
     pub(super) fn of_single(room_type: &RoomType, room_id: &RoomId, per_type: u32) -> Self {
-        let number = if room_type.is_named() { crc32fast::hash(room_id.as_str().as_bytes()) % per_type } else { 0 };
+        let number = if room_type.kind() == RoomKind::Named {
+            crc32fast::hash(room_id.as_str().as_bytes()) % per_type
+        } else {
+            0
+        };
         Self::new(room_type, number)
     }
 

@@ -67,8 +67,8 @@ use crate::{
     },
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
-        Revision, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomType,
-        RoomTypeSpec, RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest,
+        Revision, RoomClaim, RoomEpoch, RoomId, RoomKind, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot,
+        RoomType, RoomTypeSpec, RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest,
         ServerEpoch, ServerId, ServerRegistration, ServerUpdate, Sleep,
     },
     util::task::spawn,
@@ -121,7 +121,10 @@ impl RedisAdapter {
 
     /// Records a local server's room types, and subscribes to this node's sharded channels for those types.
     async fn listen_to(&self, room_types: &BTreeMap<RoomType, RoomTypeSpec>) -> AdapterResult<()> {
-        self.core.named_types.lock().extend(room_types.keys().filter(|room_type| room_type.is_named()).cloned());
+        self.core
+            .named_types
+            .lock()
+            .extend(room_types.keys().filter(|room_type| room_type.kind() == RoomKind::Named).cloned());
         if let Some(shard_bus) = &self.session().await?.shard_bus {
             let shards = room_types.keys().flat_map(|name| ShardName::of_type(name, self.core.options.shards));
             shard_bus.add(shards.collect()).await;

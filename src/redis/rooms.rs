@@ -41,13 +41,13 @@ impl Core {
             "type": room.room_type,
             "options": room.options,
             "state": state,
-            "single": room.room_type.is_single(),
+            "single": room.room_type.kind().has_fixed_id(),
         });
         call.extend(records::spec(&room.spec)?);
         // Choose a single room's shard independently of the server. A room id stays reserved for its shard for a while.
         // If another server recreated the room in a different shard, that server would have to wait for the reservation
         // to expire.
-        let mut shard = match room.room_id.as_ref().filter(|_| room.room_type.is_single()) {
+        let mut shard = match room.room_id.as_ref().filter(|_| room.room_type.kind().has_fixed_id()) {
             Some(name) => ShardName::of_single(&room.room_type, name, self.options.shards),
             None => ShardName::of_server(&room.room_type, &server.server_id, self.options.shards),
         };

@@ -21,6 +21,7 @@ use crate::{
     model::{
         Metadata, RoomId, RoomType, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest, SeatTarget,
         ServerEpoch, ServerId,
+        encoding::address_hash::{both_forms, presents_reservation},
     },
     registry::{HELD_BY_ADDRESS_MAX, Rejection, limits},
     util::task::{join_all, try_join_all},
@@ -45,7 +46,7 @@ impl Core {
             "hold_ms": request.hold_ms,
             "origin": number(request.address_hash),
             "address": held_by(request.address_hash),
-            "adopts": request.address_hash != 0 && request.address_hash.is_multiple_of(2),
+            "adopts": request.address_hash != 0 && !presents_reservation(request.address_hash),
             "caller": request.caller.server_id,
             "epoch": number(request.caller.epoch.0),
         });
@@ -266,5 +267,5 @@ fn describe(
 /// Returns the two hashes under which an IP address's reservations are counted, or none if the address is unknown. The
 /// odd hash is for clients that present reservation ids, and the even hash for all others.
 fn held_by(address_hash: u64) -> Vec<String> {
-    if address_hash == 0 { Vec::new() } else { vec![number(address_hash & !1), number(address_hash | 1)] }
+    if address_hash == 0 { Vec::new() } else { both_forms(address_hash).map(number).into() }
 }

@@ -59,7 +59,7 @@ impl Registry {
         self.change_room(effects, number, |room| {
             if let Some((failure, owner)) = room.registration.failure.as_mut().zip(owner) {
                 failure.attempts = ATTEMPTS_MAX;
-                failure.release = release_of(&owner.registration);
+                failure.release = owner.registration.metadata.release();
                 failure.tried = vec![owner.registration.epoch];
             }
         });
@@ -108,7 +108,7 @@ impl Registry {
 
 /// Whether a server may try to restore a room.
 pub(crate) fn may_restore(server: &ServerRegistration, room: &RoomRegistration) -> bool {
-    room.failure.as_ref().is_none_or(|failure| may_try(failure, release_of(server), server.epoch))
+    room.failure.as_ref().is_none_or(|failure| may_try(failure, server.metadata.release(), server.epoch))
 }
 
 /// Whether a server with the given game release and registration epoch may try to restore a failed room.
@@ -119,7 +119,7 @@ pub(crate) fn may_try(failure: &RoomFailure, release: u64, registration: Epoch) 
 impl Room {
     /// Records a restore attempt by `server`. The record is cleared when the room runs.
     pub(super) fn begin_attempt(&mut self, server: &Server) {
-        let release = release_of(&server.registration);
+        let release = server.registration.metadata.release();
         let failure = self.registration.failure.get_or_insert_default();
         if release > failure.release && failure.attempts >= ATTEMPTS_MAX {
             *failure = RoomFailure { reason: std::mem::take(&mut failure.reason), ..RoomFailure::default() };
@@ -134,9 +134,4 @@ impl Room {
         let failure = self.registration.failure.as_ref()?;
         (failure.attempts >= ATTEMPTS_MAX).then_some(failure.release)
     }
-}
-
-/// Returns the game release from a server's metadata; 0 if it is not set.
-fn release_of(server: &ServerRegistration) -> u64 {
-    server.metadata.entries().get("release").and_then(serde_json::Value::as_u64).unwrap_or(0)
 }

@@ -10,7 +10,7 @@ use super::{
     effects::Effects,
     records::{Due, LockRecord, Room, RoomNumber, Server, Standing},
 };
-use crate::model::{RoomId, RoomRegistration, RoomState, RoomType, ServerId};
+use crate::model::{RoomId, RoomPhase, RoomRegistration, RoomType, ServerId};
 
 /// Time in milliseconds after which an unclaimed orphaned room is parked. A room without a snapshot is disposed of.
 pub(crate) const ORPHAN_MS: u64 = 30_000;
@@ -297,17 +297,15 @@ fn server_deadline(server: &Server) -> Option<u64> {
 }
 
 fn room_deadline(room: &Room) -> Option<u64> {
-    match room.registration.state {
-        RoomState::Creating | RoomState::Live => room.offer().map(|offer| offer.deadline_ms),
-        RoomState::Orphaned => Some(room.ownerless_since.saturating_add(ORPHAN_MS)),
-        // A room that could not be restored never expires.
-        RoomState::Parked if room.registration.failure.is_some() => None,
-        RoomState::Parked => {
-            let ttl_ms = match room.registration.sleep() {
-                Some(sleep) => sleep.ttl_ms.unwrap_or(0),
-                None => room.snapshot.as_ref().map_or(0, |snapshot| snapshot.ttl_ms),
-            };
-            (ttl_ms > 0).then(|| room.ownerless_since.saturating_add(ttl_ms))
+    let ttl_ms = match room.registration.phase() {
+        RoomPhase::Creating | RoomPhase::Live | RoomPhase::Waking => {
+            return room.offer().map(|offer| offer.deadline_ms);
         }
-    }
+        RoomPhase::Orphaned => ORPHAN_MS,
+        // A room that could not be restored never expires.
+        RoomPhase::Parked if room.registration.failure.is_some() => return None,
+        RoomPhase::Parked => room.snapshot.as_ref()?.ttl_ms,
+        RoomPhase::Asleep(sleep) => sleep.ttl_ms?,
+    };
+    (ttl_ms > 0).then(|| room.ownerless_since.saturating_add(ttl_ms))
 }

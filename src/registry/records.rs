@@ -6,7 +6,7 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use crate::model::{
-    LockToken, RoomMigration, RoomRegistration, RoomState, RoomType, Seat, SeatId, ServerId, ServerRegistration,
+    LockToken, RoomMigration, RoomPhase, RoomRegistration, RoomType, Seat, SeatId, ServerId, ServerRegistration,
     ServerStatus,
 };
 
@@ -134,14 +134,12 @@ impl Room {
         if let (None, Some(release)) = (&self.registration.server_id, self.needs_newer_than()) {
             return Standing::Failed(release);
         }
-        match self.registration.state {
-            RoomState::Orphaned if self.lived && self.snapshot.is_none() => Standing::Lost(self.ownerless_since),
-            RoomState::Orphaned => Standing::Orphaned(self.ownerless_since),
-            RoomState::Parked => match self.registration.sleep() {
-                Some(sleep) => Standing::Asleep(sleep.wakes_at.unwrap_or(u64::MAX)),
-                None => Standing::Parked(self.ownerless_since),
-            },
-            RoomState::Creating | RoomState::Live => {
+        match self.registration.phase() {
+            RoomPhase::Orphaned if self.lived && self.snapshot.is_none() => Standing::Lost(self.ownerless_since),
+            RoomPhase::Orphaned => Standing::Orphaned(self.ownerless_since),
+            RoomPhase::Asleep(sleep) => Standing::Asleep(sleep.wakes_at.unwrap_or(u64::MAX)),
+            RoomPhase::Parked => Standing::Parked(self.ownerless_since),
+            RoomPhase::Creating | RoomPhase::Live | RoomPhase::Waking => {
                 let open = owner_online && !self.registration.is_locked && self.registration.has_space();
                 if open { Standing::Open } else { Standing::Closed }
             }

@@ -10,6 +10,7 @@ use super::{
 use crate::model::{
     Epoch, EventKind, EventPayload, RoomId, Seat, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest,
     SeatState, SeatTarget, ServerEpoch,
+    encoding::address_hash::{both_forms, presents_reservation},
 };
 
 /// Maximum unused reservations per IP address.
@@ -121,7 +122,7 @@ impl Registry {
     /// its seat by reservation id, so the address is not matched. An odd hash is used only to enforce
     /// [`HELD_BY_ADDRESS_MAX`].
     pub(super) fn is_known_by_address(&self, address_hash: u64) -> bool {
-        address_hash != 0 && (self.format < Format::Second || address_hash.is_multiple_of(2))
+        address_hash != 0 && (self.format < Format::Second || !presents_reservation(address_hash))
     }
 
     /// Whether an IP address has reached its limit of unused reservations.
@@ -129,8 +130,9 @@ impl Registry {
         if self.format < Format::Second || address_hash == 0 {
             return false;
         }
-        let first = (address_hash & !1, 0, SeatId(0));
-        let last = (address_hash | 1, u64::MAX, SeatId(u128::MAX));
+        let [even, odd] = both_forms(address_hash);
+        let first = (even, 0, SeatId(0));
+        let last = (odd, u64::MAX, SeatId(u128::MAX));
         self.held_by_address.range(first..=last).take(HELD_BY_ADDRESS_MAX).count() == HELD_BY_ADDRESS_MAX
     }
 

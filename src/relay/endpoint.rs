@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     adapter::{EventItem, witnessed_end},
-    model::{Metadata, NodeId, RoomId, ServerId, ServerRegistration},
+    model::{Metadata, NodeId, RoomId, ServerId, ServerRegistration, encoding::server_keys::RELAY},
     partners::{self, Partners},
     platform::machine_name,
     quic::{ClusterSecurity, Endpoint, EndpointError, Identity, LinkLimits, Peer},
@@ -31,8 +31,6 @@ use crate::{
     util::task::{boxed, spawn},
 };
 
-/// Name of the server attribute that holds the relay address. Older releases do not set it.
-const ATTRIBUTE: &str = "relay";
 /// Limits of relay connections. The idle timeout is about as long as a server lease, so that relayed players fail over
 /// as fast as directly connected ones. If the server was only slow, its players reconnect to it.
 const LIMITS: LinkLimits = LinkLimits { silence_max: Duration::from_secs(1), streams_max: 16_384 };
@@ -99,7 +97,7 @@ pub(crate) struct RelayHost {
 impl RelayHost {
     /// Reads the relay endpoint from a server's record. Returns `None` if the server accepts no relayed players.
     pub(crate) fn of(server: &ServerRegistration) -> Option<Self> {
-        let attribute: Attribute = serde_json::from_value(server.metadata.value(ATTRIBUTE)?.clone()).ok()?;
+        let attribute: Attribute = serde_json::from_value(server.metadata.value(RELAY)?.clone()).ok()?;
         Some(Self { server_id: server.server_id.clone(), attribute })
     }
 
@@ -180,7 +178,7 @@ impl Relay {
         let Inner { address, public, .. } = &*self.inner;
         let own =
             serde_json::json!(Attribute { address: address.clone(), version: VERSION, public: *public, rejoins: true });
-        partners::Attribute::publish(address, machine_name(), metadata).with(ATTRIBUTE, Some(own))
+        partners::Attribute::publish(address, machine_name(), metadata).with(RELAY, Some(own))
     }
 
     /// Whether this server has a public address configured for redirects.

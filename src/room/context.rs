@@ -27,7 +27,7 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter},
     clock::{Clock, millis},
-    model::{MATCH_LABEL, Metadata, PlayerId, RoomId, RoomType, RoomUpdate},
+    model::{MATCH_LABEL, Metadata, PlayerId, RoomId, RoomKind, RoomType, RoomUpdate},
     protocol::check_readable,
     registry::Rejection,
     util::log_limit::log_limited,
@@ -86,7 +86,7 @@ impl RoomContext {
 
     /// The key of a [named room](crate::guide::named_rooms), in Unicode's normal form C; `None` for any other room.
     pub fn key(&self) -> Option<String> {
-        self.id().type_and_key().filter(|_| self.core.saved_type.is_named()).map(|(_, key)| key)
+        self.id().type_and_key().filter(|_| self.core.saved_type.kind() == RoomKind::Named).map(|(_, key)| key)
     }
 
     /// The room's players in order of their ids, including those that are disconnected and may still reconnect.

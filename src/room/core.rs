@@ -151,8 +151,8 @@ impl RoomCore {
         Self {
             room_id: record.room_id.clone(),
             room_type: record.room_type.defined(),
-            is_private: record.room_type.is_private(),
-            saved_type: if record.room_type.is_single() {
+            is_private: record.room_type.kind().is_unlisted(),
+            saved_type: if record.room_type.kind().has_fixed_id() {
                 record.room_type.clone()
             } else {
                 record.room_type.defined()

@@ -14,7 +14,8 @@ use super::services::rollout;
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness, is_served, server_list},
     model::{
-        Names, NewRoom, PlayerId, RoomClaim, RoomId, RoomRegistration, RoomType, ServerRegistration, ServerStatus,
+        Names, NewRoom, PlayerId, RoomClaim, RoomId, RoomKind, RoomRegistration, RoomType, ServerRegistration,
+        ServerStatus,
     },
     registry::{Rejection, may_restore},
     util::{log_limit::log_limited, task::spawn},
@@ -159,7 +160,7 @@ pub(super) async fn register(
     room_type: &RoomType,
 ) -> AdapterResult<RoomRegistration> {
     let servers = server_list(adapter, Freshness::Current).await?;
-    if room_type.is_named() && !rollout::is_complete(&servers) {
+    if room_type.kind() == RoomKind::Named && !rollout::is_complete(&servers) {
         return Err(AdapterError::Unavailable("named rooms are created only once all servers are updated".to_owned()));
     }
     let mut servers: Vec<&ServerRegistration> =

@@ -24,9 +24,10 @@ pub use error::ServerError;
 pub use runtime::players_runtime;
 
 use crate::{
-    game::{self, Room, RoomKind, SavedCheck},
+    game::{self, Room, SavedCheck},
     gateway::{Authenticator, BoundGateway, Gateway, Hooks},
     matchmaking::{InvalidQueue, Queue, Queues},
+    model::RoomKind,
     relay::Relay,
     room::{
         ConnectionId, DistributedRoomManager, DrainReport, DrainedRoom, InvalidRoomType, Outgoing, RoomConfig,

@@ -3,7 +3,8 @@
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use crate::{
-    game::{Room, RoomKind, TestCluster, define},
+    game::{Room, TestCluster, define},
+    model::RoomKind,
     room::{DistributedRoomManager, InvalidRoomType},
 };
 

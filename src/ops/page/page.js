@@ -162,11 +162,10 @@ function showStatus(status) {
   at("room-count").textContent = `${status.rooms.total} in total`;
 }
 
-/** A room's type as the game has defined it; the registry adds suffixes.
- * @param {Item} room */
-function typeOf({ roomType }) {
-  const [, name, named, single, hidden] = /^(.*?)(\$named)?(\$single)?(\$private)?$/.exec(roomType) ?? [];
-  return named ? `${name} (named room)` : single ? `${name} (single room)` : hidden ? `${name} (private)` : roomType;
+/** @param {Item} room */
+function typeOf({ definedType, kind }) {
+  if (kind === "ordinary") return definedType;
+  return `${definedType} (${kind === "named" || kind === "single" ? `${kind} room` : kind})`;
 }
 
 /** @param {Item} room */

@@ -92,7 +92,7 @@ end
 
 local function take_seat(room, created)
   -- A seat of a match (see model/match_seat.rs) is always held.
-  local is_local = room.owner == call.caller and string.sub(call.seat, 1, 8) ~= '7ea35ea7'
+  local is_local = room.owner == call.caller and string.sub(call.seat, 1, 8) ~= MATCH_SEAT_PREFIX
   if not is_local and not created then
     check_held()
   end

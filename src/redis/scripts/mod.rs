@@ -7,10 +7,13 @@ pub(super) mod records;
 use std::sync::LazyLock;
 
 use super::keys::NUMBER_LENGTH;
-use crate::{model, registry};
+use crate::{
+    model::{self, encoding},
+    registry,
+};
 
 /// The limits that the Lua scripts share with the Rust code, as pairs of Lua name and value.
-const LIMITS: [(&str, u64); 13] = [
+const LIMITS: &[(&str, u64)] = &[
     ("ATTEMPTS_MAX", registry::ATTEMPTS_MAX as u64),
     ("COMBINED_MAX", registry::COMBINED_MAX as u64),
     ("INDEXED_MAX", registry::INDEXED_MAX as u64),
@@ -26,6 +29,14 @@ const LIMITS: [(&str, u64); 13] = [
     ("SHARE_MS", registry::SHARE_MS),
 ];
 
+/// The marks of `model::encoding` that the scripts read, as pairs of Lua name and string literal.
+fn marks() -> [(&'static str, String); 2] {
+    [
+        ("MATCH_SEAT_PREFIX", format!("'{:08x}'", encoding::match_seat::MARK)),
+        ("SLEEP_NOTE_PATTERN", format!("'^{} (%d+) (%d+)$'", encoding::sleep::ASLEEP.replace('$', "%$"))),
+    ]
+}
+
 /// A script's source and its hash for `EVALSHA`.
 #[derive(Debug)]
 pub(super) struct Script {
@@ -35,9 +46,10 @@ pub(super) struct Script {
 
 impl Script {
     fn new(head: &str, body: &str) -> Self {
-        let used = LIMITS.iter().filter(|(name, _)| body.contains(name));
-        let limits: Vec<String> = used.map(|(name, value)| format!("local {name} = {value}\n")).collect();
-        let code = [head, &limits.concat(), body].concat();
+        let limits = LIMITS.iter().map(|(name, value)| (*name, value.to_string()));
+        let used = limits.chain(marks()).filter(|(name, _)| body.contains(name));
+        let constants: Vec<String> = used.map(|(name, value)| format!("local {name} = {value}\n")).collect();
+        let code = [head, &constants.concat(), body].concat();
         Self { hash: redis::Script::new(&code).get_hash().to_owned(), code }
     }
 }

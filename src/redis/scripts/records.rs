@@ -177,7 +177,7 @@ pub(in crate::redis) fn server(server_id: &str, fields: &Fields) -> AdapterResul
 /// Returns the game release from a server's metadata as text; `0` if it is not set.
 pub(in crate::redis) fn release(fields: &Fields) -> AdapterResult<String> {
     let attributes = metadata(field(fields, "metadata")?)?;
-    Ok(number(attributes.entries().get("release").and_then(Value::as_u64).unwrap_or(0)))
+    Ok(number(attributes.release()))
 }
 
 /// Parses the supported room types from a server record.

@@ -56,10 +56,10 @@ local function is_gone(room)
   return copy.status == 'offline' or copy.epoch ~= room.reg
 end
 
--- When a sleeping room wakes, and how long it is kept, each 0 for never; nil for another room. See model/sleep.rs.
+-- When a sleeping room wakes, and how long it is kept, each 0 for never; nil for another room.
 local function sleep_of(room)
   if room.state == 'parked' and not room.f_count then
-    local wakes_at, ttl = string.match(room.options, '^%$asleep (%d+) (%d+)$')
+    local wakes_at, ttl = string.match(room.options, SLEEP_NOTE_PATTERN)
     return wakes_at and { wakes_at = tonumber(wakes_at), ttl = tonumber(ttl) }
   end
 end

@@ -19,7 +19,7 @@ use crate::{
         AdapterResult, CLAIM_REQUEST, CLAIMED, Consistency, EventItem, EventStream, HEARTBEAT_REQUEST, own_events,
         witnessed_end,
     },
-    model::{DistributedEvent, EventKind, EventPayload, RoomId},
+    model::{DistributedEvent, EventKind, EventPayload, RoomId, RoomKind},
     room::requests::ANSWER,
     util::task::spawn,
 };
@@ -103,7 +103,11 @@ impl Events {
             // Nothing to do: a named room is started by the join or message that created it. Reading the registry here
             // would delay room messages during a burst.
             (EventKind::RoomCreated, Some(room_id))
-                if self.local.types.type_by_name(room_id).is_some_and(|room_type| room_type.is_named()) => {}
+                if self
+                    .local
+                    .types
+                    .type_by_name(room_id)
+                    .is_some_and(|room_type| room_type.kind() == RoomKind::Named) => {}
             (EventKind::RoomCreated, Some(room_id))
                 if event.server_id.as_ref() == Some(&self.local.options.server_id) =>
             {

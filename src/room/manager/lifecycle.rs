@@ -152,7 +152,7 @@ impl Hosting {
         while self.table.len() > 0 {
             let rooms = self.table.rooms();
             for room in &rooms {
-                let is_kept = room.core().saved_type.is_single();
+                let is_kept = room.core().saved_type.kind().has_fixed_id();
                 room.stop(if is_kept { Stop::Park } else { Stop::Dispose("the server is stopping".to_owned()) });
             }
             for room in &rooms {

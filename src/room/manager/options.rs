@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use crate::{
     clock::Clock,
-    model::{InvalidId, Metadata, NewServer, Place, ServerId},
+    model::{InvalidId, Metadata, NewServer, Place, ServerId, encoding::server_keys::RELEASE},
     room::services::rollout,
     routing::{LoadBalancedRouter, Router},
 };
@@ -83,7 +83,7 @@ impl ManagerOptions {
 
     /// Builds this server's registration, without room types.
     pub(super) fn registration(&self) -> NewServer {
-        let release = Metadata::EMPTY.with("release", Some(self.release.into()));
+        let release = Metadata::EMPTY.with(RELEASE, Some(self.release.into()));
         let metadata = self.place.written_to(&self.metadata);
         let address = if self.server_address.is_empty() { "127.0.0.1" } else { &self.server_address };
         NewServer {

@@ -40,7 +40,8 @@ impl RoomTypes {
             return Err(problem);
         }
         let mut types = self.types.write();
-        let is_other_kind = |other: &&RoomType| **other != name && (name.is_single() || other.is_single());
+        let is_other_kind =
+            |other: &&RoomType| **other != name && (name.kind().has_fixed_id() || other.kind().has_fixed_id());
         if types.keys().filter(is_other_kind).any(|other| other.defined() == name.defined()) {
             return Err("a single room, named rooms and a room type cannot have the same name".to_owned());
         }
@@ -50,7 +51,7 @@ impl RoomTypes {
     }
 
     pub(super) fn definition(&self, room_type: &RoomType) -> Option<Definition> {
-        let name = if room_type.is_single() { room_type.clone() } else { room_type.defined() };
+        let name = if room_type.kind().has_fixed_id() { room_type.clone() } else { room_type.defined() };
         self.types.read().get(&name).cloned()
     }
 
@@ -78,8 +79,9 @@ impl RoomTypes {
     /// Returns the registry settings of every room type that this server runs, including the types of private rooms.
     pub(super) fn specs(&self) -> BTreeMap<RoomType, RoomTypeSpec> {
         let types = self.types.read();
-        let names =
-            |name: &RoomType| [Some(name.clone()), name.private().filter(|_| !name.is_single())].into_iter().flatten();
+        let names = |name: &RoomType| {
+            [Some(name.clone()), name.private().filter(|_| !name.kind().has_fixed_id())].into_iter().flatten()
+        };
         types.iter().flat_map(|(name, of)| names(name).map(|name| (name, of.config.spec()))).gather()
     }
 }

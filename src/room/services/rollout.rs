@@ -4,12 +4,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::{
     adapter::{DistributedAdapter, Freshness, server_list},
-    model::{Metadata, ServerRegistration},
+    model::{Metadata, ServerRegistration, encoding::server_keys::FEATURES},
     util::log_limit::log_limited,
 };
-
-/// The metadata key that announces support for timers, named rooms and sleep. Its value is reserved for future use.
-const FEATURES: &str = "$features";
 
 /// Adds the `FEATURES` key to a server's metadata.
 pub(in crate::room) fn announced(metadata: &Metadata) -> Metadata {

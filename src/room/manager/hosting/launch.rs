@@ -13,7 +13,9 @@ use super::{
     table::{Admission, ExitGuard},
 };
 use crate::{
-    model::{MigrationStage, RoomFailure, RoomRegistration, RoomSnapshot, RoomState, SavedLogins, ServerEpoch},
+    model::{
+        MigrationStage, RoomFailure, RoomPhase, RoomRegistration, RoomSnapshot, RoomState, SavedLogins, ServerEpoch,
+    },
     room::{
         JoinError, RoomContext, RoomHandle,
         actor::{FormerOwner, MAILBOX_CAPACITY, RoomActor, RoomReceivers, Start, leave_to_others},
@@ -143,7 +145,7 @@ fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, Saved
             former_owner: former_owner(record),
             has_failed,
             is_first_attempt,
-            is_waking: record.is_waking() && !has_run,
+            is_waking: record.phase() == RoomPhase::Waking && !has_run,
             keeps_empty,
         };
     }

@@ -12,13 +12,11 @@ use std::{
 use super::Hosting;
 use crate::{
     adapter::AdapterResult,
-    model::{OrphanClaim, RoomType, ServerEpoch, ServerRegistration, ServerUpdate},
+    model::{OrphanClaim, RoomType, ServerEpoch, ServerRegistration, ServerUpdate, encoding::server_keys::RESERVED},
     room::manager::local_server::Phase,
     util::task::spawn,
 };
 
-/// The metadata key that marks a server's free capacity as reserved for ownerless rooms.
-const RESERVED: &str = "$reserved";
 /// Batch size for waking rooms whose timer is due. Batches are [`WAKING_PAUSE`] apart.
 const WOKEN_MAX: u32 = 128;
 const WAKING_PAUSE: Duration = Duration::from_millis(100);
@@ -63,7 +61,8 @@ impl Hosting {
     }
 
     async fn claim_singles(self: &Arc<Self>, server: &ServerEpoch, room_types: &[RoomType]) -> AdapterResult<()> {
-        let singles: Vec<RoomType> = room_types.iter().filter(|room_type| room_type.is_single()).cloned().collect();
+        let singles: Vec<RoomType> =
+            room_types.iter().filter(|room_type| room_type.kind().has_fixed_id()).cloned().collect();
         let claim = self.claim_of(server, &singles);
         if singles.is_empty() || claim.limit == 0 || !self.local.adapter.has_orphans_for(&claim).await? {
             return Ok(());

@@ -95,7 +95,7 @@ impl Hosting {
     pub(crate) async fn start_if_placed_here(self: &Arc<Self>, record: &RoomRegistration) -> AdapterResult<()> {
         // Do not start a room before its creator has taken a seat, or the room would wait indefinitely for its first
         // player. The next reconciliation starts the room if needed.
-        let is_wanted = record.seat_count > 0 || record.room_type.is_single() || record.has_sleep_note();
+        let is_wanted = record.seat_count > 0 || record.room_type.kind().has_fixed_id() || record.has_sleep_note();
         match self.local.registration().filter(|server| record.server_id.as_ref() == Some(&server.server_id)) {
             Some(server) if is_wanted && !self.table.has_ended(&record.room_id, record.epoch) => {
                 self.start_or_clear(&server, record).await

@@ -27,7 +27,7 @@ impl DistributedRoomManager {
         let server = self.parts.local.require_accepting().await?;
         let definition = self.parts.local.types.definition(room_type);
         let config = definition.ok_or_else(|| not_defined(room_type))?.config;
-        if self.parts.hosting.is_reserving() && !room_type.is_single() {
+        if self.parts.hosting.is_reserving() && !room_type.kind().has_fixed_id() {
             return Err(refusal(Rejection::ServerFull(server.server_id).into()));
         }
         let options = options_text(&options);

@@ -68,7 +68,7 @@ impl Joins {
     /// Takes a seat in any open room of a type, or in a new one.
     async fn reserve_any(&self, seat: &SeatRequest, room_type: RoomType, join: &mut Join) -> Result<Found, JoinError> {
         // A join for a private room never falls back to another room.
-        if room_type.is_private() {
+        if room_type.kind().is_unlisted() {
             return Err(JoinError::NotFound("the private room is full, locked or gone".to_owned()));
         }
         self.local.types.check_open(&room_type)?;

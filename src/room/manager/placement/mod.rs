@@ -91,7 +91,7 @@ impl Placement {
         request: &RoutingRequest,
         attempt: impl Fn(Plan, ServerList) -> F,
     ) -> Result<T, JoinError> {
-        if let Some(room_type) = request.room_type.as_ref().filter(|room_type| room_type.is_single()) {
+        if let Some(room_type) = request.room_type.as_ref().filter(|room_type| room_type.kind().has_fixed_id()) {
             return Err(JoinError::NotFound(format!("{} is a single room: join it by its name", room_type.defined())));
         }
         let mut later: &[Freshness] = &[];

@@ -103,7 +103,7 @@ impl Placement {
             spec.metadata = spec.metadata.merged(metadata);
             // Generate a new room code for each attempt: on Redis, a failed attempt keeps its room id reserved for a
             // while.
-            let room_id = room.room_type.is_private().then(|| private_id(&room.room_type)).transpose()?;
+            let room_id = room.room_type.kind().is_unlisted().then(|| private_id(&room.room_type)).transpose()?;
             let room = NewRoom { room_id, spec, ..room.clone() };
             match self.local.adapter.register_room(&server.server_epoch(), room).await {
                 Ok(record) => return Ok(Some(record)),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{ALPHABET, LENGTH, id_with};
 use crate::{
     adapter::{AdapterResult, Consistency, Freshness, server_list},
-    model::{RoomId, RoomType},
+    model::{RoomId, RoomKind, RoomType},
     room::DistributedRoomManager,
     util::{gather::Gather, task::try_join_all},
 };
@@ -23,7 +23,7 @@ impl DistributedRoomManager {
         let room_types: BTreeSet<RoomType> = servers
             .iter()
             .flat_map(|server| server.room_types.keys())
-            .filter(|room_type| room_type.is_private() && !room_type.is_single())
+            .filter(|room_type| room_type.kind() == RoomKind::Private)
             .cloned()
             .gather();
         let candidates: Vec<RoomId> = room_types
@@ -34,7 +34,7 @@ impl DistributedRoomManager {
             .collect();
         let rooms =
             try_join_all(candidates.iter().map(|room_id| adapter.room(room_id, Consistency::Linearizable))).await?;
-        let found = rooms.into_iter().flatten().find(|room| room.room_type.is_private());
+        let found = rooms.into_iter().flatten().find(|room| room.room_type.kind().is_unlisted());
         Ok(found.map_or_else(|| typed.clone(), |room| room.room_id))
     }
 }

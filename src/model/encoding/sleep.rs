@@ -6,11 +6,11 @@
 
 use serde_json::json;
 
-use super::{Metadata, RoomRegistration, RoomState, RoomUpdate};
+use crate::model::{Metadata, RoomRegistration, RoomState, RoomUpdate};
 
 /// Prefix of a [`Sleep`] encoded in a room's `options`. The prefix is not valid JSON, so a player's options cannot
 /// imitate it. Also used as the metadata key that carries a `Sleep` in a room update.
-const ASLEEP: &str = "$asleep";
+pub(crate) const ASLEEP: &str = "$asleep";
 /// Upper limit of `wakes_at` and `ttl_ms`, so that adding two times is exact in Lua.
 const TIME_MAX: u64 = 1 << 51;
 
@@ -55,24 +55,39 @@ impl Sleep {
     }
 }
 
+/// A room's [`RoomState`], extended by the states of sleep.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RoomPhase {
+    Creating,
+    Live,
+    Orphaned,
+    /// Without an owner, and waiting for one.
+    Parked,
+    /// Without an owner until a join, a message or a timer needs the room.
+    Asleep(Sleep),
+    /// A server has claimed the sleeping room, and is still restoring it.
+    Waking,
+}
+
 impl RoomRegistration {
     /// Whether the room is [asleep](crate::guide::sleep). A sleeping room's state is [`RoomState::Parked`].
     pub fn is_asleep(&self) -> bool {
-        self.sleep().is_some()
+        matches!(self.phase(), RoomPhase::Asleep(_))
     }
 
-    pub(crate) fn sleep(&self) -> Option<Sleep> {
+    pub(crate) fn phase(&self) -> RoomPhase {
         // `failure` is set from the time a server claims the room until the room is live. So a parked room with
         // `failure` set is not asleep: it failed to wake, and still needs a server.
-        let is_untouched = self.state == RoomState::Parked && self.failure.is_none();
-        is_untouched.then(|| Sleep::of_note(&self.options))?
-    }
-
-    /// Whether a server has claimed this sleeping room and is still restoring it.
-    pub(crate) fn is_waking(&self) -> bool {
-        let is_first_claim =
-            self.failure.as_ref().is_some_and(|failure| failure.attempts == 1 && !failure.has_reason());
-        self.state == RoomState::Live && is_first_claim && self.has_sleep_note()
+        match (self.state, &self.failure) {
+            (RoomState::Creating, _) => RoomPhase::Creating,
+            (RoomState::Orphaned, _) => RoomPhase::Orphaned,
+            (RoomState::Parked, None) => Sleep::of_note(&self.options).map_or(RoomPhase::Parked, RoomPhase::Asleep),
+            (RoomState::Parked, Some(_)) => RoomPhase::Parked,
+            (RoomState::Live, Some(claim)) if claim.attempts == 1 && !claim.has_reason() && self.has_sleep_note() => {
+                RoomPhase::Waking
+            }
+            (RoomState::Live, _) => RoomPhase::Live,
+        }
     }
 
     /// Whether the room fell asleep and has not run since. Failed attempts to restore the room do not change the

@@ -3,13 +3,13 @@
 //! The player's team is encoded in the seat id, because every record, snapshot and copy has that id and clients cannot
 //! choose it. The layout is a 32-bit marker, an 8-bit team, a 32-bit party id and 56 random bits.
 
-use super::{Metadata, SeatId};
+use crate::model::{Metadata, SeatId};
 
 /// The room metadata key that records which queue created the room, and for which players.
 pub(crate) const MATCH_LABEL: &str = "$match";
 
-/// The top 32 bits of every seat id that a queue assigns. Must equal the value in `redis/scripts/join.lua`.
-const MARK: u128 = 0x7ea3_5ea7;
+/// The top 32 bits of every seat id that a queue assigns.
+pub(crate) const MARK: u128 = 0x7ea3_5ea7;
 
 impl Metadata {
     /// The name of the queue that created the room, if any.

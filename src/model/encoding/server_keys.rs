@@ -1,0 +1,26 @@
+//! The keys that roomraft itself sets in a server's metadata.
+
+use crate::model::Metadata;
+
+/// The game's release.
+pub(crate) const RELEASE: &str = "release";
+/// Announces support for timers, named rooms and sleep. The value is reserved for future use.
+pub(crate) const FEATURES: &str = "$features";
+/// Marks the server's free capacity as reserved for ownerless rooms.
+pub(crate) const RESERVED: &str = "$reserved";
+/// The relay endpoint. Older releases do not set it.
+#[cfg(feature = "gateway")]
+pub(crate) const RELAY: &str = "relay";
+/// The endpoint for partner streams. Older releases do not set it, so they never receive such streams.
+#[cfg(feature = "quic")]
+pub(crate) const PARTNER: &str = "partner";
+/// Marks the server's address as public. Servers with a relay state this under [`RELAY`] instead.
+#[cfg(feature = "gateway")]
+pub(crate) const PUBLIC_ADDRESS: &str = "publicAddress";
+
+impl Metadata {
+    /// Returns the game release from a server's metadata; 0 if it is not set.
+    pub(crate) fn release(&self) -> u64 {
+        self.value(RELEASE).and_then(serde_json::Value::as_u64).unwrap_or(0)
+    }
+}
