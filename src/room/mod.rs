@@ -45,6 +45,7 @@ mod single;
 mod stage;
 mod steps;
 mod takeovers;
+mod wake;
 
 pub use crate::protocol::{RequestError, message::LEFT as LEFT_MESSAGE};
 pub use builtin::RelayRoom;

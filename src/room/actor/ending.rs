@@ -6,7 +6,7 @@ use super::{RoomActor, RoomCommand, leave_to_others};
 use crate::{
     adapter::AdapterError,
     model::{RoomState, RoomUpdate},
-    room::{RoomError, core::Ended, output::packets::left_message, single},
+    room::{RoomError, core::Ended, output::packets::left_message, wake},
     util::log_limit::log_limited,
 };
 
@@ -90,7 +90,7 @@ impl RoomActor {
             }
         }
         if self.core().returns_messages() && !late.is_empty() {
-            single::send_again(&self.services.adapter, &self.core().room_id, late);
+            wake::send_again(&self.services.adapter, &self.core().room_id, late);
         }
     }
 

@@ -16,7 +16,7 @@ use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, EventFilter, EventItem, EventStream, own_events},
     model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomClaim, RoomId, RoomRegistration, ServerId},
     registry::Rejection,
-    room::{DistributedRoomManager, RoomHandle, requests::ORDER, single},
+    room::{DistributedRoomManager, RoomHandle, requests::ORDER, wake},
     util::task::spawn,
 };
 
@@ -93,7 +93,7 @@ impl DistributedRoomManager {
             return Ok(self.dispose_ownerless(record, reason).await?);
         }
         let mut events = own_events(adapter.as_ref()).await?;
-        single::send_or_wake(adapter.as_ref(), room_id, ORDER, &json!(order), None).await?;
+        wake::send_or_wake(adapter.as_ref(), room_id, ORDER, &json!(order), None).await?;
         let deadline = Instant::now() + ORDER_MAX;
         loop {
             let record = adapter.room(room_id, Consistency::Linearizable).await?;
@@ -125,7 +125,7 @@ impl DistributedRoomManager {
                 adapter.retry_room(&record.room_id).await?;
                 adapter.claim_room(claim).await?
             }
-            Err(error) if error.is_server_unfit() => single::claim_for_any_server(adapter.as_ref(), &record).await?,
+            Err(error) if error.is_server_unfit() => wake::claim_for_any_server(adapter.as_ref(), &record).await?,
             claimed => claimed?,
         };
         adapter.unregister_room(&claimed.room_epoch(), reason).await
