@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     AdapterError, AdapterResult, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub, EventStream,
-    HeldLock, Lease, Sealed, Support, Totals, outcome, pending_logins, take_recipient,
+    HeldLock, InternalRegistry, Lease, Sealed, Support, Totals, outcome, pending_logins, take_recipient,
 };
 use crate::{
     clock::{Clock, millis},
@@ -25,7 +25,7 @@ use crate::{
         encoding::address_hash::presents_reservation,
     },
     protocol::check_readable,
-    registry::{Format, Operation, Registry, Rejection, Reply, SNAPSHOT_BYTES_MAX},
+    registry::{Format, InternalOperation, Operation, Registry, Rejection, Reply, SNAPSHOT_BYTES_MAX},
     util::{log_limit::log_limited, task::join_all},
 };
 
@@ -77,6 +77,11 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     }
     /// Applies an operation to the registry exactly once, and returns the reply.
     async fn propose(&self, operation: Operation) -> AdapterResult<Reply>;
+    /// Like [`propose`](Self::propose), for the operations that only the built-in backends support.
+    #[doc(hidden)]
+    async fn roomraft_propose_internal(&self, _: Sealed, _: InternalOperation) -> AdapterResult<Reply> {
+        Err(Rejection::Invalid("this needs the memory, Raft or Redis backend".to_owned()).into())
+    }
     /// Reads from the current registry. `read` must be short: no command is applied while it runs.
     async fn look<T, F>(&self, consistency: Consistency, read: F) -> AdapterResult<T>
     where
@@ -212,6 +217,10 @@ impl<B: RegistryBackend> DistributedAdapter for B {
 
     fn roomraft_adapter_support(&self, _: Sealed) -> Support {
         self.roomraft_backend_support(Sealed)
+    }
+
+    fn roomraft_internal_registry(&self, _: Sealed) -> Option<&dyn InternalRegistry> {
+        Some(self)
     }
 
     fn round_trips(&self) -> BTreeMap<String, Duration> {

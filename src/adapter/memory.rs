@@ -26,7 +26,7 @@ use super::{
 use crate::{
     clock::{Clock, millis},
     model::{DistributedEvent, NodeId, Revision, RoomId, ServerEpoch, ServerId, ServerRegistration, ServerStatus},
-    registry::{Change, Command, Operation, Registry, Rejection, Reply},
+    registry::{AnyCommand, AnyOperation, Change, InternalOperation, Operation, Registry, Rejection, Reply},
     util::{gather::Gather, task::spawn},
 };
 
@@ -144,11 +144,11 @@ impl Shared {
         self.started_wall_ms + millis(self.options.clock.boot().saturating_sub(self.started_boot))
     }
 
-    fn apply(&self, operation: Operation) -> Reply {
+    fn apply(&self, operation: AnyOperation) -> Reply {
         let time_ms = self.now_ms();
         let mut inner = self.inner.lock();
         let due = inner.registry.next_deadline();
-        let reply = inner.apply(&Command { time_ms, id: None, operation });
+        let reply = inner.apply(&AnyCommand { time_ms, id: None, operation });
         if inner.registry.next_deadline().is_some_and(|next| due.is_none_or(|due| next < due)) {
             self.sooner.notify_one();
         }
@@ -168,7 +168,8 @@ impl Shared {
         let mut inner = self.inner.lock();
         for server in inner.leases.ended(boot) {
             let reason = "no heartbeat within its time to live".to_owned();
-            inner.apply(&Command { time_ms, id: None, operation: Operation::ExpireServer { server, reason } });
+            let operation = AnyOperation::Public(Operation::ExpireServer { server, reason });
+            inner.apply(&AnyCommand { time_ms, id: None, operation });
         }
         inner.tick_if_due(time_ms);
         inner.watch(boot);
@@ -213,8 +214,8 @@ impl Shared {
 }
 
 impl Inner {
-    fn apply(&mut self, command: &Command) -> Reply {
-        let applied = self.registry.apply(command);
+    fn apply(&mut self, command: &AnyCommand) -> Reply {
+        let applied = command.apply_to(&mut self.registry);
         for change in applied.changes {
             match change {
                 Change::SnapshotSaved { room_id, bytes, .. } => drop(self.snapshots.insert(room_id, bytes)),
@@ -232,7 +233,7 @@ impl Inner {
 
     fn tick_if_due(&mut self, time_ms: u64) {
         while self.registry.next_deadline().is_some_and(|due| due <= time_ms) {
-            self.apply(&Command { time_ms, id: None, operation: Operation::Tick });
+            self.apply(&AnyCommand { time_ms, id: None, operation: AnyOperation::Public(Operation::Tick) });
         }
     }
 
@@ -317,7 +318,12 @@ impl RegistryBackend for MemoryAdapter {
 
     async fn propose(&self, operation: Operation) -> AdapterResult<Reply> {
         self.ready()?;
-        Ok(self.shared.apply(operation))
+        Ok(self.shared.apply(AnyOperation::Public(operation)))
+    }
+
+    async fn roomraft_propose_internal(&self, _: Sealed, operation: InternalOperation) -> AdapterResult<Reply> {
+        self.ready()?;
+        Ok(self.shared.apply(AnyOperation::Internal(operation)))
     }
 
     async fn look<T, F>(&self, _: Consistency, read: F) -> AdapterResult<T>

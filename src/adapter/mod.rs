@@ -12,6 +12,7 @@ mod death_report;
 mod error;
 mod events;
 mod former_paths;
+mod internal;
 mod leases;
 mod memory;
 mod outcome;
@@ -52,6 +53,12 @@ pub use former_paths::{RaftAdapter, RaftOptions};
 pub use former_paths::{RedisAdapter, RedisOptions, RedisTls};
 #[cfg(feature = "raft")]
 pub(crate) use leases::LeaseTable;
+// Exported only for tests; these items may change with any release.
+#[cfg(feature = "internals")]
+#[doc(hidden)]
+pub use internal::{InternalRegistry, internal_registry};
+#[cfg(not(feature = "internals"))]
+pub(crate) use internal::{InternalRegistry, internal_registry};
 pub use memory::{MemoryAdapter, MemoryOptions};
 #[cfg(feature = "redis")]
 pub(crate) use remote::own_events_filter;
@@ -156,6 +163,11 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     #[doc(hidden)]
     fn roomraft_adapter_support(&self, _: Sealed) -> Support {
         Support::CustomAdapter
+    }
+    /// Returns the calls that are not part of the public API, ignoring any adapter that this one wraps.
+    #[doc(hidden)]
+    fn roomraft_internal_registry(&self, _: Sealed) -> Option<&dyn InternalRegistry> {
+        None
     }
     /// Converts cluster time to wall-clock time, for display. This method may change with any release.
     #[doc(hidden)]

@@ -30,7 +30,7 @@ use crate::{
     },
     clock::Clock,
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
-    registry::{Format, Operation, Registry, Rejection, Reply},
+    registry::{AnyOperation, Format, InternalOperation, Operation, Registry, Rejection, Reply},
 };
 
 /// How long startup waits for the cluster to upgrade its data format. Members on an older release block the upgrade.
@@ -193,6 +193,22 @@ impl RaftAdapter {
         }
         ready
     }
+
+    async fn propose_any(&self, operation: AnyOperation) -> AdapterResult<Reply> {
+        let began = Instant::now();
+        let calls = self.calls()?;
+        let outcome = calls.propose(operation).await;
+        if let Ok(reply) = &outcome
+            && let Err(cause) = calls.node().gate().check_reply(reply)
+        {
+            let reason = timeout(self.options.call_max, calls.node().fatal()).await;
+            return Err(broken(&reason.unwrap_or_else(|_| cause.to_string())));
+        }
+        if outcome.is_ok() {
+            histogram!("roomraft_commit_seconds").record(began.elapsed());
+        }
+        outcome
+    }
 }
 
 /// Waits for a leader, and briefly for the cluster to reach `format`. Fails if the node has a fatal error.
@@ -314,19 +330,11 @@ impl RegistryBackend for RaftAdapter {
     }
 
     async fn propose(&self, operation: Operation) -> AdapterResult<Reply> {
-        let began = Instant::now();
-        let calls = self.calls()?;
-        let outcome = calls.propose(operation).await;
-        if let Ok(reply) = &outcome
-            && let Err(cause) = calls.node().gate().check_reply(reply)
-        {
-            let reason = timeout(self.options.call_max, calls.node().fatal()).await;
-            return Err(broken(&reason.unwrap_or_else(|_| cause.to_string())));
-        }
-        if outcome.is_ok() {
-            histogram!("roomraft_commit_seconds").record(began.elapsed());
-        }
-        outcome
+        self.propose_any(AnyOperation::Public(operation)).await
+    }
+
+    async fn roomraft_propose_internal(&self, _: Sealed, operation: InternalOperation) -> AdapterResult<Reply> {
+        self.propose_any(AnyOperation::Internal(operation)).await
     }
 
     async fn look<T, F>(&self, consistency: Consistency, read: F) -> AdapterResult<T>

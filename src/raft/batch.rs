@@ -11,8 +11,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     codec::{self, CodecError},
-    registry::{Command, CommandId, Operation},
+    registry::{AnyCommand, AnyOperation, CommandId, Operation},
 };
+
+/// Version byte of an encoded internal operation. Older releases reject it instead of misreading it.
+const INTERNAL: u8 = 8;
+
+fn decode_operation(bytes: &[u8]) -> Result<AnyOperation, CodecError> {
+    match codec::version_of(bytes) {
+        Some(INTERNAL) => codec::decode_version(INTERNAL, bytes).map(AnyOperation::Internal),
+        _ => codec::decode(bytes).map(AnyOperation::Public),
+    }
+}
 
 /// An encoded [`Operation`]; several of them make a [`Batch`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -30,6 +40,16 @@ impl Proposal {
         Ok(Self { id: None, operation: codec::encode(operation)?.into() })
     }
 
+    /// Like [`new`](Self::new), for an operation that may be internal.
+    pub(super) fn of_any(operation: &AnyOperation) -> Result<Self, CodecError> {
+        match operation {
+            AnyOperation::Public(operation) => Self::new(operation),
+            AnyOperation::Internal(operation) => {
+                Ok(Self { id: None, operation: codec::encode_version(INTERNAL, operation)?.into() })
+            }
+        }
+    }
+
     /// Sets the command id.
     #[must_use]
     pub fn by(self, id: CommandId) -> Self {
@@ -41,7 +61,7 @@ impl Proposal {
     /// # Errors
     /// A [`CodecError`] if a value encodes but does not decode, such as deeply nested JSON.
     pub(super) fn check_readable(&self) -> Result<(), CodecError> {
-        codec::decode::<Operation>(&self.operation).map(drop)
+        decode_operation(&self.operation).map(drop)
     }
 
     /// The size of the encoded operation in bytes.
@@ -91,10 +111,10 @@ impl Batch {
     ///
     /// # Errors
     /// A [`CodecError`] if the bytes are damaged or this program does not know an operation.
-    pub fn commands(&self) -> Result<Vec<Command>, CodecError> {
+    pub fn commands(&self) -> Result<Vec<AnyCommand>, CodecError> {
         let command = |proposal: BorrowedProposal<'_>| {
-            let operation = codec::decode(proposal.operation)?;
-            Ok(Command { time_ms: self.time_ms, id: proposal.id, operation })
+            let operation = decode_operation(proposal.operation)?;
+            Ok(AnyCommand { time_ms: self.time_ms, id: proposal.id, operation })
         };
         codec::decode::<Vec<BorrowedProposal<'_>>>(&self.proposals)?.into_iter().map(command).collect()
     }
@@ -126,8 +146,8 @@ mod tests {
             [Proposal::new(&gate).expect("plain data").by(id), Proposal::new(&Operation::Tick).expect("plain data")];
         let batch = Batch::new(&proposals).expect("plain data").at(9);
         let expected = [
-            Command { time_ms: 9, id: Some(id), operation: gate },
-            Command { time_ms: 9, id: None, operation: Operation::Tick },
+            AnyCommand { time_ms: 9, id: Some(id), operation: AnyOperation::Public(gate) },
+            AnyCommand { time_ms: 9, id: None, operation: AnyOperation::Public(Operation::Tick) },
         ];
         assert_eq!(batch.commands().expect("whole"), expected);
         for length in 0..batch.proposals.len() {

@@ -24,6 +24,7 @@
 mod core;
 mod events;
 mod fleet;
+mod internal;
 mod keys;
 mod link;
 mod locks;
@@ -62,8 +63,8 @@ pub(crate) use self::{
 use crate::{
     adapter::{
         AdapterError, AdapterResult, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub, EventStream,
-        Freshness, HeldLock, Lease, RemoteRegistry, Sealed, ServerList, Support, Totals, decode_snapshot,
-        decode_with_logins, encode_snapshot, own_events_filter, pending_logins, take_recipient,
+        Freshness, HeldLock, InternalRegistry, Lease, RemoteRegistry, Sealed, ServerList, Support, Totals,
+        decode_snapshot, decode_with_logins, encode_snapshot, own_events_filter, pending_logins, take_recipient,
     },
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
@@ -209,6 +210,10 @@ impl DistributedAdapter for RedisAdapter {
 
     fn name(&self) -> &'static str {
         "redis"
+    }
+
+    fn roomraft_internal_registry(&self, _: Sealed) -> Option<&dyn InternalRegistry> {
+        Some(&*self.core)
     }
 
     fn roomraft_adapter_support(&self, _: Sealed) -> Support {

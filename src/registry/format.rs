@@ -13,6 +13,7 @@
 //! | [`Fifth`](Format::Fifth) | The players of a parked room keep their seats for at least a minute, those of a room that could not be restored for an hour, and for ten minutes once it runs again. Such a room does not expire before it has run again. |
 //! | [`Sixth`](Format::Sixth) | A join compares the numbers in metadata by value: `3` matches `3.0`. A seat reserved by matchmaking is held even on the calling server. |
 //! | [`Seventh`](Format::Seventh) | Rooms can sleep. |
+//! | [`Eighth`](Format::Eighth) | Rooms have a private record, and the log may contain internal operations. |
 
 use serde::{Deserialize, Serialize};
 
@@ -35,11 +36,13 @@ pub enum Format {
     Sixth,
     /// Rooms can sleep.
     Seventh,
+    /// Rooms have a private record.
+    Eighth,
 }
 
 impl Format {
     /// The newest format that this program reads and writes.
-    pub const NEWEST: Self = Self::Seventh;
+    pub const NEWEST: Self = Self::Eighth;
 
     /// Returns the number that nodes announce for this format, starting at 1.
     pub fn number(self) -> u32 {
@@ -51,6 +54,7 @@ impl Format {
             Self::Fifth => 5,
             Self::Sixth => 6,
             Self::Seventh => 7,
+            Self::Eighth => 8,
         }
     }
 
@@ -63,7 +67,8 @@ impl Format {
             4 => Self::Fourth,
             5 => Self::Fifth,
             6 => Self::Sixth,
-            7.. => Self::Seventh,
+            7 => Self::Seventh,
+            8.. => Self::Eighth,
         }
     }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
-    Change, Format, LockRecord, ProposerId, Registry, SnapshotMeta,
+    Change, Format, LockRecord, ProposerId, Registry, RoomDetails, SnapshotMeta,
     effects::Effects,
     proposers::Proposer,
     records::{Leaving, Room, RoomNumber, Server},
@@ -129,6 +129,13 @@ struct RoomImage2 {
     failure: Option<StoredFailure>,
 }
 
+/// Stored layout of a room since [`Format::Eighth`].
+#[derive(Serialize, Deserialize)]
+struct RoomImage8 {
+    second: RoomImage2,
+    details: RoomDetails,
+}
+
 /// Storage form of a [`RoomFailure`], separate from its JSON form.
 #[derive(Serialize, Deserialize)]
 struct StoredFailure(u32, String, u64, Vec<Epoch>);
@@ -153,7 +160,7 @@ impl Registry {
         let value = match self.format {
             Format::First => encode(&first),
             Format::Second => encode_as(SECOND, &HeaderImage2 { first, format: self.format }),
-            Format::Third | Format::Fourth | Format::Fifth | Format::Sixth | Format::Seventh => {
+            Format::Third | Format::Fourth | Format::Fifth | Format::Sixth | Format::Seventh | Format::Eighth => {
                 let second = HeaderImage2 { first, format: self.format };
                 encode_as(THIRD, &HeaderImage3 { second, lease_max_ms: self.lease_max_ms })
             }
@@ -238,11 +245,7 @@ impl Registry {
     }
 
     fn restore_room(&mut self, effects: &mut Effects, record: &Record) -> Result<(), ImageError> {
-        let RoomImage2 { first: image, failure } = if version(record) == Some(SECOND) {
-            decode_as(SECOND, record)?
-        } else {
-            RoomImage2 { first: decode(record)?, failure: None }
-        };
+        let RoomImage8 { second: RoomImage2 { first: image, failure }, details } = decode_room(record)?;
         let failure = failure.map(|StoredFailure(attempts, reason, release, tried)| RoomFailure {
             attempts,
             reason,
@@ -272,6 +275,7 @@ impl Registry {
             last_server: image.last_server,
             lived: image.lived,
             snapshot: image.snapshot,
+            details,
             seats: imbl::OrdMap::new(),
         };
         self.insert_room(effects, room);
@@ -344,9 +348,11 @@ impl Registry {
         };
         let stored =
             |failure: RoomFailure| StoredFailure(failure.attempts, failure.reason, failure.release, failure.tried);
+        let second = RoomImage2 { first, failure: failure.map(stored) };
         let value = match self.format {
-            Format::First => encode(&first),
-            _ => encode_as(SECOND, &RoomImage2 { first, failure: failure.map(stored) }),
+            Format::First => encode(&second.first),
+            format if format < Format::Eighth => encode_as(SECOND, &second),
+            _ => encode_as(EIGHTH, &RoomImage8 { second, details: room.details.clone() }),
         };
         Record { kind: RecordKind::Room, key, value }
     }
@@ -390,6 +396,8 @@ fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 const SECOND: u8 = 2;
 /// Version byte of records whose layout changed in [`Format::Third`].
 const THIRD: u8 = 3;
+/// Version byte of records whose layout changed in [`Format::Eighth`].
+const EIGHTH: u8 = 8;
 
 #[expect(clippy::expect_used, reason = "as for `encode`")]
 fn encode_as<T: Serialize>(version: u8, value: &T) -> Vec<u8> {
@@ -411,6 +419,15 @@ fn decode_header(record: &Record) -> Result<HeaderImage3, ImageError> {
         _ => HeaderImage2 { first: decode(record)?, format: Format::First },
     };
     Ok(HeaderImage3 { second, lease_max_ms: 0 })
+}
+
+fn decode_room(record: &Record) -> Result<RoomImage8, ImageError> {
+    let second = match version(record) {
+        Some(EIGHTH) => return decode_as(EIGHTH, record),
+        Some(SECOND) => decode_as(SECOND, record)?,
+        _ => RoomImage2 { first: decode(record)?, failure: None },
+    };
+    Ok(RoomImage8 { second, details: RoomDetails::default() })
 }
 
 fn decode<T: DeserializeOwned>(record: &Record) -> Result<T, ImageError> {

@@ -16,6 +16,7 @@
 
 mod attributes;
 mod command;
+mod details;
 mod effects;
 mod expiry;
 mod failures;
@@ -23,6 +24,7 @@ mod format;
 mod handover;
 mod image;
 mod index;
+mod internal;
 pub(crate) mod limits;
 mod locks;
 mod offers;
@@ -74,6 +76,22 @@ pub(crate) use self::{
 };
 use crate::model::{RoomId, RoomType, SeatId, ServerId, Sleep};
 
+// Public only for tests. These types may change with any release.
+#[cfg(feature = "internals")]
+#[doc(hidden)]
+pub use self::{
+    details::RoomDetails,
+    internal::{AnyCommand, AnyOperation, InternalOperation},
+};
+#[cfg(not(feature = "internals"))]
+pub(crate) use self::{
+    details::RoomDetails,
+    internal::{AnyCommand, AnyOperation, InternalOperation},
+};
+
+/// Performs the operation of one command.
+type Operate<'a> = &'a dyn Fn(&mut Registry, &mut Effects) -> Outcome;
+
 /// The state that all servers share. Cheap to clone: a clone keeps its state while the original changes.
 #[derive(Debug, Clone, Default)]
 pub struct Registry {
@@ -108,20 +126,24 @@ impl Registry {
     /// Applies one command. Commands are counted from 1; a command's index is also the epoch or lock token that it
     /// grants.
     pub fn apply(&mut self, command: &Command) -> Applied {
+        self.apply_with(command.time_ms, command.id, &|registry, effects| registry.operate(effects, &command.operation))
+    }
+
+    fn apply_with(&mut self, time_ms: u64, id: Option<CommandId>, operate: Operate<'_>) -> Applied {
         self.last_index += 1;
-        self.now_ms = self.now_ms.max(command.time_ms);
+        self.now_ms = self.now_ms.max(time_ms);
         let mut effects = Effects::new(self.last_index, self.now_ms, self.format.steps_max());
         self.expire_due(&mut effects);
         self.continue_handovers(&mut effects);
-        let reply = match command.id {
-            Some(id) => self.run_once(&mut effects, id, &command.operation),
-            None => self.run(&mut effects, &command.operation),
+        let reply = match id {
+            Some(id) => self.run_once(&mut effects, id, operate),
+            None => self.run(&mut effects, operate),
         };
         effects.finish(reply)
     }
 
-    fn run(&mut self, effects: &mut Effects, operation: &Operation) -> Reply {
-        self.operate(effects, operation).unwrap_or_else(Refusal::into_reply)
+    fn run(&mut self, effects: &mut Effects, operate: Operate<'_>) -> Reply {
+        operate(self, effects).unwrap_or_else(Refusal::into_reply)
     }
 
     fn operate(&mut self, effects: &mut Effects, operation: &Operation) -> Outcome {

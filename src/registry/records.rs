@@ -5,6 +5,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
+use super::RoomDetails;
 use crate::model::{
     LockToken, RoomMigration, RoomPhase, RoomRegistration, RoomType, Seat, SeatId, ServerId, ServerRegistration,
     ServerStatus,
@@ -102,6 +103,7 @@ pub(super) struct Room {
     /// Whether the room was ever live. If so, it can only be restored, not created again.
     pub(super) lived: bool,
     pub(super) snapshot: Option<SnapshotMeta>,
+    pub(super) details: RoomDetails,
     pub(super) seats: OrdMap<SeatId, Arc<Seat>>,
 }
 

@@ -6,7 +6,7 @@ use imbl::OrdMap;
 use serde_json::json;
 
 use super::{
-    Format, Registry, Rejection, Reply,
+    Format, Registry, Rejection, Reply, RoomDetails,
     effects::{Effects, Outcome, Refusal},
     limits,
     records::{Room, RoomNumber, Server},
@@ -116,6 +116,7 @@ impl Registry {
                 last_server: None,
                 lived,
                 snapshot: None,
+                details: RoomDetails::default(),
                 seats: OrdMap::new(),
             },
         );

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{
-    Change, Registry, Rejection, Reply,
+    Change, Format, Registry, Rejection, Reply,
     effects::{Effects, Outcome},
     limits,
     records::{RoomNumber, SnapshotMeta},
@@ -36,10 +36,12 @@ impl Registry {
             saved_at: effects.now_ms,
             ttl_ms,
         };
+        let release = self.owner_release(number).filter(|_| self.format >= Format::Eighth);
         self.drop_snapshot_bytes(effects, number);
         self.change_room(effects, number, |room| {
             room.registration.snapshot_version = Some(version);
             room.snapshot = Some(snapshot);
+            room.details.saved_by_release = release.unwrap_or(0);
         });
         effects.change(Change::SnapshotSaved {
             room_id: room.room_id.clone(),
@@ -68,6 +70,11 @@ impl Registry {
             let room_id = room.registration.room_id.clone();
             effects.change(Change::SnapshotDropped { room_id, index: snapshot.index });
         }
+    }
+
+    fn owner_release(&self, number: RoomNumber) -> Option<u64> {
+        let owner = self.rooms.get(&number)?.registration.server_id.as_ref()?;
+        Some(self.servers.get(owner)?.registration.metadata.release())
     }
 
     fn kept_snapshot(&self, number: RoomNumber) -> Option<&SnapshotMeta> {

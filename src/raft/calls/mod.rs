@@ -55,7 +55,7 @@ use crate::{
     adapter::{AdapterError, AdapterResult, EventHub},
     clock::{Clock, millis},
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
-    registry::{Format, Operation, Registry, Reply},
+    registry::{AnyOperation, Format, Registry, Reply},
     util::{
         gather::Gather,
         open_files::shortage,
@@ -223,7 +223,7 @@ impl RaftCalls {
     ///
     /// # Errors
     /// `Unavailable` if the operation reached no leader in time; `Timeout` if it may have reached one.
-    pub(in crate::raft) async fn propose(&self, operation: Operation) -> AdapterResult<Reply> {
+    pub(in crate::raft) async fn propose(&self, operation: AnyOperation) -> AdapterResult<Reply> {
         self.shared.proposer.propose(operation, self.shared.times.call_max).await
     }
 

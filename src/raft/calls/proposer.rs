@@ -32,7 +32,7 @@ use crate::{
         batch::{Batch, Proposal},
         peers::messages::ApplicationRefusal,
     },
-    registry::{CommandId, Operation, ProposerId, Rejection, Reply, SNAPSHOT_BYTES_MAX},
+    registry::{AnyOperation, CommandId, Operation, ProposerId, Rejection, Reply, SNAPSHOT_BYTES_MAX},
     util::task::{boxed, spawn},
 };
 
@@ -89,11 +89,11 @@ impl Proposer {
     /// # Errors
     /// `Unavailable` if it reached no leader within `deadline`; `Timeout` if it may have reached one; `TooLarge` if it
     /// is too large to be replicated.
-    pub(in crate::raft) async fn propose(&self, operation: Operation, deadline: Duration) -> AdapterResult<Reply> {
+    pub(in crate::raft) async fn propose(&self, operation: AnyOperation, deadline: Duration) -> AdapterResult<Reply> {
         let proposal = encode(&operation)?;
         let (answer, answered) = oneshot::channel();
         let sent = Arc::new(AtomicBool::new(false));
-        let is_snapshot = matches!(operation, Operation::SaveSnapshot { .. });
+        let is_snapshot = matches!(operation, AnyOperation::Public(Operation::SaveSnapshot { .. }));
         let waiting = Waiting { proposal, is_snapshot, answer, sent: Arc::clone(&sent) };
         let outcome = timeout(deadline, async {
             self.inbox.send(waiting).await.map_err(|_| AdapterError::Disconnected)?;
@@ -226,9 +226,9 @@ impl Numbers {
     }
 }
 
-fn encode(operation: &Operation) -> AdapterResult<Proposal> {
+fn encode(operation: &AnyOperation) -> AdapterResult<Proposal> {
     let invalid = |error: CodecError| Rejection::Invalid(error.to_string());
-    let proposal = Proposal::new(operation).map_err(invalid)?;
+    let proposal = Proposal::of_any(operation).map_err(invalid)?;
     // A log entry that cannot be decoded would stop every node.
     proposal.check_readable().map_err(invalid)?;
     let bytes = proposal.operation_bytes();
@@ -291,7 +291,7 @@ mod tests {
 
     fn waiting() -> (Waiting, oneshot::Receiver<Reply>) {
         let (answer, answered) = oneshot::channel();
-        let proposal = encode(&Operation::Tick).expect("plain data");
+        let proposal = encode(&AnyOperation::Public(Operation::Tick)).expect("plain data");
         (Waiting { proposal, is_snapshot: false, answer, sent: Arc::default() }, answered)
     }
 
@@ -324,7 +324,7 @@ mod tests {
     #[test]
     fn oversized_command_is_rejected() {
         let key = "k".repeat(COMMAND_BYTES_MAX);
-        let error = encode(&Operation::AcquireLock { key, ttl_ms: 1 }).expect_err("too large");
+        let error = encode(&AnyOperation::Public(Operation::AcquireLock { key, ttl_ms: 1 })).expect_err("too large");
         assert!(matches!(error, AdapterError::TooLarge { limit: COMMAND_BYTES_MAX, .. }), "{error}");
         const { assert!(COMMAND_BYTES_MAX + FRAME_BYTES < crate::quic::FRAME_BYTES_MAX) };
     }

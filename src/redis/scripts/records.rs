@@ -15,7 +15,7 @@ use crate::{
         RoomType, RoomTypeSpec, Seat, SeatGrant, SeatId, SeatState, ServerRegistration, ServerStatus, TokenHash,
     },
     protocol::check_readable,
-    registry::Rejection,
+    registry::{Rejection, RoomDetails},
 };
 
 fn damaged(what: &str, problem: impl std::fmt::Display) -> AdapterError {
@@ -183,4 +183,9 @@ pub(in crate::redis) fn release(fields: &Fields) -> AdapterResult<String> {
 /// Parses the supported room types from a server record.
 pub(in crate::redis) fn room_types(fields: &Fields) -> AdapterResult<BTreeMap<RoomType, RoomTypeSpec>> {
     serde_json::from_str(field(fields, "types")?).map_err(|error| damaged("a server's room types", error))
+}
+
+/// Reads a room's private record from the fields of its hash. Rooms of older releases lack these fields.
+pub(in crate::redis) fn details(fields: &Fields) -> AdapterResult<RoomDetails> {
+    Ok(RoomDetails { saved_by_release: optional(fields, "snap_release")?.unwrap_or(0) })
 }

@@ -121,7 +121,8 @@ local function save_snapshot()
     reject('SnapshotOutdated', about)
   end
   redis.call('SET', base .. 'snap:' .. room.id, ARGV[2])
-  change_room(room, { snap = call.version, snap_ttl = call.ttl_ms, snap_by = call.by })
+  local release = server_copy(room.owner).release or '0'
+  change_room(room, { snap = call.version, snap_ttl = call.ttl_ms, snap_by = call.by, snap_release = release })
   return { 'OK' }
 end
 
@@ -134,6 +135,10 @@ end
 
 local function load_snapshot()
   return { 'OK', redis.call('GET', base .. 'snap:' .. call.room) }
+end
+
+local function details()
+  return { 'OK', record(read_room(call.room) or reject('RoomUnknown', quote(call.room))) }
 end
 
 -- Sends a message to the node of the room's owner only. ARGV[2] is the payload as JSON, passed on unchanged.
@@ -156,7 +161,7 @@ end
 
 local operations = {
   register = register, unregister = unregister, withdraw = withdraw, update = update, message = message,
-  park_failed = park_failed, retry = retry, sleep = sleep,
+  park_failed = park_failed, retry = retry, sleep = sleep, details = details,
   save_snapshot = save_snapshot, delete_snapshot = delete_snapshot, load_snapshot = load_snapshot,
 }
 

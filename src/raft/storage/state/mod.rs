@@ -36,7 +36,7 @@ use super::snapshots::{Snapshot, SnapshotFolder, snapshot_file::SnapshotFile};
 use crate::{
     codec::CodecError,
     raft::types::{EntryPayload, LogId, SnapshotMeta, StoredMembership, TypeConfig},
-    registry::{Applied, Command, Registry},
+    registry::{AnyCommand, Applied, Registry},
     util::threads,
 };
 
@@ -86,10 +86,10 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send
     threads::blocking(work).await.map_err(io::Error::other)?
 }
 
-fn apply_all(registry: &mut Registry, commands: &[Command]) -> EntryApplied {
+fn apply_all(registry: &mut Registry, commands: &[AnyCommand]) -> EntryApplied {
     let mut all = EntryApplied::default();
     for command in commands {
-        let Applied { reply, changes, events } = registry.apply(command);
+        let Applied { reply, changes, events } = command.apply_to(registry);
         all.replies.push(reply);
         all.changes.extend(changes);
         all.events.extend(events);

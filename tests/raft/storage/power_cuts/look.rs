@@ -74,7 +74,7 @@ async fn assert_registry(storage: &Storage, applied: Option<u64>) {
     let mut snapshot = None;
     for index in 0..applied.map_or(0, |last| last + 1) {
         if let EntryPayload::Normal(batch) = helpers::entry(index).payload {
-            batch.commands().expect("plain data").iter().for_each(|command| drop(expected.apply(command)));
+            batch.commands().expect("plain data").iter().for_each(|command| drop(command.apply_to(&mut expected)));
         }
         if index > 2 && index.is_multiple_of(3) {
             snapshot = Some((index, helpers::room_bytes(index)));

@@ -1,0 +1,37 @@
+//! Backend calls that are not part of the public API. Other crates cannot reach them, so any release may change them.
+#![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports these items"))]
+
+use async_trait::async_trait;
+
+use super::{AdapterResult, Consistency, DistributedAdapter, RegistryBackend, Sealed, wrapping::innermost};
+use crate::{
+    model::RoomId,
+    registry::{InternalOperation, Registry, Reply, RoomDetails},
+};
+
+/// The internal calls of a backend.
+///
+/// Writes fail with `Rejected(Invalid)` on Raft before data format 8, and on another crate's [`RegistryBackend`].
+#[async_trait]
+pub trait InternalRegistry: Send + Sync {
+    /// Reads a room's private record; `None` if there is no such room.
+    async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>>;
+}
+
+/// Returns the internal calls of the backend behind any wrappers; `None` for another crate's [`DistributedAdapter`].
+pub fn internal_registry(adapter: &dyn DistributedAdapter) -> Option<&dyn InternalRegistry> {
+    innermost(adapter).roomraft_internal_registry(Sealed)
+}
+
+/// Proposes an internal operation. Checks the format first, because older nodes stop at an entry that they cannot read.
+async fn propose(backend: &impl RegistryBackend, operation: InternalOperation) -> AdapterResult<Reply> {
+    backend.look(Consistency::Local, Registry::check_internal_operations).await??;
+    backend.roomraft_propose_internal(Sealed, operation).await
+}
+
+#[async_trait]
+impl<B: RegistryBackend> InternalRegistry for B {
+    async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>> {
+        self.look(consistency, |registry| registry.room_details(room_id).cloned()).await
+    }
+}

@@ -1,0 +1,55 @@
+//! Operations that are not part of the public [`Operation`], which cannot gain variants.
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Applied, CommandId, Format, Operation, Registry, Rejection,
+    effects::{Effects, Outcome},
+};
+
+/// A change to the registry that only this crate proposes. Needs [`Format::Eighth`]. Variants are stored by position.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum InternalOperation {}
+
+/// A public or an internal operation.
+#[derive(Debug, Clone, PartialEq)]
+pub enum AnyOperation {
+    /// An operation that every backend supports.
+    Public(Operation),
+    /// An operation that only the built-in backends support.
+    Internal(InternalOperation),
+}
+
+/// A [`Command`](super::Command) whose operation may be internal.
+#[derive(Debug, Clone, PartialEq)]
+pub struct AnyCommand {
+    /// Cluster time in milliseconds.
+    pub time_ms: u64,
+    /// The id for deduplication.
+    pub id: Option<CommandId>,
+    /// The operation to apply.
+    pub operation: AnyOperation,
+}
+
+impl AnyCommand {
+    /// Applies the command, like [`Registry::apply`].
+    pub fn apply_to(&self, registry: &mut Registry) -> Applied {
+        registry.apply_with(self.time_ms, self.id, &|registry, effects| match &self.operation {
+            AnyOperation::Public(operation) => registry.operate(effects, operation),
+            AnyOperation::Internal(operation) => registry.operate_internal(effects, operation),
+        })
+    }
+}
+
+impl Registry {
+    /// Fails unless the data format allows internal operations.
+    pub(crate) fn check_internal_operations(&self) -> Result<(), Rejection> {
+        let problem = "this needs data format 8: update all nodes, and remove ROOMRAFT_FORMAT_MAX";
+        if self.format >= Format::Eighth { Ok(()) } else { Err(Rejection::Invalid(problem.to_owned())) }
+    }
+
+    fn operate_internal(&mut self, _effects: &mut Effects, operation: &InternalOperation) -> Outcome {
+        self.check_internal_operations()?;
+        match *operation {}
+    }
+}
