@@ -81,6 +81,7 @@ use super::{
     requests::{Dispatcher, check_message_type},
     services::{
         Services,
+        health::Health,
         lease_deadline::LeaseDeadline,
         releases::{ReleaseWriter, Releases},
         restarts::Restarts,
@@ -135,6 +136,7 @@ impl DistributedRoomManager {
             turns: Turns::new(options.snapshot_interval),
             restarts: Restarts::default(),
             rollout: Rollout::default(),
+            health: Health::default(),
             tally: RoomTally::default(),
             shared: Arc::default(),
             tick_origin: tokio::time::Instant::now(),

@@ -1,6 +1,7 @@
 //! The services that all rooms of a server share.
 
 pub(super) mod dev_mode;
+pub(super) mod health;
 pub(super) mod lease_deadline;
 pub(super) mod releases;
 pub(super) mod restarts;
@@ -18,8 +19,8 @@ use std::{
 };
 
 use self::{
-    dev_mode::DevMode, lease_deadline::LeaseDeadline, releases::Releases, restarts::Restarts, rollout::Rollout,
-    seated::Sessions, shared_values::SharedValues, standby::Standby, tally::RoomTally, turns::Turns,
+    dev_mode::DevMode, health::Health, lease_deadline::LeaseDeadline, releases::Releases, restarts::Restarts,
+    rollout::Rollout, seated::Sessions, shared_values::SharedValues, standby::Standby, tally::RoomTally, turns::Turns,
 };
 use super::requests::Dispatcher;
 use crate::{adapter::DistributedAdapter, clock::Clock};
@@ -38,6 +39,7 @@ pub(crate) struct Services {
     pub(crate) turns: Turns,
     pub(crate) restarts: Restarts,
     pub(crate) rollout: Rollout,
+    pub(crate) health: Health,
     pub(crate) tally: RoomTally,
     pub(crate) shared: Arc<SharedValues>,
     /// Sends copies of rooms to the standby server. Unset if this server has no relay.
