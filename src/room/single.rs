@@ -41,6 +41,17 @@ pub(super) async fn send_to_room(
     deliver(adapter, room_id, message_type, data, player_id).await
 }
 
+/// Like [`send_to_room`], but never creates the room.
+pub(super) async fn send_to_existing(
+    adapter: &dyn DistributedAdapter,
+    room_id: &RoomId,
+    message_type: &str,
+    data: &Value,
+) -> AdapterResult<()> {
+    room_id.check_names().map_err(|_| Rejection::RoomUnknown(room_id.clone()))?;
+    send_or_wake(adapter, room_id, message_type, data, None).await
+}
+
 /// Sends a message to any room. Registers a single room first if it does not exist.
 pub(super) async fn deliver(
     adapter: &dyn DistributedAdapter,

@@ -96,6 +96,19 @@ async fn unicode_equivalent_keys_share_one_room([first, second]: [Arc<dyn Distri
 }
 on_every_backend!(unicode_equivalent_keys_share_one_room);
 
+async fn request_existing_creates_no_room([first, second]: [Arc<dyn DistributedAdapter>; 2]) {
+    let (a, b) = tokio::join!(Box::pin(start(on(first), true)), Box::pin(start(on(second), true)));
+    let id = RoomId::named("guild", "Red Foxes").expect("a valid key");
+    let ask = || b.manager().request_existing::<String>(&id, "key", &(), Duration::from_secs(30));
+    assert_eq!((ask().await, room_count(&a).await), (Ok(None), 0));
+    let _founder = visit(&a, "Red Foxes", None).await.expect("a seat");
+    assert_eq!(ask().await, Ok(Some("Red Foxes".to_owned())));
+    let disband = RoomOrder::Dispose { reason: "disbanded".to_owned() };
+    tokio::join!(a.manager().order(&id, &disband), join_all((0..8).map(|_| ask()))).0.expect("it ends");
+    assert_eq!((ask().await, room_count(&a).await), (Ok(None), 0));
+}
+on_every_backend!(request_existing_creates_no_room);
+
 #[tokio::test]
 async fn every_gateway_passes_the_login_to_the_room_creation_check() {
     let memory = MemoryAdapter::default();

@@ -7,7 +7,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{DistributedRoomManager, local_server::Phase};
 use crate::{
     protocol::RequestError,
-    room::requests::{Request, read_outcome},
+    room::requests::{Asked, Request, read_outcome},
 };
 
 impl DistributedRoomManager {
@@ -26,10 +26,32 @@ impl DistributedRoomManager {
         data: &(impl Serialize + ?Sized),
         timeout: Duration,
     ) -> Result<T, RequestError> {
+        let request = Request::new(target.as_ref(), request_type, data)?;
+        read_outcome(self.ask(request, timeout).await?.outcome)
+    }
+
+    /// Like [`request`](Self::request), but never creates a [named](crate::guide::named_rooms) or single room. Returns
+    /// `None` if the room does not exist. A sleeping room exists, and is woken.
+    ///
+    /// # Errors
+    /// As for `request`. If the room ends while the request is on its way, the error is [`RequestError::TimedOut`].
+    pub async fn request_existing<T: DeserializeOwned>(
+        &self,
+        target: impl AsRef<str>,
+        request_type: &str,
+        data: &(impl Serialize + ?Sized),
+        timeout: Duration,
+    ) -> Result<Option<T>, RequestError> {
+        let mut request = Request::new(target.as_ref(), request_type, data)?;
+        request.is_for_existing = true;
+        let asked = self.ask(request, timeout).await?;
+        if asked.found_no_room { Ok(None) } else { read_outcome(asked.outcome).map(Some) }
+    }
+
+    async fn ask(&self, request: Request, timeout: Duration) -> Result<Asked, RequestError> {
         if matches!(self.parts.local.phase(), Phase::New | Phase::Stopped) {
             return Err(RequestError::NotHandled("this server is not running: call `start` first".to_owned()));
         }
-        let request = Request::new(target.as_ref(), request_type, data)?;
-        read_outcome(self.parts.local.services.dispatcher.ask_for_program(request, timeout).await)
+        self.parts.local.services.dispatcher.ask_for_program(request, timeout).await
     }
 }

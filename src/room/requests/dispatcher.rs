@@ -83,12 +83,14 @@ pub(in crate::room) struct Asked {
     /// Whether an attempt may still be in flight.
     pub(super) may_arrive_again: bool,
     pub(super) wants_receipt: bool,
+    /// Whether the room did not exist, and no attempt has reached it.
+    pub(in crate::room) found_no_room: bool,
 }
 
 impl Asked {
     pub(in crate::room) fn unanswered(may_have_arrived: bool, cause: String) -> Self {
         let outcome = Err(RequestError::unanswered(may_have_arrived, cause));
-        Self { outcome, may_arrive_again: may_have_arrived, wants_receipt: false }
+        Self { outcome, may_arrive_again: may_have_arrived, wants_receipt: false, found_no_room: false }
     }
 }
 
@@ -112,7 +114,11 @@ impl Dispatcher {
     }
 
     /// Sends a request from application code outside rooms.
-    pub(in crate::room) async fn ask_for_program(&self, request: Request, timeout: Duration) -> Outcome {
+    pub(in crate::room) async fn ask_for_program(
+        &self,
+        request: Request,
+        timeout: Duration,
+    ) -> Result<Asked, RequestError> {
         let _permit = self.program_requests.try_acquire().map_err(|_| {
             RequestError::NotHandled(format!("this server has {PROGRAM_REQUESTS_MAX} unanswered requests already"))
         })?;
@@ -120,7 +126,7 @@ impl Dispatcher {
         let id = last_id + 1;
         let request = request.numbered(client.clone(), id, id);
         let _release = OnDrop(Some(|| self.idle_clients.lock().push((client, id))));
-        self.ask(request, None, timeout, false).await.outcome
+        Ok(self.ask(request, None, timeout, false).await)
     }
 
     /// Sends a request and retries until its outcome is known. Set `was_sent` if another server may already have sent
@@ -159,9 +165,13 @@ impl Dispatcher {
         let Progress { attempts, last_error } = progress.into_inner();
         match answer {
             Some(RemoteAnswer { outcome, wants_receipt, .. }) => {
-                Asked { outcome, may_arrive_again: attempts > 1, wants_receipt }
+                Asked { outcome, may_arrive_again: attempts > 1, wants_receipt, found_no_room: false }
             }
-            None => Asked::unanswered(attempts > 0, last_error.map_or(cause, |error| error.to_string())),
+            None => Asked {
+                found_no_room: attempts == 0
+                    && matches!(last_error, Some(AdapterError::Rejected(Rejection::RoomUnknown(_)))),
+                ..Asked::unanswered(attempts > 0, last_error.map_or(cause, |error| error.to_string()))
+            },
         }
     }
 
@@ -229,7 +239,11 @@ impl Dispatcher {
             message.remaining_ms = millis(deadline.saturating_duration_since(Instant::now()));
             let data: Value = json!(message);
             progress.lock().attempts += 1;
-            let sent = single::send_to_room(&*self.adapter, &message.request.target, REMOTE_REQUEST, data, None).await;
+            let sent = if message.request.is_for_existing {
+                single::send_to_existing(&*self.adapter, &message.request.target, REMOTE_REQUEST, &data).await
+            } else {
+                single::send_to_room(&*self.adapter, &message.request.target, REMOTE_REQUEST, data, None).await
+            };
             let is_over = sent.as_ref().is_err_and(is_final);
             progress.lock().sent(sent);
             if is_over {

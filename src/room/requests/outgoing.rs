@@ -47,6 +47,9 @@ pub(crate) struct Request {
     /// The player whose message caused the request.
     #[serde(skip)]
     cause: Option<PlayerId>,
+    /// Whether the request must not create a single or named room.
+    #[serde(skip)]
+    pub(in crate::room) is_for_existing: bool,
 }
 
 /// A room's unanswered requests.
@@ -162,7 +165,8 @@ impl Request {
         let data = serde_json::to_string(data).map_err(|error| unwritable(error.to_string()))?;
         check_readable(data.as_bytes()).map_err(unwritable)?;
         let (client, kind) = (String::new(), request_type.to_owned());
-        let request = Self { client, id: 0, oldest: 0, previous: None, target, kind, data, cause: None };
+        let request =
+            Self { client, id: 0, oldest: 0, previous: None, target, kind, data, cause: None, is_for_existing: false };
         match request.bytes() {
             0..=REQUEST_BYTES_MAX => Ok(request),
             bytes => {
