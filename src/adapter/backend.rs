@@ -13,7 +13,8 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     AdapterError, AdapterResult, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub, EventStream,
-    HeldLock, InternalRegistry, Lease, Sealed, Support, Totals, outcome, pending_logins, take_recipient,
+    HeldLock, InternalRegistry, Lease, Sealed, Support, Totals, outcome, pending_import, pending_logins,
+    take_recipient,
 };
 use crate::{
     clock::{Clock, millis},
@@ -446,7 +447,10 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     }
 
     async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()> {
-        self.save_with_logins(epoch, snapshot, &pending_logins(self, epoch, snapshot)).await
+        match pending_import(self, epoch, &snapshot.room_id) {
+            Some(import) => self.import_room(import, snapshot).await,
+            None => self.save_with_logins(epoch, snapshot, &pending_logins(self, epoch, snapshot)).await,
+        }
     }
 
     async fn save_with_logins(&self, epoch: Epoch, snapshot: &RoomSnapshot, logins: &SavedLogins) -> AdapterResult<()> {

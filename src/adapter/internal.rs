@@ -3,10 +3,13 @@
 
 use async_trait::async_trait;
 
-use super::{AdapterResult, Consistency, DistributedAdapter, RegistryBackend, Sealed, wrapping::innermost};
+use super::{
+    AdapterResult, Consistency, DistributedAdapter, RegistryBackend, Sealed, backend::encode_snapshot, outcome,
+    wrapping::innermost,
+};
 use crate::{
-    model::RoomId,
-    registry::{InternalOperation, Registry, Reply, RoomDetails},
+    model::{RoomId, RoomSnapshot, SavedLogins},
+    registry::{InternalOperation, Registry, Reply, RoomDetails, RoomImport},
 };
 
 /// The internal calls of a backend.
@@ -16,6 +19,9 @@ use crate::{
 pub trait InternalRegistry: Send + Sync {
     /// Reads a room's private record; `None` if there is no such room.
     async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>>;
+
+    /// Parks a new or an existing room with this snapshot. Only for `save_snapshot`: see `adapter::import`.
+    async fn import_room(&self, import: RoomImport, snapshot: &RoomSnapshot) -> AdapterResult<()>;
 }
 
 /// Returns the internal calls of the backend behind any wrappers; `None` for another crate's [`DistributedAdapter`].
@@ -31,6 +37,11 @@ async fn propose(backend: &impl RegistryBackend, operation: InternalOperation) -
 
 #[async_trait]
 impl<B: RegistryBackend> InternalRegistry for B {
+    async fn import_room(&self, import: RoomImport, snapshot: &RoomSnapshot) -> AdapterResult<()> {
+        let bytes = encode_snapshot(snapshot, &SavedLogins::default(), self.snapshot_terms().bytes_max)?;
+        outcome::done(propose(self, InternalOperation::ImportRoom { import, version: snapshot.version, bytes }).await?)
+    }
+
     async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>> {
         self.look(consistency, |registry| registry.room_details(room_id).cloned()).await
     }

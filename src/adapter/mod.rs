@@ -12,6 +12,7 @@ mod death_report;
 mod error;
 mod events;
 mod former_paths;
+mod import;
 mod internal;
 mod leases;
 mod memory;
@@ -54,6 +55,12 @@ pub use former_paths::{RedisAdapter, RedisOptions, RedisTls};
 #[cfg(feature = "raft")]
 pub(crate) use leases::LeaseTable;
 // Exported only for tests; these items may change with any release.
+#[cfg(feature = "internals")]
+#[doc(hidden)]
+pub use import::import_room;
+#[cfg(all(feature = "gateway", not(feature = "internals")))]
+pub(crate) use import::import_room;
+pub(crate) use import::pending_import;
 #[cfg(feature = "internals")]
 #[doc(hidden)]
 pub use internal::{InternalRegistry, internal_registry};

@@ -84,6 +84,6 @@ fn save_key(backend: &dyn DistributedAdapter, epoch: Epoch, snapshot: &RoomSnaps
 }
 
 /// Returns the adapter's memory address, which identifies it within this process.
-fn address(backend: &dyn DistributedAdapter) -> usize {
+pub(super) fn address(backend: &dyn DistributedAdapter) -> usize {
     std::ptr::from_ref(backend).addr()
 }

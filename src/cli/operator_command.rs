@@ -3,8 +3,8 @@
 use clap::Subcommand;
 
 use super::{
-    Failure, backup, cert, drain, move_to_redis, orders, process_one, query, recover, restore, retry, rooms, servers,
-    status,
+    Failure, backup, cert, drain, export, import, move_to_redis, orders, process_one, query, recover, restore, retry,
+    rooms, servers, status,
 };
 
 #[derive(Debug, Subcommand)]
@@ -32,6 +32,8 @@ pub(super) enum OperatorCommand {
     Kick(orders::KickArguments),
     /// Lift a player's ban
     Unban(orders::UnbanArguments),
+    Export(export::Arguments),
+    Import(import::Arguments),
     Backup(backup::Arguments),
     Restore(restore::Arguments),
     Recover(recover::Arguments),
@@ -56,6 +58,8 @@ impl OperatorCommand {
             Self::Retry(arguments) => retry::run(&arguments),
             Self::Kick(arguments) => orders::kick(&arguments),
             Self::Unban(arguments) => orders::unban(&arguments),
+            Self::Export(arguments) => export::run(&arguments),
+            Self::Import(arguments) => import::run(&arguments),
             Self::Backup(arguments) => backup::run(&arguments),
             Self::Restore(arguments) => restore::run(&arguments),
             Self::Recover(arguments) => recover::run(&arguments),

@@ -10,7 +10,7 @@ use super::{Failure, output, query::ChangeRequest};
 /// Arguments of `lock` and `unlock`.
 #[derive(Debug, Args)]
 pub(super) struct RoomArguments {
-    /// Room id, as listed by `roomraft rooms`
+    /// Room id, as listed by `roomraft rooms`, or TYPE:KEY of a named room
     #[arg(allow_hyphen_values = true)]
     room: String,
     #[command(flatten)]
@@ -20,7 +20,7 @@ pub(super) struct RoomArguments {
 /// Arguments of `move`.
 #[derive(Debug, Args)]
 pub(super) struct MoveArguments {
-    /// Room id, as listed by `roomraft rooms`
+    /// Room id, as listed by `roomraft rooms`, or TYPE:KEY of a named room
     #[arg(allow_hyphen_values = true)]
     room: String,
     /// Target server, as listed by `roomraft servers`
@@ -33,7 +33,7 @@ pub(super) struct MoveArguments {
 /// Arguments of `dispose`.
 #[derive(Debug, Args)]
 pub(super) struct DisposeArguments {
-    /// Room id, as listed by `roomraft rooms`
+    /// Room id, as listed by `roomraft rooms`, or TYPE:KEY of a named room
     #[arg(allow_hyphen_values = true)]
     room: String,
     /// Reason that is sent to the room's players

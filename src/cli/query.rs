@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::{Failure, output};
 use crate::{
+    model::RoomId,
     node::config::{host_port, is_from_command_line, ops_token, secret},
     quic::ClusterSecret,
 };
@@ -82,7 +83,12 @@ pub(crate) struct ChangeRequest {
 impl ChangeRequest {
     /// Sends a POST request and returns the answer as JSON.
     pub(crate) fn send(&self, path: &str) -> Result<Value, Failure> {
-        self.post(path, read)
+        self.post(path, None, read)
+    }
+
+    /// Like `send`, with a JSON body.
+    pub(super) fn upload(&self, path: &str, body: &[u8]) -> Result<Value, Failure> {
+        self.post(path, Some(body), read)
     }
 
     /// Sends the admin command `verb` for the room or player `id`, and checks that the response contains the same id.
@@ -96,7 +102,10 @@ impl ChangeRequest {
             answer => answer,
         }?;
         let named = answer.get("playerId").unwrap_or(&answer["roomId"]);
-        if named != id {
+        let is_meant = |(first, others): (RoomId, Vec<RoomId>)| {
+            others.iter().chain([&first]).any(|room_id| named == room_id.as_str())
+        };
+        if named != id && !RoomId::meanings(id).is_ok_and(is_meant) {
             let ops = &self.query.ops;
             return Err(Failure::Fault(format!(
                 "{ops} has answered for {named} instead of {id:?}: give --ops a node's own address"
@@ -107,7 +116,7 @@ impl ChangeRequest {
 
     /// Sends a POST request and returns the body of the answer as a stream.
     pub(crate) fn download(&self, path: &str) -> Result<ureq::BodyReader<'static>, Failure> {
-        self.post(path, |response| {
+        self.post(path, None, |response| {
             let response = response.map_err(|error| error.to_string())?;
             if !response.status().is_success() {
                 return Err(read(Ok(response)).err().unwrap_or_default());
@@ -116,11 +125,21 @@ impl ChangeRequest {
         })
     }
 
-    fn post<T>(&self, path: &str, read: impl FnOnce(Response) -> Result<T, String>) -> Result<T, Failure> {
+    fn post<T>(
+        &self,
+        path: &str,
+        body: Option<&[u8]>,
+        read: impl FnOnce(Response) -> Result<T, String>,
+    ) -> Result<T, Failure> {
         let address = self.query.address()?;
         let token = operators_token(self.secret_file.as_deref())?;
         let request = agent(CHANGE_TIMEOUT).post(format!("http://{address}{path}"));
-        let response = request.header("authorization", format!("Bearer {token}")).send_empty();
+        let request = request.header("authorization", format!("Bearer {token}"));
+        let response = match body {
+            // Wait until the node accepts the token, or its refusal of a large body would look like a broken connection.
+            Some(body) => request.content_type("application/json").header("expect", "100-continue").send(body),
+            None => request.send_empty(),
+        };
         read(response).map_err(|problem| Failure::Fault(format!("the request to {address} failed: {problem}")))
     }
 }
@@ -174,7 +193,7 @@ fn read(response: Response) -> Result<Value, String> {
     Err(format!("status {status}: {reason}"))
 }
 
-fn query_string(parameters: &[(&str, &str)]) -> String {
+pub(super) fn query_string(parameters: &[(&str, &str)]) -> String {
     parameters.iter().map(|(name, value)| format!("{name}={}", encoded(value))).collect::<Vec<_>>().join("&")
 }
 

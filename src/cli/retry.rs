@@ -8,7 +8,7 @@ use super::{Failure, orders, output, query::ChangeRequest};
 /// Retry restoring a room that no server could restore
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
-    /// Room id, as listed by `roomraft rooms`
+    /// Room id, as listed by `roomraft rooms`, or TYPE:KEY of a named room
     #[arg(required_unless_present = "all", allow_hyphen_values = true)]
     room: Option<String>,
     /// Retry all such rooms, for example after rolling back a faulty release of the game

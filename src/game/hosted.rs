@@ -5,8 +5,9 @@ use std::any::Any;
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::{Room, feed::Feed, input, saved, stepping};
+use super::{Room, feed::Feed, import, input, saved, stepping};
 use crate::{
+    adapter::Sealed,
     model::{Login, PlayerId, RoomKind, RoomType},
     protocol::message::{ERROR, REQUEST, STEP},
     room::{
@@ -184,6 +185,10 @@ impl<R: Room> RoomHooks for Hosted<R> {
             ctx.dispose(&reason);
         }
         Ok(())
+    }
+
+    fn roomraft_prepare_import(&self, _: Sealed, saved: &mut Value, is_copy: bool) -> Result<Vec<String>, String> {
+        import::prepare::<R>(saved, is_copy)
     }
 
     fn shows_state(&self) -> bool {

@@ -43,12 +43,14 @@
 //! | how a message becomes an `Input` | `input` |
 //! | versions of a saved state | `saved`, `saved_check` |
 //! | rooms with a fixed step; rewind; visibility | `stepping`, `history`, `sight` |
+//! | how an imported state is checked | `import` |
 //! | the test kit | `testing` |
 
 mod exact;
 mod feed;
 mod history;
 mod hosted;
+mod import;
 mod input;
 mod room;
 mod saved;

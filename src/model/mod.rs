@@ -16,6 +16,8 @@ mod place;
 mod public;
 mod query;
 mod room;
+#[cfg(feature = "gateway")]
+mod room_file;
 mod room_key;
 mod round_trips;
 mod route;
@@ -35,6 +37,8 @@ pub use place::{Coordinates, InvalidPlace, Place, REGION_BYTES_MAX};
 pub(crate) use public::{InternalName, Names, Public};
 pub use query::RoomQuery;
 pub use room::{NewRoom, RoomEpoch, RoomFailure, RoomRegistration, RoomState, RoomUpdate};
+#[cfg(feature = "gateway")]
+pub(crate) use room_file::RoomFile;
 #[cfg(feature = "gateway")]
 pub(crate) use round_trips::bare as bare_address;
 pub use round_trips::{InvalidRoundTrips, ROUND_TRIP_MS_MAX, ROUND_TRIPS_MAX, RoundTrips};

@@ -36,6 +36,16 @@ impl RoomId {
         Self::new(format!("{room_type}:{ENCODED}{}", URL_SAFE_NO_PAD.encode(key.as_bytes())))
     }
 
+    /// Returns the ids that an operator's text can mean, as the likeliest one and the rest. The text is an exact id or
+    /// `TYPE:KEY`, and both the type and the key may contain colons.
+    #[cfg(feature = "gateway")]
+    pub(crate) fn meanings(text: &str) -> Result<(Self, Vec<Self>), InvalidId> {
+        let named = text.match_indices(':').filter_map(|(at, _)| Self::named(&text[..at], &text[at + 1..]).ok());
+        let mut others = named.filter(|room_id| room_id.as_str() != text);
+        let first = Self::new(text).or_else(|error| others.next().ok_or(error))?;
+        Ok((first, others.collect()))
+    }
+
     /// The inverse of [`named`](Self::named): returns the registered type and the key, or `None` for any other id.
     pub(crate) fn type_and_key(&self) -> Option<(RoomType, String)> {
         let (name, key) = self.as_str().rsplit_once(':')?;

@@ -17,13 +17,13 @@ use tokio::sync::mpsc;
 use super::{
     OpsState,
     audit::{Audit, Outcome},
-    failure,
+    failure, room_files, rooms,
     token::authorize_operator,
 };
 use crate::{
     adapter::{AdapterError, Consistency},
-    model::{PlayerId, RoomId, ServerId, ServerStatus},
-    room::{DrainReport, OrderError, RoomOrder},
+    model::{PlayerId, RoomId, RoomType, ServerId, ServerStatus},
+    room::{DrainReport, ImportOptions, OrderError, RoomOrder},
     util::task::spawn_detached,
 };
 
@@ -41,6 +41,10 @@ pub(super) struct Details {
     to: Option<ServerId>,
     reason: Option<String>,
     ban_ms: Option<u64>,
+    saved: bool,
+    r#type: Option<RoomType>,
+    replace: bool,
+    allow_unknown_fields: bool,
 }
 
 type Refused = (StatusCode, String);
@@ -58,6 +62,7 @@ pub(super) async fn admin(
     Path(path): Path<String>,
     RawQuery(raw): RawQuery,
     query: Result<Query<Details>, QueryRejection>,
+    body: Body,
 ) -> Response {
     let (details, readable) = match query {
         Ok(Query(details)) if details.id.is_some() && path.contains('/') => {
@@ -85,7 +90,7 @@ pub(super) async fn admin(
         return failure(status, problem);
     }
     // Spawn a task, so that the action completes even if the client disconnects.
-    let work = spawn_detached(async move { respond(act(&state, &audit.action, details).await, audit) });
+    let work = spawn_detached(async move { respond(act(&state, &audit.action, details, body).await, audit) });
     work.await.unwrap_or_else(|error| failure(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
 }
 
@@ -103,9 +108,9 @@ fn respond(reply: Result<Reply, Refused>, audit: Audit) -> Response {
     }
 }
 
-async fn act(state: &OpsState, action: &str, details: Details) -> Result<Reply, Refused> {
+async fn act(state: &OpsState, action: &str, details: Details, body: Body) -> Result<Reply, Refused> {
     let (verb, name) = action.split_once('/').unwrap_or((action, ""));
-    let reason = details.reason.unwrap_or_else(|| "ended by an operator".to_owned());
+    let reason = details.reason.clone().unwrap_or_else(|| "ended by an operator".to_owned());
     let own = &state.manager.options().server_id;
     // Check the server id, because a load balancer may have routed the request to the wrong server.
     if matches!(verb, "drain" | "leave") && !name.is_empty() && name != own.as_str() {
@@ -122,13 +127,23 @@ async fn act(state: &OpsState, action: &str, details: Details) -> Result<Reply, 
             let to = details.to.ok_or_else(|| bad("give the server as ?to=NAME"))?;
             order(state, name, RoomOrder::Move { to }).await
         }
-        "crash" => crash(state, &room(name)?).await,
-        "retry" => retry(state, &room(name)?).await.map_err(|error| backend(&error)),
+        "crash" => crash(state, &room(state, name).await?).await,
+        "retry" => retry(state, &room(state, name).await?).await.map_err(|error| backend(&error)),
         "state" => {
-            let saved = state.manager.adapter().load_snapshot(&room(name)?).await.map_err(|error| backend(&error))?;
+            let saved = state
+                .manager
+                .adapter()
+                .load_snapshot(&room(state, name).await?)
+                .await
+                .map_err(|error| backend(&error))?;
             let saved = saved.ok_or((StatusCode::NOT_FOUND, "the room has no saved state".to_owned()))?;
             Ok(done(json!(saved), None))
         }
+        "export" => {
+            let file = state.manager.export_room(&room(state, name).await?, details.saved).await;
+            Ok(done(json!(file.map_err(|error| room_files::refusal(&error))?), None))
+        }
+        "import" => import(state, action.contains('/').then_some(name), details, body).await,
         "kick" => kick(state, name, &reason, Duration::from_millis(details.ban_ms.unwrap_or(0))).await,
         "unban" => {
             let unbanned = state.manager.unban(&player(name)?).await.map_err(|error| backend(&error))?;
@@ -166,8 +181,21 @@ async fn retry(state: &OpsState, room_id: &RoomId) -> Result<Reply, AdapterError
     Ok(done(json!({ "roomId": room_id, "hadFailed": had_failed }), (!had_failed).then_some("had not failed")))
 }
 
+async fn import(state: &OpsState, room: Option<&str>, details: Details, body: Body) -> Result<Reply, Refused> {
+    let options = ImportOptions {
+        room: room.map(str::to_owned),
+        room_type: details.r#type,
+        may_replace: details.replace,
+        allows_unknown_fields: details.allow_unknown_fields,
+    };
+    let imported = state.manager.import_room(room_files::read(body).await?, &options).await;
+    let imported = imported.map_err(|error| room_files::refusal(&error))?;
+    let result = format!("{} {}", if imported.replaced { "replaced" } else { "created" }, imported.room_id);
+    Ok(done(json!(imported), Some(&result)))
+}
+
 async fn order(state: &OpsState, name: &str, order: RoomOrder) -> Result<Reply, Refused> {
-    let room_id = room(name)?;
+    let room_id = room(state, name).await?;
     ordered(&room_id, state.manager.order(&room_id, &order).await)
 }
 
@@ -216,8 +244,8 @@ fn conflict(problem: String) -> Refused {
     (StatusCode::CONFLICT, problem)
 }
 
-fn room(name: &str) -> Result<RoomId, Refused> {
-    RoomId::new(name).map_err(|error| bad(&error.to_string()))
+async fn room(state: &OpsState, name: &str) -> Result<RoomId, Refused> {
+    rooms::find_id(state, name, Consistency::Linearizable).await
 }
 
 fn player(name: &str) -> Result<PlayerId, Refused> {

@@ -71,7 +71,6 @@ impl OpsListener {
 
     /// Serves `router`. At `connections_max`, a new connection evicts the one that has been idle longest.
     async fn serve_router(self, router: Router, connections_max: usize, stop: CancellationToken) {
-        let service = router.layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX));
         let (connections, resting) = (Arc::new(Semaphore::new(connections_max)), Arc::new(IdleConnections::default()));
         let tasks = TaskTracker::new();
         let accept = async {
@@ -81,7 +80,7 @@ impl OpsListener {
                         let Ok(permit) = make_room(&connections, &resting).await else { return };
                         let visit = resting.enter();
                         let working = middleware::from_fn_with_state(Arc::clone(&visit), resting::work);
-                        let service = service.clone().layer(working).layer(Extension(Caller(from)));
+                        let service = router.clone().layer(working).layer(Extension(Caller(from)));
                         let connection = answer(stream, service, stop.clone());
                         tasks.spawn(boxed(async move {
                             tokio::select! {
@@ -107,6 +106,10 @@ impl OpsListener {
         // Abandon responses that are unfinished at the timeout. Nothing depends on them.
         let _ = tokio::time::timeout(STOP_TIME, tasks.wait()).await;
     }
+}
+
+pub(super) fn body_limit() -> RequestBodyLimitLayer {
+    RequestBodyLimitLayer::new(BODY_BYTES_MAX)
 }
 
 /// Acquires a connection permit, evicting an idle connection if needed. If all are busy, evicts the first to go idle.
@@ -168,7 +171,7 @@ mod tests {
         let service = Router::new()
             .route("/", axum::routing::get(|| async { "here" }))
             .route("/", axum::routing::post(|body: axum::body::Bytes| async move { body.len().to_string() }));
-        tokio::spawn(listener.serve_router(service, CONNECTIONS_MAX, stop.clone()));
+        tokio::spawn(listener.serve_router(service.layer(body_limit()), CONNECTIONS_MAX, stop.clone()));
         (address, stop)
     }
 

@@ -16,6 +16,7 @@ mod metrics;
 mod page;
 mod reserve;
 mod resting;
+mod room_files;
 mod rooms;
 mod status;
 mod token;
@@ -123,9 +124,11 @@ fn router(state: OpsState, journal: Arc<Journal>, history: Arc<History>) -> Rout
         .route("/room", get(rooms::room_by_query))
         .route("/metrics", get(metrics::metrics))
         .layer(TimeoutLayer::with_status_code(StatusCode::GATEWAY_TIMEOUT, ANSWER_TIME))
-        .route("/admin/{*action}", post(admin::admin))
         .route("/roomraft/reserve", post(reserve::reserve))
         .fallback(|| async { failure(StatusCode::NOT_FOUND, "no such path: GET / lists them") })
+        .layer(listener::body_limit())
+        // An import has a limit of its own. No other action reads its body.
+        .route("/admin/{*action}", post(admin::admin))
         .layer(middleware::from_fn_with_state(hosts, hosts::check))
         .with_state(state)
 }

@@ -8,6 +8,7 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
+use icu_normalizer::ComposingNormalizerBorrowed;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use tokio::time::timeout;
@@ -89,9 +90,9 @@ pub(super) async fn room_by_query(state: State<OpsState>, query: Result<Query<Id
 }
 
 pub(super) async fn room(State(state): State<OpsState>, Path(name): Path<String>) -> Response {
-    let room_id = match RoomId::new(&name) {
+    let room_id = match find_id(&state, &name, Consistency::Local).await {
         Ok(room_id) => room_id,
-        Err(error) => return failure(StatusCode::BAD_REQUEST, error.to_string()),
+        Err((status, problem)) => return failure(status, problem),
     };
     let adapter = state.manager.adapter();
     let found = match adapter.room(&room_id, Consistency::Local).await {
@@ -111,6 +112,25 @@ pub(super) async fn room(State(state): State<OpsState>, Path(name): Path<String>
         }
         Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
     }
+}
+
+/// Returns the id that an operator means with an exact id or `TYPE:KEY`. The room need not exist.
+pub(super) async fn find_id(
+    state: &OpsState,
+    typed: &str,
+    consistency: Consistency,
+) -> Result<RoomId, (StatusCode, String)> {
+    let (first, others) = RoomId::meanings(typed).map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()))?;
+    if others.is_empty() {
+        return Ok(first);
+    }
+    for room_id in [vec![first.clone()], others].concat() {
+        let found = state.manager.adapter().room(&room_id, consistency).await;
+        if found.map_err(|error| (StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?.is_some() {
+            return Ok(room_id);
+        }
+    }
+    Ok(first)
 }
 
 /// Fetches a running room's state as `{"state": …}`, or returns `{"error": …}`.
@@ -158,5 +178,7 @@ fn key_of(room: &RoomRegistration) -> Option<String> {
 }
 
 fn mentions(room: &RoomRegistration, text: &str) -> bool {
-    room.room_id.as_str().contains(text) || key_of(room).is_some_and(|key| key.contains(text))
+    let typed = || key_of(room).map(|key| format!("{}:{key}", room.room_type.defined()));
+    let normalized = || ComposingNormalizerBorrowed::new_nfc().normalize(text);
+    room.room_id.as_str().contains(text) || typed().is_some_and(|typed| typed.contains(&*normalized()))
 }

@@ -46,7 +46,7 @@ pub use recovery::{Contents, RecoveryError, RecoveryPlan, check_backup, recover,
 #[cfg(feature = "cli")]
 pub(crate) use recovery::{
     alone::RecoveryReport,
-    reader::{backup_registry, check_backup_stream, send_backup_snapshots},
+    reader::{backup_registry, backup_room, check_backup_stream, send_backup_snapshots},
 };
 #[cfg(feature = "cli")]
 pub(crate) use timing::FixedTimeouts;

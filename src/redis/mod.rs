@@ -64,7 +64,8 @@ use crate::{
     adapter::{
         AdapterError, AdapterResult, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub, EventStream,
         Freshness, HeldLock, InternalRegistry, Lease, RemoteRegistry, Sealed, ServerList, Support, Totals,
-        decode_snapshot, decode_with_logins, encode_snapshot, own_events_filter, pending_logins, take_recipient,
+        decode_snapshot, decode_with_logins, encode_snapshot, own_events_filter, pending_import, pending_logins,
+        take_recipient,
     },
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
@@ -355,7 +356,10 @@ impl DistributedAdapter for RedisAdapter {
     }
 
     async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()> {
-        self.save_with_logins(epoch, snapshot, &pending_logins(self, epoch, snapshot)).await
+        match pending_import(self, epoch, &snapshot.room_id) {
+            Some(import) => self.core.import_room(import, snapshot).await,
+            None => self.save_with_logins(epoch, snapshot, &pending_logins(self, epoch, snapshot)).await,
+        }
     }
 
     async fn save_with_logins(&self, epoch: Epoch, snapshot: &RoomSnapshot, logins: &SavedLogins) -> AdapterResult<()> {

@@ -19,45 +19,13 @@ use crate::{
     model::{
         DistributedEvent, NewRoom, RoomEpoch, RoomId, RoomRegistration, RoomState, RoomUpdate, ServerEpoch, Sleep,
     },
-    registry::{Rejection, limits},
+    registry::{Rejection, RoomImport, limits},
 };
 
 impl Core {
     pub(super) async fn register_room(&self, server: &ServerEpoch, room: &NewRoom) -> AdapterResult<RoomRegistration> {
-        limits::room(room)?;
-        let state = match room.state {
-            RoomState::Creating => "creating",
-            RoomState::Live => "live",
-            _ => {
-                let problem = "a new room is creating or live: register it as one of these";
-                return Err(Rejection::Invalid(problem.to_owned()).into());
-            }
-        };
-        let mut call = arguments!({
-            "op": "register",
-            "once": call_name(),
-            "caller": server.server_id,
-            "epoch": number(server.epoch.0),
-            "type": room.room_type,
-            "options": room.options,
-            "state": state,
-            "single": room.room_type.kind().has_fixed_id(),
-        });
-        call.extend(records::spec(&room.spec)?);
-        // Choose a single room's shard independently of the server. A room id stays reserved for its shard for a while.
-        // If another server recreated the room in a different shard, that server would have to wait for the reservation
-        // to expire.
-        let mut shard = match room.room_id.as_ref().filter(|_| room.room_type.kind().has_fixed_id()) {
-            Some(name) => ShardName::of_single(&room.room_type, name, self.options.shards),
-            None => ShardName::of_server(&room.room_type, &server.server_id, self.options.shards),
-        };
-        if let Some(room_id) = &room.room_id {
-            shard = self.shard_for_name(room, room_id, shard)?;
-            if ShardName::in_room_id(room_id).is_none() {
-                self.take_name(room_id, &shard).await?;
-            }
-            call.insert("id".to_owned(), room_id.as_str().into());
-        }
+        let mut call = new_room_arguments("register", server, room)?;
+        let shard = self.reserve_shard(room, self.usual_shard(server, room)).await?;
         let nothing = || AdapterError::Damaged("a room was neither registered nor refused".to_owned());
         let mut answer =
             self.shard_call_maybe(&scripts::NEW_DATA, &shard, &mut call, &[]).await?.ok_or_else(nothing)?;
@@ -67,6 +35,40 @@ impl Core {
             return Ok(room);
         }
         Err(Rejection::ServerFull(server.server_id.clone()).into())
+    }
+
+    /// Parks a new or an existing room with an imported snapshot.
+    pub(super) async fn store_import(&self, import: &RoomImport, version: u64, bytes: &Bytes) -> AdapterResult<()> {
+        let room = import.new_room();
+        let mut call = new_room_arguments("import", &import.server, &room)?;
+        let locked = if import.is_locked { "1" } else { "0" };
+        call.extend(arguments!({ "version": number(version), "locked": locked, "replace": import.may_replace }));
+        // An id stays with its shard while its room exists, and for a while afterwards.
+        let present = self.shard_of(&import.room_id).await?.filter(|shard| shard.is_of_type(&import.room_type));
+        let shard =
+            self.reserve_shard(&room, present.unwrap_or_else(|| self.usual_shard(&import.server, &room))).await?;
+        self.shard_call(&scripts::NEW_DATA, &shard, call, bytes).await.map(|_| ())
+    }
+
+    fn usual_shard(&self, server: &ServerEpoch, room: &NewRoom) -> ShardName {
+        // Choose a single room's shard independently of the server. A room id stays reserved for its shard for a while.
+        // If another server recreated the room in a different shard, that server would have to wait for the reservation
+        // to expire.
+        match room.room_id.as_ref().filter(|_| room.room_type.kind().has_fixed_id()) {
+            Some(name) => ShardName::of_single(&room.room_type, name, self.options.shards),
+            None => ShardName::of_server(&room.room_type, &server.server_id, self.options.shards),
+        }
+    }
+
+    /// Reserves a new room's id in `shard`, or returns the shard that the id itself names.
+    async fn reserve_shard(&self, room: &NewRoom, mut shard: ShardName) -> AdapterResult<ShardName> {
+        if let Some(room_id) = &room.room_id {
+            shard = self.shard_for_name(room, room_id, shard)?;
+            if ShardName::in_room_id(room_id).is_none() {
+                self.take_name(room_id, &shard).await?;
+            }
+        }
+        Ok(shard)
     }
 
     /// Returns the shard for a room with a caller-supplied id. If the id contains a shard name, as generated ids do,
@@ -180,4 +182,29 @@ impl Core {
 
 fn room_arguments(operation: &str, room: &RoomEpoch) -> Arguments {
     arguments!({ "op": operation, "room": room.room_id, "epoch": number(room.epoch.0) })
+}
+
+fn new_room_arguments(operation: &str, server: &ServerEpoch, room: &NewRoom) -> AdapterResult<Arguments> {
+    limits::room(room)?;
+    let state = match room.state {
+        RoomState::Creating => "creating",
+        RoomState::Live => "live",
+        _ => {
+            let problem = "a new room is creating or live: register it as one of these";
+            return Err(Rejection::Invalid(problem.to_owned()).into());
+        }
+    };
+    let mut call = arguments!({
+        "op": operation,
+        "once": call_name(),
+        "caller": server.server_id,
+        "epoch": number(server.epoch.0),
+        "type": room.room_type,
+        "options": room.options,
+        "state": state,
+        "single": room.room_type.kind().has_fixed_id(),
+    });
+    call.extend(records::spec(&room.spec)?);
+    call.extend(room.room_id.as_ref().map(|room_id| ("id".to_owned(), room_id.as_str().into())));
+    Ok(call)
 }

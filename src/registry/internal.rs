@@ -1,15 +1,26 @@
 //! Operations that are not part of the public [`Operation`], which cannot gain variants.
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Applied, CommandId, Format, Operation, Registry, Rejection,
+    Applied, CommandId, Format, Operation, Registry, Rejection, RoomImport,
     effects::{Effects, Outcome},
 };
 
 /// A change to the registry that only this crate proposes. Needs [`Format::Eighth`]. Variants are stored by position.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum InternalOperation {}
+pub enum InternalOperation {
+    /// Parks a new or an existing room with an operator's snapshot.
+    ImportRoom {
+        /// The room's record.
+        import: RoomImport,
+        /// The snapshot's version.
+        version: u64,
+        /// The encoded snapshot.
+        bytes: Bytes,
+    },
+}
 
 /// A public or an internal operation.
 #[derive(Debug, Clone, PartialEq)]
@@ -48,8 +59,12 @@ impl Registry {
         if self.format >= Format::Eighth { Ok(()) } else { Err(Rejection::Invalid(problem.to_owned())) }
     }
 
-    fn operate_internal(&mut self, _effects: &mut Effects, operation: &InternalOperation) -> Outcome {
+    fn operate_internal(&mut self, effects: &mut Effects, operation: &InternalOperation) -> Outcome {
         self.check_internal_operations()?;
-        match *operation {}
+        match operation {
+            InternalOperation::ImportRoom { import, version, bytes } => {
+                self.import_room(effects, import, *version, bytes)
+            }
+        }
     }
 }

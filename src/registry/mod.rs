@@ -23,6 +23,7 @@ mod failures;
 mod format;
 mod handover;
 mod image;
+mod import;
 mod index;
 mod internal;
 pub(crate) mod limits;
@@ -81,11 +82,13 @@ use crate::model::{RoomId, RoomType, SeatId, ServerId, Sleep};
 #[doc(hidden)]
 pub use self::{
     details::RoomDetails,
+    import::RoomImport,
     internal::{AnyCommand, AnyOperation, InternalOperation},
 };
 #[cfg(not(feature = "internals"))]
 pub(crate) use self::{
     details::RoomDetails,
+    import::RoomImport,
     internal::{AnyCommand, AnyOperation, InternalOperation},
 };
 

@@ -8,7 +8,7 @@ use super::{
     limits,
     records::{RoomNumber, SnapshotMeta},
 };
-use crate::model::RoomEpoch;
+use crate::model::{Epoch, RoomEpoch};
 
 impl Registry {
     pub(super) fn save_snapshot(
@@ -27,28 +27,27 @@ impl Registry {
             let (room_id, kept) = (room.room_id.clone(), kept.version);
             return Err(Rejection::SnapshotOutdated { room_id, offered: version, kept }.into());
         }
-        let snapshot = SnapshotMeta {
-            version,
-            epoch: room.epoch,
-            size: bytes.len() as u64,
-            crc32: crc32fast::hash(bytes),
-            index: effects.index,
-            saved_at: effects.now_ms,
-            ttl_ms,
-        };
+        self.store_snapshot(effects, number, SnapshotMeta::new(effects, room.epoch, version, bytes, ttl_ms), bytes);
+        Ok(Reply::Done)
+    }
+
+    /// Replaces a room's snapshot. The caller has checked the rules.
+    pub(super) fn store_snapshot(
+        &mut self,
+        effects: &mut Effects,
+        number: RoomNumber,
+        snapshot: SnapshotMeta,
+        bytes: &Bytes,
+    ) {
+        let Some(room_id) = self.rooms.get(&number).map(|room| room.registration.room_id.clone()) else { return };
         let release = self.owner_release(number).filter(|_| self.format >= Format::Eighth);
         self.drop_snapshot_bytes(effects, number);
         self.change_room(effects, number, |room| {
-            room.registration.snapshot_version = Some(version);
+            room.registration.snapshot_version = Some(snapshot.version);
             room.snapshot = Some(snapshot);
             room.details.saved_by_release = release.unwrap_or(0);
         });
-        effects.change(Change::SnapshotSaved {
-            room_id: room.room_id.clone(),
-            index: effects.index,
-            bytes: bytes.clone(),
-        });
-        Ok(Reply::Done)
+        effects.change(Change::SnapshotSaved { room_id, index: effects.index, bytes: bytes.clone() });
     }
 
     pub(super) fn delete_snapshot(&mut self, effects: &mut Effects, room: &RoomEpoch) -> Outcome {
@@ -79,5 +78,13 @@ impl Registry {
 
     fn kept_snapshot(&self, number: RoomNumber) -> Option<&SnapshotMeta> {
         self.rooms.get(&number)?.snapshot.as_ref()
+    }
+}
+
+impl SnapshotMeta {
+    /// Describes a snapshot that the current command saves.
+    pub(super) fn new(effects: &Effects, epoch: Epoch, version: u64, bytes: &Bytes, ttl_ms: u64) -> Self {
+        let (size, crc32) = (bytes.len() as u64, crc32fast::hash(bytes));
+        Self { version, epoch, size, crc32, index: effects.index, saved_at: effects.now_ms, ttl_ms }
     }
 }

@@ -122,6 +122,14 @@ impl RoomHandle {
         answer.await.unwrap_or(Err(RoomError::Ended))
     }
 
+    /// Returns the snapshot that a save would write now, whatever its size.
+    #[cfg(feature = "gateway")]
+    pub(crate) async fn inspect(&self) -> Result<crate::model::RoomSnapshot, RoomError> {
+        let (reply, answer) = oneshot::channel();
+        self.command(RoomCommand::Inspect { reply }).await?;
+        answer.await.unwrap_or(Err(RoomError::Ended))
+    }
+
     /// Ends the room permanently, notifies its players and deletes its snapshot.
     pub fn dispose(&self, reason: &str) {
         self.stop(Stop::Dispose(reason.to_owned()));

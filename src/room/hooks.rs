@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::{Player, RoomContext, RoomError, SaveConfig, write_json};
 use crate::{
+    adapter::Sealed,
     model::{Login, PlayerId},
     util::log_limit::log_limited,
 };
@@ -155,6 +156,12 @@ pub trait RoomHooks: Send + 'static {
     fn write_copy(&self, ctx: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
         write_json(&self.try_save(ctx)?.ok_or(RoomError::NothingToSave)?, bytes)?;
         Ok(())
+    }
+
+    /// Checks an imported state, and adapts it to its new room. Returns the paths of the fields that a restore ignores.
+    #[doc(hidden)]
+    fn roomraft_prepare_import(&self, _: Sealed, saved: &mut Value, is_copy: bool) -> Result<Vec<String>, String> {
+        Ok(Vec::new())
     }
 
     /// A timer has fired. Only a [`game::Room`](crate::game::Room) saves its timers.

@@ -96,5 +96,5 @@ pub(crate) use steps::Steps;
 #[cfg(feature = "gateway")]
 pub(crate) use {
     self::core::FORMER_PLAYERS_MAX,
-    manager::{NewMatch, StartedMatch},
+    manager::{ImportOptions, NewMatch, StartedMatch},
 };

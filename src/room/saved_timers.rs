@@ -66,6 +66,22 @@ impl SavedTimers {
         self.timers.is_empty()
     }
 
+    /// Checks timers that an operator may have edited, and sorts them.
+    pub(crate) fn prepare_import(&mut self) -> Result<(), String> {
+        if self.timers.len() > TIMERS_MAX {
+            return Err(format!("a room may have {TIMERS_MAX} timers"));
+        }
+        for (place, Timer { name, data, .. }) in self.timers.iter().enumerate() {
+            serde_json::from_str::<Value>(data)
+                .map_err(|error| format!("the data of {name:?} is not JSON: {error}"))?;
+            if self.timers[..place].iter().any(|earlier| earlier.name == *name) {
+                return Err(format!("two timers have the name {name:?}"));
+            }
+        }
+        self.timers.sort_by_key(|timer| timer.due_ms);
+        Ok(())
+    }
+
     /// Returns a timer's deadline, which changes whenever the timer is set, repeats or ends.
     pub(crate) fn deadline_ms(&self, name: &str) -> Option<u64> {
         self.find(name).map(|timer| timer.due_ms)

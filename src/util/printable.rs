@@ -6,9 +6,18 @@ use icu_properties::{CodePointMapData, props::GeneralCategory};
 
 /// Escapes all control characters, including line feeds.
 pub(crate) fn line(text: &str) -> String {
+    escape(text, is_control)
+}
+
+/// Escapes all characters outside ASCII.
+pub(crate) fn ascii(text: &str) -> String {
+    escape(text, |character| !character.is_ascii())
+}
+
+fn escape(text: &str, needs_escape: fn(char) -> bool) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
-        if is_control(character) {
+        if needs_escape(character) {
             escaped.extend(character.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")));
         } else {
             escaped.push(character);

@@ -20,6 +20,7 @@ mod outcomes;
 mod pem_files;
 mod raft_node;
 mod reserve_body;
+mod room_files;
 mod secrets;
 mod signals;
 mod sleep;

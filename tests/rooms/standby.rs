@@ -6,12 +6,13 @@ use std::{
 };
 
 use roomraft::{
-    adapter::Consistency,
+    adapter::{Consistency, import_room},
     game::hosted,
-    model::{NewServer, NodeId, RoomSnapshot},
+    model::{NewServer, NodeId, RoomSnapshot, RoomTypeSpec},
     partners::{Attribute, Partners},
     prelude::*,
     quic::{Endpoint, Identity},
+    registry::RoomImport,
     room::{Connection, JoinRequest, JoinTarget},
 };
 use tokio::{
@@ -244,4 +245,27 @@ async fn copy_is_deleted_when_its_room_ends() {
     pair.set_and_copy(&room, 7).await;
     pair.owner.manager.stop(false).await.expect("a stop");
     until(async || pair.copied(&room).is_none()).await;
+}
+
+#[tokio::test]
+async fn import_supersedes_the_owner_and_its_copy() {
+    let pair = Pair::start().await;
+    let room = pair.settled("copied").await;
+    pair.set_and_copy(&room, 7).await;
+    pair.owner.partners.close();
+    let running = pair.owner.manager.room(&room).expect("it runs");
+    let mut snapshot = pair.stored(&room).await.expect("a snapshot");
+    (snapshot.version, snapshot.state["state"]["score"]) = (snapshot.version + 1, json!(42));
+    let import = RoomImport {
+        server: pair.standby.manager.server_epoch().expect("registered"),
+        room_id: room.clone(),
+        room_type: snapshot.room_type.clone(),
+        spec: RoomTypeSpec::default(),
+        is_locked: false,
+        may_replace: true,
+    };
+    import_room(&*pair.backend, import, &snapshot).await.expect("an import");
+    assert!(running.save().await.is_err());
+    pair.kill_owner().await;
+    assert_eq!(pair.score_after_takeover(&room).await, 42);
 }

@@ -10,7 +10,7 @@ use super::{STANDARD_STREAM, is_stream};
 use crate::{platform::files, util::private_files::create_file};
 
 /// The open output of a backup. Dropping it before [`finish`](Self::finish) leaves an existing regular file unchanged.
-pub(super) struct Destination {
+pub(in crate::cli) struct Destination {
     file: File,
     replacement: Option<Replacement>,
 }
@@ -21,7 +21,7 @@ struct Replacement {
 }
 
 impl Destination {
-    pub(super) fn open(path: &Path) -> io::Result<Self> {
+    pub(in crate::cli) fn open(path: &Path) -> io::Result<Self> {
         if path.is_dir() || path.to_string_lossy().ends_with(path::is_separator) {
             return Err(io::Error::other("it is a directory: add a file name"));
         }
@@ -40,11 +40,11 @@ impl Destination {
         Ok(Self { file, replacement: None })
     }
 
-    pub(super) fn file(&self) -> &File {
+    pub(in crate::cli) fn file(&self) -> &File {
         &self.file
     }
 
-    pub(super) fn finish(mut self) -> io::Result<()> {
+    pub(in crate::cli) fn finish(mut self) -> io::Result<()> {
         let Some(Replacement { part, target }) = &self.replacement else { return sync_if_supported(&self.file) };
         self.file.sync_all()?;
         fs::rename(part, target)?;
@@ -76,7 +76,7 @@ fn sync_if_supported(file: &File) -> io::Result<()> {
     }
 }
 
-pub(super) fn is_standard_output(path: &Path) -> bool {
+pub(in crate::cli) fn is_standard_output(path: &Path) -> bool {
     path == STANDARD_STREAM || files::is_standard_output(path)
 }
 

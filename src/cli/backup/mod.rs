@@ -12,13 +12,15 @@ use std::{
 use clap::Args;
 use serde_json::json;
 
-use self::destination::Destination;
-pub(super) use self::source::Source;
+pub(super) use self::{
+    destination::{Destination, is_standard_output},
+    source::Source,
+};
 use super::{Failure, output, query::ChangeRequest};
 use crate::{platform::files::is_stream_name, raft::Contents};
 
 /// The file name for standard input or output.
-const STANDARD_STREAM: &str = "-";
+pub(super) const STANDARD_STREAM: &str = "-";
 
 /// Write a point-in-time backup of the registry and all room states while the cluster keeps running
 #[derive(Debug, Args)]
@@ -36,7 +38,7 @@ pub(super) struct Arguments {
 pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let (path, contents, used_stdout) = match (&arguments.output, &arguments.check) {
         (Some(path), _) => {
-            let used_stdout = destination::is_standard_output(path);
+            let used_stdout = is_standard_output(path);
             (path, take(&arguments.request, path)?, used_stdout)
         }
         (None, Some(path)) => (path, check(path)?, false),

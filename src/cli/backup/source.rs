@@ -6,10 +6,13 @@ use std::{
     path::Path,
 };
 
+use bytes::Bytes;
+
 use super::STANDARD_STREAM;
 use crate::{
     cli::{Failure, query::ChangeRequest},
-    raft::{Contents, RecoveryError, check_backup_stream},
+    model::{RoomId, RoomRegistration},
+    raft::{Contents, RecoveryError, backup_room, check_backup_stream},
 };
 
 /// A backup that can be read once.
@@ -43,6 +46,11 @@ impl Source {
         let mut file = create().map_err(cannot_write)?;
         self.copy(&mut file, cannot_write)?;
         Ok(file)
+    }
+
+    /// Verifies the backup, and returns the first of these rooms that it has, with its encoded snapshot.
+    pub(in crate::cli) fn room(self, room_ids: &[RoomId]) -> Result<Option<(RoomRegistration, Bytes)>, Failure> {
+        backup_room(self.reader, room_ids).map_err(|error| unusable(&self.name, error))
     }
 
     pub(super) fn check(self) -> Result<Contents, Failure> {

@@ -32,7 +32,9 @@ use crate::{
         batch::{Batch, Proposal},
         peers::messages::ApplicationRefusal,
     },
-    registry::{AnyOperation, CommandId, Operation, ProposerId, Rejection, Reply, SNAPSHOT_BYTES_MAX},
+    registry::{
+        AnyOperation, CommandId, InternalOperation, Operation, ProposerId, Rejection, Reply, SNAPSHOT_BYTES_MAX,
+    },
     util::task::{boxed, spawn},
 };
 
@@ -93,7 +95,11 @@ impl Proposer {
         let proposal = encode(&operation)?;
         let (answer, answered) = oneshot::channel();
         let sent = Arc::new(AtomicBool::new(false));
-        let is_snapshot = matches!(operation, AnyOperation::Public(Operation::SaveSnapshot { .. }));
+        let is_snapshot = matches!(
+            operation,
+            AnyOperation::Public(Operation::SaveSnapshot { .. })
+                | AnyOperation::Internal(InternalOperation::ImportRoom { .. })
+        );
         let waiting = Waiting { proposal, is_snapshot, answer, sent: Arc::clone(&sent) };
         let outcome = timeout(deadline, async {
             self.inbox.send(waiting).await.map_err(|_| AdapterError::Disconnected)?;

@@ -10,8 +10,11 @@ use tokio::sync::mpsc;
 
 use super::{Contents, backup::registry_in};
 use crate::{
-    model::RoomId,
-    raft::storage::snapshots::{SnapshotItem, read_items},
+    model::{RoomId, RoomRegistration},
+    raft::storage::{
+        snapshots::{SnapshotItem, read_items},
+        state::restore::Collected,
+    },
     registry::Registry,
 };
 
@@ -24,6 +27,23 @@ pub(crate) fn check_backup_stream(backup: impl Read) -> io::Result<Contents> {
 pub(crate) fn backup_registry(mut backup: &File) -> io::Result<Registry> {
     backup.rewind()?;
     registry_in(backup)
+}
+
+/// Verifies a whole backup, and returns the first of these rooms that it has, with its encoded snapshot. Blocks on I/O.
+pub(crate) fn backup_room(backup: impl Read, room_ids: &[RoomId]) -> io::Result<Option<(RoomRegistration, Bytes)>> {
+    let (mut collected, mut snapshots) = (Collected::default(), Vec::new());
+    read_items(&mut BufReader::new(backup), &mut |item| {
+        if let SnapshotItem::RoomBytes { room_id, bytes, .. } = &item
+            && room_ids.contains(room_id)
+        {
+            snapshots.push((room_id.clone(), bytes.clone()));
+        }
+        collected.take(item);
+        Ok(())
+    })?;
+    let registry = collected.into_registry()?;
+    let Some(record) = room_ids.iter().find_map(|room_id| registry.room(room_id)) else { return Ok(None) };
+    Ok(snapshots.into_iter().find(|(room_id, _)| *room_id == record.room_id).map(|(_, bytes)| (record.clone(), bytes)))
 }
 
 /// Streams the encoded room snapshots one at a time, to limit memory use. Blocks on I/O.

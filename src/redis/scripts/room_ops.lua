@@ -113,16 +113,40 @@ local function retry()
   return { 'OK' }
 end
 
+local function reject_outdated(room)
+  local about = '{"room_id":' .. quote(room.id) .. ',"offered":' .. call.version .. ',"kept":' .. room.snap .. '}'
+  reject('SnapshotOutdated', about)
+end
+
 -- ARGV[2] is the encoded snapshot. The call that saved the last one may be repeated: `by` is the name of the call.
 local function save_snapshot()
   local room = owned_room(call.room, call.epoch)
   if room.snap and room.snap_by ~= call.by and at_most(call.version, room.snap) then
-    local about = '{"room_id":' .. quote(room.id) .. ',"offered":' .. call.version .. ',"kept":' .. room.snap .. '}'
-    reject('SnapshotOutdated', about)
+    reject_outdated(room)
   end
   redis.call('SET', base .. 'snap:' .. room.id, ARGV[2])
   local release = server_copy(room.owner).release or '0'
   change_room(room, { snap = call.version, snap_ttl = call.ttl_ms, snap_by = call.by, snap_release = release })
+  return { 'OK' }
+end
+
+-- Parks a new or an existing room with the snapshot in ARGV[2], under a new epoch.
+local function import()
+  note_unused(call.id)
+  local server, room = present(call.caller, call.epoch), read_room(call.id)
+  if room and (not call.replace or room.type ~= call.type) then
+    reject('RoomExists', quote(call.id))
+  elseif room and room.snap and at_most(call.version, room.snap) then
+    reject_outdated(room)
+  end
+  redis.call('SET', base .. 'snap:' .. call.id, ARGV[2])
+  room = room or make_room(call.caller, server, call)
+  settle_seats(room, PARKED_GRACE_MS)
+  leave_owner(room, 'parked', no_failure({
+    epoch = text(stamp()), lived = '1', options = '', locked = call.locked, meta = call.meta,
+    snap = call.version, snap_ttl = '0', snap_by = call.once, snap_release = server.release or '0',
+  }))
+  announce('room:updated', nil, room, '{"imported":true}')
   return { 'OK' }
 end
 
@@ -162,7 +186,7 @@ end
 local operations = {
   register = register, unregister = unregister, withdraw = withdraw, update = update, message = message,
   park_failed = park_failed, retry = retry, sleep = sleep, details = details,
-  save_snapshot = save_snapshot, delete_snapshot = delete_snapshot, load_snapshot = load_snapshot,
+  save_snapshot = save_snapshot, delete_snapshot = delete_snapshot, load_snapshot = load_snapshot, import = import,
 }
 
 return answer(function()

@@ -175,7 +175,7 @@ impl RoomContext {
 }
 
 /// Builds a snapshot of the room. The version is assigned later.
-fn snapshot(core: &RoomCore, state: Option<Value>) -> Result<RoomSnapshot, RoomError> {
+pub(super) fn snapshot(core: &RoomCore, state: Option<Value>) -> Result<RoomSnapshot, RoomError> {
     Ok(RoomSnapshot {
         room_id: core.room_id.clone(),
         room_type: core.saved_type.clone(),

@@ -1,13 +1,9 @@
 //! Room operations for the `dev` command.
 
 use serde_json::Value;
-use tokio::sync::oneshot;
 
 use super::{DistributedRoomManager, OrderError};
-use crate::{
-    model::RoomId,
-    room::{RoomError, actor::RoomCommand},
-};
+use crate::{model::RoomId, room::RoomError};
 
 impl DistributedRoomManager {
     /// Enables `dev` mode: saved rooms that cannot be restored are dropped, and operators need no token.
@@ -22,9 +18,7 @@ impl DistributedRoomManager {
 
     /// Returns the state that a local room would save now.
     pub(crate) async fn live_state(&self, room_id: &RoomId) -> Result<Value, RoomError> {
-        let (reply, answer) = oneshot::channel();
-        self.room(room_id).ok_or(RoomError::Ended)?.command(RoomCommand::Inspect { reply }).await?;
-        answer.await.map_err(|_| RoomError::Ended)??.ok_or(RoomError::NothingToSave)
+        Ok(self.room(room_id).ok_or(RoomError::Ended)?.inspect().await?.state)
     }
 
     /// Simulates a failover of a local room: a new epoch fences its task, and a new task restores the last snapshot.

@@ -131,7 +131,7 @@ impl Events {
                     }
                 });
             }
-            (EventKind::RoomDisposed | EventKind::RoomMigrated, Some(room_id)) => {
+            (_, Some(room_id)) if ends_ownership(event) => {
                 let server = self.local.registration();
                 let running = self.hosting.table.room(room_id).filter(|room| room.core().ended.get().is_none());
                 if let (Some(server), Some(room)) = (server, running) {
@@ -155,6 +155,10 @@ impl Events {
             #[cfg(feature = "gateway")]
             (EventKind::Custom(kind), _) if kind == super::remote_leave::LEAVE => {
                 super::remote_leave::carry_out(&self.local, &event.payload);
+            }
+            #[cfg(feature = "gateway")]
+            (EventKind::Custom(kind), _) if kind == super::room_files::live_state::EXPORT => {
+                super::room_files::live_state::answer(&self.hosting, event);
             }
             (EventKind::Custom(kind), _) if kind == KICK => {
                 if let EventPayload::Json(request) = &event.payload {
@@ -198,6 +202,14 @@ impl Events {
             Some(record) => self.hosting.take_offer(&server, &record).await,
             None => Ok(()),
         }
+    }
+}
+
+/// Whether the event reports that a room was taken from its owner.
+fn ends_ownership(event: &DistributedEvent) -> bool {
+    match (&event.kind, &event.payload) {
+        (EventKind::RoomUpdated, EventPayload::Json(change)) => change["imported"] == true,
+        (kind, _) => matches!(kind, EventKind::RoomDisposed | EventKind::RoomMigrated),
     }
 }
 

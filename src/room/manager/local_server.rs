@@ -172,15 +172,18 @@ impl LocalServer {
 
     /// Sends an event to all servers.
     pub(crate) async fn publish(&self, kind: &str, payload: EventPayload) -> AdapterResult<()> {
-        let event = DistributedEvent {
+        self.adapter.publish(self.event(kind, payload)).await
+    }
+
+    pub(crate) fn event(&self, kind: &str, payload: EventPayload) -> DistributedEvent {
+        DistributedEvent {
             kind: EventKind::from_name(kind),
             server_id: Some(self.options.server_id.clone()),
             room_id: None,
             payload,
             timestamp: self.options.clock.wall_ms(),
             revision: None,
-        };
-        self.adapter.publish(event).await
+        }
     }
 
     /// Tells the cluster that this server is draining; tries for `migration_timeout` at most.

@@ -18,6 +18,7 @@
 //! | `groups` | seats for a group, or for the match of a queue |
 //! | `lease` | registers this server and sends its heartbeats |
 //! | `room_messages` | passes messages from the cluster to their rooms |
+//! | `room_files` | exports and imports a room |
 //! | `events` | reacts to the backend's events |
 //!
 //! The remaining files group the public methods by subject: `lifecycle`, `players`, `operators`, `requests`, `dev`.
@@ -40,6 +41,8 @@ mod refusal;
 #[cfg(feature = "gateway")]
 mod remote_leave;
 mod requests;
+#[cfg(feature = "gateway")]
+mod room_files;
 mod room_messages;
 mod room_types;
 mod seats;
@@ -71,7 +74,7 @@ use self::{
     room_types::{Definition, Factory, RoomTypes},
 };
 #[cfg(feature = "gateway")]
-pub(crate) use self::{groups::matches::NewMatch, hosting::match_watchers::StartedMatch};
+pub(crate) use self::{groups::matches::NewMatch, hosting::match_watchers::StartedMatch, room_files::ImportOptions};
 pub use self::{
     operators::{OrderError, RoomOrder},
     options::ManagerOptions,

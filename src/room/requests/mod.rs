@@ -49,6 +49,16 @@ pub(crate) struct Requests {
     hook: incoming::CurrentHook,
 }
 
+impl Requests {
+    /// Adapts the requests of an exported room. None is sent again, because its target may have forgotten it since.
+    pub(crate) fn prepare_import(&mut self, is_copy: bool) {
+        self.sent.time_out();
+        if is_copy {
+            self.handled = HandledRequests::default();
+        }
+    }
+}
+
 impl RoomContext {
     /// Calls `read` with the request state to save, or with `None` if it is empty.
     pub(crate) fn with_saved_requests<T>(&self, read: impl FnOnce(Option<&Requests>) -> T) -> T {

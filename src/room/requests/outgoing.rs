@@ -195,6 +195,11 @@ impl Sent {
         self.open.is_empty()
     }
 
+    /// Moves all deadlines into the past, so that a restored room gets `TimedOut` for each request without sending it.
+    pub(super) fn time_out(&mut self) {
+        self.open.iter_mut().for_each(|(_, deadline_ms)| *deadline_ms = 0);
+    }
+
     fn add(&mut self, request: Request, deadline_ms: u64) -> Result<Request, RequestError> {
         if !self.has_place_for(&request) {
             let limit = format!("a room may have {OPEN_MAX} unanswered requests, with {OPEN_BYTES_MAX} bytes in all");

@@ -8,7 +8,7 @@ pub(crate) mod encoded;
 pub(crate) mod flaw;
 pub(crate) mod pem;
 pub(crate) mod secret_flaw;
-#[cfg(feature = "cli")]
+#[cfg(feature = "gateway")]
 pub(crate) mod text_file;
 
 use std::path::Path;

@@ -3,13 +3,14 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use roomraft::{
-    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter},
+    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, import_room},
     model::{
         Epoch, Metadata, NewRoom, NewServer, OrphanClaim, PlayerId, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery,
         RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomTypeSpec, RoomUpdate, SeatConfirmation, SeatGrant,
         SeatId, SeatRelease, SeatRequest, SeatTarget, ServerEpoch, ServerId, ServerStatus, ServerUpdate, Sleep,
         TokenHash,
     },
+    registry::RoomImport,
 };
 use serde_json::json;
 
@@ -157,6 +158,7 @@ impl Side {
             Step::Join { .. } | Step::Confirm { .. } | Step::Release { .. } => self.run_on_seat(step).await,
             Step::Claim { .. } | Step::Offer { .. } | Step::ClaimOrphans { .. } => self.run_on_owner(step).await,
             Step::Sleep { .. } | Step::ClaimDue { .. } => self.run_on_sleep(step).await,
+            Step::Import { .. } => self.import(step).await,
             Step::Wait { .. } | Step::SpoilIndex { .. } => Ok(String::new()),
             _ => self.run_on_room(step).await,
         }
@@ -256,6 +258,26 @@ impl Side {
             }
             _ => unreachable!("another kind of step"),
         }
+    }
+
+    async fn import(&mut self, step: &Step) -> Seen {
+        let Step::Import { server, room, version, attributes, may_replace } = *step else {
+            unreachable!("another kind of step")
+        };
+        let known = room.map(|room| self.room(room, false).room_id).filter(|id| Self::type_of(id) < TYPES);
+        let room_id = known.unwrap_or_else(|| RoomId::new("x chosen 0").unwrap());
+        let import = RoomImport {
+            server: self.server(server, false),
+            room_id: room_id.clone(),
+            room_type: room_type(Self::type_of(&room_id)),
+            spec: RoomTypeSpec { max_players: 2, reconnect_grace_ms: 0, metadata: metadata(attributes) },
+            is_locked: version.is_multiple_of(4),
+            may_replace,
+        };
+        let handle = Arc::clone(self.handle_of(server));
+        let outcome = import_room(&*handle, import, &snapshot(&room_id, version)).await;
+        let record = handle.room(&room_id, Consistency::Linearizable).await.unwrap();
+        self.describe(outcome, |side, ()| side.note(&record.unwrap()))
     }
 
     async fn run_on_seat(&mut self, step: &Step) -> Seen {

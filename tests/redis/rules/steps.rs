@@ -136,6 +136,14 @@ pub enum Step {
     Retry {
         room: usize,
     },
+    /// Imports a snapshot into a known room, or else under a chosen id.
+    Import {
+        server: usize,
+        room: Option<usize>,
+        version: u64,
+        attributes: usize,
+        may_replace: bool,
+    },
     /// Deletes Redis's attribute index, or corrupts it as an older release would.
     SpoilIndex {
         room_type: usize,
@@ -293,6 +301,18 @@ fn of_failures(room: impl Strategy<Value = usize>) -> impl Strategy<Value = Step
     })
 }
 
+fn importing() -> impl Strategy<Value = Step> {
+    (server(), prop::option::weighted(0.8, room()), 0..9_u64, attributes(), prop::bool::weighted(0.8)).prop_map(
+        |(server, room, version, attributes, may_replace)| Step::Import {
+            server,
+            room,
+            version,
+            attributes,
+            may_replace,
+        },
+    )
+}
+
 fn waiting() -> impl Strategy<Value = Step> {
     let time = prop_oneof![6 => 1..1500_u64, 3 => 1500..12_000_u64, 2 => 12_000..40_000_u64, 1 => Just(3_700_000)];
     (time, any::<u8>()).prop_map(|(ms, alive)| Step::Wait { ms, alive })
@@ -302,7 +322,7 @@ fn waiting() -> impl Strategy<Value = Step> {
 pub fn sequence() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         2 => of_servers(), 4 => of_rooms(), 6 => of_seats(), 4 => of_owners(), 3 => of_sleep(),
-        2 => of_failures(room()), 3 => waiting(),
+        2 => of_failures(room()), 3 => waiting(), 1 => importing(),
     ];
     let begin = (0..SERVERS, 1..5_u32)
         .prop_map(|(first, capacity)| (first..SERVERS).map(|server| register(server, capacity, 0)).collect::<Vec<_>>());
@@ -341,6 +361,7 @@ pub fn sequence_of_failures() -> impl Strategy<Value = Vec<Step>> {
     let wait = prop_oneof![3 => 1..1_500_u64, 1 => Just(31_000), 1 => Just(700_000), 1 => Just(3_700_000)];
     let step = prop_oneof![
         7 => of_failures(0..3_usize), 3 => claim, 4 => orphans, 2 => restart, 1 => restored, 4 => of_sleep(),
+        2 => importing(),
         4 => of_seats(), 1 => of_owners(), 2 => wait.prop_map(|ms| Step::Wait { ms, alive: u8::MAX }),
     ];
     prop::collection::vec(step, 1..50).prop_map(|steps| three_saved_rooms().chain(steps).collect())

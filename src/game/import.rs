@@ -1,0 +1,51 @@
+//! Checks a saved state that an operator imports.
+
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+
+use super::{Room, saved};
+use crate::room::{SavedTimers, Steps, requests::Requests};
+
+/// The fields that a restore reads beside the room's own.
+const FIELDS: [&str; 7] =
+    ["stateVersion", "readableBy", "readableWithTimersBy", "state", "requests", "timers", "steps"];
+
+/// Checks that `R` can be restored from `saved`, and adapts the timers and requests. Returns the paths of the fields that
+/// a restore ignores.
+pub(super) fn prepare<R: Room>(saved: &mut Value, is_copy: bool) -> Result<Vec<String>, String> {
+    let mut unknown = prepare_context(saved, is_copy)?;
+    saved::restored::<R>(saved.clone()).map_err(|error| error.to_string())?;
+    unknown.sort();
+    Ok(unknown)
+}
+
+fn prepare_context(saved: &mut Value, is_copy: bool) -> Result<Vec<String>, String> {
+    if saved.get("disposal").is_some() {
+        return Err("saved.disposal would end the room at once: remove this field".to_owned());
+    }
+    for version in &FIELDS[..3] {
+        rewrite(saved, version, |_: &mut u32| Ok(()))?;
+    }
+    rewrite(saved, "steps", |_: &mut Steps| Ok(()))?;
+    rewrite(saved, "timers", SavedTimers::prepare_import)?;
+    rewrite(saved, "requests", |requests: &mut Requests| {
+        requests.prepare_import(is_copy);
+        Ok(())
+    })?;
+    let names = saved.as_object().ok_or("saved is not an object")?.keys();
+    Ok(names.filter(|name| !FIELDS.contains(&name.as_str())).map(|name| format!("saved.{name}")).collect())
+}
+
+/// Reads a field as `T` if it is present, changes it, and writes it back.
+fn rewrite<T: Serialize + DeserializeOwned>(
+    saved: &mut Value,
+    name: &str,
+    change: impl FnOnce(&mut T) -> Result<(), String>,
+) -> Result<(), String> {
+    let Some(field) = saved.get_mut(name) else { return Ok(()) };
+    let located = |problem: String| format!("saved.{name}: {problem}");
+    let mut value: T = serde_path_to_error::deserialize(field.take()).map_err(|error| located(error.to_string()))?;
+    change(&mut value).map_err(located)?;
+    *field = json!(value);
+    Ok(())
+}

@@ -1,0 +1,77 @@
+//! One room as a JSON file that operators export, edit and import.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{InvalidId, Metadata, PlayerSnapshot, RoomId, RoomKind, RoomRegistration, RoomSnapshot, RoomType};
+
+/// An exported room. A named room has a `key`, a single room only its type, and any other room a `room_id`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "a room as `export` writes it")]
+pub(crate) struct RoomFile {
+    /// The type as the game defines it.
+    pub(crate) room_type: RoomType,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    key: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    room_id: Option<RoomId>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_private: bool,
+    /// When the room had this state, in milliseconds since 1970. An import ignores it.
+    #[serde(default)]
+    pub(crate) taken_at: u64,
+    pub(crate) is_locked: bool,
+    pub(crate) metadata: Metadata,
+    pub(crate) was_joined: bool,
+    pub(crate) players: Vec<PlayerSnapshot>,
+    /// The `state` of the room's snapshot.
+    pub(crate) saved: Value,
+}
+
+impl RoomFile {
+    pub(crate) fn new(record: &RoomRegistration, snapshot: RoomSnapshot) -> Self {
+        let kind = record.room_type.kind();
+        Self {
+            room_type: record.room_type.defined(),
+            key: record.room_id.type_and_key().filter(|_| kind == RoomKind::Named).map(|(_, key)| key),
+            room_id: (!kind.has_fixed_id()).then(|| record.room_id.clone()),
+            is_private: kind == RoomKind::Private,
+            taken_at: snapshot.timestamp,
+            is_locked: record.is_locked,
+            metadata: record.metadata.clone(),
+            was_joined: snapshot.was_joined,
+            players: snapshot.players,
+            saved: snapshot.state,
+        }
+    }
+
+    /// Parses a file. The error names the field and the line.
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let mut json = serde_json::Deserializer::from_str(text.trim_start_matches('\u{feff}'));
+        let file: Self = serde_path_to_error::deserialize(&mut json).map_err(|error| error.to_string())?;
+        json.end().map_err(|error| error.to_string())?;
+        if file.key.is_some() && file.room_id.is_some() {
+            return Err("a room has a `key` or a `roomId`: remove one of them".to_owned());
+        }
+        Ok(file)
+    }
+
+    /// Returns the id that the room has under the type `name`.
+    pub(crate) fn id_under(&self, name: &RoomType) -> Result<RoomId, InvalidId> {
+        match (&self.key, &self.room_id) {
+            (Some(key), _) => RoomId::named(name.as_str(), key),
+            (None, None) => Ok(name.as_room_id()),
+            (None, Some(room_id)) if *name == self.room_type => Ok(room_id.clone()),
+            // The last part is the number of a generated id, or the code of a private room.
+            (None, Some(room_id)) => {
+                RoomId::new(format!("{name}-{}", room_id.as_str().rsplit('-').next().unwrap_or_default()))
+            }
+        }
+    }
+
+    /// Returns the registered form of the type `name`; `None` if the file holds a single or a named room.
+    pub(crate) fn ordinary_type(&self, name: &RoomType) -> Option<RoomType> {
+        self.room_id.as_ref()?;
+        if self.is_private { name.private() } else { Some(name.clone()) }
+    }
+}
