@@ -41,10 +41,19 @@ groups:
           action: "GET /readyz says why"
       - alert: RoomraftRoomsWait
         expr: max(roomraft_failed_rooms) > 0
+        for: 1m
         labels: { severity: page }
         annotations:
           summary: "{{ $value }} rooms could not be restored; their last state is kept"
-          action: "roomraft rooms has the reason. After a bad release: take it back, then roomraft retry --all"
+          action: "roomraft status has the rooms and the reason. After a bad release: take it back, then roomraft retry --all"
+      - alert: RoomraftDegraded
+        # Every node reports the problems of the whole cluster.
+        expr: max by (kind) (roomraft_problems{kind!="failed_room"}) > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "Players cannot join, or rooms cannot be saved or restored: {{ $labels.kind }} ({{ $value }})"
+          action: "roomraft status names the rooms, the servers and the remedy"
       - alert: RoomraftUnsavableState
         expr: increase(roomraft_unsavable_states_total[10m]) > 0
         labels: { severity: page }

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     model::{RoomId, RoomSnapshot, SavedLogins},
-    registry::{InternalOperation, Registry, Reply, RoomDetails, RoomImport},
+    registry::{InternalOperation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey},
 };
 
 /// The internal calls of a backend.
@@ -17,6 +17,9 @@ use crate::{
 /// Writes fail with `Rejected(Invalid)` on Raft before data format 8, and on another crate's [`RegistryBackend`].
 #[async_trait]
 pub trait InternalRegistry: Send + Sync {
+    /// Summarizes the rooms without an owner, by a local read. On Redis it fails whenever Redis refuses writes.
+    async fn survey(&self) -> AdapterResult<Vec<RoomSurvey>>;
+
     /// Reads a room's private record; `None` if there is no such room.
     async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>>;
 
@@ -40,6 +43,11 @@ impl<B: RegistryBackend> InternalRegistry for B {
     async fn import_room(&self, import: RoomImport, snapshot: &RoomSnapshot) -> AdapterResult<()> {
         let bytes = encode_snapshot(snapshot, &SavedLogins::default(), self.snapshot_terms().bytes_max)?;
         outcome::done(propose(self, InternalOperation::ImportRoom { import, version: snapshot.version, bytes }).await?)
+    }
+
+    async fn survey(&self) -> AdapterResult<Vec<RoomSurvey>> {
+        let registry = self.view(Consistency::Local).await?;
+        Ok(registry.survey(self.now_ms(registry.now_ms()), self.clock().wall_ms()))
     }
 
     async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>> {

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::{Failure, output};
+use crate::util::printable;
 
 /// Fails if the cluster is unavailable or degraded.
 pub(super) fn check(status: &Value) -> Result<(), Failure> {
@@ -14,9 +15,31 @@ pub(super) fn check(status: &Value) -> Result<(), Failure> {
         return Err(Failure::Fault("unavailable: no server takes players".to_owned()));
     }
     let members = list(status, "members").filter_map(|member| member_problem(member, status));
-    let failed = status["failed_rooms"].as_u64().filter(|count| *count > 0);
-    let problems: Vec<_> = members.chain(failed.map(|count| format!("{count} rooms could not be restored"))).collect();
+    let problems: Vec<_> = members.chain(problems(status)).collect();
     if problems.is_empty() { Ok(()) } else { Err(Failure::Degraded(format!("degraded: {}", problems.join("; ")))) }
+}
+
+/// Describes the problems of rooms and servers, one line each.
+pub(super) fn problems(status: &Value) -> Vec<String> {
+    if status["problems"].is_array() {
+        return list(status, "problems").map(describe).collect();
+    }
+    let failed = status["failed_rooms"].as_u64().filter(|count| *count > 0);
+    failed.map(|count| format!("{count} rooms could not be restored")).into_iter().collect()
+}
+
+fn describe(problem: &Value) -> String {
+    let names = |field| list(problem, field).map(output::cell).collect::<Vec<_>>().join(", ");
+    let count = problem["count"].as_u64().filter(|count| *count > 1);
+    let facts = [
+        ("type", problem["room_type"].as_str().map(printable::line).unwrap_or_default()),
+        ("affected:", count.map(|count| count.to_string()).unwrap_or_default()),
+        ("rooms", names("rooms")),
+        ("on", names("servers")),
+    ];
+    let facts = facts.iter().filter(|(_, value)| !value.is_empty()).map(|(label, value)| format!(" [{label} {value}]"));
+    let (kind, message) = (output::cell(&problem["kind"]), output::cell(&problem["message"]));
+    format!("{kind}{}: {message}", facts.collect::<Vec<_>>().concat())
 }
 
 /// Fails if the node could not read the registry. In that case `status` contains empty lists, which could be mistaken

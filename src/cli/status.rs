@@ -59,6 +59,10 @@ fn print(status: &Value) {
         output::line("\nservers");
         servers::table(&status["servers"]);
     }
+    let problems = health::problems(status);
+    if !problems.is_empty() {
+        output::line(&format!("\nproblems\n {}", problems.join("\n ")));
+    }
 }
 
 fn print_counts(status: &Value) {

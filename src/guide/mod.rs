@@ -5,7 +5,7 @@
 //! - **Use the library:** [`embedding`], [`esengine`], [`own_adapter`]
 //! - **Plan a cluster:** [`guarantees`], [`fast_failover`], [`backends`], [`sizing`], [`routing`], [`limits`]
 //! - **Set it up:** [`settings`], [`deployment`], [`certificates`], [`redis_setup`], [`production`]
-//! - **Run it:** [`operation`], [`monitoring`], [`emergencies`], [`upgrades`]
+//! - **Run it:** [`operation`], [`health`], [`monitoring`], [`emergencies`], [`upgrades`]
 //! - **Read the source:** [`architecture`]
 //!
 #![doc = include_str!("overview.svg")]
@@ -28,9 +28,9 @@ macro_rules! pages {
 
 pages! {
     architecture backends browser certificates csharp deployment development embedding emergencies esengine
-    fast_failover first_game guarantees lifecycle limits logins matchmaking monitoring named_rooms operation own_adapter
-    production redis_setup requests room_lists rooms routing settings single_rooms sizing sleep steps testing timers
-    upgrades
+    fast_failover first_game guarantees health lifecycle limits logins matchmaking monitoring named_rooms operation
+    own_adapter production redis_setup requests room_lists rooms routing settings single_rooms sizing sleep steps
+    testing timers upgrades
 }
 
 #[cfg(doctest)]

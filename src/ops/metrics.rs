@@ -8,8 +8,14 @@ use futures_util::future::try_join;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use tokio::{runtime::Handle, time::timeout};
 
-use super::{OpsState, Role};
-use crate::adapter::{Freshness, Totals, server_list};
+use super::{
+    OpsState, Role,
+    status::{affected, failed_rooms},
+};
+use crate::{
+    adapter::{Freshness, Totals, server_list},
+    room::ProblemKind,
+};
 
 /// The timeout for reading the registry. A scrape must succeed even while Redis is down. Otherwise no alert could
 /// report the outage.
@@ -53,10 +59,11 @@ const OTHER_COUNTERS: [(&str, &str); 6] = [
     ("roomraft_slow_hooks_total", "Hooks of rooms that took too long"),
 ];
 
-const GAUGES: [(&str, &str); 20] = [
+const GAUGES: [(&str, &str); 21] = [
     ("roomraft_servers", "Servers online, as this node knows them"),
     ("roomraft_rooms", "Rooms, in the cluster and on this server"),
-    ("roomraft_failed_rooms", "Rooms that several servers could not restore"),
+    ("roomraft_failed_rooms", "Rooms whose last restore failed"),
+    ("roomraft_problems", "Rooms or servers with a health problem in the whole cluster, by kind"),
     ("roomraft_sleeping_rooms", "Rooms that sleep; they are among the rooms of the cluster"),
     ("roomraft_players", "Players, in the cluster and on this server"),
     ("roomraft_witnesses", "Servers that watch this process; fast failover needs 2"),
@@ -163,14 +170,19 @@ async fn refresh_sleeping(state: &OpsState) {
     }
 }
 
-/// Updates the server, room and player gauges. They keep their old values if the registry cannot be read.
+/// Updates the gauges of problems, servers, rooms and players. The last three keep their values if the registry cannot
+/// be read.
 async fn refresh_counts(state: &OpsState) {
     let (adapter, server_id) = (state.manager.adapter().as_ref(), &state.manager.options().server_id);
     let read = try_join(server_list(adapter, Freshness::Cached), adapter.totals(server_id));
-    let Ok(Ok((servers, totals))) = timeout(READ_TIMEOUT, read).await else { return };
-    let Totals { rooms, failed_rooms, players, own_rooms, own_players } = totals;
+    let (read, problems) = tokio::join!(timeout(READ_TIMEOUT, read), state.manager.health_within(READ_TIMEOUT));
+    for kind in ProblemKind::ALL {
+        gauge!("roomraft_problems", "kind" => kind.to_string()).set(float(affected(&problems, *kind)));
+    }
+    let Ok(Ok((servers, totals))) = read else { return };
+    let Totals { rooms, players, own_rooms, own_players, .. } = totals;
     set("roomraft_servers", servers.len() as u64);
-    set("roomraft_failed_rooms", failed_rooms);
+    set("roomraft_failed_rooms", failed_rooms(&totals, &problems));
     for (scope, rooms, players) in [("cluster", rooms, players), ("server", own_rooms, own_players)] {
         gauge!("roomraft_rooms", "scope" => scope).set(float(rooms));
         gauge!("roomraft_players", "scope" => scope).set(float(players));

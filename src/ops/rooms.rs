@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::{OpsState, failure};
 use crate::{
-    adapter::{Consistency, Freshness, is_served},
+    adapter::{AdapterResult, Consistency, DistributedAdapter},
     model::{RoomId, RoomKind, RoomQuery, RoomRegistration, RoomType, ServerId},
     util::gather::Gather,
 };
@@ -41,17 +41,13 @@ pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<Roo
         Ok(Query(query)) => query,
         Err(rejection) => return failure(StatusCode::BAD_REQUEST, rejection.body_text()),
     };
-    let room_type = match r#type {
-        Some(name) => Some(registered_type(&state, name).await),
-        None => None,
-    };
-    let mut query = RoomQuery { room_type, server_id: server, limit, offset, ..RoomQuery::default() };
+    let mut query = RoomQuery { room_type: r#type, server_id: server, limit, offset, ..RoomQuery::default() };
     let is_filtered = search.is_some() || asleep.is_some();
     if is_filtered {
         // The registry lacks these filters, so read all rooms and paginate here.
         (query.limit, query.offset) = (None, None);
     }
-    match state.manager.adapter().rooms(&query, Consistency::Local).await {
+    match read_rooms(state.manager.adapter().as_ref(), &query).await {
         Ok(mut rooms) => {
             if is_filtered {
                 rooms.retain(|room| search.as_ref().is_none_or(|text| mentions(room, text)));
@@ -68,11 +64,18 @@ pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<Roo
     }
 }
 
-/// Returns the name under which the registry lists a room type. Types of named rooms use an internal name there.
-async fn registered_type(state: &OpsState, name: RoomType) -> RoomType {
-    let Ok(named) = RoomType::of_named(name.as_str()) else { return name };
-    let is_named = is_served(state.manager.adapter().as_ref(), &named, Freshness::Cached).await;
-    if is_named.unwrap_or(false) { named } else { name }
+/// Reads the rooms that match `query`, oldest first. Its type also matches the private, single and named rooms of that
+/// name, whether or not a server runs them.
+async fn read_rooms(adapter: &dyn DistributedAdapter, query: &RoomQuery) -> AdapterResult<Vec<RoomRegistration>> {
+    let Some(name) = &query.room_type else { return adapter.rooms(query, Consistency::Local).await };
+    let (skipped, mut rooms) = (query.offset.unwrap_or(0), Vec::new());
+    let limit = query.limit.map(|limit| limit.saturating_add(skipped));
+    for form in name.registered_forms() {
+        let of_form = RoomQuery { room_type: Some(form), limit, offset: None, ..query.clone() };
+        rooms.extend(adapter.rooms(&of_form, Consistency::Local).await?);
+    }
+    rooms.sort_by_key(|room| room.created_at);
+    Ok(rooms.into_iter().take(limit.unwrap_or(usize::MAX)).skip(skipped).collect())
 }
 
 #[derive(Debug, Deserialize)]

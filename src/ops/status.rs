@@ -13,9 +13,10 @@ use tokio::time::timeout;
 
 use super::OpsState;
 use crate::{
-    adapter::Consistency,
+    adapter::{Consistency, Totals},
     model::{ServerId, ServerRegistration},
     registry::Format,
+    room::{HealthFinding, ProblemKind},
 };
 
 /// The timeout for reading the registry; the operators' page waits 5 s for the whole status.
@@ -113,8 +114,10 @@ struct Status {
     spare_voters: Option<usize>,
     servers: Vec<ServerRegistration>,
     rooms: Count,
-    /// Number of rooms whose restore has failed on several servers.
+    /// Number of rooms whose last restore failed.
     failed_rooms: u64,
+    /// The health problems of all servers.
+    problems: Vec<HealthFinding>,
     players: Players,
     /// Set if the registry could not be read. The server list and the counts are then empty.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -132,7 +135,8 @@ struct Players {
 pub(super) async fn status(State(state): State<OpsState>) -> Response {
     let (adapter, server_id) = (state.manager.adapter(), &state.manager.options().server_id);
     let read = try_join(adapter.servers(Consistency::Local), adapter.totals(server_id));
-    let (cluster, read) = tokio::join!(state.node.cluster(), timeout(READ_TIMEOUT, read));
+    let (cluster, read, problems) =
+        tokio::join!(state.node.cluster(), timeout(READ_TIMEOUT, read), state.manager.health_within(READ_TIMEOUT));
     let read = match read {
         Ok(read) => read.map_err(|error| error.to_string()),
         Err(_) => Err(format!("the backend did not answer within {} s", READ_TIMEOUT.as_secs())),
@@ -150,9 +154,21 @@ pub(super) async fn status(State(state): State<OpsState>) -> Response {
         cluster,
         servers,
         rooms: Count { total: totals.rooms, local: totals.own_rooms },
-        failed_rooms: totals.failed_rooms,
+        failed_rooms: failed_rooms(&totals, &problems),
+        problems,
         players: Players { count: players, relayed: state.node.relayed_players() },
         registry_error,
     })
     .into_response()
+}
+
+/// Counts the rooms or servers that have one kind of problem.
+pub(super) fn affected(problems: &[HealthFinding], kind: ProblemKind) -> u64 {
+    problems.iter().filter(|problem| problem.kind == kind).map(|problem| problem.count).sum()
+}
+
+/// Counts the rooms whose last restore failed. `totals` lacks those with attempts left, but is known even while Redis
+/// is full.
+pub(super) fn failed_rooms(totals: &Totals, problems: &[HealthFinding]) -> u64 {
+    totals.failed_rooms.max(affected(problems, ProblemKind::FailedRoom))
 }

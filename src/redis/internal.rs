@@ -9,7 +9,7 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, InternalRegistry, encode_snapshot},
     model::{RoomId, RoomSnapshot, SavedLogins},
-    registry::{Rejection, RoomDetails, RoomImport},
+    registry::{Rejection, RoomDetails, RoomImport, RoomSurvey},
 };
 
 #[async_trait]
@@ -17,6 +17,10 @@ impl InternalRegistry for Core {
     async fn import_room(&self, import: RoomImport, snapshot: &RoomSnapshot) -> AdapterResult<()> {
         let bytes = encode_snapshot(snapshot, &SavedLogins::default(), self.options.snapshots.bytes_max)?;
         self.store_import(&import, snapshot.version, &bytes).await
+    }
+
+    async fn survey(&self) -> AdapterResult<Vec<RoomSurvey>> {
+        self.survey_shards().await
     }
 
     async fn room_details(&self, room_id: &RoomId, _: Consistency) -> AdapterResult<Option<RoomDetails>> {

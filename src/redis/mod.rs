@@ -37,6 +37,7 @@ mod reads;
 mod rooms;
 mod scripts;
 mod seats;
+mod survey;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

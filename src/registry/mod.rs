@@ -43,6 +43,7 @@ mod seats;
 mod servers;
 mod sleep;
 mod snapshots;
+mod survey;
 
 use std::sync::Arc;
 
@@ -59,6 +60,7 @@ pub(crate) use offers::MOVE_GRACE_MS;
 pub use records::{LockRecord, SnapshotMeta};
 pub use rejection::Rejection;
 pub use reply::{Applied, Change, Reply};
+pub(crate) use survey::{ROOMS_NAMED_MAX, RoomGroup, RoomSurvey};
 
 use self::{
     attributes::AttributeIndex,
@@ -74,6 +76,7 @@ pub(crate) use self::{
     ownership::{PASSED_OVER_MAX, SHARE_MS},
     rooms::PARKED_GRACE_MS,
     seats::HELD_BY_ADDRESS_MAX,
+    survey::SURVEYED_MAX,
 };
 use crate::model::{RoomId, RoomType, SeatId, ServerId, Sleep};
 

@@ -88,6 +88,8 @@ pub use requests::{Reply, RoomRequest};
 pub(crate) use sampling::Sampling;
 pub(crate) use saved_timers::SavedTimers;
 pub use saves::config::SaveConfig;
+#[cfg(feature = "cli")]
+pub(crate) use services::health::{Health, HealthProblem};
 pub(crate) use services::shared_values::SharedValues;
 pub(crate) use services::standby::{NewCopy, SnapshotId, Standby, write_json};
 pub(crate) use stage::{Stage, connect};
@@ -98,3 +100,10 @@ pub(crate) use {
     self::core::FORMER_PLAYERS_MAX,
     manager::{ImportOptions, NewMatch, StartedMatch},
 };
+
+// Public only for tests. These types may change with any release.
+#[cfg(feature = "internals")]
+#[doc(hidden)]
+pub use self::{manager::HealthFinding, services::health::ProblemKind};
+#[cfg(all(feature = "gateway", not(feature = "internals")))]
+pub(crate) use self::{manager::HealthFinding, services::health::ProblemKind};

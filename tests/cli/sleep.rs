@@ -17,7 +17,7 @@ use test_support::{
 const SHORT_TTL: [&str; 2] = ["--snapshot-ttl-ms", "1"];
 
 #[derive(Default, Serialize, Deserialize)]
-struct Diary {
+pub(crate) struct Diary {
     visits: u32,
 }
 
@@ -56,7 +56,7 @@ async fn visit(node: &Node, input: Value) -> (String, Value) {
 }
 
 /// Joins a room and leaves again. Returns the room's id, its number of visits, and whether it had a timer.
-async fn join_and_leave(node: &Node, input: Value) -> (String, Value) {
+pub(crate) async fn join_and_leave(node: &Node, input: Value) -> (String, Value) {
     let client = Client::connect(&node.gateway).await.expect("connected");
     let (mut client, place) = client.join_with(input).await.expect("a seat");
     let found = client.heard("found").await.expect("the room greets");

@@ -12,6 +12,7 @@ mod event_order;
 mod faults;
 mod first_day;
 mod fixtures;
+mod health;
 mod heartbeats;
 mod joining;
 mod lost_leases;

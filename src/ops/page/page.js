@@ -121,17 +121,36 @@ function health(status) {
     return ["bad", status.role === "none" ? "The backend is unreachable." : "No quorum: writes fail and rooms are paused. Restart the missing nodes; if their disks are lost, see “roomraft recover”."];
   }
   if (status.registry_error) return ["bad", `The registry cannot be read: ${status.registry_error}`];
-  const lost = status.members.filter((/** @type {Item} */ member) => member.voter && !member.reachable);
+  if (status.servers.length === 0) return ["bad", "No server takes players."];
+  const lost = status.members.filter((/** @type {Item} */ member) => !member.reachable);
   const names = lost.map((/** @type {Item} */ member) => member.server_id ?? member.addr).join(", ");
   if (status.spare_voters === 0 && status.members.length > 1) {
     return ["warn", `${names ? `Unreachable: ${names}. ` : ""}One more failure loses the quorum: restart a node, or add one.`];
   }
   if (names) return ["warn", `Unreachable: ${names}. Further node failures tolerated: ${status.spare_voters}.`];
-  if (status.failed_rooms > 0) {
-    return ["warn", `${status.failed_rooms} rooms could not be restored, and are kept: see the recent events. Fix the release or roll it back, then run “roomraft retry --all”.`];
-  }
+  if (status.problems?.length) return ["warn", `Degraded: ${[...new Set(status.problems.map(kindOf))].join(", ")}.`];
+  const online = status.servers.map((/** @type {Item} */ server) => server.serverId);
+  const idle = status.members.find((/** @type {Item} */ member) => !online.includes(member.server_id));
+  if (idle) return ["warn", `${idle.server_id ?? idle.addr} takes no players: it is drained, starting or has lost its lease.`];
   const spare = status.spare_voters > 0 ? ` Node failures tolerated: ${status.spare_voters}.` : "";
   return ["good", `Healthy: ${status.servers.length} servers, ${status.rooms.total} rooms, ${status.players.total} players.${spare}`];
+}
+
+/** @param {Item} problem @returns {string} */
+function kindOf({ kind }) {
+  return kind.replace(/_/g, " ");
+}
+
+/** @param {Item[]} problems */
+function showProblems(problems) {
+  at("problems-section").hidden = problems.length === 0;
+  fill("problems", problems.map((problem) => [
+    make("td", problem.room_type ? `${kindOf(problem)} (${problem.room_type})` : kindOf(problem), "warn"),
+    make("td", problem.count),
+    make("td", problem.rooms.flatMap((/** @type {string} */ id) => [button(id, () => openRoom(id), "link"), " "]), "long"),
+    make("td", problem.servers.join(", "), "long"),
+    make("td", problem.message, "long"),
+  ]), "");
 }
 
 /** @param {Item} status */
@@ -142,6 +161,7 @@ function showStatus(status) {
   const [look, text] = health(status);
   at("health").className = look;
   if (at("health").textContent !== text) at("health").textContent = text;
+  showProblems(status.problems ?? []);
   at("members-section").hidden = status.members.length === 0;
   fill("members", status.members.map((/** @type {Item} */ member) => [
     make("td", member.server_id ?? "?"),

@@ -24,9 +24,11 @@ const LIMITS: &[(&str, u64)] = &[
     ("PARKED_GRACE_MS", registry::PARKED_GRACE_MS),
     ("PASSED_OVER_MAX", registry::PASSED_OVER_MAX as u64),
     ("REPAIRED_GRACE_MS", registry::REPAIRED_GRACE_MS),
+    ("ROOMS_NAMED_MAX", registry::ROOMS_NAMED_MAX as u64),
     ("SAFE_INTEGER_MAX", model::SAFE_INTEGER_MAX),
     ("SEATS_KEPT_MS", registry::SEATS_KEPT_MS),
     ("SHARE_MS", registry::SHARE_MS),
+    ("SURVEYED_MAX", registry::SURVEYED_MAX as u64),
 ];
 
 /// The marks of `model::encoding` that the scripts read, as pairs of Lua name and string literal.
@@ -73,6 +75,7 @@ script!(COPIES, even if full, "base", "fleet", "metadata", "attributes", "rooms"
 script!(READS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "shard_reads");
 script!(SERVERS, even if full, "base", "servers");
 script!(NAMES, "base", "names");
+script!(SURVEY, "#!lua\n", ["base", "survey"]);
 script!(NEW_LOCK, "base", "locks");
 script!(LOCKS, even if full, "base", "locks");
 script!(PUBLISH, even if full, "publish");

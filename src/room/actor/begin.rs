@@ -1,6 +1,6 @@
 //! Starts a room: creates it, or restores it from its snapshot.
 
-use std::time::Duration;
+use std::{pin::pin, time::Duration};
 
 use serde_json::Value;
 use tokio::time::Instant;
@@ -10,12 +10,18 @@ use crate::{
     adapter::AdapterResult,
     model::{RoomSnapshot, RoomState, RoomUpdate, SavedLogins},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
-    room::{RoomError, core::Ended},
+    room::{
+        RoomError,
+        core::Ended,
+        services::health::{HealthProblem, ProblemKind},
+    },
     util::crash_point::crash_point,
 };
 
 /// Delay before retrying a registry call.
 const RETRY: Duration = Duration::from_millis(250);
+/// A start that takes longer is a health problem.
+const SLOW_START: Duration = Duration::from_secs(10);
 
 /// The minimum time that players have to reconnect after a migration or failover.
 pub(super) const MOVE_GRACE: Duration = Duration::from_millis(MOVE_GRACE_MS);
@@ -47,8 +53,16 @@ pub(crate) enum Start {
 }
 
 impl RoomActor {
-    /// Creates or restores the room, then marks it as live in the registry.
+    /// Starts the room. A slow start is a health problem, because players wait for it.
     pub(super) async fn begin(&mut self, start: Start) -> Result<(), Ended> {
+        let (health, room_id) = (self.services.health.clone(), Some(self.core().room_id.clone()));
+        let message = "a room has not started after 10 s: check what its on_create or on_restore waits for";
+        let problem = || HealthProblem { kind: ProblemKind::SlowStart, room_id, message: message.to_owned() };
+        health.report_if_slow(SLOW_START, problem, pin!(self.become_live(start))).await
+    }
+
+    /// Creates or restores the room, then marks it as live in the registry.
+    async fn become_live(&mut self, start: Start) -> Result<(), Ended> {
         self.wait_for_lease().await?;
         self.gate.close();
         let is_waking = matches!(start, Start::Restore { is_waking: true, .. });

@@ -9,6 +9,7 @@ use tokio::sync::broadcast;
 
 use super::{
     handovers::Handovers,
+    health::reports::HealthReports,
     hosting::{Hosting, reconcile::PERIOD},
     local_server::{LocalServer, Phase},
     operators::{KICK, carry_out_kick},
@@ -34,13 +35,15 @@ pub(super) struct Events {
     messages: Arc<RoomMessages>,
     /// Server events. [`EventItem::Lagged`] is sent at the start, and whenever events may have been missed.
     pub(super) about_servers: broadcast::Sender<EventItem>,
+    pub(super) health_reports: HealthReports,
 }
 
 impl Events {
     pub(super) fn new(hosting: Arc<Hosting>, handovers: Arc<Handovers>) -> Self {
         let about_servers = broadcast::Sender::new(SERVER_EVENTS_KEPT);
         let messages = Arc::new(RoomMessages::new(Arc::clone(&hosting)));
-        Self { local: Arc::clone(&hosting.local), hosting, handovers, messages, about_servers }
+        let health_reports = HealthReports::default();
+        Self { local: Arc::clone(&hosting.local), hosting, handovers, messages, about_servers, health_reports }
     }
 
     pub(super) async fn follow(self: Arc<Self>, mut subscription: AdapterResult<EventStream>) {
@@ -99,6 +102,7 @@ impl Events {
             self.handovers.notify();
         }
         self.on_server_event(event);
+        self.health_reports.on_event(event, &self.local.options.server_id);
         match (&event.kind, &event.room_id) {
             // Nothing to do: a named room is started by the join or message that created it. Reading the registry here
             // would delay room messages during a burst.

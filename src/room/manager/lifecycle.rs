@@ -6,6 +6,7 @@ use tokio::time::Instant;
 
 use super::{
     DistributedRoomManager, Parts,
+    health::reports::publish_problems,
     hosting::{Hosting, reconcile::Reconciler},
     local_server::{LocalServer, Phase},
 };
@@ -52,6 +53,7 @@ impl DistributedRoomManager {
         lease.start_heartbeats(granted);
         log_missing_features(local.adapter.as_ref());
         spawn(Arc::clone(events).follow(subscription));
+        local.spawn_until_stopped(publish_problems(Arc::clone(local)));
         spawn(Reconciler::new(Arc::clone(hosting)).run());
         spawn(summarise_rooms(Arc::clone(local)));
         Ok(())

@@ -19,6 +19,7 @@
 //! | `lease` | registers this server and sends its heartbeats |
 //! | `room_messages` | passes messages from the cluster to their rooms |
 //! | `room_files` | exports and imports a room |
+//! | `health` | finds the cluster's problems, and tells the other servers about those of this one |
 //! | `events` | reacts to the backend's events |
 //!
 //! The remaining files group the public methods by subject: `lifecycle`, `players`, `operators`, `requests`, `dev`.
@@ -28,6 +29,7 @@ mod dev;
 mod events;
 mod groups;
 mod handovers;
+mod health;
 mod hosting;
 mod join;
 mod lease;
@@ -60,6 +62,10 @@ use serde_json::Value;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
+#[cfg(feature = "internals")]
+pub use self::health::finding::HealthFinding;
+#[cfg(all(feature = "gateway", not(feature = "internals")))]
+pub(crate) use self::health::finding::HealthFinding;
 #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
 pub(crate) use self::server_changes::{ServerChange, ServerChanges};
 use self::{

@@ -1,14 +1,32 @@
 //! The health problems that only this server can see.
+#![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports these items"))]
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, fmt, pin::Pin, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
 
 use crate::model::RoomId;
 
 /// Why a server or one of its rooms does not work as it should.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ProblemKind {
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ProblemKind {
+    /// The registry cannot be read, or refuses writes.
+    UnusableRegistry,
+    /// No server has a place for a new room.
+    NoCapacity,
+    /// No server runs the type of a saved room.
+    UnservedType,
+    /// A room's last restore failed.
+    FailedRoom,
+    /// A room has waited too long for an owner.
+    WaitingRoom,
+    /// A sleeping room was not woken for its timer.
+    OverdueTimer,
+    /// A room takes too long to be created or restored.
+    SlowStart,
     /// A hook has not returned, and blocks a thread.
     BlockedHook,
     /// A room cannot be saved.
@@ -17,6 +35,33 @@ pub(crate) enum ProblemKind {
     WrongClock,
     /// This server has no keys to verify logins.
     NoLoginKeys,
+    /// A problem that a server with a newer version of this crate has reported.
+    #[serde(other)]
+    Other,
+}
+
+impl ProblemKind {
+    #[cfg(feature = "gateway")]
+    pub(crate) const ALL: &[Self] = &[
+        Self::UnusableRegistry,
+        Self::NoCapacity,
+        Self::UnservedType,
+        Self::FailedRoom,
+        Self::WaitingRoom,
+        Self::OverdueTimer,
+        Self::SlowStart,
+        Self::BlockedHook,
+        Self::UnsavedRoom,
+        Self::WrongClock,
+        Self::NoLoginKeys,
+        Self::Other,
+    ];
+}
+
+impl fmt::Display for ProblemKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,6 +83,20 @@ impl Health {
         let key = problems.last_key_value().map_or(0, |(key, _)| key + 1);
         problems.insert(key, problem);
         ProblemGuard { health: self.clone(), key }
+    }
+
+    /// Runs `work`, and lists a problem for as long as it takes more than `limit`.
+    pub(crate) async fn report_if_slow<T>(
+        &self,
+        limit: Duration,
+        problem: impl FnOnce() -> HealthProblem,
+        mut work: Pin<&mut impl Future<Output = T>>,
+    ) -> T {
+        if let Ok(output) = timeout(limit, &mut work).await {
+            return output;
+        }
+        let _listed = self.report(problem());
+        work.await
     }
 
     /// Returns the current problems, oldest first.

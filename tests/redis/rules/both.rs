@@ -4,7 +4,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::future::try_join_all;
 use roomraft::{
-    adapter::{Consistency, DistributedAdapter, EventFilter, EventItem, EventStream, MemoryAdapter, MemoryOptions},
+    adapter::{
+        Consistency, DistributedAdapter, EventFilter, EventItem, EventStream, MemoryAdapter, MemoryOptions,
+        internal_registry,
+    },
     clock::Clock,
     model::{
         DistributedEvent, EventKind, EventPayload, Metadata, RoomQuery, RoomRegistration, ServerRegistration,
@@ -245,7 +248,20 @@ async fn state(side: &mut Side) -> (String, Vec<RoomRegistration>) {
         lines.push(format!("saved: {:?}", snapshot.map(|snapshot| snapshot.state)));
     }
     lines.extend(open.into_iter().map(|room| format!("open: {:?}", room.map(|room| side.note(&room)))));
+    lines.extend(survey(side).await);
     (lines.join("\n"), open_rooms)
+}
+
+/// Describes the rooms without an owner. Leaves out the names of failed and sleeping rooms, whose order differs.
+async fn survey(side: &Side) -> Vec<String> {
+    let surveys = internal_registry(&*side.handles[1]).unwrap().survey().await.unwrap();
+    let lines = surveys.into_iter().map(|survey| {
+        let counts = [&survey.failed, &survey.asleep].map(|group| (group.count, group.named.len()));
+        let failure = (survey.failed.count == 1).then_some(survey.failure);
+        let waiting = [survey.orphaned, survey.parked, survey.due];
+        side.plain(&format!("survey of {}: {counts:?} {failure:?} {waiting:?}", survey.room_type))
+    });
+    lines.collect()
 }
 
 /// Collects the events of each room and server, in order.

@@ -1,0 +1,64 @@
+//! Finds what keeps players from joining, and rooms from being saved or restored.
+//!
+//! The status, the operators' page and the metrics all show this one result. It has two sources: `symptoms` reads the
+//! registry when somebody asks, and `reports` collects the problems that only one server can see.
+#![cfg_attr(
+    not(any(feature = "gateway", feature = "internals")),
+    allow(dead_code, reason = "without an ops listener, a server only reports to the others")
+)]
+
+pub(super) mod finding;
+pub(super) mod reports;
+mod symptoms;
+
+use std::time::Duration;
+
+use futures_util::future::try_join;
+use tokio::time::timeout;
+
+use self::finding::{HealthFinding, merge};
+use super::DistributedRoomManager;
+use crate::{
+    adapter::{AdapterResult, Freshness, internal_registry, server_list},
+    room::services::health::ProblemKind,
+};
+
+impl DistributedRoomManager {
+    /// Returns the problems that `GET /status` shows. This method may change with any release.
+    #[cfg(feature = "internals")]
+    #[doc(hidden)]
+    pub async fn health(&self) -> Vec<HealthFinding> {
+        self.health_within(Duration::from_secs(3)).await
+    }
+
+    /// Returns the problems of all servers. A registry that does not answer within `limit` is one of them.
+    pub(crate) async fn health_within(&self, limit: Duration) -> Vec<HealthFinding> {
+        let unusable = |message| vec![HealthFinding::new(ProblemKind::UnusableRegistry, message)];
+        let mut findings = match timeout(limit, self.registry_findings()).await {
+            Ok(Ok(findings)) => findings,
+            Ok(Err(error)) => unusable(error.to_string()),
+            Err(_) => unusable(format!("the backend did not answer within {} s", limit.as_secs())),
+        };
+        findings.extend(reports::own(&self.parts.local));
+        findings.extend(self.parts.events.health_reports.current());
+        merge(findings)
+    }
+
+    /// The problems that this server itself has found.
+    #[cfg(feature = "cli")]
+    pub(crate) fn own_health(&self) -> &crate::room::Health {
+        &self.parts.local.services.health
+    }
+
+    async fn registry_findings(&self) -> AdapterResult<Vec<HealthFinding>> {
+        let (adapter, options) = (self.adapter().as_ref(), self.options());
+        let servers = server_list(adapter, Freshness::Cached);
+        let Some(registry) = internal_registry(adapter) else {
+            let (servers, totals) = try_join(servers, adapter.totals(&options.server_id)).await?;
+            return Ok(symptoms::of_totals(&totals).into_iter().chain(symptoms::of_servers(&servers)).collect());
+        };
+        let (servers, surveys) = try_join(servers, registry.survey()).await?;
+        let of_rooms = surveys.iter().flat_map(|survey| symptoms::of_rooms(survey, &servers, options.enable_failover));
+        Ok(of_rooms.chain(symptoms::of_servers(&servers)).collect())
+    }
+}

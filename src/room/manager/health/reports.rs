@@ -1,0 +1,89 @@
+//! Shares each server's own problems with all servers.
+//!
+//! A server repeats an event for as long as it has problems; a healthy server sends nothing. Unlike a record in the
+//! registry, an event still arrives when the problem is that writes fail.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::finding::{HealthFinding, merge};
+use crate::{
+    clock::millis,
+    model::{DistributedEvent, EventKind, EventPayload, ServerId},
+    registry::limits,
+    room::manager::local_server::LocalServer,
+};
+
+/// Kind of the event that carries a [`Report`].
+const REPORT: &str = "roomraft:health";
+/// Interval between a server's reports. It is longer in a large fleet on Redis.
+const PERIOD: Duration = Duration::from_secs(1);
+/// A report is valid for two intervals plus this time, so that a lost or late event hides no problem.
+const MARGIN: Duration = Duration::from_secs(8);
+
+#[derive(Serialize, Deserialize)]
+struct Report {
+    findings: Vec<HealthFinding>,
+    valid_ms: u64,
+}
+
+/// The latest report of each other server that has problems, with its time of arrival.
+#[derive(Default)]
+pub(crate) struct HealthReports(Mutex<BTreeMap<ServerId, (Instant, Report)>>);
+
+impl HealthReports {
+    /// Stores another server's report, or drops it when that server goes offline. Ignores other events.
+    pub(crate) fn on_event(&self, event: &DistributedEvent, own_id: &ServerId) {
+        match (&event.kind, &event.server_id, &event.payload) {
+            (EventKind::ServerOffline, Some(server_id), _) => drop(self.0.lock().remove(server_id)),
+            (EventKind::Custom(kind), Some(server_id), EventPayload::Json(json))
+                if kind == REPORT && server_id != own_id =>
+            {
+                let mut reports = self.0.lock();
+                reports.retain(|_, received| is_valid(received));
+                reports.extend(Report::deserialize(json).map(|report| (server_id.clone(), (Instant::now(), report))));
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn current(&self) -> Vec<HealthFinding> {
+        let reports = self.0.lock();
+        reports.values().filter(|received| is_valid(received)).flat_map(|(_, report)| report.findings.clone()).collect()
+    }
+}
+
+fn is_valid((arrived_at, report): &(Instant, Report)) -> bool {
+    millis(arrived_at.elapsed()) < report.valid_ms
+}
+
+/// Publishes this server's problems periodically, and one empty report when they are over. Never returns.
+pub(crate) async fn publish_problems(local: Arc<LocalServer>) {
+    let mut had_problems = false;
+    loop {
+        let period = local.adapter.remote_registry().map_or(PERIOD, |remote| remote.comparison_interval().max(PERIOD));
+        let report = Report { findings: own(&local), valid_ms: millis(2 * period + MARGIN) };
+        let has_problems = !report.findings.is_empty();
+        if (has_problems || had_problems)
+            && let Err(error) = local.publish(REPORT, EventPayload::Json(json!(report))).await
+        {
+            tracing::debug!(%error, "cannot tell the other servers about this server's health");
+        }
+        had_problems = has_problems;
+        sleep(period).await;
+    }
+}
+
+/// Returns this server's own problems.
+pub(super) fn own(local: &LocalServer) -> Vec<HealthFinding> {
+    let findings = local.services.health.problems().into_iter().map(|problem| HealthFinding {
+        rooms: problem.room_id.into_iter().collect(),
+        servers: vec![local.options.server_id.clone()],
+        ..HealthFinding::new(problem.kind, limits::reason(&problem.message))
+    });
+    merge(findings.collect())
+}

@@ -1,0 +1,96 @@
+//! Decides which states of the registry are problems. Pure functions.
+
+use std::collections::BTreeSet;
+
+use super::finding::HealthFinding;
+use crate::{
+    adapter::Totals,
+    model::{RoomKind, RoomType, ServerRegistration},
+    registry::{RoomGroup, RoomSurvey},
+    room::{manager::hosting::orphans::is_reserved, services::health::ProblemKind},
+    util::gather::Gather,
+};
+
+/// How long a room may wait for an owner. A failover takes far less; after this time, players lose their seats.
+const OWNER_WAIT_MAX_MS: u64 = 15_000;
+/// How late a sleeping room's timer may be. Servers wake rooms in batches if many timers are due at once.
+const TIMER_DELAY_MAX_MS: u64 = 30_000;
+
+const UNSERVED: &str = "no server runs this room type, so its rooms are kept but cannot be used: deploy a release that \
+                        defines the type, or end them with `roomraft dispose`";
+const WAITING: &str = "rooms wait for a server: add capacity, or look for the reason in the servers' logs";
+const OVERDUE: &str = "sleeping rooms are not woken for their timers: add capacity, and check that a server of the newest \
+                       release runs with failover enabled";
+
+/// Finds the problems of one type's rooms. Without `has_failover`, parked rooms are meant to wait for a join.
+pub(super) fn of_rooms(survey: &RoomSurvey, servers: &[ServerRegistration], has_failover: bool) -> Vec<HealthFinding> {
+    let mut findings = Vec::new();
+    let mut add = |kind, group: &RoomGroup, message: &str| {
+        findings.extend((group.count > 0).then(|| HealthFinding {
+            room_type: Some(survey.room_type.defined()),
+            count: group.count as u64,
+            rooms: group.named.clone(),
+            ..HealthFinding::new(kind, message.to_owned())
+        }));
+    };
+    add(ProblemKind::FailedRoom, &survey.failed, &failure_message(&survey.failure));
+    if !servers.is_empty() && serving(servers, &survey.room_type).next().is_none() {
+        for group in survey.groups() {
+            add(ProblemKind::UnservedType, group, UNSERVED);
+        }
+        return findings;
+    }
+    if survey.orphaned.waited_ms >= OWNER_WAIT_MAX_MS {
+        add(ProblemKind::WaitingRoom, &survey.orphaned, WAITING);
+    }
+    // The waiting time restarts when an orphaned room is parked, so it alone would leave a gap.
+    let is_full = !serving(servers, &survey.room_type).any(has_place);
+    if is_full || (has_failover && survey.parked.waited_ms >= OWNER_WAIT_MAX_MS) {
+        add(ProblemKind::WaitingRoom, &survey.parked, WAITING);
+    }
+    if survey.due.waited_ms >= TIMER_DELAY_MAX_MS {
+        add(ProblemKind::OverdueTimer, &survey.due, OVERDUE);
+    }
+    findings
+}
+
+/// Finds the failed rooms of a backend that offers no survey.
+pub(super) fn of_totals(totals: &Totals) -> Option<HealthFinding> {
+    let failed = HealthFinding::new(ProblemKind::FailedRoom, failure_message("`roomraft rooms` has the error"));
+    (totals.failed_rooms > 0).then_some(HealthFinding { count: totals.failed_rooms, ..failed })
+}
+
+/// Finds the room types for which no online server has a free place.
+pub(super) fn of_servers(servers: &[ServerRegistration]) -> Option<HealthFinding> {
+    if servers.is_empty() {
+        return Some(HealthFinding::new(ProblemKind::NoCapacity, "no server takes players: start one".to_owned()));
+    }
+    let room_types: BTreeSet<&RoomType> = servers.iter().flat_map(|server| server.room_types.keys()).gather();
+    // A single room needs no second place, and private rooms run on the same servers as ordinary ones.
+    let is_full = |room_type: &&RoomType| {
+        matches!(room_type.kind(), RoomKind::Ordinary | RoomKind::Named) && !serving(servers, room_type).any(has_place)
+    };
+    let full: Vec<_> = room_types.into_iter().filter(is_full).map(|full| full.defined().to_string()).collect();
+    let message =
+        format!("no server has a place for a room of type {}: add servers, or raise --capacity", full.join(", "));
+    (!full.is_empty()).then(|| HealthFinding::new(ProblemKind::NoCapacity, message))
+}
+
+fn failure_message(reason: &str) -> String {
+    let reason = if reason.is_empty() { "each server ended while it tried" } else { reason };
+    format!(
+        "rooms could not be restored, and are kept ({reason}): fix the release or roll it back, then run `roomraft retry \
+         --all`"
+    )
+}
+
+fn serving<'a>(
+    servers: &'a [ServerRegistration],
+    room_type: &RoomType,
+) -> impl Iterator<Item = &'a ServerRegistration> {
+    servers.iter().filter(move |server| server.room_types.contains_key(room_type))
+}
+
+fn has_place(server: &ServerRegistration) -> bool {
+    server.room_count < server.capacity && !is_reserved(server)
+}
