@@ -18,6 +18,7 @@ use super::{
 };
 use crate::{
     matchmaking::Queues,
+    protocol::ErrorCode,
     relay::Relay,
     room::{Connection, ConnectionId, DistributedRoomManager},
 };
@@ -48,12 +49,14 @@ pub(super) struct Visitor {
 }
 
 impl Visitor {
-    /// The error message for a join without a login.
-    pub(super) fn login_required(&self) -> String {
-        match &self.token_refusal {
+    /// The error for a join without a login.
+    pub(super) fn login_required(&self) -> (ErrorCode, String) {
+        let message = match &self.token_refusal {
+            Some(refusal) if refusal.is_temporary() => return (ErrorCode::Unavailable, refusal.to_string()),
             Some(refusal) => format!("this server needs a login, and the token in the URL was refused: {refusal}"),
             None => "this server needs a login: call Authenticate first".to_owned(),
-        }
+        };
+        (ErrorCode::Unauthorized, message)
     }
 }
 

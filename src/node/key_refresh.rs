@@ -13,8 +13,8 @@ const PERIOD: Duration = Duration::from_mins(5);
 /// can send a token with a made-up key id.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// A refresh request. The task drops the sender once the download has finished or was skipped.
-type Request = oneshot::Sender<()>;
+/// A refresh request. The answer is whether the last download succeeded.
+type Request = oneshot::Sender<bool>;
 
 #[derive(Debug)]
 pub(super) struct KeyRefresh(mpsc::Sender<Request>);
@@ -27,37 +27,39 @@ impl KeyRefresh {
         download: impl FnMut() -> F,
     ) -> (Self, impl Future<Output = ()>) {
         let (sender, requests) = mpsc::channel(1);
-        (Self(sender), run(requests, next_download(has_keys), download))
+        (Self(sender), run(requests, has_keys, download))
     }
 
-    /// Triggers a download and waits for it. Returns immediately if rate-limited.
-    pub(super) async fn request(&self) {
-        let (request, dropped) = oneshot::channel();
-        if self.0.send(request).await.is_ok() {
-            let _ = dropped.await;
-        }
+    /// Triggers a download and waits for it, unless rate-limited. Returns whether the last download succeeded.
+    pub(super) async fn request(&self) -> bool {
+        let (request, answer) = oneshot::channel();
+        self.0.send(request).await.is_ok() && answer.await == Ok(true)
     }
 }
 
 async fn run<F: Future<Output = bool>>(
     mut requests: mpsc::Receiver<Request>,
-    mut due: Instant,
+    mut has_succeeded: bool,
     mut download: impl FnMut() -> F,
 ) {
-    let mut refuses_until = Instant::now();
+    let (mut due, mut refuses_until) = (next_download(has_succeeded), Instant::now());
     loop {
         let request = tokio::select! {
             biased;
             () = sleep_until(due) => None,
             Some(request) = requests.recv() => Some(request),
         };
-        if request.is_some() {
-            if Instant::now() < refuses_until {
-                continue;
+        if request.is_none() || Instant::now() >= refuses_until {
+            if request.is_some() {
+                refuses_until = Instant::now() + PAUSE;
             }
-            refuses_until = Instant::now() + PAUSE;
+            has_succeeded = download().await;
+            due = next_download(has_succeeded);
         }
-        due = next_download(download().await);
+        if let Some(request) = request {
+            // The login may have timed out meanwhile.
+            let _ = request.send(has_succeeded);
+        }
     }
 }
 

@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     gateway::{AuthError, Authenticator, SignedTokens, User},
+    room::{Health, HealthProblem, ProblemKind},
     util::{changing_files::ChangingFiles, task::spawn},
 };
 
@@ -47,8 +48,32 @@ impl ReloadingLogin {
         Ok(Self { tokens, refresh, _reloading: task.map(AbortOnDropHandle::new) })
     }
 
+    pub(super) fn keys(&self) -> LoginKeys {
+        LoginKeys(self.tokens.clone())
+    }
+
     fn tokens(&self) -> Arc<SignedTokens> {
         Arc::clone(&self.tokens.borrow())
+    }
+}
+
+/// Observes the keys of a [`ReloadingLogin`].
+pub(super) struct LoginKeys(watch::Receiver<Arc<SignedTokens>>);
+
+impl LoginKeys {
+    /// Lists a health problem until the first keys arrive, or the game replaces the login with its own.
+    pub(super) fn report_while_missing(mut self, health: &Health) {
+        if self.0.borrow().has_keys() {
+            return;
+        }
+        let message = "the login keys could not be downloaded, so nobody can log in: check the provider of --jwt-key; \
+                       the log has the error";
+        let listed =
+            health.report(HealthProblem { kind: ProblemKind::NoLoginKeys, room_id: None, message: message.to_owned() });
+        spawn(async move {
+            let _listed = listed;
+            let _ = self.0.wait_for(|tokens| tokens.has_keys()).await;
+        });
     }
 }
 
@@ -56,7 +81,11 @@ impl ReloadingLogin {
 impl Authenticator for ReloadingLogin {
     async fn authenticate(&self, token: &str) -> Result<User, AuthError> {
         if let Some(refresh) = self.refresh.as_ref().filter(|_| self.tokens().lacks_key_of(token)) {
-            refresh.request().await;
+            let is_current = refresh.request().await;
+            // The provider may have a new key, which other servers know.
+            if !is_current && self.tokens().lacks_key_of(token) {
+                return Err(AuthError::without_keys());
+            }
         }
         self.tokens().authenticate(token).await
     }
@@ -102,9 +131,10 @@ async fn follow_url(url: String, current: Current) -> Result<(KeyRefresh, JoinHa
 }
 
 async fn refresh_keys(url: String, current: Current) -> bool {
+    let effect = if current.borrow().has_keys() { "the previous ones stay in use" } else { "nobody can log in" };
     let outcome = download_keys(url, current).await;
     if let Err(error) = &outcome {
-        tracing::warn!(%error, "cannot download the login keys; the previous ones stay in use");
+        tracing::warn!(%error, "cannot download the login keys; {effect}");
     }
     outcome.is_ok()
 }

@@ -18,6 +18,7 @@ mod fault;
 mod game;
 mod identity;
 mod key_download;
+mod key_proxy;
 mod key_refresh;
 mod login;
 mod logs;
@@ -239,8 +240,11 @@ async fn server(
     if let Some(limit) = config.rooms_per_address {
         builder = builder.rooms_per_address(limit);
     }
+    let mut login_keys = None;
     if let Some(login) = &config.login {
-        builder = builder.authentication(ReloadingLogin::start(login.clone()).await?);
+        let login = ReloadingLogin::start(login.clone()).await?;
+        login_keys = Some(login.keys());
+        builder = builder.authentication(login);
     }
     builder = setup.build.into_iter().fold(builder, |builder, change| change(builder));
     if config.dev.is_some() {
@@ -251,6 +255,9 @@ async fn server(
             builder.bind_address(listen.ip()).port(if proxy.is_some() { 0 } else { listen.port() }).adapter(adapter);
     }
     let server = builder.build().await?;
+    if let Some(keys) = login_keys {
+        keys.report_while_missing(server.manager().own_health());
+    }
     if config.dev.is_some() {
         server.manager().enter_dev_mode();
     }

@@ -11,7 +11,7 @@ use crate::{
     model::ServerId,
     ops::{ClusterStatus, MemberStatus, NodeView, Role},
     raft::{self, RaftAdapter, RaftRole, RaftStatus},
-    room::DistributedRoomManager,
+    room::{DistributedRoomManager, ProblemKind},
     server::Server,
 };
 
@@ -49,7 +49,10 @@ impl NodeView for ProcessView {
         if let NodeBackend::Raft(raft) = &self.backend {
             in_quorum(raft)?;
         }
-        serving(self.server.manager())
+        serving(self.server.manager())?;
+        // Other problems leave the node ready: it still serves the players of its other rooms.
+        let mut problems = self.server.manager().own_health().problems().into_iter();
+        problems.find(|problem| problem.kind == ProblemKind::NoLoginKeys).map_or(Ok(()), |problem| Err(problem.message))
     }
 
     fn configuration_warning(&self) -> Option<String> {

@@ -1,20 +1,36 @@
 //! Tests downloading the keys that verify login tokens from an identity provider.
 
-use std::{fs, io, sync::Arc};
+use std::{
+    fs,
+    io::{self, Read},
+    sync::Arc,
+};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use flate2::{
+    Compression,
+    read::{GzEncoder, ZlibEncoder},
+};
 use jsonwebtoken::{Algorithm::ES256, EncodingKey, Header, encode, get_current_timestamp};
 use parking_lot::Mutex;
 use rcgen::{KeyPair, generate_simple_self_signed};
+use roomraft::client::{Client, ClientConfig};
 use rustls::{ServerConfig, pki_types::PrivateKeyDer};
 use serde_json::json;
 use tempfile::TempDir;
-use test_support::{player::Player, process::Node, wait::until};
+use test_support::{
+    player::Player,
+    process::{Cluster, Node},
+    redis::RedisServer,
+    wait::until,
+};
 use tokio::{
-    io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
+    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
     net::{TcpListener, TcpStream},
 };
 use tokio_rustls::TlsAcceptor;
+
+use crate::health::until_check_gives;
 
 struct Key(&'static str, KeyPair);
 
@@ -28,20 +44,24 @@ impl Key {
         json!({ "keys": [{ "kty": "EC", "crv": "P-256", "kid": self.0, "x": x, "y": y }] }).to_string()
     }
 
-    /// Logs in to `node` with a token signed by this key. On failure, returns the reason for the rejection.
-    async fn log_in(&self, node: &Node, audience: &str) -> Result<(), String> {
+    fn token(&self, audience: &str) -> String {
         let header = Header { kid: Some(self.0.to_owned()), ..Header::new(ES256) };
         let claims = json!({ "sub": "ada", "aud": audience, "exp": get_current_timestamp() + 600 });
-        let token = encode(&header, &claims, &EncodingKey::from_ec_der(&self.1.serialize_der())).expect("a token");
+        encode(&header, &claims, &EncodingKey::from_ec_der(&self.1.serialize_der())).expect("a token")
+    }
+
+    /// Logs in to `node` with a token signed by this key. On failure, returns the error code or the reason.
+    async fn log_in(&self, node: &Node, audience: &str) -> Result<(), String> {
         let mut player = Player::connect(&node.gateway).await.expect("a connection");
-        let answer = player.call("Authenticate", json!({ "token": token })).await.expect("an answer");
+        let answer = player.call("Authenticate", json!({ "token": self.token(audience) })).await;
+        let answer = answer.map_err(|error| error.code().to_owned())?;
         if answer["success"] == true { Ok(()) } else { Err(answer["error"].to_string()) }
     }
 }
 
 #[derive(Default)]
 struct Site {
-    response: String,
+    response: Vec<u8>,
     requests: usize,
 }
 
@@ -73,16 +93,31 @@ impl Provider {
     }
 
     fn answer(&self, status: &str, body: &str) {
-        self.site.lock().response = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        self.answer_bytes(status, body.as_bytes());
+    }
+
+    fn answer_bytes(&self, status: &str, mut reader: impl Read) {
+        let mut body = Vec::new();
+        reader.read_to_end(&mut body).expect("a body");
+        let head = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n", body.len());
+        self.site.lock().response = [head.into_bytes(), body].concat();
+    }
+
+    /// Makes a node download its keys from `port`, and trust this provider's certificate.
+    fn configure(&self, node: Node, port: u16) -> Node {
+        let url = format!("https://127.0.0.1:{port}/keys/token@example.com");
+        node.with(&["--jwt-audience", "game", "--jwt-key", &url])
+            .with_variable("SSL_CERT_FILE", self.folder.path().join("ca.pem").to_str().expect("text"))
+            .with_variable("no_proxy", "127.0.0.1")
+    }
+
+    fn memory_node(&self) -> Node {
+        Node::new(self.folder.path(), "s1").with(&["--adapter", "memory"])
     }
 
     /// A started node that trusts the certificate of `trusted`.
     fn node(&self, trusted: &Self) -> Node {
-        let url = format!("https://127.0.0.1:{}/keys/token@example.com", self.port);
-        let mut node = Node::new(self.folder.path(), "s1")
-            .with(&["--adapter", "memory", "--jwt-audience", "game", "--jwt-key", &url])
-            .with_variable("SSL_CERT_FILE", trusted.folder.path().join("ca.pem").to_str().expect("text"))
-            .with_variable("NO_PROXY", "127.0.0.1");
+        let mut node = trusted.configure(self.memory_node(), self.port);
         node.start();
         node
     }
@@ -102,7 +137,7 @@ async fn respond(tls: TlsAcceptor, stream: TcpStream, site: Arc<Mutex<Site>>) ->
         site.requests += 1;
         site.response.clone()
     };
-    stream.write_all(response.as_bytes()).await?;
+    stream.write_all(&response).await?;
     stream.shutdown().await
 }
 
@@ -132,23 +167,102 @@ async fn a_failed_download_keeps_the_keys() {
         let provider = Provider::start("200 OK", &key.set()).await;
         let node = provider.ready_node().await;
         provider.answer(status, body);
-        Key::new("new").log_in(&node, "game").await.expect_err("no such key");
+        assert_eq!(Key::new("new").log_in(&node, "game").await, Err("UNAVAILABLE".to_owned()));
         assert_eq!(key.log_in(&node, "game").await, Ok(()));
         let warning = "the previous ones stay in use";
         until(warning, async || if node.log().contains(warning) { Ok(()) } else { Err(node.log()) }).await;
     }
 }
 
-#[tokio::test]
-async fn key_download_is_retried_after_startup_outage() {
-    let (key, provider) = (Key::new("only"), Provider::start("503 Unavailable", "").await);
-    let node = provider.ready_node().await;
-    assert!(key.log_in(&node, "game").await.is_err_and(|reason| reason.contains("could not download")));
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn keyless_node_is_reported_and_avoided_until_it_has_keys() {
+    keyless_node(&["--bootstrap-expect", "2"]).await;
+}
 
-    provider.answer("200 OK", &key.set());
-    let before = provider.site.lock().requests;
-    until("a download", async || if provider.site.lock().requests > before { Ok(()) } else { Err(before) }).await;
-    until("a login", || key.log_in(&node, "game")).await;
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn keyless_node_is_reported_and_avoided_on_redis() {
+    let redis = RedisServer::start(&[]);
+    keyless_node(&["--adapter", "redis", "--redis-url", &redis.url()]).await;
+}
+
+async fn keyless_node(arguments: &[&str]) {
+    let (key, mut cluster) = (Key::new("only"), Cluster::new(2, arguments));
+    let providers = [Provider::start("503 Unavailable", "").await, Provider::start("200 OK", &key.set()).await];
+    let [keyless, other] = providers.each_ref().map(|provider| {
+        let mut node = provider.configure(cluster.nodes.remove(0), provider.port);
+        node.start();
+        node
+    });
+    other.ready().await;
+    until_check_gives(&other, 3, "no_login_keys [on s1]").await;
+    assert!(keyless.http("/readyz").await.is_err() && keyless.http("/healthz").await.is_ok());
+    let by_url = Player::connect(&format!("ws://{}/?token={}", keyless.gateway, key.token("game"))).await;
+    let refused = by_url.expect("a connection").join_with(json!({ "roomType": "relay" })).await.err();
+    assert_eq!(refused.expect("no login").code(), "UNAVAILABLE");
+    let addresses = [keyless.gateway.clone(), other.gateway.clone()];
+    let (client, _events) = Client::connect(addresses, ClientConfig::default()).await.expect("a connection");
+    assert!(client.authenticate(key.token("game")).await.expect("the other node answers").success);
+
+    providers[0].answer("200 OK", &key.set());
+    keyless.ready().await;
+    assert_eq!(key.log_in(&keyless, "game").await, Ok(()));
+    until_check_gives(&other, 0, "").await;
+}
+
+#[tokio::test]
+async fn compressed_keys_are_read_up_to_the_size_limit() {
+    let (key, provider, level) = (Key::new("only"), Provider::start("200 OK", "").await, Compression::fast());
+    provider.answer_bytes("200 OK\r\ncontent-encoding: gzip", GzEncoder::new(key.set().as_bytes(), level));
+    assert_eq!(key.log_in(&provider.ready_node().await, "game").await, Ok(()));
+    provider.answer_bytes("200 OK\r\ncontent-encoding: deflate", ZlibEncoder::new(key.set().as_bytes(), level));
+    assert_eq!(key.log_in(&provider.ready_node().await, "game").await, Ok(()));
+
+    let large = key.set() + &" ".repeat(1024 * 1024);
+    provider.answer_bytes("200 OK\r\ncontent-encoding: gzip", GzEncoder::new(large.as_bytes(), level));
+    let mut node = provider.node(&provider);
+    assert!(node.exit().await.code() == Some(2) && node.log().contains("larger"), "{}", node.log());
+}
+
+/// Starts a TCP server that answers everything with `reply`. Returns its port.
+async fn always_answering(reply: &'static [u8]) -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let port = listener.local_addr().expect("bound").port();
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            while stream.read(&mut [0; 4096]).await.is_ok_and(|length| length > 0) {
+                let _ = stream.write_all(reply).await;
+            }
+        }
+    });
+    port
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_starts_despite_a_tls_alert_or_a_damaged_response() {
+    const INTERNAL_ERROR_ALERT: &[u8] = &[21, 3, 3, 0, 2, 2, 80];
+    let provider = Provider::start("no status", "").await;
+    for port in [always_answering(INTERNAL_ERROR_ALERT).await, provider.port] {
+        let mut node = provider.configure(provider.memory_node(), port);
+        node.start();
+        until_check_gives(&node, 3, "no_login_keys").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn https_proxy_is_used_unless_no_proxy_covers_the_host() {
+    let provider = Provider::start("200 OK", &Key::new("only").set()).await;
+    let proxy = format!("127.0.0.1:{}", always_answering(b"HTTP/1.1 502 Bad Gateway\r\n\r\n").await);
+    for (exceptions, is_direct) in [("127.1.0.0/16", false), ("localhost, 127.0.0.0/8", true), ("*", true)] {
+        let mut node = provider.configure(provider.memory_node(), provider.port);
+        node.set_variable("https_proxy", "");
+        node.set_variable("HTTPS_PROXY", &format!("http://{proxy}"));
+        node.set_variable("all_proxy", &format!("socks5://{proxy}"));
+        node.set_variable("no_proxy", exceptions);
+        node.start();
+        until_check_gives(&node, if is_direct { 0 } else { 3 }, "").await;
+        assert!(is_direct || node.log().contains("502"), "{}", node.log());
+    }
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::{OpenCall, Session};
 use crate::{
     client::{ClientError, Event, exceeded::Exceeded, socket::Incoming},
-    protocol::{Packet, RedirectMessage, RoomMessage, StateUpdate, Taken, message},
+    protocol::{ErrorCode, Packet, RedirectMessage, RoomMessage, StateUpdate, Taken, message},
 };
 
 /// Limit on consecutive short-lived connections that fail because of an oversize message. At the limit, the client
@@ -34,6 +34,10 @@ impl Session {
             }
             Incoming::Packet(Packet::Error { id, code, message }) => {
                 if let Some(call) = self.take_call(&id) {
+                    if call.credentials.is_some() && code == ErrorCode::Unavailable && self.seat_token.is_none() {
+                        // This server cannot check tokens, so the next attempt should go to another one.
+                        self.lose(&message);
+                    }
                     let _ = call.reply.send(Err(ClientError::Refused { code, message }));
                 }
             }

@@ -304,7 +304,11 @@ impl Session {
         self.disconnect("a new connection replaces it");
         self.open(address, journey.end()).await.map_err(Failure::Lost)?;
         if let Some(credentials) = self.credentials.clone() {
-            self.exchange(call::AUTHENTICATE, credentials, journey.end()).await?;
+            match self.exchange(call::AUTHENTICATE, credentials, journey.end()).await {
+                // A session token needs no login, so a server without login keys can still resume the session.
+                Err(Failure::Refused(ErrorCode::Unavailable, _)) if self.seat_token.is_some() => {}
+                answer => drop(answer?),
+            }
         }
         Ok(journey.on_connected())
     }

@@ -87,7 +87,7 @@ impl Caller {
                 }
                 return Err((ErrorCode::InvalidRequest, "you are in a room already: leave it first".to_owned()));
             }
-            JoinCheck::NoLogin => return Err((ErrorCode::Unauthorized, self.visitor.login_required())),
+            JoinCheck::NoLogin => return Err(self.visitor.login_required()),
         }
         if let Some(user) = &self.user {
             // Use the logged-in user's player id. The current id can differ, because `Authenticate` leaves the id

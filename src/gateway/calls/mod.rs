@@ -237,6 +237,7 @@ impl Caller {
                 self.user = Some(user);
                 AuthenticateOutput { success: true, user: Some(profile), error: None }
             }
+            Err(refusal) if refusal.is_temporary() => return self.fail(id, ErrorCode::Unavailable, &refusal.0),
             Err(refusal) => AuthenticateOutput { success: false, user: None, error: Some(refusal.to_string()) },
         };
         self.respond(id, &output);

@@ -36,7 +36,7 @@ impl Caller {
 
     async fn enter_queue(&mut self, id: &CallId, input: FindMatchInput) -> Result<(), (ErrorCode, String)> {
         if self.shared.authenticator.is_required() && self.user.is_none() {
-            return Err((ErrorCode::Unauthorized, self.visitor.login_required()));
+            return Err(self.visitor.login_required());
         }
         let queue = self.shared.queues.client(&input.queue).map_err(|problem| (ErrorCode::NotFound, problem))?;
         let player_id = self.user.as_ref().map_or(&self.player_id, |user| &user.player_id).clone();

@@ -59,6 +59,16 @@ impl AuthError {
     pub(super) fn late() -> Self {
         Self("the login took too long: try again".to_owned())
     }
+
+    /// The error of a server that lacks the keys to check a token.
+    pub(crate) fn without_keys() -> Self {
+        Self("this server could not download the login's keys yet: try again later".to_owned())
+    }
+
+    /// Whether the fault is this server's, so that the same token may work later or on another server.
+    pub(super) fn is_temporary(&self) -> bool {
+        *self == Self::without_keys()
+    }
 }
 
 /// Authenticates players. Implement this trait to give a game its own login.

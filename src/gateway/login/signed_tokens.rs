@@ -106,6 +106,10 @@ impl SignedTokens {
         Ok(Self { keys: file.keys, key_warning: file.warning, ..self.clone() })
     }
 
+    pub(crate) fn has_keys(&self) -> bool {
+        !self.keys.is_empty()
+    }
+
     /// Whether the token's `kid` refers to an unknown key.
     #[cfg(feature = "cli")]
     pub(crate) fn lacks_key_of(&self, token: &str) -> bool {
@@ -134,8 +138,8 @@ impl SignedTokens {
     }
 
     fn verified_claims(&self, token: &str) -> Result<Value, String> {
-        if self.keys.is_empty() {
-            return Err("this server could not download the login's keys yet: try again later".to_owned());
+        if !self.has_keys() {
+            return Err(AuthError::without_keys().0);
         }
         let payload = signed_payload(token, &self.keys)?;
         // Wrap the claims in a dummy token: `jsonwebtoken` needs a header, and may not know the real algorithm.
