@@ -12,8 +12,8 @@ use rand::seq::SliceRandom;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    AdapterError, AdapterResult, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub, EventStream,
-    HeldLock, InternalRegistry, Lease, Sealed, Support, Totals, outcome, pending_import, pending_logins,
+    AdapterError, AdapterResult, ClockRequest, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub,
+    EventStream, HeldLock, InternalRegistry, Lease, Sealed, Support, Totals, outcome, pending_import, pending_logins,
     take_recipient,
 };
 use crate::{
@@ -82,6 +82,11 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     #[doc(hidden)]
     async fn roomraft_propose_internal(&self, _: Sealed, _: InternalOperation) -> AdapterResult<Reply> {
         Err(Rejection::Invalid("this needs the memory, Raft or Redis backend".to_owned()).into())
+    }
+    /// Asks the other nodes for their wall-clock time.
+    #[doc(hidden)]
+    fn roomraft_read_other_clocks(&self, _: Sealed) -> Vec<ClockRequest<'_>> {
+        Vec::new()
     }
     /// Reads from the current registry. `read` must be short: no command is applied while it runs.
     async fn look<T, F>(&self, consistency: Consistency, read: F) -> AdapterResult<T>

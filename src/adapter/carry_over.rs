@@ -3,17 +3,20 @@
 //! This is not a migration: it copies only rooms that no server runs, and no players. Session tokens
 //! of the old backend are not valid on the new one; players join their rooms again, by id.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::{AdapterError, AdapterResult, Consistency, DistributedAdapter};
+use super::{AdapterError, AdapterResult, Consistency, DistributedAdapter, internal_registry};
 use crate::{
     model::{
         NewRoom, NewServer, RoomClaim, RoomId, RoomPhase, RoomQuery, RoomRegistration, RoomSnapshot, RoomState,
         RoomType, RoomTypeSpec, RoomUpdate, ServerEpoch, ServerId, ServerRegistration,
     },
-    registry::Rejection,
+    registry::{Rejection, SleepRule},
     util::{crash_point::crash_point, gather::Gather},
 };
 
@@ -46,6 +49,14 @@ pub async fn carry_over(from: &dyn DistributedAdapter, to: &dyn DistributedAdapt
     let carrier = Carrier::register(to, &format!("carrier-{:016x}", rand::random::<u64>()), []).await?;
     let mut done = CarriedOver::default();
     let copying = async {
+        let room_types: BTreeSet<&RoomType> = parked.iter().map(|room| &room.room_type).gather();
+        for room_type in room_types {
+            if let Some(source) = internal_registry(from)
+                && source.needs_sleep_rule(room_type, Consistency::Linearizable).await?
+            {
+                carrier.declare_sleeping(room_type).await?;
+            }
+        }
         for room in &parked {
             let snapshot = from.load_snapshot(&room.room_id).await?;
             let snapshot = snapshot.ok_or_else(|| Rejection::SnapshotMissing(room.room_id.clone()))?;
@@ -98,6 +109,16 @@ impl<'a> Carrier<'a> {
 
     pub(crate) async fn unregister(&self) -> AdapterResult<()> {
         self.to.unregister_server(&self.server).await
+    }
+
+    /// Tells the new backend that a type sleeps, so that its parked rooms outlast the snapshot TTL.
+    pub(crate) async fn declare_sleeping(&self, room_type: &RoomType) -> AdapterResult<()> {
+        let Some(registry) = internal_registry(self.to) else { return Ok(()) };
+        match registry.declare_sleep(&self.server, room_type, SleepRule::Keep).await {
+            // The backend cannot store rules.
+            Err(AdapterError::Rejected(Rejection::Invalid(_))) => Ok(()),
+            outcome => outcome,
+        }
     }
 
     /// Copies a room; `false` if it had been copied before.

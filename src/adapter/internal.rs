@@ -2,15 +2,20 @@
 #![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports these items"))]
 
 use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 
 use super::{
     AdapterResult, Consistency, DistributedAdapter, RegistryBackend, Sealed, backend::encode_snapshot, outcome,
     wrapping::innermost,
 };
 use crate::{
-    model::{RoomId, RoomSnapshot, SavedLogins},
-    registry::{InternalOperation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey},
+    clock::{Clock, ClockReading},
+    model::{RoomId, RoomSnapshot, RoomType, SavedLogins, ServerEpoch},
+    registry::{InternalOperation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey, SleepRule},
 };
+
+/// A request for another machine's time. Yields `None` if that machine does not answer.
+pub(crate) type ClockRequest<'a> = BoxFuture<'a, Option<ClockReading>>;
 
 /// The internal calls of a backend.
 ///
@@ -20,6 +25,14 @@ pub trait InternalRegistry: Send + Sync {
     /// Summarizes the rooms without an owner, by a local read. On Redis it fails whenever Redis refuses writes.
     async fn survey(&self) -> AdapterResult<Vec<RoomSurvey>>;
 
+    /// The clock that the backend shares with its server.
+    fn backend_clock(&self) -> &Clock;
+    /// Reads the clocks that this server's clock is compared with.
+    fn read_other_clocks(&self) -> Vec<ClockRequest<'_>>;
+    /// Whether a type has sleeping rooms or a declared rule. Each of its servers must then declare a rule.
+    async fn needs_sleep_rule(&self, room_type: &RoomType, consistency: Consistency) -> AdapterResult<bool>;
+    /// Declares a server's rule for the sleeping rooms of one type, until its registration ends.
+    async fn declare_sleep(&self, server: &ServerEpoch, room_type: &RoomType, rule: SleepRule) -> AdapterResult<()>;
     /// Reads a room's private record; `None` if there is no such room.
     async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>>;
 
@@ -48,6 +61,22 @@ impl<B: RegistryBackend> InternalRegistry for B {
     async fn survey(&self) -> AdapterResult<Vec<RoomSurvey>> {
         let registry = self.view(Consistency::Local).await?;
         Ok(registry.survey(self.now_ms(registry.now_ms()), self.clock().wall_ms()))
+    }
+
+    fn backend_clock(&self) -> &Clock {
+        self.clock()
+    }
+
+    fn read_other_clocks(&self) -> Vec<ClockRequest<'_>> {
+        self.roomraft_read_other_clocks(Sealed)
+    }
+
+    async fn needs_sleep_rule(&self, room_type: &RoomType, consistency: Consistency) -> AdapterResult<bool> {
+        self.look(consistency, |registry| registry.needs_sleep_rule(room_type)).await
+    }
+
+    async fn declare_sleep(&self, server: &ServerEpoch, room_type: &RoomType, rule: SleepRule) -> AdapterResult<()> {
+        outcome::done(propose(self, InternalOperation::DeclareSleep(server.clone(), room_type.clone(), rule)).await?)
     }
 
     async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>> {

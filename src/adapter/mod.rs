@@ -61,6 +61,7 @@ pub use import::import_room;
 #[cfg(all(feature = "gateway", not(feature = "internals")))]
 pub(crate) use import::import_room;
 pub(crate) use import::pending_import;
+pub(crate) use internal::ClockRequest;
 #[cfg(feature = "internals")]
 #[doc(hidden)]
 pub use internal::{InternalRegistry, internal_registry};
@@ -69,12 +70,12 @@ pub(crate) use internal::{InternalRegistry, internal_registry};
 pub use memory::{MemoryAdapter, MemoryOptions};
 #[cfg(feature = "redis")]
 pub(crate) use remote::own_events_filter;
-#[cfg(feature = "gateway")]
-pub(crate) use remote::server_record;
 pub(crate) use remote::{
     CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, RemoteRegistry, ServerList, is_served, own_events,
     server_list,
 };
+#[cfg(feature = "gateway")]
+pub(crate) use remote::{own_events_since, server_record};
 pub(crate) use support::{Sealed, Support, log_missing_features};
 use wrapping::{PendingLogins, innermost, with_recipient};
 pub(crate) use wrapping::{pending_logins, take_recipient};

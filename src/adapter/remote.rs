@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 
 use super::{AdapterResult, Consistency, DistributedAdapter, EventFilter, EventStream};
-use crate::model::{EventKind, RoomId, RoomType, SeatId, ServerId, ServerRegistration};
+use crate::model::{EventKind, Revision, RoomId, RoomType, SeatId, ServerId, ServerRegistration};
 
 /// Event kind: a remote registry asks a server to claim ownerless rooms.
 pub(crate) const CLAIM_REQUEST: &str = "roomraft:claim";
@@ -37,7 +37,7 @@ pub enum Freshness {
 #[async_trait]
 pub trait RemoteRegistry: Send + Sync {
     /// Subscribes to at least: server events, application events, events of this node's rooms, and claim requests.
-    fn own_events(&self) -> AdapterResult<EventStream>;
+    fn own_events(&self, since: Option<Revision>) -> AdapterResult<EventStream>;
     /// How long a server may rely on events alone before it compares its rooms with the registry.
     fn comparison_interval(&self) -> Duration;
     /// The number of failed requests so far. After a failure, the registry may differ from the server's state.
@@ -53,8 +53,16 @@ pub trait RemoteRegistry: Send + Sync {
 /// Subscribes to the events that concern this server; other events may arrive too. Goes through the adapter's
 /// `subscribe`, so that a wrapping adapter can transform the events.
 pub(crate) async fn own_events(adapter: &dyn DistributedAdapter) -> AdapterResult<EventStream> {
+    own_events_since(adapter, None).await
+}
+
+/// Like [`own_events`], but begins with the buffered events after `since`.
+pub(crate) async fn own_events_since(
+    adapter: &dyn DistributedAdapter,
+    since: Option<Revision>,
+) -> AdapterResult<EventStream> {
     let filter = if adapter.remote_registry().is_some() { own_events_filter() } else { EventFilter::All };
-    adapter.subscribe(filter, None).await
+    adapter.subscribe(filter, since).await
 }
 
 /// Returns a special filter. A remote backend's `subscribe` recognizes the filter and calls

@@ -7,12 +7,12 @@ use super::{
     wait::until,
 };
 use crate::{
-    adapter::{Consistency, EventFilter, own_events},
+    adapter::{Consistency, EventFilter, internal_registry, own_events},
     model::{
         DistributedEvent, EventKind, EventPayload, KeptLogin, OrphanClaim, PlayerSnapshot, RoomPhase, RoomRegistration,
         RoomSnapshot, RoomState, RoomUpdate, SavedLogins, SeatState, Sleep,
     },
-    registry::Rejection,
+    registry::{Rejection, SleepRule},
 };
 
 pub(super) async fn a_room_sleeps_until_a_join_wakes_it(cluster: &Cluster) {
@@ -61,6 +61,10 @@ pub(super) async fn only_a_due_timer_wakes_a_sleeping_room(cluster: &Cluster) {
 pub(super) async fn a_sleeping_room_expires_with_its_snapshot(cluster: &Cluster) {
     let (owner, room) = saved_room(cluster).await;
     owner.handle.put_to_sleep(&room.room_epoch(), 1, Sleep::new(None, Some(50))).await.unwrap();
+    if let Some(registry) = internal_registry(&*owner.handle) {
+        // A Raft cluster with an older data format refuses this, and uses the room's own TTL.
+        let _ = registry.declare_sleep(&owner.epoch, &room.room_type, SleepRule::ExpireAfter(50)).await;
+    }
     until("the room expires", async || cluster.room(&room.room_id).await.map_or(Ok(()), |room| Err(room.state))).await;
     assert_eq!(cluster.any().load_snapshot(&room.room_id).await.unwrap(), None);
 }

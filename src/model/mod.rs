@@ -6,6 +6,7 @@
 
 pub(crate) mod encoding;
 mod event;
+pub(crate) mod expiry;
 mod ids;
 mod json_only;
 mod login;

@@ -9,17 +9,21 @@ use serde::Serialize;
 
 use super::{NodeView, Role};
 use crate::{
-    adapter::{DistributedAdapter, EventItem, own_events},
+    adapter::{DistributedAdapter, EventItem, own_events_since},
     clock::Clock,
-    model::{DistributedEvent, EventKind, EventPayload, RoomId, ServerId},
+    model::{DistributedEvent, EventKind, EventPayload, Revision, RoomId, ServerId},
 };
 
 /// How many entries are kept.
 const ENTRIES_MAX: usize = 200;
+/// The kind of the entries of expired rooms. They are not merged, and take at most half of the journal.
+const EXPIRED: &str = "room:expired";
 /// Equal events within this many milliseconds are merged into one entry: a server may lose thousands of rooms at once.
 const MERGE_WINDOW_MS: u64 = 5_000;
 /// Interval for retrying the subscription, and for polling the leader.
 const PAUSE: Duration = Duration::from_secs(1);
+/// Interval for checking whether the backend has connected.
+const CONNECT_PAUSE: Duration = Duration::from_millis(20);
 
 /// One event, or several equal events that were merged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -54,7 +58,12 @@ impl Journal {
             let names = |entry: &Entry| (entry.kind, entry.server_id.clone(), entry.detail.clone());
             names(last) == names(&entry) && entry.at.saturating_sub(last.at) < MERGE_WINDOW_MS
         };
-        if let Some(last) = entries.back_mut().filter(same) {
+        if entry.kind == EXPIRED {
+            let newest_first = (0..entries.len()).rev();
+            if let Some(oldest) = newest_first.filter(|at| entries[*at].kind == EXPIRED).nth(ENTRIES_MAX / 2 - 1) {
+                entries.remove(oldest);
+            }
+        } else if let Some(last) = entries.back_mut().filter(same) {
             last.count += 1;
             last.room_id = entry.room_id;
             return;
@@ -67,8 +76,11 @@ impl Journal {
 
     /// Records the backend's events. Never returns.
     pub(super) async fn follow_events(self: Arc<Self>, adapter: Arc<dyn DistributedAdapter>) {
+        // After a downtime, rooms expire with the first calls to Redis, before this subscription succeeds.
+        let mut since = adapter.remote_registry().map(|_| Revision::default());
         loop {
-            if let Ok(mut events) = own_events(adapter.as_ref()).await {
+            if let Ok(mut events) = own_events_since(adapter.as_ref(), since).await {
+                since = None;
                 while let Some(item) = events.next().await {
                     if let EventItem::Event(event) = item
                         && let Some(entry) = entry(&event)
@@ -80,7 +92,7 @@ impl Journal {
                     }
                 }
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(if adapter.is_connected() { PAUSE } else { CONNECT_PAUSE }).await;
         }
     }
 
@@ -115,6 +127,7 @@ fn entry(event: &DistributedEvent) -> Option<Entry> {
         // `RoomUpdated` carries a reason only if the room could not be restored.
         (EventKind::RoomUpdated, EventPayload::Reason(reason)) => ("room:failed", reason.clone()),
         (EventKind::RoomUpdated, EventPayload::Json(change)) => ("room:failed", change["reason"].as_str()?.to_owned()),
+        (EventKind::RoomDisposed, _) => (EXPIRED, event.expiry_reason()?.to_owned()),
         _ => return None,
     };
     let (server_id, room_id) = (event.server_id.clone(), event.room_id.clone());

@@ -17,7 +17,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    calls::{CallTimeouts, RaftCalls, leases::Renewal},
+    calls::{CallTimeouts, RaftCalls, leases::Renewal, wall_clocks},
     config::RaftConfig,
     member::{RaftNode, parts::RaftNodeError, status::RaftStatus},
     recovery,
@@ -25,8 +25,8 @@ use super::{
 };
 use crate::{
     adapter::{
-        AdapterError, AdapterResult, Consistency, DeathReport, EventHub, Lease, RegistryBackend, Sealed, SnapshotTerms,
-        Support,
+        AdapterError, AdapterResult, ClockRequest, Consistency, DeathReport, EventHub, Lease, RegistryBackend, Sealed,
+        SnapshotTerms, Support,
     },
     clock::Clock,
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
@@ -76,6 +76,7 @@ pub struct RaftAdapter {
 impl RaftAdapter {
     /// Creates an adapter without connecting it.
     pub fn new(options: RaftOptions) -> Self {
+        let options = RaftOptions { clock: options.clock.checked(), ..options };
         let (calls, starting) = (RwLock::new(None), RwLock::new(None));
         let (node, changing) = (watch::Sender::new(None), Mutex::new(()));
         let (fixed, format_max) = (FixedTimeouts::default(), Format::NEWEST);
@@ -335,6 +336,10 @@ impl RegistryBackend for RaftAdapter {
 
     async fn roomraft_propose_internal(&self, _: Sealed, operation: InternalOperation) -> AdapterResult<Reply> {
         self.propose_any(AnyOperation::Internal(operation)).await
+    }
+
+    fn roomraft_read_other_clocks(&self, _: Sealed) -> Vec<ClockRequest<'_>> {
+        self.running().as_ref().map(wall_clocks::ask_voters).unwrap_or_default()
     }
 
     async fn look<T, F>(&self, consistency: Consistency, read: F) -> AdapterResult<T>

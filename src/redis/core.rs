@@ -44,6 +44,16 @@ pub(super) struct Core {
     pub(super) named_types: Mutex<BTreeSet<RoomType>>,
     /// Shards that reported a sleeping room with a due timer.
     pub(super) due_shards: Mutex<BTreeSet<ShardName>>,
+    pub(super) sleeping_shards: Mutex<SleepingShards>,
+}
+
+/// What an adapter knows about the shards whose rooms sleep.
+#[derive(Debug, Default)]
+pub(super) struct SleepingShards {
+    /// The shards that have asked for rules in their reply to a maintenance tick.
+    pub(super) asking: BTreeSet<ShardName>,
+    /// The shards to which this adapter has declared a rule.
+    pub(super) declared: BTreeSet<ShardName>,
 }
 
 impl std::fmt::Debug for Core {
@@ -56,7 +66,7 @@ impl Core {
     pub(super) fn new(options: RedisOptions) -> Self {
         Self {
             channels: Channels::new(&options),
-            options,
+            options: RedisOptions { clock: options.clock.checked(), ..options },
             inbox: Inbox::default(),
             census: Mutex::default(),
             directory: Directory::default(),
@@ -65,6 +75,7 @@ impl Core {
             own_servers: Mutex::new(BTreeMap::new()),
             named_types: Mutex::default(),
             due_shards: Mutex::default(),
+            sleeping_shards: Mutex::default(),
         }
     }
 
@@ -124,6 +135,12 @@ impl Core {
         call.insert("cluster".to_owned(), self.link()?.access().is_cluster().into());
         let census = self.census();
         call.insert("large_fleet".to_owned(), census.is_large().into());
+        if census.is_large() {
+            call.insert("caller_node".to_owned(), number(self.options.node_id.0).into());
+        }
+        if self.sleeping_shards.lock().declared.contains(shard) {
+            call.insert("caller_time".to_owned(), self.options.clock.wall_ms().into());
+        }
         if census.has_legacy() {
             call.insert("legacy_ids".to_owned(), true.into());
         }

@@ -37,6 +37,7 @@ mod reads;
 mod rooms;
 mod scripts;
 mod seats;
+mod sleep_rules;
 mod survey;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -156,8 +157,8 @@ impl RedisAdapter {
 
 #[async_trait]
 impl RemoteRegistry for RedisAdapter {
-    fn own_events(&self) -> AdapterResult<EventStream> {
-        self.core.link().map(|_| self.core.inbox.own.hub.subscribe(EventFilter::All, None))
+    fn own_events(&self, since: Option<Revision>) -> AdapterResult<EventStream> {
+        self.core.link().map(|_| self.core.inbox.own.hub.subscribe(EventFilter::All, since))
     }
 
     fn comparison_interval(&self) -> Duration {
@@ -400,7 +401,7 @@ impl DistributedAdapter for RedisAdapter {
 
     async fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> AdapterResult<EventStream> {
         if filter == own_events_filter() {
-            return self.own_events();
+            return self.own_events(since);
         }
         let (link, session) = (self.core.link()?, self.session().await?);
         let queue = if Inbox::own_covers(&filter) {

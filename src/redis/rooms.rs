@@ -131,6 +131,8 @@ impl Core {
     }
 
     pub(super) async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
+        // The type's declared rule replaces the TTL of the note, which older releases would apply.
+        let sleep = Sleep { ttl_ms: None, ..sleep };
         let mut call = room_arguments("sleep", room);
         call.extend(arguments!({ "once": call_name(), "version": number(version), "note": sleep.note() }));
         self.room_call(&scripts::ROOMS, &room.room_id, call, &[]).await.map(|_| ())

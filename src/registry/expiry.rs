@@ -1,11 +1,14 @@
 //! Expiry: ends seats, locks, offers, rooms and servers whose deadline has passed.
 
 use super::{
-    Registry,
+    Format, Registry,
     effects::Effects,
     records::{Due, RoomNumber},
 };
-use crate::model::RoomState;
+use crate::model::{
+    RoomPhase, RoomState,
+    expiry::{SNAPSHOT_OVER, UNCLAIMED},
+};
 
 impl Registry {
     /// Processes expired deadlines within this command's work budget, and leaves the rest to later commands. Lock and
@@ -33,11 +36,21 @@ impl Registry {
         if room.offer().is_some() {
             return self.withdraw_offer(effects, number);
         }
+        if let RoomPhase::Asleep(sleep) = room.registration.phase()
+            && self.format >= Format::Eighth
+        {
+            return self.expire_by_note(effects, number, sleep);
+        }
         let orphaned = room.registration.state == RoomState::Orphaned;
         match (orphaned, room.snapshot.is_some()) {
             (true, true) => self.park_room(effects, number),
-            (true, false) => self.dispose_room(effects, number, "no server took it over in time"),
-            (false, _) => self.dispose_room(effects, number, "the time of its snapshot is over"),
+            (true, false) => self.dispose_room(effects, number, UNCLAIMED),
+            (false, _) if self.is_lasting(number) => self.change_room(effects, number, |room| {
+                if let Some(snapshot) = &mut room.snapshot {
+                    snapshot.ttl_ms = 0;
+                }
+            }),
+            (false, _) => self.dispose_room(effects, number, SNAPSHOT_OVER),
         }
     }
 }

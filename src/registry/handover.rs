@@ -19,6 +19,7 @@ impl Registry {
             server.leaving = Some(leaving);
         });
         self.leaving.insert(server_id.clone());
+        self.combine_sleep_rules(effects);
         self.continue_handovers(effects);
     }
 
@@ -38,7 +39,7 @@ impl Registry {
                     return;
                 }
                 effects.spend(1 + self.rooms.get(number).map_or(0, |room| room.seats.len()));
-                if leaving.disposes {
+                if leaving.disposes && !self.is_lasting(*number) {
                     self.dispose_room(effects, *number, "its server was unregistered");
                 } else {
                     self.orphan_room(effects, *number);

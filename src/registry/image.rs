@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use imbl::OrdMap;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
@@ -14,10 +15,11 @@ use super::{
     effects::Effects,
     proposers::Proposer,
     records::{Leaving, Room, RoomNumber, Server},
+    sleep_rules::SleepingType,
 };
 use crate::{
     codec::{self, CodecError},
-    model::{Epoch, RoomFailure, RoomId, RoomRegistration, Seat, SeatId, ServerId, ServerRegistration},
+    model::{Epoch, RoomFailure, RoomId, RoomRegistration, RoomType, Seat, SeatId, ServerId, ServerRegistration},
 };
 
 /// The type of a record, which determines its key.
@@ -98,6 +100,13 @@ struct HeaderImage3 {
     lease_max_ms: u64,
 }
 
+/// Stored layout of the header since [`Format::Eighth`].
+#[derive(Serialize, Deserialize)]
+struct HeaderImage8 {
+    third: HeaderImage3,
+    sleeping_types: OrdMap<RoomType, SleepingType>,
+}
+
 #[derive(Serialize, Deserialize)]
 struct ServerImage {
     registration: ServerRegistration,
@@ -157,13 +166,13 @@ impl Registry {
     /// Returns the header record, which changes with every command.
     pub fn header(&self) -> Record {
         let first = HeaderImage { now_ms: self.now_ms, last_index: self.last_index };
+        let third =
+            HeaderImage3 { second: HeaderImage2 { first, format: self.format }, lease_max_ms: self.lease_max_ms };
         let value = match self.format {
-            Format::First => encode(&first),
-            Format::Second => encode_as(SECOND, &HeaderImage2 { first, format: self.format }),
-            Format::Third | Format::Fourth | Format::Fifth | Format::Sixth | Format::Seventh | Format::Eighth => {
-                let second = HeaderImage2 { first, format: self.format };
-                encode_as(THIRD, &HeaderImage3 { second, lease_max_ms: self.lease_max_ms })
-            }
+            Format::First => encode(&third.second.first),
+            Format::Second => encode_as(SECOND, &third.second),
+            format if format < Format::Eighth => encode_as(THIRD, &third),
+            _ => encode_as(EIGHTH, &HeaderImage8 { third, sleeping_types: self.sleeping_types.clone() }),
         };
         Record { kind: RecordKind::Header, key: Vec::new(), value }
     }
@@ -217,9 +226,10 @@ impl Registry {
             }
         }
         let header = header.ok_or(ImageError::HeaderMissing)?;
+        registry.sleeping_types = header.sleeping_types;
         rooms.iter().try_for_each(|record| registry.restore_room(&mut effects, record))?;
         seats.iter().try_for_each(|record| registry.restore_seat(&mut effects, record))?;
-        let HeaderImage3 { second: HeaderImage2 { first, format }, lease_max_ms } = header;
+        let HeaderImage3 { second: HeaderImage2 { first, format }, lease_max_ms } = header.third;
         registry.now_ms = first.now_ms;
         registry.last_index = first.last_index;
         registry.format = format;
@@ -276,7 +286,7 @@ impl Registry {
             lived: image.lived,
             snapshot: image.snapshot,
             details,
-            seats: imbl::OrdMap::new(),
+            seats: OrdMap::new(),
         };
         self.insert_room(effects, room);
         Ok(())
@@ -412,7 +422,14 @@ fn decode_as<T: DeserializeOwned>(version: u8, record: &Record) -> Result<T, Ima
     codec::decode_version(version, &record.value).map_err(|source| ImageError::Malformed { kind: record.kind, source })
 }
 
-fn decode_header(record: &Record) -> Result<HeaderImage3, ImageError> {
+fn decode_header(record: &Record) -> Result<HeaderImage8, ImageError> {
+    match version(record) {
+        Some(EIGHTH) => decode_as(EIGHTH, record),
+        _ => Ok(HeaderImage8 { third: decode_older_header(record)?, sleeping_types: OrdMap::new() }),
+    }
+}
+
+fn decode_older_header(record: &Record) -> Result<HeaderImage3, ImageError> {
     let second = match version(record) {
         Some(THIRD) => return decode_as(THIRD, record),
         Some(SECOND) => decode_as(SECOND, record)?,

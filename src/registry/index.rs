@@ -222,7 +222,8 @@ impl Registry {
             Standing::Parked(since) => {
                 of_type.parked.insert((since, number));
             }
-            Standing::Asleep(wakes_at) => {
+            Standing::Asleep { since, wakes_at } => {
+                of_type.asleep_since.insert((since, number));
                 of_type.asleep.insert((wakes_at, number));
                 of_type.awake.remove(&number);
             }
@@ -257,7 +258,8 @@ impl Registry {
             Standing::Parked(since) => {
                 of_type.parked.remove(&(since, number));
             }
-            Standing::Asleep(wakes_at) => {
+            Standing::Asleep { since, wakes_at } => {
+                of_type.asleep_since.remove(&(since, number));
                 of_type.asleep.remove(&(wakes_at, number));
                 of_type.awake.insert(number);
             }

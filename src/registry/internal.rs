@@ -4,9 +4,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Applied, CommandId, Format, Operation, Registry, Rejection, RoomImport,
+    Applied, CommandId, Format, Operation, Registry, Rejection, RoomImport, SleepRule,
     effects::{Effects, Outcome},
 };
+use crate::model::{RoomType, ServerEpoch};
 
 /// A change to the registry that only this crate proposes. Needs [`Format::Eighth`]. Variants are stored by position.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -20,6 +21,8 @@ pub enum InternalOperation {
         /// The encoded snapshot.
         bytes: Bytes,
     },
+    /// Declares a server's rule for the sleeping rooms of one type, until its registration ends.
+    DeclareSleep(ServerEpoch, RoomType, SleepRule),
 }
 
 /// A public or an internal operation.
@@ -64,6 +67,9 @@ impl Registry {
         match operation {
             InternalOperation::ImportRoom { import, version, bytes } => {
                 self.import_room(effects, import, *version, bytes)
+            }
+            InternalOperation::DeclareSleep(server, room_type, rule) => {
+                self.declare_sleep(effects, server, room_type, *rule)
             }
         }
     }

@@ -42,6 +42,7 @@ mod seat_records;
 mod seats;
 mod servers;
 mod sleep;
+mod sleep_rules;
 mod snapshots;
 mod survey;
 
@@ -67,6 +68,7 @@ use self::{
     effects::{Effects, Outcome, Refusal},
     proposers::Proposer,
     records::{Due, Room, RoomNumber, RoomsOfType, Server},
+    sleep_rules::SleepingType,
 };
 #[cfg(feature = "redis")]
 pub(crate) use self::{
@@ -76,6 +78,7 @@ pub(crate) use self::{
     ownership::{PASSED_OVER_MAX, SHARE_MS},
     rooms::PARKED_GRACE_MS,
     seats::HELD_BY_ADDRESS_MAX,
+    sleep_rules::EXPIRY_BATCH,
     survey::SURVEYED_MAX,
 };
 use crate::model::{RoomId, RoomType, SeatId, ServerId, Sleep};
@@ -87,12 +90,14 @@ pub use self::{
     details::RoomDetails,
     import::RoomImport,
     internal::{AnyCommand, AnyOperation, InternalOperation},
+    sleep_rules::SleepRule,
 };
 #[cfg(not(feature = "internals"))]
 pub(crate) use self::{
     details::RoomDetails,
     import::RoomImport,
     internal::{AnyCommand, AnyOperation, InternalOperation},
+    sleep_rules::SleepRule,
 };
 
 /// Performs the operation of one command.
@@ -110,6 +115,8 @@ pub struct Registry {
     rooms: OrdMap<RoomNumber, Arc<Room>>,
     locks: OrdMap<Arc<str>, LockRecord>,
     proposers: OrdMap<u64, Arc<Proposer>>,
+    /// Stored in the header.
+    sleeping_types: OrdMap<RoomType, SleepingType>,
     // The fields below are derived from the fields above, and are not written to disk.
     players: u64,
     /// Index of rooms whose id does not end in their room number.
@@ -141,6 +148,7 @@ impl Registry {
         let mut effects = Effects::new(self.last_index, self.now_ms, self.format.steps_max());
         self.expire_due(&mut effects);
         self.continue_handovers(&mut effects);
+        self.expire_sleeping_rooms(&mut effects);
         let reply = match id {
             Some(id) => self.run_once(&mut effects, id, operate),
             None => self.run(&mut effects, operate),

@@ -35,7 +35,8 @@ impl Registry {
         if !self.leaving.is_empty() {
             return Some(0);
         }
-        self.deadlines.get_min().map(|(deadline_ms, _)| *deadline_ms)
+        let of_sleep = self.next_sleep_deadline().map(|(deadline_ms, _)| deadline_ms);
+        self.deadlines.get_min().map(|(deadline_ms, _)| *deadline_ms).into_iter().chain(of_sleep).min()
     }
 
     /// Looks up a server, regardless of its status.

@@ -120,8 +120,8 @@ pub(super) enum Standing {
     Lost(u64),
     /// Parked since this time, and to be claimed when a server has capacity left.
     Parked(u64),
-    /// Asleep. Holds the wall-clock time of the room's next timer, or [`u64::MAX`] if there is no timer.
-    Asleep(u64),
+    /// Asleep since this time. `wakes_at` is the wall-clock time of the next timer, or [`u64::MAX`] without one.
+    Asleep { since: u64, wakes_at: u64 },
     /// All restore attempts have failed. Holds the game release that failed; only a newer release may retry.
     Failed(u64),
 }
@@ -139,7 +139,9 @@ impl Room {
         match self.registration.phase() {
             RoomPhase::Orphaned if self.lived && self.snapshot.is_none() => Standing::Lost(self.ownerless_since),
             RoomPhase::Orphaned => Standing::Orphaned(self.ownerless_since),
-            RoomPhase::Asleep(sleep) => Standing::Asleep(sleep.wakes_at.unwrap_or(u64::MAX)),
+            RoomPhase::Asleep(sleep) => {
+                Standing::Asleep { since: self.ownerless_since, wakes_at: sleep.wakes_at.unwrap_or(u64::MAX) }
+            }
             RoomPhase::Parked => Standing::Parked(self.ownerless_since),
             RoomPhase::Creating | RoomPhase::Live | RoomPhase::Waking => {
                 let open = owner_online && !self.registration.is_locked && self.registration.has_space();
@@ -157,6 +159,8 @@ pub(super) struct RoomsOfType {
     pub(super) awake: OrdSet<RoomNumber>,
     /// Sleeping rooms, sorted by the time of their next timer.
     pub(super) asleep: OrdSet<(u64, RoomNumber)>,
+    /// The same rooms, sorted by the time at which they fell asleep.
+    pub(super) asleep_since: OrdSet<(u64, RoomNumber)>,
     pub(super) open: OrdSet<RoomNumber>,
     /// Orphaned rooms that can be claimed, sorted by the time at which they lost their owner.
     pub(super) orphaned: OrdSet<(u64, RoomNumber)>,

@@ -61,6 +61,10 @@ impl Registry {
                 );
             }
         }
+        for (room_type, mut sleeping) in std::mem::take(&mut self.sleeping_types) {
+            (sleeping.counts_from, sleeping.next_batch_at) = (moved(sleeping.counts_from), 0);
+            self.sleeping_types.insert(room_type, sleeping);
+        }
         let locks: Vec<_> = self.locks.iter().map(|(key, lock)| (key.clone(), *lock)).collect();
         for (key, lock) in locks {
             let lock = LockRecord { deadline_ms: moved(lock.deadline_ms), ..lock };

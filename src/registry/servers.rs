@@ -29,6 +29,7 @@ impl Registry {
         }
         let epoch = Epoch(effects.index);
         self.put_server(effects, Server::new(ServerRegistration::new(server, epoch, effects.now_ms), 0));
+        self.combine_sleep_rules(effects);
         effects.server_event(EventKind::ServerOnline, server_id, EventPayload::None);
         Ok(Reply::Epoch(epoch))
     }
@@ -81,6 +82,7 @@ impl Registry {
                 registration.room_types.clone_from(room_types);
             }
         });
+        self.combine_sleep_rules(effects);
         if update.status == Some(ServerStatus::Draining) {
             self.withdraw_offers_to(effects, &server.server_id, false);
         }

@@ -1,11 +1,13 @@
 //! Sleeping rooms, which servers do not claim automatically.
 
 use super::{
-    Registry, Rejection, Reply,
+    Format, Registry, Rejection, Reply,
     effects::{Effects, Outcome},
     records::RoomNumber,
 };
-use crate::model::{EventKind, EventPayload, RoomEpoch, RoomState, RoomType, ServerEpoch, Sleep};
+use crate::model::{
+    EventKind, EventPayload, RoomEpoch, RoomState, RoomType, ServerEpoch, ServerStatus, Sleep, expiry::SLEEP_OVER,
+};
 
 impl Registry {
     /// Puts an empty room to sleep. The command is rejected unless `version` is the latest snapshot's version. A newer
@@ -23,6 +25,8 @@ impl Registry {
         else {
             return Err(Rejection::Invalid(format!("room {} is in use: it cannot sleep", room.room_id)).into());
         };
+        let has_rule = self.sleeping_types.contains_key(&record.room_type);
+        let sleep = Sleep { ttl_ms: sleep.ttl_ms.filter(|_| !has_rule), ..sleep };
         let (owner, now_ms) = (record.server_id.clone(), effects.now_ms);
         self.change_room(effects, number, |room| {
             room.leave_owner(RoomState::Parked, now_ms);
@@ -32,6 +36,29 @@ impl Registry {
         });
         effects.room_event(EventKind::RoomUpdated, owner.as_ref(), &room.room_id, EventPayload::None);
         Ok(Reply::Done)
+    }
+
+    /// Handles the end of the TTL in a room's sleep note. That TTL applies only on a custom backend, whose servers
+    /// cannot declare a rule for the type.
+    pub(super) fn expire_by_note(&mut self, effects: &mut Effects, number: RoomNumber, sleep: Sleep) {
+        let Some(room) = self.rooms.get(&number) else { return };
+        let room_type = &room.registration.room_type;
+        let is_served = self
+            .servers()
+            .any(|server| server.status != ServerStatus::Offline && server.room_types.contains_key(room_type));
+        let ttl_ms = match (self.sleeping_types.contains_key(room_type), is_served) {
+            (true, _) => None,
+            (false, true) => return self.dispose_room(effects, number, SLEEP_OVER),
+            // Check again after growing pauses whether the type has a server.
+            (false, false) => Some(effects.now_ms.saturating_sub(room.ownerless_since).saturating_mul(2)),
+        };
+        self.change_room(effects, number, |room| room.registration.options = Sleep::new(sleep.wakes_at, ttl_ms).note());
+    }
+
+    /// Whether a room is saved and its type sleeps. Only its game or an operator may delete such a room.
+    pub(super) fn is_lasting(&self, number: RoomNumber) -> bool {
+        let saved = self.rooms.get(&number).filter(|room| room.snapshot.is_some());
+        self.format >= Format::Eighth && saved.is_some_and(|room| self.type_sleeps(&room.registration.room_type))
     }
 
     /// Wakes a sleeping room for a join. The calling server becomes the owner, provided that it can run the room.

@@ -109,7 +109,8 @@ pub trait RoomHooks: Send + 'static {
         None
     }
 
-    /// How often the room is copied to its standby, and saved. Called once, when the room starts.
+    /// How often the room is copied to its standby, and saved. Called when the room starts. All rooms of a type
+    /// must return the same `expire_after`. If the type sleeps, a server may call the factory once only to read it.
     fn saving(&self) -> SaveConfig {
         SaveConfig::new()
     }

@@ -6,6 +6,7 @@ mod configuration;
 mod demo;
 mod dev;
 mod embedding;
+mod expiry;
 mod former_paths;
 mod garbage;
 mod health;

@@ -5,6 +5,7 @@ mod address_budgets;
 mod authentication;
 mod backends;
 mod calls;
+mod clocks;
 mod cluster;
 mod codes;
 mod engines;

@@ -59,7 +59,7 @@ impl Room for Den {
     }
 }
 
-async fn start(adapter: Arc<dyn DistributedAdapter>) -> Server {
+pub(crate) async fn start(adapter: Arc<dyn DistributedAdapter>) -> Server {
     start_with::<Den>(adapter, ManagerOptions::default()).await
 }
 
@@ -76,11 +76,11 @@ async fn pair([first, second]: [Arc<dyn DistributedAdapter>; 2]) -> (Server, Ser
     tokio::join!(Box::pin(start(first)), Box::pin(start(second)))
 }
 
-fn den(number: usize) -> RoomId {
+pub(crate) fn den(number: usize) -> RoomId {
     RoomId::named("den", &number.to_string()).expect("a valid key")
 }
 
-async fn tell(manager: &DistributedRoomManager, room_id: &RoomId, note: &str, timer_ms: Option<u64>) {
+pub(crate) async fn tell(manager: &DistributedRoomManager, room_id: &RoomId, note: &str, timer_ms: Option<u64>) {
     manager.send_to_remote_room(room_id, note, json!(timer_ms), None).await.expect("the message is sent");
 }
 
@@ -108,7 +108,7 @@ async fn visit(server: &Server, input: Value) -> (RoomId, Value) {
 }
 
 /// Waits until the room is asleep and its snapshot contains `notes`.
-async fn sleeps_with(adapter: &dyn DistributedAdapter, room_id: &RoomId, notes: &[&str]) {
+pub(crate) async fn sleeps_with(adapter: &dyn DistributedAdapter, room_id: &RoomId, notes: &[&str]) {
     until(&format!("the sleep of {room_id} with {notes:?}"), async || {
         let saved = adapter.load_snapshot(room_id).await.expect("a backend").map(|snapshot| snapshot.state);
         let record = adapter.room(room_id, Consistency::Linearizable).await.expect("a backend");
@@ -171,6 +171,37 @@ async fn rooms_sleep_and_wake_on_a_sharded_redis_cluster() {
     };
     Box::pin(joins_messages_timers_and_requests_wake_a_room(handles("one:"))).await;
     Box::pin(nothing_is_lost_while_a_room_falls_asleep(handles("two:"))).await;
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct BriefDen;
+
+impl Room for BriefDen {
+    type Input = ();
+    const SAVING: SaveConfig = SaveConfig::new().sleep_after(Duration::ZERO).expire_after(Duration::from_millis(1));
+}
+
+async fn shorter_expiry_applies_once_the_old_release_is_gone([first, second]: [Arc<dyn DistributedAdapter>; 2]) {
+    let (old, connected) = tokio::join!(Box::pin(start(first)), second.connect());
+    connected.expect("the backend is there");
+    tell(old.manager(), &den(0), "first", None).await;
+    sleeps_with(&*second, &den(0), &["first"]).await;
+    let _new = start_with::<BriefDen>(Arc::clone(&second), ManagerOptions::default()).await;
+    visit(&old, json!({ "roomId": den(0) })).await;
+    sleeps_with(&*second, &den(0), &["first", "join"]).await;
+    old.manager().stop(true).await.expect("it stops");
+    until("the expiry", async || second.sleeping_room_count().await.ok().filter(|left| *left == 0).ok_or(())).await;
+}
+on_every_backend!(shorter_expiry_applies_once_the_old_release_is_gone);
+
+#[tokio::test]
+async fn stop_without_drain_keeps_an_awake_room() {
+    let memory = MemoryAdapter::default();
+    let first = start(Arc::new(memory.sibling())).await;
+    let (_client, place) = Client::join(&address(&first), "cave").await.expect("a seat");
+    first.manager().stop(false).await.expect("it stops");
+    let second = start(Arc::new(memory)).await;
+    assert_eq!(visit(&second, json!({ "roomId": place.room_id })).await.1, json!(["join", "join"]));
 }
 
 /// A Raft follower may apply a commit after the writer has received its response.

@@ -13,6 +13,7 @@ mod ownership;
 mod properties;
 mod servers;
 mod sleep;
+mod sleep_rules;
 mod steps;
 mod support;
 mod time;

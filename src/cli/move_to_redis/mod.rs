@@ -115,6 +115,9 @@ async fn copy(backup: File, source: &Registry, options: &RedisOptions, dry_run: 
     }
     let carrier =
         Carrier::register(&*target, CARRIER_SERVER, source.servers().cloned()).await.map_err(redis_failure)?;
+    for room_type in source.types_that_sleep() {
+        carrier.declare_sleeping(room_type).await.map_err(redis_failure)?;
+    }
     tokio::select! {
         copied = copy_snapshots(backup, Transfer { carrier: Some(&carrier), ..transfer }, &mut report) => copied,
         Err(error) = carrier.stay_alive() => Err(interrupted(&error)),

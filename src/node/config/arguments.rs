@@ -144,11 +144,12 @@ pub(crate) struct NodeArguments {
     /// Timeout for a Redis request, including retries [default: 5000]
     #[arg(long, env = "ROOMRAFT_REDIS_CALL_MAX_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) redis_call_max_ms: Option<i64>,
-    /// Time to live in Redis of a room that has an owner, counted from its last change or save; 0 = no expiry
-    /// [default: 0]
+    /// Time to live in Redis of a room that has an owner, counted from its last change or save, unless its type sleeps;
+    /// 0 = no expiry [default: 0]
     #[arg(long, env = "ROOMRAFT_ROOM_TTL_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) room_ttl_ms: Option<i64>,
-    /// Time to live in Redis of the snapshot of a room that is not running; 0 = no expiry [default: 86400000]
+    /// Time to live in Redis of the snapshot of a room that is not running, unless its type sleeps; 0 = no expiry
+    /// [default: 86400000]
     #[arg(long, env = "ROOMRAFT_SNAPSHOT_TTL_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) snapshot_ttl_ms: Option<i64>,
     /// PEM file of the gateway's certificate: players connect over wss://

@@ -225,7 +225,7 @@ function showRooms(rooms, stats) {
 const KINDS = /** @type {Record<string, [string, string]>} */ ({
   "server:online": ["server online", "good"], "server:offline": ["server offline", "bad"],
   "server:draining": ["server draining", "warn"], "room:migrated": ["room migrated", ""],
-  "room:failed": ["room could not be restored", "bad"], leader: ["new leader", ""],
+  "room:failed": ["room could not be restored", "bad"], "room:expired": ["room expired", ""], leader: ["new leader", ""],
 });
 
 /** Whether a room has changed its server because that went offline. `earlier`: the events before, the newest first.

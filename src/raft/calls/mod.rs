@@ -22,6 +22,7 @@ pub(in crate::raft) mod reads;
 pub(in crate::raft) mod rounds;
 pub(in crate::raft) mod route;
 mod stamp_ages;
+pub(in crate::raft) mod wall_clocks;
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
@@ -145,8 +146,13 @@ impl RaftCalls {
         let leases =
             Leases::new(raft.clone(), registry.clone(), Arc::clone(&leader), clock.clone(), node.timing().clone());
         let leases = Arc::new(leases);
-        let handler =
-            RequestHandler { raft, leader: Arc::clone(&leader), leases: Arc::clone(&leases), hub: hub.clone() };
+        let handler = RequestHandler {
+            raft,
+            leader: Arc::clone(&leader),
+            leases: Arc::clone(&leases),
+            hub: hub.clone(),
+            clock: clock.clone(),
+        };
         node.serve(Arc::new(handler));
         let formats = formats::keep_newest(node.clone(), Arc::clone(&leader), format_max);
         let route = Arc::new(Route { node: node.clone(), leader, answer_max: times.answer_max });
@@ -401,6 +407,7 @@ struct RequestHandler {
     leader: Arc<Leader>,
     leases: Arc<Leases>,
     hub: EventHub,
+    clock: Clock,
 }
 
 #[async_trait]
@@ -431,6 +438,7 @@ impl PeerHandler for RequestHandler {
             ApplicationRequest::ReportDeath(server) => ApplicationResponse::ReportReceipt(
                 death_reports::receive(&self.raft, &self.leases, &server, from).await,
             ),
+            ApplicationRequest::WallClock => ApplicationResponse::WallClock(self.clock.reading()),
             ApplicationRequest::Publish(events) => {
                 self.hub.publish(events.iter().filter_map(|event| decode_event(event)));
                 ApplicationResponse::Done

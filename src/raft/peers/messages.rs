@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::wire::{SnapshotFrame, TransferAnswer, TransferFrame, VoteAnswer, VoteFrame, WireLogId};
 use crate::{
+    clock::ClockReading,
     model::{ServerEpoch, ServerId},
     quic::ClusterId,
     raft::{
@@ -120,6 +121,8 @@ pub enum ApplicationRequest {
     /// Report that a server's process has exited. Answered by `ReportReceipt`. Older releases reject this request as
     /// malformed.
     ReportDeath(ServerEpoch),
+    /// Read the node's wall clock. Answered by `WallClock`. Sent only since data format 8.
+    WallClock,
 }
 
 /// The answer to an [`ApplicationRequest`].
@@ -139,6 +142,8 @@ pub enum ApplicationResponse {
     Lease(u64),
     /// A witness's report was counted.
     ReportReceipt(ReportReceipt),
+    /// The node's wall-clock time; `None` if it has a test's clock.
+    WallClock(Option<ClockReading>),
 }
 
 /// A voter's response to a witness's report that a server has died.

@@ -113,6 +113,9 @@ impl Core {
         let call = arguments!({ "op": "tick", "audience": audience, "naming_ms": NAMING_MS });
         let mut answer = self.shard_plain(&scripts::READS, shard, call).await?;
         let unused = answer.list()?.each(|name| Ok(RoomId::new(name.text()?)?))?;
+        if answer.text()? == "1" {
+            self.sleeping_shards.lock().asking.insert(shard.clone());
+        }
         join_all(unused.iter().map(|room_id| self.free_name(room_id, shard))).await.into_iter().collect()
     }
 

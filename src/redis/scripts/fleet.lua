@@ -99,6 +99,15 @@ local function announce_widely(kind, server_id, room, payload)
   end
 end
 
+-- Announces that a room has expired. It may concern no server, so in a large fleet the caller gets the event, to log it.
+local function announce_expiry(kind, server_id, room, payload)
+  if call.large_fleet and not room.owner then
+    send_to_node(call.caller_node, ':rooms', announce_to_all(kind, server_id, room, payload))
+  else
+    announce_widely(kind, server_id, room, payload)
+  end
+end
+
 -- Whether a sleeping room has a timer that is due.
 local function has_due_rooms()
   return redis.call('ZCOUNT', base .. 'wakes', '-inf', text(now)) > 0

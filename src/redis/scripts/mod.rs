@@ -8,14 +8,17 @@ use std::sync::LazyLock;
 
 use super::keys::NUMBER_LENGTH;
 use crate::{
-    model::{self, encoding},
+    clock,
+    model::{self, encoding, expiry},
     registry,
 };
 
 /// The limits that the Lua scripts share with the Rust code, as pairs of Lua name and value.
 const LIMITS: &[(&str, u64)] = &[
     ("ATTEMPTS_MAX", registry::ATTEMPTS_MAX as u64),
+    ("CLOCK_TOLERANCE_MS", clock::TOLERANCE_MS),
     ("COMBINED_MAX", registry::COMBINED_MAX as u64),
+    ("EXPIRY_BATCH", registry::EXPIRY_BATCH as u64),
     ("INDEXED_MAX", registry::INDEXED_MAX as u64),
     ("MOVE_GRACE_MS", registry::MOVE_GRACE_MS),
     ("NUMBER_LENGTH_MIN", *NUMBER_LENGTH.start() as u64),
@@ -29,6 +32,14 @@ const LIMITS: &[(&str, u64)] = &[
     ("SEATS_KEPT_MS", registry::SEATS_KEPT_MS),
     ("SHARE_MS", registry::SHARE_MS),
     ("SURVEYED_MAX", registry::SURVEYED_MAX as u64),
+];
+
+/// The reasons for which rooms expire, as pairs of Lua name and text.
+const REASONS: [(&str, &str); 4] = [
+    ("ROOM_OVER", expiry::ROOM_OVER),
+    ("SLEEP_OVER", expiry::SLEEP_OVER),
+    ("SNAPSHOT_OVER", expiry::SNAPSHOT_OVER),
+    ("UNCLAIMED", expiry::UNCLAIMED),
 ];
 
 /// The marks of `model::encoding` that the scripts read, as pairs of Lua name and string literal.
@@ -49,7 +60,8 @@ pub(super) struct Script {
 impl Script {
     fn new(head: &str, body: &str) -> Self {
         let limits = LIMITS.iter().map(|(name, value)| (*name, value.to_string()));
-        let used = limits.chain(marks()).filter(|(name, _)| body.contains(name));
+        let reasons = REASONS.map(|(name, text)| (name, format!("'{text}'")));
+        let used = limits.chain(marks()).chain(reasons).filter(|(name, _)| body.contains(name));
         let constants: Vec<String> = used.map(|(name, value)| format!("local {name} = {value}\n")).collect();
         let code = [head, &constants.concat(), body].concat();
         Self { hash: redis::Script::new(&code).get_hash().to_owned(), code }
@@ -71,9 +83,10 @@ script!(SEATS, even if full, "base", "fleet", "metadata", "attributes", "rooms",
 script!(NEW_DATA, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "room_ops");
 script!(ROOMS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "room_ops");
 script!(CLAIMS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "claim_ops");
-script!(COPIES, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "shard_servers");
-script!(READS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "shard_reads");
+script!(COPIES, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "sleep_rules", "shard_servers");
+script!(READS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "sleep_rules", "shard_reads");
 script!(SERVERS, even if full, "base", "servers");
+script!(CLOCK, even if full, "base", "clock");
 script!(NAMES, "base", "names");
 script!(SURVEY, "#!lua\n", ["base", "survey"]);
 script!(NEW_LOCK, "base", "locks");

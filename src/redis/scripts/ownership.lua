@@ -5,13 +5,15 @@ local EXPIRED_MAX = 500
 -- With fewer free places, a server's rooms are always counted afresh.
 local MARGIN_MIN = 32
 
-local function dispose(room, reason)
+-- `announcer` defaults to `announce`.
+local function dispose(room, reason, announcer)
   for _, entry in ipairs(seats_of(room)) do
     free_seat(room, entry.id, entry.seat)
   end
   remove_room(room)
   local owner = room.owner or room.last
-  announce('room:disposed', owner, room, reason_payload(owner, reason))
+  announcer = announcer or announce
+  announcer('room:disposed', owner, room, reason_payload(owner, reason))
 end
 
 local function no_migration(changes)
@@ -95,6 +97,17 @@ local function take_over(room, claimant_id, claimant)
   end
 end
 
+-- Whether the rooms of this shard sleep, as far as it knows. Only their game or an operator may delete them.
+local function type_sleeps()
+  local sleeps = redis.call('HGET', base .. 'sleep_rule', 'sleeps')
+  return sleeps == '1' or not sleeps and redis.call('EXISTS', base .. 'asleep') == 1
+end
+
+-- Removes the TTL that an older release has written into a sleep note: the type's rule applies instead.
+local function drop_note_ttl(room)
+  change_room(room, { options = (string.gsub(room.options, '%d+$', '0')) })
+end
+
 local function expire_room(room)
   if is_offered(room) then
     withdraw_offer(room)
@@ -102,18 +115,22 @@ local function expire_room(room)
     leave_owner(room, 'parked')
     room_event('room:updated', room, '{}')
   elseif room.state == 'orphaned' then
-    dispose(room, 'no server took it over in time')
+    dispose(room, UNCLAIMED, announce_expiry)
+  elseif sleep_of(room) then
+    drop_note_ttl(room)
+  elseif type_sleeps() then
+    change_room(room, { ttl = '0', snap_ttl = room.snap and '0' })
   elseif room.state == 'parked' then
-    dispose(room, 'the time of its snapshot is over')
+    dispose(room, SNAPSHOT_OVER, announce_expiry)
   else
-    dispose(room, 'its time to live is over')
+    dispose(room, ROOM_OVER, announce_expiry)
   end
 end
 
 local function expire_member(member)
   if string.sub(member, 1, 1) == 'r' then
     local room = read_room(string.sub(member, 2))
-    if room then
+    if room and deadline_of(room) then
       return expire_room(room)
     end
   else

@@ -4,6 +4,7 @@
 --   room:ID           hash    the record
 --   rooms             zset    all rooms that are awake, by number, oldest first
 --   asleep            zset    the others, by number
+--   asleep_since      zset    the same, by the time when they fell asleep
 --   wakes             zset    those of them that have a timer, by its time
 --   of:REG            zset    the rooms that a registration (SERVER@EPOCH) owns
 --   open, open:REG    zset    those of them that take players
@@ -108,7 +109,7 @@ local function place_of(room)
     end
   elseif standing == 'asleep' then
     local wakes_at = sleep_of(room).wakes_at
-    place = { asleep = number, wakes = wakes_at > 0 and wakes_at or nil }
+    place = { asleep = number, asleep_since = tonumber(room.since), wakes = wakes_at > 0 and wakes_at or nil }
   else
     place[standing] = tonumber(room.since)
   end

@@ -145,7 +145,12 @@ local function tick()
   ask_for_claims()
   repair_attributes()
   set_audience()
-  return { 'OK', unused_names() }
+  index_sleeping_rooms()
+  return { 'OK', unused_names(), needs_sleep_rule() }
+end
+
+local function needs_rule()
+  return { 'OK', needs_sleep_rule() }
 end
 
 local function claim_round()
@@ -178,10 +183,11 @@ end
 local operations = {
   room = room, players = players, find = find, rooms = rooms, counts = counts, loads = loads, older = older,
   totals = totals, audience = set_audience, tick = tick, claim_round = claim_round, seats = seats,
-  registrations = registrations, count_asleep = count_asleep,
+  registrations = registrations, count_asleep = count_asleep, needs_rule = needs_rule,
 }
 
 return answer(function()
   expire_due()
+  expire_sleeping_rooms()
   return operations[call.op]()
 end)

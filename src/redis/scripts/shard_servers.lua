@@ -38,6 +38,7 @@ local function put()
     servers[call.caller] = call.copy
   end
   local reg = registration(call.caller, call.epoch)
+  await_sleep_rule(call.caller)
   if call.copy.status == 'draining' then
     withdraw_offers(reg, false)
   end
@@ -65,12 +66,14 @@ local function sweep()
   end
   local reg = registration(call.caller, call.epoch)
   withdraw_offers(reg, true)
+  redis.call('ZREM', DECLARED, reg)
+  combine_sleep_rules()
   -- Sweeps that are sent together share a chunk: heartbeats wait while they run.
   local chunk = math.ceil(CHUNK / call.together)
   local members = redis.call('ZRANGE', base .. 'of:' .. reg, 0, chunk - 1)
   for _, member in ipairs(members) do
     local room = read_room(id_of(member))
-    if call.dispose then
+    if call.dispose and not (room.snap and type_sleeps()) then
       dispose(room, 'its server was unregistered')
     else
       orphan(room)
@@ -86,7 +89,15 @@ local function sweep()
   return { 'OK', 'more' }
 end
 
-local operations = { put = put, sweep = sweep }
+-- `call.rule` is a time in milliseconds, or a name in SCORES.
+local function declare_sleep()
+  present(call.caller, call.epoch)
+  redis.call('ZADD', DECLARED, text(SCORES[call.rule] or tonumber(call.rule)), registration(call.caller, call.epoch))
+  combine_sleep_rules()
+  return { 'OK' }
+end
+
+local operations = { put = put, sweep = sweep, declare_sleep = declare_sleep }
 
 return answer(function()
   expire_due()

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{RoomActor, is_loss};
+use super::RoomActor;
 use crate::{
     adapter::{AdapterError, Consistency},
     clock::millis,
@@ -100,8 +100,9 @@ pub(super) async fn park_failed(services: &Services, core: &RoomCore, reason: St
                 return Ended::Parked;
             }
             Err(error) if error.is_temporary() => tokio::time::sleep(POLL_INTERVAL).await,
-            Err(error) if is_loss(&error) => return Ended::Lost(error.to_string()),
-            Err(_) => return Ended::Failed(reason),
+            // `Failed` deletes the room, which is right only if it was never saved.
+            Err(AdapterError::Rejected(Rejection::SnapshotMissing(_))) => return Ended::Failed(reason),
+            Err(error) => return Ended::Lost(error.to_string()),
         }
     }
 }

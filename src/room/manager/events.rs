@@ -97,6 +97,9 @@ impl Events {
     async fn on_event(self: &Arc<Self>, event: &DistributedEvent) {
         if let Some(room_id) = &event.room_id {
             self.hosting.notify_room(room_id);
+            if let Some(reason) = event.expiry_reason() {
+                tracing::info!(room = %room_id, reason, "a room has expired, and is deleted");
+            }
         }
         if matches!(event.kind, EventKind::RoomMigrated | EventKind::RoomDisposed | EventKind::ServerOffline) {
             self.handovers.notify();

@@ -6,9 +6,11 @@ use tokio::time::Instant;
 
 use super::{
     DistributedRoomManager, Parts,
+    clock_check::ClockCheck,
     health::reports::publish_problems,
     hosting::{Hosting, reconcile::Reconciler},
     local_server::{LocalServer, Phase},
+    sleep_rules::keep_declared,
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, log_missing_features, own_events},
@@ -38,7 +40,11 @@ impl DistributedRoomManager {
         local.adapter.connect().await?;
         // Subscribe first: once this server is registered, it may be assigned rooms and receive their messages.
         let subscription = own_events(local.adapter.as_ref()).await;
+        let mut clock_check = ClockCheck::new(Arc::clone(local));
+        clock_check.ensure_anchored().await;
         let granted = lease.register_first().await?;
+        // The cluster may have had no quorum before the registration.
+        clock_check.ensure_anchored().await;
         if !local.change_phase(Phase::Starting, Phase::Running) {
             // The manager was stopped meanwhile.
             let server = local.registered.send_replace(None);
@@ -55,15 +61,17 @@ impl DistributedRoomManager {
         spawn(Arc::clone(events).follow(subscription));
         local.spawn_until_stopped(publish_problems(Arc::clone(local)));
         spawn(Reconciler::new(Arc::clone(hosting)).run());
+        local.spawn_until_stopped(clock_check.run());
+        local.spawn_until_stopped(keep_declared(Arc::clone(local)));
         spawn(summarise_rooms(Arc::clone(local)));
         Ok(())
     }
 
     /// Stops and unregisters this server; the backend stays connected.
     ///
-    /// If `graceful`, it [drains](Self::drain) first. Otherwise single and named rooms are parked, and all other rooms
-    /// are disposed of with their snapshots, provided that this server's lease is valid. Safe to call if the manager is
-    /// stopped or has not started.
+    /// If `graceful`, it [drains](Self::drain) first. Otherwise single and named rooms and those of types that sleep
+    /// are parked. All other rooms are disposed of with their snapshots, provided that this server's lease is valid.
+    /// Safe to call if the manager is stopped or has not started.
     ///
     /// # Errors
     /// The backend's error if the server could not be unregistered; its lease then ends by itself.
@@ -147,14 +155,16 @@ impl Hosting {
         Ok(())
     }
 
-    /// Parks the single and named rooms, and disposes of all other rooms.
+    /// Parks the single and named rooms and those of types that sleep, and disposes of all other rooms.
     async fn dispose_rooms(&self) {
         let deadline = Instant::now() + self.local.options.migration_timeout;
         // Repeat until the table is empty: a join that began before the shutdown may still start a room.
         while self.table.len() > 0 {
             let rooms = self.table.rooms();
             for room in &rooms {
-                let is_kept = room.core().saved_type.kind().has_fixed_id();
+                let room_type = &room.core().saved_type;
+                let sleeps = self.local.types.definition(room_type).is_some_and(|of| of.is_known_to_sleep());
+                let is_kept = sleeps || room_type.kind().has_fixed_id();
                 room.stop(if is_kept { Stop::Park } else { Stop::Dispose("the server is stopping".to_owned()) });
             }
             for room in &rooms {

@@ -17,6 +17,8 @@
 //! | `join` | joins, spectators and reconnects |
 //! | `groups` | seats for a group, or for the match of a queue |
 //! | `lease` | registers this server and sends its heartbeats |
+//! | `clock_check` | compares this server's clock with the cluster |
+//! | `sleep_rules` | tells the registry how long the rooms of each type may sleep |
 //! | `room_messages` | passes messages from the cluster to their rooms |
 //! | `room_files` | exports and imports a room |
 //! | `health` | finds the cluster's problems, and tells the other servers about those of this one |
@@ -24,6 +26,7 @@
 //!
 //! The remaining files group the public methods by subject: `lifecycle`, `players`, `operators`, `requests`, `dev`.
 
+mod clock_check;
 #[cfg(feature = "gateway")]
 mod dev;
 mod events;
@@ -50,6 +53,7 @@ mod room_types;
 mod seats;
 #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
 mod server_changes;
+mod sleep_rules;
 
 use std::{
     fmt,
@@ -77,7 +81,7 @@ use self::{
     lease::LeaseKeeper,
     local_server::{LocalServer, Phase},
     placement::Placement,
-    room_types::{Definition, Factory, RoomTypes},
+    room_types::{Factory, RoomTypes},
 };
 #[cfg(feature = "gateway")]
 pub(crate) use self::{groups::matches::NewMatch, hosting::match_watchers::StartedMatch, room_files::ImportOptions};
@@ -102,7 +106,7 @@ use super::{
     single,
 };
 use crate::{
-    adapter::{AdapterResult, Consistency, DistributedAdapter},
+    adapter::{AdapterResult, Consistency, DistributedAdapter, InternalRegistry, internal_registry},
     model::{PlayerId, RoomId, RoomQuery, RoomRegistration, RoomType, ServerEpoch, ServerRegistration},
 };
 
@@ -132,7 +136,12 @@ struct Parts {
 
 impl DistributedRoomManager {
     /// Creates a manager on a backend. It does nothing before [`start`](Self::start).
-    pub fn new(adapter: Arc<dyn DistributedAdapter>, options: ManagerOptions) -> Self {
+    pub fn new(adapter: Arc<dyn DistributedAdapter>, mut options: ManagerOptions) -> Self {
+        // The backend wakes rooms for their timers, so both must use the time that the cluster has agreed on.
+        let shared = internal_registry(&*adapter).map(InternalRegistry::backend_clock);
+        if let Some(clock) = shared.filter(|clock| clock.reading().is_some() && options.clock.is_real()) {
+            options.clock = clock.clone();
+        }
         let server = watch::Sender::new(None);
         let (releases, release_writer) = Releases::new(Arc::clone(&adapter), server.subscribe());
         let services = Services {
@@ -205,7 +214,7 @@ impl DistributedRoomManager {
         if config.flush_interval.is_zero() {
             config.flush_interval = self.options().flush_interval;
         }
-        self.parts.local.types.define(name, Definition { config, factory })?;
+        self.parts.local.types.define(name, config, factory)?;
         self.parts.hosting.compare_now.notify_one();
         Ok(())
     }

@@ -2,16 +2,19 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    panic::{AssertUnwindSafe, catch_unwind},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
 };
 
 use parking_lot::RwLock;
+use tokio::sync::Notify;
 
 use crate::{
     model::{RoomId, RoomType, RoomTypeSpec},
+    registry::SleepRule,
     room::{JoinError, RoomConfig, RoomHooks},
     util::gather::Gather,
 };
@@ -22,6 +25,22 @@ pub(super) type Factory = Arc<dyn Fn() -> Box<dyn RoomHooks> + Send + Sync>;
 pub(super) struct Definition {
     pub(super) config: RoomConfig,
     pub(super) factory: Factory,
+    /// Unset until the factory has made a room.
+    sleep_rule: Arc<OnceLock<SleepRule>>,
+}
+
+impl Definition {
+    pub(super) fn is_known_to_sleep(&self) -> bool {
+        self.sleep_rule.get().is_some_and(|rule| *rule != SleepRule::StayAwake)
+    }
+
+    /// Returns the type's rule, and makes a room to read it if necessary. If the game panics, its rooms are kept.
+    pub(super) fn sleep_rule(&self) -> SleepRule {
+        if self.sleep_rule.get().is_none() {
+            let _ = catch_unwind(AssertUnwindSafe(|| drop((self.factory)())));
+        }
+        *self.sleep_rule.get_or_init(|| SleepRule::Keep)
+    }
 }
 
 #[derive(Default)]
@@ -29,14 +48,16 @@ pub(super) struct RoomTypes {
     types: RwLock<BTreeMap<RoomType, Definition>>,
     /// Whether the room types have changed since they were last written to the registry.
     pub(super) has_changed: AtomicBool,
+    /// Notified when the first room of a type shows that the type sleeps.
+    pub(super) sleep_found: Arc<Notify>,
     /// The room types that are restricted to matchmaking queues.
     pub(super) queue_types: RwLock<BTreeSet<RoomType>>,
 }
 
 impl RoomTypes {
     /// Validates and stores the definition for rooms that are registered under the type `name`.
-    pub(super) fn define(&self, name: RoomType, definition: Definition) -> Result<(), String> {
-        if let Some(problem) = definition.config.problem() {
+    pub(super) fn define(&self, name: RoomType, config: RoomConfig, factory: Factory) -> Result<(), String> {
+        if let Some(problem) = config.problem() {
             return Err(problem);
         }
         let mut types = self.types.write();
@@ -45,9 +66,27 @@ impl RoomTypes {
         if types.keys().filter(is_other_kind).any(|other| other.defined() == name.defined()) {
             return Err("a single room, named rooms and a room type cannot have the same name".to_owned());
         }
-        types.insert(name, definition);
+        types.insert(name, self.new_definition(config, factory));
         self.has_changed.store(true, Ordering::Release);
         Ok(())
+    }
+
+    /// Wraps `factory`, to read the type's sleep rule from the first room that it makes.
+    fn new_definition(&self, config: RoomConfig, factory: Factory) -> Definition {
+        let sleep_rule = Arc::new(OnceLock::new());
+        let (known, found) = (Arc::clone(&sleep_rule), Arc::clone(&self.sleep_found));
+        let factory = Arc::new(move || {
+            let room = factory();
+            if known.get().is_none()
+                && let Ok(rule) = catch_unwind(AssertUnwindSafe(|| room.saving().sleep_rule()))
+                && known.set(rule).is_ok()
+                && rule != SleepRule::StayAwake
+            {
+                found.notify_one();
+            }
+            room
+        });
+        Definition { config, factory, sleep_rule }
     }
 
     pub(super) fn definition(&self, room_type: &RoomType) -> Option<Definition> {

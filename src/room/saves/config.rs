@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::{clock::millis, registry::SleepRule};
+
 /// Maximum number of copies per second.
 const COPY_RATE_MAX: u32 = 100;
 
@@ -66,11 +68,19 @@ impl SaveConfig {
     }
 
     /// Deletes a room that has slept for this time without a break. No hook runs. By default, a sleeping room is kept
-    /// forever.
+    /// forever. A new value also applies to the rooms that [already sleep](crate::guide::sleep#changing-the-expiry).
     #[must_use]
     pub const fn expire_after(mut self, asleep_for: Duration) -> Self {
         self.expire_after = Some(asleep_for);
         self
+    }
+
+    pub(in crate::room) fn sleep_rule(self) -> SleepRule {
+        match (self.sleep_after, self.expire_after) {
+            (None, _) => SleepRule::StayAwake,
+            (Some(_), None) => SleepRule::Keep,
+            (Some(_), Some(asleep_for)) => SleepRule::ExpireAfter(millis(asleep_for).max(1)),
+        }
     }
 
     /// The interval between copies; `None` if copies are disabled.

@@ -5,6 +5,7 @@
 //! of each room and server must be equal too.
 
 mod both;
+mod expiry;
 mod index;
 mod lossy;
 mod named;
@@ -21,7 +22,7 @@ use test_support::redis::RedisServer;
 use self::{
     both::Both,
     lossy::LossyProxy,
-    steps::{Step, claim_of_given_up_rooms, sequence, sequence_of_failures, sequence_of_sleep},
+    steps::{Step, claim_of_given_up_rooms, sequence, sequence_of_expiry, sequence_of_failures, sequence_of_sleep},
 };
 
 fn compare(cases: u32, sequence: impl Strategy<Value = Vec<Step>>, side: impl AsyncFn() -> Both) {
@@ -53,6 +54,13 @@ fn random_operations_give_the_same_results_on_redis_and_in_memory() {
 fn rooms_sleep_and_wake_on_redis_as_in_the_registry() {
     let server = RedisServer::start(&[]);
     compare(12, sequence_of_sleep(), async || Both::start(&server.url(), None).await);
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn sleeping_rooms_expire_on_redis_as_in_the_registry() {
+    let server = RedisServer::start(&[]);
+    compare(20, sequence_of_expiry(), async || Both::start(&server.url(), None).await);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use roomraft::{
-    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, import_room},
+    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, import_room, internal_registry},
     model::{
         Epoch, Metadata, NewRoom, NewServer, OrphanClaim, PlayerId, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery,
         RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomTypeSpec, RoomUpdate, SeatConfirmation, SeatGrant,
@@ -157,7 +157,7 @@ impl Side {
             }
             Step::Join { .. } | Step::Confirm { .. } | Step::Release { .. } => self.run_on_seat(step).await,
             Step::Claim { .. } | Step::Offer { .. } | Step::ClaimOrphans { .. } => self.run_on_owner(step).await,
-            Step::Sleep { .. } | Step::ClaimDue { .. } => self.run_on_sleep(step).await,
+            Step::Sleep { .. } | Step::DeclareSleep { .. } | Step::ClaimDue { .. } => self.run_on_sleep(step).await,
             Step::Import { .. } => self.import(step).await,
             Step::Wait { .. } | Step::SpoilIndex { .. } => Ok(String::new()),
             _ => self.run_on_room(step).await,
@@ -348,17 +348,23 @@ impl Side {
     async fn run_on_sleep(&mut self, step: &Step) -> Seen {
         let handle = Arc::clone(&self.handles[0]);
         match *step {
-            Step::Sleep { room, is_outdated, wakes_at_ms, ttl_ms } => {
+            Step::Sleep { room, is_outdated, wakes_at_ms } => {
                 let room = self.room(room, false);
                 let record = handle.room(&room.room_id, Consistency::Linearizable).await.unwrap();
                 let version = record.and_then(|record| record.snapshot_version).unwrap_or(0) + 1;
-                let sleep = Sleep::new(wakes_at_ms.map(|ms| START_MS + ms), ttl_ms);
+                let sleep = Sleep::new(wakes_at_ms.map(|ms| START_MS + ms), None);
                 let outcome = async {
                     handle.save_snapshot(room.epoch, &snapshot(&room.room_id, version)).await?;
                     handle.put_to_sleep(&room, version - u64::from(is_outdated), sleep).await
                 };
                 let outcome = outcome.await;
                 self.describe(outcome, |_, ()| "asleep".to_owned())
+            }
+            Step::DeclareSleep { server, rule } => {
+                // Only an adapter that has declared a rule deletes rooms, and this one reads the state.
+                let registry = internal_registry(&*self.handles[1]).unwrap();
+                let outcome = registry.declare_sleep(&self.server(server, false), &room_type(0), rule).await;
+                self.describe(outcome, |_, ()| "declared".to_owned())
             }
             Step::ClaimDue { server, types } => {
                 let rooms = handle.rooms(&RoomQuery::default(), Consistency::Linearizable).await.unwrap();

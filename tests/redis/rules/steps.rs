@@ -1,6 +1,7 @@
 //! Generates random sequences of steps. Servers, rooms and seats have few ids, so that steps often hit the same ones.
 
 use proptest::prelude::*;
+use roomraft::registry::SleepRule;
 
 /// The clock's initial time.
 pub const START_MS: u64 = 1_700_000_000_000;
@@ -121,7 +122,11 @@ pub enum Step {
         room: usize,
         is_outdated: bool,
         wakes_at_ms: Option<u64>,
-        ttl_ms: Option<u64>,
+    },
+    /// Declares a rule for the first room type.
+    DeclareSleep {
+        server: usize,
+        rule: SleepRule,
     },
     ClaimDue {
         server: usize,
@@ -283,12 +288,11 @@ fn of_owners() -> impl Strategy<Value = Step> {
 }
 
 fn of_sleep() -> impl Strategy<Value = Step> {
-    let times = (prop::option::of(0..8_000_u64), prop::option::of(1..30_000_u64));
-    let sleep = (room(), stale(), times).prop_map(|(room, is_outdated, (wakes_at_ms, ttl_ms))| Step::Sleep {
+    let times = prop::option::of(0..8_000_u64);
+    let sleep = (room(), stale(), times).prop_map(|(room, is_outdated, wakes_at_ms)| Step::Sleep {
         room,
         is_outdated,
         wakes_at_ms,
-        ttl_ms,
     });
     let claim = (server(), types()).prop_map(|(server, types)| Step::ClaimDue { server, types });
     prop_oneof![2 => sleep, 1 => claim]
@@ -334,14 +338,31 @@ pub fn sequence() -> impl Strategy<Value = Vec<Step>> {
 
 /// Generates a sequence in which two rooms sleep and wake, which seldom happens in the general sequences.
 pub fn sequence_of_sleep() -> impl Strategy<Value = Vec<Step>> {
-    let times = (prop::option::weighted(0.7, 0..3_000_u64), prop::option::of(1..3_000_u64));
+    let times = prop::option::weighted(0.7, 0..3_000_u64);
     let sleep = (0..2_usize, prop::bool::weighted(0.3), times)
-        .prop_map(|(room, is_outdated, (wakes_at_ms, ttl_ms))| Step::Sleep { room, is_outdated, wakes_at_ms, ttl_ms });
+        .prop_map(|(room, is_outdated, wakes_at_ms)| Step::Sleep { room, is_outdated, wakes_at_ms });
     let claim = server().prop_map(|server| Step::ClaimDue { server, types: 3 });
     let wait = (1..1_500_u64).prop_map(|ms| Step::Wait { ms, alive: u8::MAX });
     let steps =
         prop::collection::vec(prop_oneof![3 => sleep, 3 => claim, 3 => wait, 2 => of_seats(), 1 => of_owners()], 20);
     steps.prop_map(|steps| servers_with_rooms(2, 2).chain(steps).collect())
+}
+
+/// Generates a sequence in which rooms sleep while servers restart, leave and declare different rules.
+pub fn sequence_of_expiry() -> impl Strategy<Value = Vec<Step>> {
+    // Redis deletes these rooms only in reads. The odd times keep deadlines away from the steps that write.
+    let expiring = (0..3_u64).prop_map(|seconds| SleepRule::ExpireAfter(seconds * 1000 + 500));
+    let rule = prop_oneof![8 => expiring, 1 => Just(SleepRule::Keep), 1 => Just(SleepRule::StayAwake)];
+    let sleep = |room| Step::Sleep { room, is_outdated: false, wakes_at_ms: None };
+    let step = prop_oneof![
+        8 => (server(), rule).prop_map(|(server, rule)| Step::DeclareSleep { server, rule }),
+        1 => server().prop_map(|server| register(server, 4, 0)),
+        1 => server().prop_map(|server| Step::Unregister { server, stale: false }),
+        3 => (0..3_usize).prop_map(sleep),
+        1 => (server(), 0..3_usize).prop_map(|(server, room)| Step::Claim { server, stale: false, room, old: false }),
+        5 => Just(Step::Wait { ms: 1000, alive: u8::MAX }),
+    ];
+    prop::collection::vec(step, 30).prop_map(move |steps| three_saved_rooms().chain([sleep(0)]).chain(steps).collect())
 }
 
 /// A sequence in which three saved rooms fail, sleep and are claimed by servers of different releases.

@@ -1,0 +1,2 @@
+-- Reads Redis's clock.
+return { 'OK', text(now) }

@@ -1,0 +1,110 @@
+//! The rules of expiry that only Redis has: its own TTLs, its clock, and the data of older releases.
+
+use std::time::Duration;
+
+use roomraft::{
+    adapter::{Consistency, DistributedAdapter, internal_registry},
+    clock::Clock,
+    model::{NewRoom, NewServer, OrphanClaim, RoomEpoch, RoomState, RoomTypeSpec, ServerEpoch, Sleep},
+    redis::{RedisAdapter, RedisOptions},
+    registry::SleepRule,
+};
+use test_support::{redis::RedisServer, wait::until};
+
+use super::{
+    side::{room_type, server_id, snapshot},
+    steps::START_MS,
+};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+struct Host {
+    adapter: RedisAdapter,
+    server: ServerEpoch,
+}
+
+impl Host {
+    async fn start(redis: &RedisServer, clock: &Clock, number: usize) -> Self {
+        let (clock, server_ttl, room_ttl) = (clock.clone(), Duration::from_hours(1), SECOND * 60);
+        let adapter =
+            RedisAdapter::new(RedisOptions { clock, server_ttl, room_ttl, ..RedisOptions::new([redis.url()]) });
+        adapter.connect().await.unwrap();
+        let room_types = [(room_type(0), RoomTypeSpec::default())].into();
+        let server = NewServer { room_types, ..NewServer::new(server_id(number), "127.0.0.1", 1) };
+        let epoch = adapter.register_server(server).await.unwrap();
+        Self { adapter, server: ServerEpoch { server_id: server_id(number), epoch } }
+    }
+
+    async fn declare(&self, rule: SleepRule) {
+        internal_registry(&self.adapter).unwrap().declare_sleep(&self.server, &room_type(0), rule).await.unwrap();
+    }
+
+    async fn saved_room(&self) -> RoomEpoch {
+        let room = NewRoom { state: RoomState::Live, ..NewRoom::new(room_type(0), RoomTypeSpec::default()) };
+        let room = self.adapter.register_room(&self.server, room).await.unwrap().room_epoch();
+        self.adapter.save_snapshot(room.epoch, &snapshot(&room.room_id, 1)).await.unwrap();
+        room
+    }
+
+    async fn sleeping_room(&self) -> RoomEpoch {
+        let room = self.saved_room().await;
+        self.adapter.put_to_sleep(&room, 1, Sleep::new(None, None)).await.unwrap();
+        room
+    }
+
+    async fn has(&self, room: &RoomEpoch) -> bool {
+        self.adapter.room(&room.room_id, Consistency::Linearizable).await.unwrap().is_some()
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn redis_room_ttl_spares_only_types_that_sleep() {
+    let (redis, clock) = (RedisServer::start(&[]), Clock::manual(START_MS));
+    let host = Host::start(&redis, &clock, 0).await;
+    for rule in [SleepRule::Keep, SleepRule::StayAwake] {
+        host.declare(rule).await;
+        let room = host.saved_room().await;
+        clock.advance(SECOND * 60);
+        assert_eq!(host.has(&room).await, rule == SleepRule::Keep);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn rooms_of_an_older_release_follow_the_declared_rule_on_redis() {
+    let (redis, clock) = (RedisServer::start(&[]), Clock::manual(START_MS));
+    let (old, new) = (Host::start(&redis, &clock, 0).await, Host::start(&redis, &clock, 1).await);
+    let room = old.sleeping_room().await;
+    for _ in 1..300 {
+        old.sleeping_room().await;
+    }
+    let claim = OrphanClaim { claimant: old.server.clone(), room_types: vec![room_type(0)], limit: 1 };
+    old.adapter.claim_orphans(claim).await.unwrap();
+    // Leave the data as the scripts of format 7 write it.
+    redis.cli(&["del", "dist:{x#0}:asleep_since", "dist:{x#0}:declared"]);
+    redis.cli(&["hset", &format!("dist:{{x#0}}:room:{}", room.room_id), "options", "$asleep 0 1000"]);
+    redis.cli(&["zadd", "dist:{x#0}:due", &(START_MS + 1000).to_string(), &format!("r{}", room.room_id)]);
+
+    new.declare(SleepRule::ExpireAfter(5_000)).await;
+    clock.advance(SECOND * 5);
+    let indexed = || redis.cli(&["zcard", "dist:{x#0}:asleep_since"]);
+    until("the index", async || Some(indexed()).filter(|count| count.trim() == "300").ok_or(())).await;
+    assert!(new.has(&room).await, "the older server may want to keep it");
+    old.adapter.unregister_server(&old.server).await.unwrap();
+    until("the expiry", async || new.adapter.sleeping_room_count().await.ok().filter(|left| *left == 0).ok_or(()))
+        .await;
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn redis_expires_nothing_for_a_server_that_disagrees_with_its_clock() {
+    let (redis, (clock, set_error_ms)) = (RedisServer::start(&[]), Clock::shifted());
+    set_error_ms(-3_600_000);
+    let host = Host::start(&redis, &clock, 0).await;
+    host.declare(SleepRule::ExpireAfter(0)).await;
+    let room = host.sleeping_room().await;
+    assert!(host.has(&room).await);
+    set_error_ms(0);
+    assert!(!host.has(&room).await);
+}
