@@ -47,6 +47,14 @@ fn is_ahead(server: &Server, days: i64) -> Result<(), u64> {
     if error_ms < 60_000 { Ok(()) } else { Err(error_ms) }
 }
 
+async fn until_reported(server: &Server, is_wrong: bool) {
+    until("the clock's status", async || {
+        let findings = json!(server.manager().health().await).to_string();
+        if findings.contains("wrong_clock") == is_wrong { Ok(()) } else { Err(findings) }
+    })
+    .await;
+}
+
 /// Sets a timer of a day and a short one, and checks that only the short one fires.
 async fn assert_timers_are_right(server: &Server, number: usize) {
     let (manager, long, short) = (server.manager(), den(2 * number), den(2 * number + 1));
@@ -71,7 +79,9 @@ async fn raft_nodes_follow_the_clocks_of_the_majority() {
     for (number, days) in [40, -40, 40].into_iter().enumerate() {
         set_error_ms[number](days * DAY_MS);
         assert_timers_are_right(&servers[number], number).await;
+        until_reported(&servers[number], true).await;
         set_error_ms[number](0);
+        until_reported(&servers[number], false).await;
     }
     for set in &set_error_ms {
         set(2 * DAY_MS);
@@ -107,4 +117,7 @@ async fn server_follows_the_clock_of_redis() {
     assert_timers_are_right(&server, 0).await;
     set_error_ms(40 * DAY_MS);
     assert_timers_are_right(&server, 1).await;
+    until_reported(&server, true).await;
+    set_error_ms(0);
+    until_reported(&server, false).await;
 }
