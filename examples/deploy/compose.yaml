@@ -21,7 +21,7 @@ x-settings: &settings
   # All players keep the address by which they came.
   ROOMRAFT_REDIRECT: never
   ROOMRAFT_CAPACITY: 10000
-  # Read the guide's page on fast failover first. The nodes then also connect to each other over TCP.
+  # Read the guide's page on fast failover first.
   # ROOMRAFT_FAST_FAILOVER: "true"
 
 services:

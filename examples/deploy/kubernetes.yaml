@@ -76,7 +76,7 @@ spec:
               value: /secret/secret
             - name: ROOMRAFT_ADVERTISE
               value: $(POD).roomraft-nodes:7400
-            # Relayed players and room copies over UDP. With ROOMRAFT_FAST_FAILOVER, a network policy must allow TCP too.
+            # Relayed players and room copies over UDP. Crash markers and ROOMRAFT_FAST_FAILOVER need TCP too.
             - name: ROOMRAFT_RELAY
               value: 0.0.0.0:7401
             # The first three found the cluster; later ones ask these to join.

@@ -4,7 +4,7 @@
 //! the registry. They share the implementation of the adapter below, so a call means the same on
 //! each. Backends that run no registry themselves, such as Redis, implement the adapter directly.
 
-use std::{collections::BTreeMap, fmt, time::Duration};
+use std::{collections::BTreeMap, fmt, path::Path, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -47,6 +47,11 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     #[doc(hidden)]
     fn roomraft_backend_support(&self, _: Sealed) -> Support {
         Support::CustomBackend
+    }
+    /// The data directory of a built-in backend that stores its registry on disk.
+    #[doc(hidden)]
+    fn roomraft_data_dir(&self, _: Sealed) -> Option<&Path> {
+        None
     }
     /// The lease length and renewal interval configured for this adapter.
     fn lease_terms(&self) -> Lease;

@@ -45,7 +45,8 @@ pub struct CarriedOver {
 /// Any error of either backend. Rooms that were copied before the error stay copied.
 pub async fn carry_over(from: &dyn DistributedAdapter, to: &dyn DistributedAdapter) -> AdapterResult<CarriedOver> {
     let rooms = from.rooms(&RoomQuery::default(), Consistency::Linearizable).await?;
-    let parked: Vec<RoomRegistration> = rooms.into_iter().filter(|room| room.state == RoomState::Parked).collect();
+    let is_parked = |room: &RoomRegistration| room.state == RoomState::Parked && room.snapshot_version.is_some();
+    let parked: Vec<RoomRegistration> = rooms.into_iter().filter(is_parked).collect();
     let carrier = Carrier::register(to, &format!("carrier-{:016x}", rand::random::<u64>()), []).await?;
     let mut done = CarriedOver::default();
     let copying = async {

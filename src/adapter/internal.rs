@@ -1,8 +1,11 @@
 //! Backend calls that are not part of the public API. Other crates cannot reach them, so any release may change them.
 #![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports these items"))]
 
+use std::{path::Path, time::Duration};
+
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
+use tokio::time::{Instant, sleep};
 
 use super::{
     AdapterResult, Consistency, DistributedAdapter, RegistryBackend, Sealed, backend::encode_snapshot, outcome,
@@ -10,12 +13,18 @@ use super::{
 };
 use crate::{
     clock::{Clock, ClockReading},
-    model::{RoomId, RoomSnapshot, RoomType, SavedLogins, ServerEpoch},
-    registry::{InternalOperation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey, SleepRule},
+    model::{RoomEpoch, RoomFailure, RoomId, RoomSnapshot, RoomType, SavedLogins, ServerEpoch},
+    registry::{Evidence, InternalOperation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey, SleepRule},
 };
 
 /// A request for another machine's time. Yields `None` if that machine does not answer.
 pub(crate) type ClockRequest<'a> = BoxFuture<'a, Option<ClockReading>>;
+
+/// How long a node waits to apply its own claim, before it asks the leader for its progress.
+const APPLY_WAIT: Duration = Duration::from_millis(50);
+
+/// A claimed room's failed attempts, which Raft's replies omit, and its private record.
+pub(crate) type ClaimDetails = (Option<RoomFailure>, RoomDetails);
 
 /// The internal calls of a backend.
 ///
@@ -33,6 +42,20 @@ pub trait InternalRegistry: Send + Sync {
     async fn needs_sleep_rule(&self, room_type: &RoomType, consistency: Consistency) -> AdapterResult<bool>;
     /// Declares a server's rule for the sleeping rooms of one type, until its registration ends.
     async fn declare_sleep(&self, server: &ServerEpoch, room_type: &RoomType, rule: SleepRule) -> AdapterResult<()>;
+    /// Whether the registry survives a crash of this process.
+    fn outlives_process(&self) -> bool;
+    /// The backend's local data directory, if it has one.
+    fn data_dir(&self) -> Option<&Path>;
+    /// Reads what the reply to a claim lacks; `None` if the room no longer has this epoch.
+    async fn claim_details(&self, room: &RoomEpoch) -> AdapterResult<Option<ClaimDetails>>;
+    /// Records how a run of a room on probation has ended. Any server may report it, and may do so repeatedly.
+    async fn report_run(&self, run: &RoomEpoch, evidence: Evidence) -> AdapterResult<()>;
+    /// Ends the probation of a room that the caller owns.
+    async fn end_probation(&self, room: &RoomEpoch) -> AdapterResult<()>;
+    /// Parks a room that the caller owns and that crashes servers, for at least `pause_ms`.
+    async fn park_crashing_room(&self, room: &RoomEpoch, reason: &str, pause_ms: u64) -> AdapterResult<()>;
+    /// Disposes of a room without claiming it. Fails with `RoomOwned` if it has an owner or another epoch.
+    async fn dispose_ownerless(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()>;
     /// Reads a room's private record; `None` if there is no such room.
     async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>>;
 
@@ -77,6 +100,48 @@ impl<B: RegistryBackend> InternalRegistry for B {
 
     async fn declare_sleep(&self, server: &ServerEpoch, room_type: &RoomType, rule: SleepRule) -> AdapterResult<()> {
         outcome::done(propose(self, InternalOperation::DeclareSleep(server.clone(), room_type.clone(), rule)).await?)
+    }
+
+    fn outlives_process(&self) -> bool {
+        self.data_dir().is_some()
+    }
+
+    fn data_dir(&self) -> Option<&Path> {
+        self.roomraft_data_dir(Sealed)
+    }
+
+    async fn claim_details(&self, room: &RoomEpoch) -> AdapterResult<Option<ClaimDetails>> {
+        // A follower applies the claim shortly after it gets the reply. Waiting for that saves a round trip.
+        let is_behind = |registry: &Registry| registry.last_index() < room.epoch.0;
+        let (mut consistency, deadline) = (Consistency::Local, Instant::now() + APPLY_WAIT);
+        while consistency == Consistency::Local && self.look(consistency, is_behind).await? {
+            sleep(Duration::from_millis(1)).await;
+            if Instant::now() >= deadline {
+                consistency = Consistency::Linearizable;
+            }
+        }
+        let read = |registry: &Registry| {
+            let record = registry.room(&room.room_id).filter(|record| record.epoch == room.epoch)?;
+            Some((record.failure.clone(), registry.room_details(&room.room_id)?.clone()))
+        };
+        self.look(consistency, read).await
+    }
+
+    async fn report_run(&self, run: &RoomEpoch, evidence: Evidence) -> AdapterResult<()> {
+        outcome::done(propose(self, InternalOperation::ReportRun(run.clone(), evidence)).await?)
+    }
+
+    async fn end_probation(&self, room: &RoomEpoch) -> AdapterResult<()> {
+        outcome::done(propose(self, InternalOperation::EndProbation(room.clone())).await?)
+    }
+
+    async fn park_crashing_room(&self, room: &RoomEpoch, reason: &str, pause_ms: u64) -> AdapterResult<()> {
+        let operation = InternalOperation::ParkCrashingRoom { room: room.clone(), reason: reason.to_owned(), pause_ms };
+        outcome::done(propose(self, operation).await?)
+    }
+
+    async fn dispose_ownerless(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
+        outcome::done(propose(self, InternalOperation::DisposeOwnerless(room.clone(), reason.to_owned())).await?)
     }
 
     async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>> {

@@ -61,6 +61,7 @@ pub use import::import_room;
 #[cfg(all(feature = "gateway", not(feature = "internals")))]
 pub(crate) use import::import_room;
 pub(crate) use import::pending_import;
+pub(crate) use internal::ClaimDetails;
 pub(crate) use internal::ClockRequest;
 #[cfg(feature = "internals")]
 #[doc(hidden)]
@@ -267,7 +268,7 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     /// Parks a room that its owner could not restore, and records the reason. Each server may attempt the restore once
     /// per registration. After three attempts, only a newer release of the game may claim the room, unless
     /// [`retry_room`](Self::retry_room) is called. Fails with `Rejected(SnapshotMissing)` if the room has no snapshot.
-    /// Idempotent.
+    /// The built-in backends also [retry](crate::guide::failed_rooms) after a pause. Idempotent.
     async fn park_failed_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
         if let Some(inner) = self.forward_defaults_to() {
             return inner.park_failed_room(room, reason).await;

@@ -5,7 +5,7 @@
 //! - **Use the library:** [`embedding`], [`esengine`], [`own_adapter`]
 //! - **Plan a cluster:** [`guarantees`], [`fast_failover`], [`backends`], [`sizing`], [`routing`], [`limits`]
 //! - **Set it up:** [`settings`], [`deployment`], [`certificates`], [`redis_setup`], [`production`]
-//! - **Run it:** [`operation`], [`health`], [`monitoring`], [`emergencies`], [`upgrades`]
+//! - **Run it:** [`operation`], [`health`], [`monitoring`], [`emergencies`], [`failed_rooms`], [`upgrades`]
 //! - **Read the source:** [`architecture`]
 //!
 #![doc = include_str!("overview.svg")]
@@ -27,7 +27,7 @@ macro_rules! pages {
 }
 
 pages! {
-    architecture backends browser certificates csharp deployment development embedding emergencies esengine
+    architecture backends browser certificates csharp deployment development embedding emergencies esengine failed_rooms
     fast_failover first_game guarantees health lifecycle limits logins matchmaking monitoring named_rooms operation
     own_adapter production redis_setup requests room_lists rooms routing settings single_rooms sizing sleep steps
     testing timers upgrades

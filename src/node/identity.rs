@@ -11,6 +11,7 @@ use std::{
 use super::NodeFault;
 use crate::{
     model::NodeId,
+    room::crash_markers,
     util::private_files::{create_file, create_folder, open_lock, restrict_to_owner},
 };
 
@@ -41,7 +42,7 @@ impl Identity {
             }
             Err(TryLockError::Error(error)) => return Err(unusable(error)),
         }
-        if let Err(error) = restrict_to_owner(folder, &["lock", FILE, CLEAN_MARK]) {
+        if let Err(error) = restrict_to_owner(folder, &["lock", FILE, CLEAN_MARK, crash_markers::FILE]) {
             tracing::warn!(folder = %folder.display(), %error, "other users may read this node's id: chmod it");
         }
         let path = folder.join(FILE);

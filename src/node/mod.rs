@@ -45,7 +45,7 @@ use renewal::SecretFile;
 pub(crate) use signal::StopSignals;
 use view::ProcessView;
 
-use self::config::{ConfigError, NodeConfig};
+use self::config::{Backend, ConfigError, NodeConfig};
 use crate::{
     adapter::DistributedAdapter,
     certificate::ExpiryMonitor,
@@ -257,6 +257,9 @@ async fn server(
     let server = builder.build().await?;
     if let Some(keys) = login_keys {
         keys.report_while_missing(server.manager().own_health());
+    }
+    if let Backend::Redis(_, data_dir) = &config.backend {
+        server.manager().crash_markers().keep_in(data_dir);
     }
     if config.dev.is_some() {
         server.manager().enter_dev_mode();

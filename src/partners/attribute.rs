@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// The version of the streams between partners.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 
 /// Describes a server's endpoint for partner streams.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +33,11 @@ impl Attribute {
         let machine = machine.unwrap_or_else(host);
         let own = Self { address: address.to_owned(), version: VERSION, machine, marks_tcp: segments::CAN_LIMIT };
         metadata.with(PARTNER, Some(serde_json::json!(own)))
+    }
+
+    /// Whether the server understands streams of crash markers.
+    pub(super) fn takes_crash_markers(&self) -> bool {
+        self.version >= 2
     }
 
     /// Reads the attribute from a server's metadata. Returns `None` if the server cannot be a partner.

@@ -35,7 +35,10 @@ use std::{
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream};
-use tokio::{sync::watch, time::Instant};
+use tokio::{
+    sync::{OnceCell, watch},
+    time::Instant,
+};
 use tokio_util::sync::CancellationToken;
 
 pub use attribute::Attribute;
@@ -48,6 +51,7 @@ use roster::Roster;
 pub use stream::Kind;
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) use witness::DECODERS as WITNESS_DECODERS;
+use witness::OpenPort;
 pub use witness::Tcp;
 #[cfg(feature = "internals")]
 pub use witness::{Listener, Socket};
@@ -75,6 +79,8 @@ struct Inner {
     copies: Arc<Copies>,
     closed: CancellationToken,
     tcp: OnceLock<Arc<dyn Tcp>>,
+    /// The TCP port for partners, or why it could not be opened.
+    port: OnceCell<Result<OpenPort, String>>,
 }
 
 impl Partners {
@@ -85,10 +91,9 @@ impl Partners {
         let changes = manager.server_changes();
         let (chosen, closed) = (watch::Sender::default(), CancellationToken::new());
         let (copies, requests) = Copies::new(chosen.subscribe());
-        let reading = tokio::sync::Mutex::default();
-        let partners = Self {
-            inner: Arc::new(Inner { endpoint, manager, roster, reading, chosen, copies, closed, tcp: OnceLock::new() }),
-        };
+        let (reading, tcp, port) = Default::default();
+        let partners =
+            Self { inner: Arc::new(Inner { endpoint, manager, roster, reading, chosen, copies, closed, tcp, port }) };
         partners.spawn(partners.clone().follow_servers(changes));
         partners.start_copies(requests);
         Some(partners)
@@ -131,6 +136,7 @@ impl Partners {
     pub(crate) async fn serve(&self, kind: Kind, from: Hello, mut send: SendStream, mut receive: RecvStream) {
         let served = match kind {
             Kind::Witness => self.witness(&from, &mut send, &mut receive).await,
+            Kind::CrashMarkers => self.keep_crash_markers(&from, &mut send, &mut receive).await,
             Kind::Ping => stream::write(&mut send, &()).await,
             Kind::Copies => self.inner.copies.keep(&mut send, &mut receive).await,
             Kind::Fetch => self.inner.copies.hand_out(from.node_id, &mut send, &mut receive).await,

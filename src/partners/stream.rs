@@ -19,10 +19,12 @@ pub enum Kind {
     Fetch = 1011,
     /// Asks the receiver to act as the sender's witness.
     Witness = 1100,
+    /// Asks the receiver to keep the sender's crash markers.
+    CrashMarkers = 1101,
 }
 
 impl Kind {
-    const ALL: &[Self] = &[Self::Ping, Self::Copies, Self::Fetch, Self::Witness];
+    const ALL: &[Self] = &[Self::Ping, Self::Copies, Self::Fetch, Self::Witness, Self::CrashMarkers];
 
     pub(crate) fn from_number(number: u32) -> Option<Self> {
         Self::ALL.iter().copied().find(|kind| kind.number() == number)

@@ -3,7 +3,7 @@
 //! Each adapter runs one node of the cluster. Connecting starts the node and waits until it is a member; disconnecting
 //! stops it cleanly. Any adapter accepts any call, whether or not its node is the leader.
 
-use std::{collections::BTreeMap, io, time::Duration};
+use std::{collections::BTreeMap, io, path::Path, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -262,6 +262,10 @@ impl RegistryBackend for RaftAdapter {
 
     fn roomraft_backend_support(&self, _: Sealed) -> Support {
         Support::BuiltIn
+    }
+
+    fn roomraft_data_dir(&self, _: Sealed) -> Option<&Path> {
+        Some(&self.options.node.data_dir)
     }
 
     fn lease_terms(&self) -> Lease {

@@ -1,18 +1,34 @@
 //! The internal calls of the Redis backend.
 
+use std::path::Path;
+
 use async_trait::async_trait;
 
 use super::{
     core::Core,
     keys::servers_base,
-    scripts::{self, arguments::arguments, records},
+    rooms::room_arguments,
+    scripts::{
+        self,
+        arguments::{Arguments, arguments, call_name},
+        records,
+    },
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, ClockRequest, Consistency, InternalRegistry, encode_snapshot},
+    adapter::{
+        AdapterError, AdapterResult, ClaimDetails, ClockRequest, Consistency, InternalRegistry, encode_snapshot,
+    },
     clock::{Clock, ClockReading},
-    model::{RoomId, RoomSnapshot, RoomType, SavedLogins, ServerEpoch},
-    registry::{Rejection, RoomDetails, RoomImport, RoomSurvey, SleepRule},
+    model::{RoomEpoch, RoomId, RoomSnapshot, RoomType, SavedLogins, ServerEpoch},
+    registry::{Evidence, Rejection, RoomDetails, RoomImport, RoomSurvey, SleepRule, limits},
 };
+
+impl Core {
+    async fn change_room(&self, operation: &str, room: &RoomEpoch, mut call: Arguments) -> AdapterResult<()> {
+        call.extend(room_arguments(operation, room));
+        self.room_call(&scripts::ROOMS, &room.room_id, call, &[]).await.map(drop)
+    }
+}
 
 #[async_trait]
 impl InternalRegistry for Core {
@@ -45,6 +61,44 @@ impl InternalRegistry for Core {
 
     async fn declare_sleep(&self, server: &ServerEpoch, room_type: &RoomType, rule: SleepRule) -> AdapterResult<()> {
         self.declare_to_shards(server, room_type, rule).await
+    }
+
+    fn outlives_process(&self) -> bool {
+        true
+    }
+
+    fn data_dir(&self) -> Option<&Path> {
+        None
+    }
+
+    async fn claim_details(&self, room: &RoomEpoch) -> AdapterResult<Option<ClaimDetails>> {
+        let fields = match self.room_call(&scripts::ROOMS, &room.room_id, room_arguments("details", room), &[]).await {
+            Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => return Ok(None),
+            answer => answer?.fields()?,
+        };
+        let record = records::room(&fields)?;
+        Ok((record.epoch == room.epoch).then_some((record.failure, records::details(&fields)?)))
+    }
+
+    async fn report_run(&self, run: &RoomEpoch, evidence: Evidence) -> AdapterResult<()> {
+        self.change_room("report_run", run, arguments!({ "evidence": evidence as u8 })).await
+    }
+
+    async fn end_probation(&self, room: &RoomEpoch) -> AdapterResult<()> {
+        self.change_room("end_probation", room, Arguments::new()).await
+    }
+
+    async fn park_crashing_room(&self, room: &RoomEpoch, reason: &str, pause_ms: u64) -> AdapterResult<()> {
+        let reason = limits::reason(reason);
+        let more = arguments!({ "once": call_name(), "final": true, "reason": reason, "crash_pause": pause_ms });
+        self.change_room("park_failed", room, more).await
+    }
+
+    async fn dispose_ownerless(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
+        match self.change_room("dispose_ownerless", room, arguments!({ "reason": limits::reason(reason) })).await {
+            Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => Ok(()),
+            outcome => outcome,
+        }
     }
 
     async fn room_details(&self, room_id: &RoomId, _: Consistency) -> AdapterResult<Option<RoomDetails>> {

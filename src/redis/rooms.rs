@@ -182,7 +182,7 @@ impl Core {
     }
 }
 
-fn room_arguments(operation: &str, room: &RoomEpoch) -> Arguments {
+pub(super) fn room_arguments(operation: &str, room: &RoomEpoch) -> Arguments {
     arguments!({ "op": operation, "room": room.room_id, "epoch": number(room.epoch.0) })
 }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Registry;
+use super::{Probation, Registry, RetryBackoff};
 use crate::model::RoomId;
 
 /// A room's private record. Before [`Format::Eighth`](super::Format::Eighth) it keeps its default value.
@@ -10,6 +10,10 @@ use crate::model::RoomId;
 pub struct RoomDetails {
     /// The game release of the server that saved the room's snapshot; 0 if it is unknown.
     pub saved_by_release: u64,
+    /// The pause between automatic retries after a failure.
+    pub backoff: RetryBackoff,
+    /// Set from the loss of the room's server until the room has run for a while.
+    pub probation: Option<Box<Probation>>,
 }
 
 impl Registry {

@@ -33,6 +33,9 @@ impl Registry {
     fn expire_room(&mut self, effects: &mut Effects, number: RoomNumber) {
         let Some(room) = self.rooms.get(&number) else { return };
         effects.spend(room.seats.len());
+        if let Some(due_ms) = room.retry_at() {
+            return self.retry_failed_room(effects, number, due_ms);
+        }
         if room.offer().is_some() {
             return self.withdraw_offer(effects, number);
         }

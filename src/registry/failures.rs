@@ -3,16 +3,19 @@
 //! Claiming an ownerless room counts as a restore attempt, and the count is cleared once the room runs. A server that
 //! cannot restore the room parks it with the reason. If the server crashes instead, the attempt still counts. Each
 //! server registration gets one attempt. After [`ATTEMPTS_MAX`] attempts, only a newer release of the game may try,
-//! unless an operator clears the failure. This preserves the room but stops it from crashing every server in turn.
+//! until an operator or the end of a pause (see `retries`) clears the attempts.
 //!
 //! A room that is restored but keeps failing while it runs is handled similarly: its owner gives up on it, and no other
-//! server of the same release tries it.
+//! server of the same release tries it during a long pause.
+
+use std::ops::RangeInclusive;
 
 use super::{
     Format, Registry, Rejection, Reply,
-    effects::{Effects, Outcome},
+    effects::{Effects, Outcome, Refusal},
     limits,
     records::{Room, RoomNumber, Server},
+    retries::{GIVEN_UP_PAUSES_MS, RESTORE_PAUSES_MS},
 };
 use crate::model::{
     Epoch, EventKind, EventPayload, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomState, Seat, SeatState,
@@ -30,32 +33,65 @@ pub(crate) const REPAIRED_GRACE_MS: u64 = 600_000;
 impl Registry {
     /// Parks a room that its owner could not restore.
     pub(super) fn park_failed_room(&mut self, effects: &mut Effects, room: &RoomEpoch, reason: &str) -> Outcome {
-        let number = self.owned_room(room)?;
-        if self.rooms.get(&number).is_none_or(|room| room.snapshot.is_none()) {
-            return Err(Rejection::SnapshotMissing(room.room_id.clone()).into());
-        }
-        if self.format >= Format::Fifth {
-            self.settle_seats(effects, number, SEATS_KEPT_MS);
-            self.give_time_to_return(effects, number, SEATS_KEPT_MS);
-        } else {
-            self.settle_seats(effects, number, 0);
-        }
-        let (now_ms, reason) = (effects.now_ms, limits::reason(reason));
-        let owner = self.rooms.get(&number).and_then(|room| room.registration.server_id.clone());
-        self.change_room(effects, number, |room| {
-            room.registration.failure.get_or_insert_default().reason.clone_from(&reason);
-            room.leave_owner(RoomState::Parked, now_ms);
-        });
-        effects.room_event(EventKind::RoomUpdated, owner.as_ref(), &room.room_id, EventPayload::Reason(reason));
+        let number = self.saved_room(room)?;
+        self.park_with_reason(effects, number, reason, RESTORE_PAUSES_MS);
         Ok(Reply::Done)
     }
 
     /// Parks a room that keeps failing while it runs, and blocks further attempts by the owner's release.
     pub(super) fn give_up_room(&mut self, effects: &mut Effects, room: &RoomEpoch, reason: &str) -> Outcome {
+        let number = self.saved_room(room)?;
+        self.park_with_reason(effects, number, reason, GIVEN_UP_PAUSES_MS);
+        self.use_up_attempts(effects, number);
+        Ok(Reply::Done)
+    }
+
+    /// Removes a room without claiming it, so that none of its code runs.
+    pub(super) fn dispose_ownerless(&mut self, effects: &mut Effects, room: &RoomEpoch, reason: &str) -> Outcome {
+        let Some(record) = self.room_record(&room.room_id) else { return Ok(Reply::Done) };
+        if record.registration.server_id.is_some() || record.registration.epoch != room.epoch {
+            return Err(Rejection::RoomOwned(room.room_id.clone()).into());
+        }
+        self.dispose_room(effects, record.number, reason);
+        Ok(Reply::Done)
+    }
+
+    /// Like `owned_room`, but the room must have a snapshot.
+    pub(super) fn saved_room(&self, room: &RoomEpoch) -> Result<RoomNumber, Refusal> {
         let number = self.owned_room(room)?;
-        let owner = self.rooms.get(&number).and_then(|room| room.registration.server_id.as_ref());
+        let is_saved = self.rooms.get(&number).is_some_and(|room| room.snapshot.is_some());
+        if is_saved { Ok(number) } else { Err(Rejection::SnapshotMissing(room.room_id.clone()).into()) }
+    }
+
+    pub(super) fn park_with_reason(
+        &mut self,
+        effects: &mut Effects,
+        number: RoomNumber,
+        reason: &str,
+        pauses_ms: RangeInclusive<u64>,
+    ) {
+        let Some(before) = self.rooms.get(&number).map(|room| room.registration.clone()) else { return };
+        let keeps_seats = self.format >= Format::Fifth;
+        self.settle_seats(effects, number, if keeps_seats { SEATS_KEPT_MS } else { 0 });
+        // Automatic retries must not keep the seats for ever.
+        let is_retry = self.format >= Format::Eighth && before.failure.as_ref().is_some_and(RoomFailure::has_reason);
+        if keeps_seats && !is_retry {
+            self.give_time_to_return(effects, number, SEATS_KEPT_MS);
+        }
+        let (now_ms, reason) = (effects.now_ms, limits::reason(reason));
+        self.change_room(effects, number, |room| {
+            room.registration.failure.get_or_insert_default().reason.clone_from(&reason);
+            room.leave_owner(RoomState::Parked, now_ms);
+        });
+        self.schedule_retry(effects, number, pauses_ms);
+        let owner = before.server_id.as_ref();
+        effects.room_event(EventKind::RoomUpdated, owner, &before.room_id, EventPayload::Reason(reason));
+    }
+
+    /// Blocks further attempts by the release that has just parked the room.
+    pub(super) fn use_up_attempts(&mut self, effects: &mut Effects, number: RoomNumber) {
+        let owner = self.rooms.get(&number).and_then(|room| room.last_server.as_ref());
         let owner = owner.and_then(|owner| self.servers.get(owner)).cloned();
-        let parked = self.park_failed_room(effects, room, reason)?;
         self.change_room(effects, number, |room| {
             if let Some((failure, owner)) = room.registration.failure.as_mut().zip(owner) {
                 failure.attempts = ATTEMPTS_MAX;
@@ -63,7 +99,6 @@ impl Registry {
                 failure.tried = vec![owner.registration.epoch];
             }
         });
-        Ok(parked)
     }
 
     /// Restarts the reconnect grace period when a failed room runs again.
@@ -89,16 +124,21 @@ impl Registry {
     /// restore.
     pub(super) fn clear_failure(&mut self, effects: &mut Effects, room_id: &RoomId) -> Outcome {
         let number = self.room_number(room_id).ok_or_else(|| Rejection::RoomUnknown(room_id.clone()))?;
-        if self.rooms.get(&number).is_some_and(|room| room.registration.failure.is_some()) {
+        self.clear_attempts(effects, number);
+        Ok(Reply::Done)
+    }
+
+    pub(super) fn clear_attempts(&mut self, effects: &mut Effects, number: RoomNumber) {
+        let failed = self.rooms.get(&number).filter(|room| room.registration.failure.is_some());
+        if let Some(room_id) = failed.map(|room| room.registration.room_id.clone()) {
             let keeps_reason = self.format >= Format::Fifth;
             self.change_room(effects, number, |room| {
                 let before = room.registration.failure.take().filter(|_| keeps_reason);
                 room.registration.failure =
                     before.map(|failure| RoomFailure { reason: failure.reason, ..RoomFailure::default() });
             });
-            effects.room_event(EventKind::RoomUpdated, None, room_id, EventPayload::None);
+            effects.room_event(EventKind::RoomUpdated, None, &room_id, EventPayload::None);
         }
-        Ok(Reply::Done)
     }
 
     pub(super) fn may_try(&self, server: &Server, number: RoomNumber) -> bool {

@@ -304,8 +304,8 @@ fn room_deadline(room: &Room) -> Option<u64> {
             return room.offer().map(|offer| offer.deadline_ms);
         }
         RoomPhase::Orphaned => ORPHAN_MS,
-        // A room that could not be restored never expires.
-        RoomPhase::Parked if room.registration.failure.is_some() => return None,
+        // A room that could not be restored never expires, but is retried.
+        RoomPhase::Parked if room.registration.failure.is_some() => return room.retry_at(),
         RoomPhase::Parked => room.snapshot.as_ref()?.ttl_ms,
         RoomPhase::Asleep(sleep) => sleep.ttl_ms?,
     };

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Applied, CommandId, Format, Operation, Registry, Rejection, RoomImport, SleepRule,
+    Applied, CommandId, Evidence, Format, Operation, Registry, Rejection, RoomImport, SleepRule,
     effects::{Effects, Outcome},
 };
-use crate::model::{RoomType, ServerEpoch};
+use crate::model::{RoomEpoch, RoomType, ServerEpoch};
 
 /// A change to the registry that only this crate proposes. Needs [`Format::Eighth`]. Variants are stored by position.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -23,6 +23,21 @@ pub enum InternalOperation {
     },
     /// Declares a server's rule for the sleeping rooms of one type, until its registration ends.
     DeclareSleep(ServerEpoch, RoomType, SleepRule),
+    /// Records how a run of a room on probation has ended.
+    ReportRun(RoomEpoch, Evidence),
+    /// Ends the probation of a room, for its owner.
+    EndProbation(RoomEpoch),
+    /// Parks a room that crashes servers, for its owner.
+    ParkCrashingRoom {
+        /// The room.
+        room: RoomEpoch,
+        /// The reason, for operators.
+        reason: String,
+        /// The minimum pause before the next try, in milliseconds.
+        pause_ms: u64,
+    },
+    /// Disposes of a room that has no owner, with a reason.
+    DisposeOwnerless(RoomEpoch, String),
 }
 
 /// A public or an internal operation.
@@ -71,6 +86,12 @@ impl Registry {
             InternalOperation::DeclareSleep(server, room_type, rule) => {
                 self.declare_sleep(effects, server, room_type, *rule)
             }
+            InternalOperation::ReportRun(run, evidence) => self.report_run(effects, run, *evidence),
+            InternalOperation::EndProbation(room) => self.end_probation(effects, room),
+            InternalOperation::ParkCrashingRoom { room, reason, pause_ms } => {
+                self.park_crashing_room(effects, room, reason, *pause_ms)
+            }
+            InternalOperation::DisposeOwnerless(room, reason) => self.dispose_ownerless(effects, room, reason),
         }
     }
 }

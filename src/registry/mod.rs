@@ -31,12 +31,14 @@ mod locks;
 mod offers;
 mod ownership;
 mod placement;
+mod probation;
 mod proposers;
 mod query;
 mod records;
 mod rejection;
 mod reply;
 mod resume;
+mod retries;
 mod rooms;
 mod seat_records;
 mod seats;
@@ -76,6 +78,8 @@ pub(crate) use self::{
     failures::SEATS_KEPT_MS,
     index::{OFFLINE_MS, ORPHAN_MS},
     ownership::{PASSED_OVER_MAX, SHARE_MS},
+    probation::{PROBATION_MAX_MS, RUNS_KEPT},
+    retries::{GIVEN_UP_PAUSES_MS, PAUSE_GROWTH, PAUSE_RESET_MS, RESTORE_PAUSES_MS},
     rooms::PARKED_GRACE_MS,
     seats::HELD_BY_ADDRESS_MAX,
     sleep_rules::EXPIRY_BATCH,
@@ -90,6 +94,8 @@ pub use self::{
     details::RoomDetails,
     import::RoomImport,
     internal::{AnyCommand, AnyOperation, InternalOperation},
+    probation::{Evidence, Probation, Verdict},
+    retries::RetryBackoff,
     sleep_rules::SleepRule,
 };
 #[cfg(not(feature = "internals"))]
@@ -97,6 +103,8 @@ pub(crate) use self::{
     details::RoomDetails,
     import::RoomImport,
     internal::{AnyCommand, AnyOperation, InternalOperation},
+    probation::{Evidence, Probation, Verdict},
+    retries::RetryBackoff,
     sleep_rules::SleepRule,
 };
 

@@ -144,6 +144,7 @@ impl Registry {
         self.settle_seats(effects, number, at_least_ms);
         let now_ms = effects.now_ms;
         self.change_room(effects, number, |room| room.leave_owner(RoomState::Orphaned, now_ms));
+        self.record_lost_owner(effects, number);
     }
 
     /// Parks an orphaned room that no server has claimed. The room is kept until its snapshot expires, if ever.
@@ -182,6 +183,7 @@ impl Registry {
             if counts_attempts && room.registration.server_id.is_none() {
                 room.begin_attempt(claimant);
             }
+            room.expire_probation(now_ms);
             let claimed = room.offer().filter(|offer| offer.to == *new_owner).and_then(migration_once_claimed);
             let last_server = room.last_server.take();
             let registration = &mut room.registration;

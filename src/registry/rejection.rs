@@ -87,9 +87,7 @@ pub enum Rejection {
     #[error("the rooms of server {0} from before are still being handed over: try again in a moment")]
     ServerLeaving(ServerId),
     /// The room could not be restored, and this server may not try again.
-    #[error(
-        "room {room_id} could not be restored ({reason}): it is kept until a newer release or an operator tries again"
-    )]
+    #[error("room {room_id} could not be restored ({reason}): it is kept, and is tried again later")]
     RoomFailed {
         /// The room.
         room_id: RoomId,

@@ -51,6 +51,10 @@ impl Registry {
                 if let Some(migration) = &mut room.registration.migration {
                     migration.deadline_ms = moved(migration.deadline_ms);
                 }
+                room.details.backoff.retried_at = moved(room.details.backoff.retried_at);
+                if let Some(probation) = &mut room.details.probation {
+                    probation.lost_at = moved(probation.lost_at);
+                }
             });
             let seats = self.rooms.get(&number).map(|room| room.seats.values().cloned().collect::<Vec<_>>());
             for seat in seats.into_iter().flatten().filter(|seat| seat.deadline_ms > 0) {

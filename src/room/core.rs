@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Connected, Connection, ConnectionId, Outgoing, Player, RoomConfig,
+    crash_markers::MarkerRef,
     effect::{Effect, Effects},
     output::outbox::Outbox,
     services::shared_values::SharedValues,
@@ -48,6 +49,7 @@ pub(crate) struct RoomCore {
     pub(crate) shared: Arc<SharedValues>,
     pub(crate) outbox: Arc<Outbox>,
     pub(crate) effects: Effects,
+    pub(crate) crash_marker: MarkerRef,
     /// The version of the newest snapshot that the backend has acknowledged; 0 if there is none.
     saved_version: AtomicU64,
     /// Cancelled once the room is created or restored, and live in the registry.
@@ -93,7 +95,7 @@ pub(crate) enum Ended {
     Disposed(String),
     /// A hook panicked. This server restarts the room from its last snapshot.
     Panicked(String),
-    /// Hooks panicked too often. The room is parked until a newer release of the game runs.
+    /// Hooks panicked too often. The room is parked for a long pause, or until a newer release runs.
     GivenUp(String),
     /// The room was saved and released for another server to claim.
     Parked,
@@ -131,6 +133,15 @@ impl fmt::Display for Ended {
 }
 
 impl RoomCore {
+    /// Wraps a task that runs the room's code.
+    pub(crate) fn marked<T>(self: Arc<Self>, task: impl Future<Output = T>) -> impl Future<Output = T> {
+        let mut task = Box::pin(task);
+        std::future::poll_fn(move |context| {
+            let _open = self.crash_marker.open();
+            task.as_mut().poll(context)
+        })
+    }
+
     pub(crate) fn new(
         record: &RoomRegistration,
         config: RoomConfig,
@@ -165,6 +176,7 @@ impl RoomCore {
             shared,
             outbox,
             effects: Effects::new(effects),
+            crash_marker: MarkerRef::default(),
             saved_version: AtomicU64::new(record.snapshot_version.unwrap_or(0)),
             begun: CancellationToken::new(),
             ended: OnceLock::new(),

@@ -16,6 +16,7 @@
 //! | rooms that exist once in the cluster | `single` |
 //! | the built-in room | `builtin` |
 //! | hooks that panic | `actor::after_panic`, `services::restarts` |
+//! | hooks that end the process | `crash_markers` |
 //! | what all rooms of a server share: the lease, the standby, save throttling | `services` |
 
 mod actor;
@@ -23,6 +24,7 @@ mod builtin;
 mod config;
 mod context;
 mod core;
+pub(crate) mod crash_markers;
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) mod decoders;
 mod effect;

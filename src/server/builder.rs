@@ -171,7 +171,7 @@ impl ServerBuilder {
         let adapter = self.adapter.unwrap_or_else(|| Arc::new(MemoryAdapter::default()));
         let mut options = self.options;
         let is_public = !options.server_address.is_empty();
-        let watched_at = self.relay.as_ref().filter(|_| self.fast_failover).map(|relay| relay.listen);
+        let relay_listen = self.relay.as_ref().map(|relay| relay.listen);
         let relay = self.relay.map(|relay| Relay::bind(&relay, &options.server_id, is_public)).transpose()?;
         if let Some(relay) = &relay {
             options.metadata = relay.publish(&options.metadata);
@@ -198,7 +198,8 @@ impl ServerBuilder {
             queues: bound.queues(),
             gateway: Mutex::new(GatewayState::Bound(Box::new(bound.relaying(relay.clone())))),
             relay,
-            watched_at,
+            relay_listen,
+            fast_failover: self.fast_failover,
         })
     }
 }

@@ -54,8 +54,9 @@ pub struct Server {
     gateway: Mutex<GatewayState>,
     queues: Queues,
     relay: Option<Relay>,
-    /// The address at which witnesses connect to this server; `None` without fast failover.
-    watched_at: Option<SocketAddr>,
+    /// The address at which partners connect to this server; `None` without a relay.
+    relay_listen: Option<SocketAddr>,
+    fast_failover: bool,
 }
 
 enum GatewayState {
@@ -147,7 +148,8 @@ impl Server {
         let checks = std::mem::take(&mut *self.saved_checks.lock());
         // Development mode skips the checks, because it reports each unreadable room when dropping it.
         if !self.manager.is_dev() {
-            join_all(checks.iter().map(|check| check.run(self.manager.adapter().as_ref()))).await;
+            let (adapter, release) = (self.manager.adapter().as_ref(), self.manager.options().release);
+            join_all(checks.iter().map(|check| check.run(adapter, release))).await;
         }
         Ok(())
     }
@@ -233,8 +235,11 @@ impl Server {
                 let (manager, hooks) = (self.manager.clone(), self.hooks.clone());
                 if let Some(relay) = &self.relay {
                     relay.serve(manager.clone(), bound.leaves_first());
-                    if let Some((partners, listen)) = relay.partners().zip(self.watched_at) {
-                        partners.request_watches(listen);
+                    if let Some((partners, listen)) = relay.partners().zip(self.relay_listen) {
+                        partners.send_crash_markers(listen);
+                        if self.fast_failover {
+                            partners.request_watches(listen);
+                        }
                     }
                 }
                 let bound = bound.with_routes(self.routes.lock().take());

@@ -3,6 +3,7 @@
 
 mod addresses;
 mod certificates;
+mod crashes;
 mod damage;
 mod death;
 mod disk_space;

@@ -42,7 +42,7 @@ async fn rollbacks_of_client(events: &mut Events) -> usize {
 }
 
 /// Counts the `$restored` messages before the next full state.
-async fn rollbacks_of_player(player: &mut Player) -> usize {
+pub(crate) async fn rollbacks_of_player(player: &mut Player) -> usize {
     let mut rollbacks = 0;
     loop {
         let (name, data) = player.next_message().await.expect("its socket stays open");

@@ -10,6 +10,7 @@ mod joining;
 mod limits;
 mod offers;
 mod ownership;
+mod probation;
 mod properties;
 mod servers;
 mod sleep;

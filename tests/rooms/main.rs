@@ -19,6 +19,7 @@ mod lost_leases;
 mod manager;
 mod migration;
 mod outages;
+mod probation;
 mod redirects;
 mod refusals;
 mod relay;

@@ -231,6 +231,11 @@ impl Node {
         }
     }
 
+    /// Whether the process has ended by itself since it was started.
+    pub fn has_exited(&mut self) -> bool {
+        self.child.take_if(|child| child.try_wait().expect("a process of ours").is_some()).is_some()
+    }
+
     /// Waits for the process to exit.
     pub async fn exit(&mut self) -> ExitStatus {
         let child = self.child.as_mut().expect("a started node");

@@ -16,11 +16,13 @@
 //! |---|---|
 //! | the watched server's side | `watched`, `port`, `witness_count` |
 //! | the witness's side; when it reports | `watching`; `liveness_check` |
+//! | the second use of such a connection: which room was running | `markers` |
 //! | the wire format | `messages`, `connection` |
 //! | TCP, how a proxy is detected, and what a simulation replaces | `tcp` |
 
 mod connection;
 mod liveness_check;
+mod markers;
 mod messages;
 mod port;
 mod tcp;
@@ -30,6 +32,7 @@ mod witness_count;
 
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) use messages::DECODERS;
+pub(super) use port::OpenPort;
 pub use tcp::Tcp;
 #[cfg(feature = "internals")]
 pub use tcp::{Listener, Socket};

@@ -1,6 +1,6 @@
 //! The TCP port on which a server accepts its witnesses. Each connection must present a nonce issued over QUIC.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{collections::VecDeque, net::SocketAddr, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tokio::{
@@ -15,7 +15,10 @@ use super::{
     tcp::{Listener, Socket},
 };
 
-use crate::util::task::spawn;
+use crate::{
+    partners::{Attribute, Partners},
+    util::task::spawn,
+};
 
 /// Limit on connections that have not sent a nonce yet. At the limit, a new connection evicts the oldest.
 const PENDING_MAX: usize = 16;
@@ -26,6 +29,33 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 pub(super) struct Port {
     process: [u8; 8],
     issued: Mutex<Vec<(Nonce, oneshot::Sender<WatchConnection>)>>,
+}
+
+/// A port that is accepting connections.
+#[derive(Clone)]
+pub(in crate::partners) struct OpenPort {
+    pub(super) port: Arc<Port>,
+    /// The address (`host:port`) that partners connect to.
+    pub(super) address: String,
+}
+
+impl Partners {
+    /// Returns this server's TCP port, which the first call opens.
+    pub(super) async fn port(&self, listen: SocketAddr) -> Result<&OpenPort, &String> {
+        self.inner.port.get_or_init(|| self.open_port(listen)).await.as_ref()
+    }
+
+    async fn open_port(&self, listen: SocketAddr) -> Result<OpenPort, String> {
+        let own = Attribute::of(&self.inner.manager.options().metadata).ok_or("this server has no relay")?;
+        let listener = self.tcp().listen(listen).await.map_err(|error| error.to_string())?;
+        let address = match own.address.rsplit_once(':') {
+            Some((host, _)) if listen.port() == 0 => format!("{host}:{}", listener.port()),
+            _ => own.address,
+        };
+        let port = Port::new();
+        self.spawn(Arc::clone(&port).serve(listener));
+        Ok(OpenPort { port, address })
+    }
 }
 
 impl Port {

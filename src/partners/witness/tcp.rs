@@ -6,6 +6,7 @@
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use futures_util::FutureExt;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -19,6 +20,9 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
 /// The TCP maximum segment size that a witness sets, so that the watched server can tell a direct connection from a
 /// proxied one. Ordinary connections use about twice this size or more on any network that can carry QUIC.
 const MARK_BYTES: u32 = 640;
+/// The size of one read of crash markers, and the pause in which further markers gather.
+const READ_BYTES: usize = 16 * 1024;
+const READ_PAUSE: Duration = Duration::from_millis(2);
 
 /// A TCP implementation.
 #[async_trait]
@@ -53,6 +57,10 @@ pub trait Socket: Send + Sync {
     fn send_now(&self, byte: u8);
     /// Reads one byte. The end of the stream is an error. Cancel safe.
     async fn receive(&mut self) -> io::Result<u8>;
+    /// Like [`receive`](Self::receive), but reads many bytes.
+    async fn receive_available(&mut self) -> io::Result<Vec<u8>>;
+    /// Returns a writer that never blocks. The kernel may delay its bytes, but sends them even if the process ends.
+    fn writer(&self) -> io::Result<Box<dyn io::Write + Send>>;
 }
 
 impl Partners {
@@ -146,5 +154,21 @@ impl Socket for SystemSocket {
 
     async fn receive(&mut self) -> io::Result<u8> {
         self.stream.read_u8().await
+    }
+
+    async fn receive_available(&mut self) -> io::Result<Vec<u8>> {
+        if self.stream.readable().now_or_never().is_none() {
+            tokio::time::sleep(READ_PAUSE).await;
+        }
+        let mut bytes = Vec::with_capacity(READ_BYTES);
+        if self.stream.read_buf(&mut bytes).await? == 0 { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(bytes) }
+    }
+
+    fn writer(&self) -> io::Result<Box<dyn io::Write + Send>> {
+        // Nagle's algorithm merges the many small writes into few packets.
+        self.stream.set_nodelay(false)?;
+        let writer = std::net::TcpStream::from(SockRef::from(&self.stream).try_clone()?);
+        writer.set_nonblocking(true)?;
+        Ok(Box::new(writer))
     }
 }

@@ -23,13 +23,13 @@ use tracing::{debug, info, warn};
 use super::{
     connection::ConnectionEnd,
     messages::{FromWitness, ToWitness, WatchRequest},
-    port::Port,
+    port::{OpenPort, Port},
     witness_count::WitnessCount,
 };
 use crate::{
     adapter::WITNESSES,
     model::ServerEpoch,
-    partners::{Attribute, Kind, Partner, Partners, stream},
+    partners::{Kind, Partner, Partners, stream},
     quic::QuicError,
     room::DistributedRoomManager,
     util::{backoff::Backoff, log_limit::log_limited, task::spawn},
@@ -69,20 +69,15 @@ impl Partners {
     async fn be_watched(self, listen: SocketAddr) {
         gauge!("roomraft_witnesses").set(0);
         let manager = self.inner.manager.clone();
-        let Some(Attribute { address, .. }) = Attribute::of(&manager.options().metadata) else { return };
-        let listener = match self.tcp().listen(listen).await {
-            Ok(listener) => listener,
+        let OpenPort { port, address } = match self.port(listen).await {
+            Ok(open) => open.clone(),
             Err(error) => {
                 return warn!("fast failover cannot listen on TCP {listen}: {error}. Failover waits for the lease");
             }
         };
-        let address = match address.rsplit_once(':') {
-            Some((host, _)) if listen.port() == 0 => format!("{host}:{}", listener.port()),
-            _ => address,
-        };
         let (count, logged_blocked, logged_proxied) = Default::default();
-        let watched = Arc::new(Watched { manager, port: Port::new(), address, count, logged_blocked, logged_proxied });
-        tokio::join!(Arc::clone(&watched.port).serve(listener), watched.follow(self.chosen()), watched.log_shortages());
+        let watched = Arc::new(Watched { manager, port, address, count, logged_blocked, logged_proxied });
+        tokio::join!(watched.follow(self.chosen()), watched.log_shortages());
     }
 }
 

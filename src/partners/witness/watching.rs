@@ -65,7 +65,7 @@ impl Partners {
         Ok(())
     }
 
-    async fn connect_to_watched(&self, address: &str, nonce: &Nonce) -> Result<WatchConnection, String> {
+    pub(super) async fn connect_to_watched(&self, address: &str, nonce: &Nonce) -> Result<WatchConnection, String> {
         match timeout(CONNECT_MAX, self.present(address, nonce)).await {
             Ok(Ok((ACCEPTED, socket))) => Ok(WatchConnection(socket)),
             Ok(Ok(_)) => Err("another process answers there".to_owned()),
@@ -83,7 +83,7 @@ impl Partners {
 
     /// Checks which process listens on the port. If the listening process is paused, the kernel accepts the connection
     /// but no answer arrives, so this call keeps waiting.
-    async fn probe(&self, address: String, nonce: &Nonce) -> Evidence {
+    pub(super) async fn probe(&self, address: String, nonce: &Nonce) -> Evidence {
         for _ in 0..PROBES_MAX {
             match self.present(&address, nonce).await.map_err(|error| error.kind()) {
                 Ok((OTHER_PROCESS, _)) | Err(ErrorKind::ConnectionRefused) => return Evidence::PortLost,

@@ -56,10 +56,11 @@ use crate::{
 };
 
 /// Names of the files and subdirectories that a node creates in its data directory.
-const OWN_FILES: [&str; 12] = [
+const OWN_FILES: [&str; 13] = [
     "lock",
     "identity.json",
     "secret-checked",
+    "crash-markers",
     "identity.tmp",
     "binding.json",
     "binding.json.new",

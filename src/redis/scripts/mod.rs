@@ -19,6 +19,8 @@ const LIMITS: &[(&str, u64)] = &[
     ("CLOCK_TOLERANCE_MS", clock::TOLERANCE_MS),
     ("COMBINED_MAX", registry::COMBINED_MAX as u64),
     ("EXPIRY_BATCH", registry::EXPIRY_BATCH as u64),
+    ("GIVEN_UP_PAUSE_MAX_MS", *registry::GIVEN_UP_PAUSES_MS.end()),
+    ("GIVEN_UP_PAUSE_MIN_MS", *registry::GIVEN_UP_PAUSES_MS.start()),
     ("INDEXED_MAX", registry::INDEXED_MAX as u64),
     ("MOVE_GRACE_MS", registry::MOVE_GRACE_MS),
     ("NUMBER_LENGTH_MIN", *NUMBER_LENGTH.start() as u64),
@@ -26,8 +28,14 @@ const LIMITS: &[(&str, u64)] = &[
     ("ORPHAN_MS", registry::ORPHAN_MS),
     ("PARKED_GRACE_MS", registry::PARKED_GRACE_MS),
     ("PASSED_OVER_MAX", registry::PASSED_OVER_MAX as u64),
+    ("PAUSE_GROWTH", registry::PAUSE_GROWTH),
+    ("PAUSE_RESET_MS", registry::PAUSE_RESET_MS),
+    ("PROBATION_MAX_MS", registry::PROBATION_MAX_MS),
     ("REPAIRED_GRACE_MS", registry::REPAIRED_GRACE_MS),
     ("ROOMS_NAMED_MAX", registry::ROOMS_NAMED_MAX as u64),
+    ("RESTORE_PAUSE_MAX_MS", *registry::RESTORE_PAUSES_MS.end()),
+    ("RESTORE_PAUSE_MIN_MS", *registry::RESTORE_PAUSES_MS.start()),
+    ("RUNS_KEPT", registry::RUNS_KEPT as u64),
     ("SAFE_INTEGER_MAX", model::SAFE_INTEGER_MAX),
     ("SEATS_KEPT_MS", registry::SEATS_KEPT_MS),
     ("SHARE_MS", registry::SHARE_MS),
@@ -78,13 +86,13 @@ macro_rules! script {
     };
 }
 
-script!(JOIN, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "join");
-script!(SEATS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "seat_ops");
-script!(NEW_DATA, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "room_ops");
-script!(ROOMS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "room_ops");
-script!(CLAIMS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "claim_ops");
-script!(COPIES, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "sleep_rules", "shard_servers");
-script!(READS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "ownership", "sleep_rules", "shard_reads");
+script!(JOIN, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "join");
+script!(SEATS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "seat_ops");
+script!(NEW_DATA, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "room_ops");
+script!(ROOMS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "room_ops");
+script!(CLAIMS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "claim_ops");
+script!(COPIES, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "sleep_rules", "shard_servers");
+script!(READS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "sleep_rules", "shard_reads");
 script!(SERVERS, even if full, "base", "servers");
 script!(CLOCK, even if full, "base", "clock");
 script!(NAMES, "base", "names");

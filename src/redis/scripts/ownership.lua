@@ -33,7 +33,7 @@ end
 
 local function orphan(room)
   settle_seats(room, MOVE_GRACE_MS)
-  leave_owner(room, 'orphaned')
+  leave_owner(room, after_lost_owner(room))
 end
 
 local function withdraw_offer(room)
@@ -82,6 +82,9 @@ local function take_over(room, claimant_id, claimant)
   }
   if not room.owner then
     begin_attempt(room, claimant, changes)
+  end
+  if room.p_lost and now - tonumber(room.p_lost) >= PROBATION_MAX_MS then
+    no_probation(changes)
   end
   if room.mig_stage == 'offered' and room.mig_to == claimant_id then
     -- Until the new owner has made the room live, it may offer it back to the former owner.
@@ -143,15 +146,40 @@ local function expire_member(member)
   redis.call('ZREM', base .. 'due', member)
 end
 
+local function retry_member(member)
+  local room = read_room(id_of(member))
+  local due = room and retry_time(room)
+  -- Earlier releases change and remove rooms without updating this index.
+  if not due then
+    redis.call('ZREM', base .. 'retries', member)
+  elseif due > now then
+    redis.call('ZADD', base .. 'retries', text(due), member)
+  elseif room.snap then
+    clear_attempts(room, { retry_pause = text(tonumber(room.retry_pause) * PAUSE_GROWTH), retried_at = text(due) })
+  else
+    dispose(room, 'it could not be created')
+  end
+end
+
+-- The first member of an index whose time has come, and that time.
+local function first_due(index)
+  local first = redis.call('ZRANGEBYSCORE', base .. index, '-inf', text(now), 'WITHSCORES', 'LIMIT', 0, 1)
+  return first[1], first[2] and tonumber(first[2])
+end
+
 -- Handles the deadlines that have passed. Every script of a shard does this first, so the rules need not check whether
 -- something has expired.
 local function expire_due()
   for _ = 1, EXPIRED_MAX do
-    local due = redis.call('ZRANGEBYSCORE', base .. 'due', '-inf', text(now), 'LIMIT', 0, 1)
-    if #due == 0 then
+    local member, due = first_due('due')
+    local failed, retry_due = first_due('retries')
+    if failed and (not member or retry_due < due) then
+      retry_member(failed)
+    elseif member then
+      expire_member(member)
+    else
       return
     end
-    expire_member(due[1])
   end
 end
 

@@ -15,7 +15,7 @@ use crate::{
         RoomType, RoomTypeSpec, Seat, SeatGrant, SeatId, SeatState, ServerRegistration, ServerStatus, TokenHash,
     },
     protocol::check_readable,
-    registry::{Rejection, RoomDetails},
+    registry::{Evidence, Probation, Rejection, RetryBackoff, RoomDetails},
 };
 
 fn damaged(what: &str, problem: impl std::fmt::Display) -> AdapterError {
@@ -83,6 +83,23 @@ fn failure(fields: &Fields) -> AdapterResult<Option<RoomFailure>> {
     let tried = field(fields, "f_tried")?.split(',').filter_map(|epoch| epoch.parse().ok()).map(Epoch).collect();
     let (attempts, release) = (parsed(fields, "f_count")?, parsed(fields, "f_release")?);
     Ok(Some(RoomFailure { attempts, reason: field(fields, "f_reason")?.to_owned(), release, tried }))
+}
+
+fn backoff(fields: &Fields) -> AdapterResult<RetryBackoff> {
+    let pause_ms = optional(fields, "retry_pause")?.unwrap_or(0);
+    Ok(RetryBackoff { pause_ms, retried_at: optional(fields, "retried_at")?.unwrap_or(0) })
+}
+
+fn probation(fields: &Fields) -> AdapterResult<Option<Box<Probation>>> {
+    let Some(lost_at) = optional(fields, "p_lost")? else { return Ok(None) };
+    let run = |text: &str| {
+        let (epoch, position) = text.split_once(':')?;
+        let all = [Evidence::Unknown, Evidence::Innocent, Evidence::Running, Evidence::Conclusive];
+        Some((Epoch(epoch.parse().ok()?), *all.get(position.parse::<usize>().ok()?)?))
+    };
+    let runs = field(fields, "p_runs")?.split(',').filter_map(run).collect();
+    let (judged, pause_ms) = (Epoch(parsed(fields, "p_judged")?), parsed(fields, "p_pause")?);
+    Ok(Some(Box::new(Probation { lost_at, runs, judged, pause_ms })))
 }
 
 pub(in crate::redis) fn room(fields: &Fields) -> AdapterResult<RoomRegistration> {
@@ -187,5 +204,9 @@ pub(in crate::redis) fn room_types(fields: &Fields) -> AdapterResult<BTreeMap<Ro
 
 /// Reads a room's private record from the fields of its hash. Rooms of older releases lack these fields.
 pub(in crate::redis) fn details(fields: &Fields) -> AdapterResult<RoomDetails> {
-    Ok(RoomDetails { saved_by_release: optional(fields, "snap_release")?.unwrap_or(0) })
+    Ok(RoomDetails {
+        saved_by_release: optional(fields, "snap_release")?.unwrap_or(0),
+        backoff: backoff(fields)?,
+        probation: probation(fields)?,
+    })
 }

@@ -78,9 +78,10 @@ local function sleep()
 end
 
 -- An owner gives up a room that it could not restore, or with `final` one that fails again and again while it runs.
+-- `crash_pause` is set for a room that crashes servers, which is parked even if it was never created.
 local function park_failed()
   local room = owned_room(call.room, call.epoch)
-  if not room.snap then
+  if not room.snap and (room.lived == '1' or not call.crash_pause) then
     reject('SnapshotMissing', quote(room.id))
   end
   local owner = room.owner
@@ -89,12 +90,21 @@ local function park_failed()
     f_reason = call.reason,
   }
   if call.final then
-    -- Only a newer release may try again.
+    -- Only a newer release may try during the pause.
     failure.f_count, failure.f_tried = text(ATTEMPTS_MAX), ',' .. room.reg .. ','
     failure.f_release = server_copy(owner).release or '0'
+    schedule_retry(room, call.crash_pause or GIVEN_UP_PAUSE_MIN_MS, GIVEN_UP_PAUSE_MAX_MS, failure)
+  else
+    schedule_retry(room, RESTORE_PAUSE_MIN_MS, RESTORE_PAUSE_MAX_MS, failure)
+  end
+  if call.crash_pause and room.p_lost then
+    failure.p_judged, failure.p_pause = room.epoch, text(call.crash_pause)
   end
   settle_seats(room, SEATS_KEPT_MS)
-  give_time_to_return(room, SEATS_KEPT_MS)
+  -- Automatic retries must not keep the seats for ever.
+  if (room.f_reason or '') == '' then
+    give_time_to_return(room, SEATS_KEPT_MS)
+  end
   leave_owner(room, 'parked', failure)
   announce_widely('room:updated', owner, room, '{"reason":' .. quote(call.reason) .. '}')
   return { 'OK' }
@@ -106,9 +116,30 @@ local function retry()
   if not room then
     reject('RoomUnknown', quote(call.room))
   elseif room.f_count then
-    -- The reason stays until the room runs: so it does not expire meanwhile.
-    change_room(room, { f_count = '0', f_tried = ',', f_release = '0' })
-    announce('room:updated', nil, room, '{}')
+    clear_attempts(room, {})
+  end
+  return { 'OK' }
+end
+
+local function report_run()
+  local room = read_room(call.room) or reject('RoomUnknown', quote(call.room))
+  if room.p_lost and at_most(call.epoch, room.epoch) then
+    change_room(room, { p_runs = runs_with(room, call.epoch, call.evidence) })
+  end
+  return { 'OK' }
+end
+
+local function end_probation()
+  change_room(owned_room(call.room, call.epoch), no_probation({}))
+  return { 'OK' }
+end
+
+local function dispose_ownerless()
+  local room = read_room(call.room)
+  if room and (room.owner or room.epoch ~= call.epoch) then
+    reject('RoomOwned', quote(call.room))
+  elseif room then
+    dispose(room, call.reason)
   end
   return { 'OK' }
 end
@@ -184,6 +215,7 @@ local function message()
 end
 
 local operations = {
+  report_run = report_run, end_probation = end_probation, dispose_ownerless = dispose_ownerless,
   register = register, unregister = unregister, withdraw = withdraw, update = update, message = message,
   park_failed = park_failed, retry = retry, sleep = sleep, details = details,
   save_snapshot = save_snapshot, delete_snapshot = delete_snapshot, load_snapshot = load_snapshot, import = import,

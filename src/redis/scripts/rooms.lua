@@ -10,6 +10,7 @@
 --   open, open:REG    zset    those of them that take players
 --   orphaned, parked  zset    rooms without an owner, by the time when they became so
 --   failed            zset    rooms that several servers could not restore
+--   retries           zset    failed rooms, by the time of their retry; not in `due`, where earlier releases would delete them
 --   lost              zset    orphaned rooms that cannot be restored: they have no snapshot
 --   offered:REG       zset    rooms of other servers that are offered to this registration
 --   due               zset    r<room> and s<seat><room> by their deadlines
@@ -97,6 +98,14 @@ local function deadline_of(room)
   return ttl > 0 and tonumber(room.updated) + ttl or nil
 end
 
+-- When a room is retried, if it is parked with a failure.
+local function retry_time(room)
+  if room.state == 'parked' and room.retry_pause and tonumber(room.f_count or '0') > 0 then
+    local pause = tonumber(room.retry_pause)
+    return tonumber(room.since) + pause + math.floor(pause * (tonumber(room.created) % 1000 * 617 % 1000) / 2000)
+  end
+end
+
 -- The indexes in which a room belongs, each with its score. Uses the `standing` that is stored in the room.
 local function place_of(room)
   local place, number, standing = { rooms = tonumber(room.number) }, tonumber(room.number), room.standing
@@ -112,6 +121,7 @@ local function place_of(room)
     place = { asleep = number, asleep_since = tonumber(room.since), wakes = wakes_at > 0 and wakes_at or nil }
   else
     place[standing] = tonumber(room.since)
+    place.retries = retry_time(room)
   end
   if is_offered(room) then
     place['offered:' .. registration(room.mig_to, room.mig_reg)] = number

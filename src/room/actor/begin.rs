@@ -92,7 +92,7 @@ impl RoomActor {
         }
         (self.transfer.former_owner, self.transfer.is_restoring) = (None, false);
         self.core().begun.cancel();
-        self.begin_probation();
+        self.begin_copy_trial();
         self.services.tally.started();
         if self.core().player_count() == 0 {
             self.schedule_vacancy_check();

@@ -26,7 +26,7 @@ use crate::{
 const PAUSE_FACTOR: u32 = 100;
 /// How long a room that was restored from a copy must run before it is copied or saved again. If the copied state
 /// crashes the server within this time, the next owner falls back to the older snapshot.
-const PROBATION: Duration = Duration::from_secs(1);
+const COPY_TRIAL: Duration = Duration::from_secs(1);
 
 /// Scheduling state for copying a room to its standby.
 pub(super) struct Copying {
@@ -41,7 +41,7 @@ pub(super) struct Copying {
     costs: [Duration; 3],
     /// Size of the last copy.
     bytes: usize,
-    is_on_probation: bool,
+    is_on_trial: bool,
 }
 
 impl Copying {
@@ -54,7 +54,7 @@ impl Copying {
             not_before: Instant::now(),
             costs: [Duration::ZERO; 3],
             bytes: 0,
-            is_on_probation: false,
+            is_on_trial: false,
         }))
     }
 
@@ -81,15 +81,15 @@ impl RoomActor {
         self.copying.as_ref().is_some_and(|copying| copying.standby.exists())
     }
 
-    /// Whether the room was restored from a copy and is still within `PROBATION`.
+    /// Whether the room was restored from a copy and is still within `COPY_TRIAL`.
     pub(super) fn is_from_copy(&self) -> bool {
-        self.copying.as_ref().is_some_and(|copying| copying.is_on_probation)
+        self.copying.as_ref().is_some_and(|copying| copying.is_on_trial)
     }
 
     /// Schedules a copy. Call whenever a hook may change the state.
     pub(super) fn copy_soon(&mut self) {
         let Some(copying) = self.copying.as_mut().filter(|copying| copying.changed_at.is_none()) else { return };
-        if copying.is_on_probation || copying.standby.exists() {
+        if copying.is_on_trial || copying.standby.exists() {
             copying.changed_at = Some(Instant::now());
             self.timers.copy = Some(copying.next_moment());
         }
@@ -103,7 +103,7 @@ impl RoomActor {
             return self.timers.copy = Some(copying.next_moment());
         }
         self.timers.copy = None;
-        if std::mem::take(&mut copying.is_on_probation) {
+        if std::mem::take(&mut copying.is_on_trial) {
             self.timers.save_soon();
         }
         let follows = self.context.saves.possibly_stored().to_vec();
@@ -158,13 +158,13 @@ impl RoomActor {
         }
         *logins = CopiedPlayer::logins(&content);
         metrics::counter!("roomraft_rooms_restored_from_copy_total").increment(1);
-        copying.is_on_probation = true;
+        copying.is_on_trial = true;
     }
 
-    /// Starts the `PROBATION` period. Call once the room is live.
-    pub(super) fn begin_probation(&mut self) {
-        if let Some(copying) = self.copying.as_mut().filter(|copying| copying.is_on_probation) {
-            copying.not_before = Instant::now() + PROBATION;
+    /// Starts the `COPY_TRIAL` period. Call once the room is live.
+    pub(super) fn begin_copy_trial(&mut self) {
+        if let Some(copying) = self.copying.as_mut().filter(|copying| copying.is_on_trial) {
+            copying.not_before = Instant::now() + COPY_TRIAL;
             self.copy_soon();
         }
     }

@@ -38,6 +38,8 @@ impl DistributedRoomManager {
         // Resets the phase on an error, or if this future is dropped.
         let _again = ResetPhaseGuard(local);
         local.adapter.connect().await?;
+        // Report before registering, which hands the previous process's rooms to new owners.
+        local.services.crash_markers.report_previous_process(&local.adapter, &local.options.server_id).await;
         // Subscribe first: once this server is registered, it may be assigned rooms and receive their messages.
         let subscription = own_events(local.adapter.as_ref()).await;
         let mut clock_check = ClockCheck::new(Arc::clone(local));

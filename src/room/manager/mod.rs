@@ -91,6 +91,7 @@ pub use self::{
 };
 use super::{
     InvalidRoomType, RoomConfig, RoomHandle, RoomHooks,
+    crash_markers::CrashMarkers,
     requests::{Dispatcher, check_message_type},
     services::{
         Services,
@@ -147,6 +148,7 @@ impl DistributedRoomManager {
         let services = Services {
             adapter: Arc::clone(&adapter),
             clock: options.clock.clone(),
+            crash_markers: CrashMarkers::new(adapter.as_ref()),
             lease: Arc::new(LeaseDeadline::new(options.clock.clone())),
             sessions: Arc::new(Sessions::default()),
             releases,
@@ -260,6 +262,11 @@ impl DistributedRoomManager {
     #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
     pub(crate) fn pause_until_confirmed(&self) {
         self.parts.local.pause_until_confirmed();
+    }
+
+    #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
+    pub(crate) fn crash_markers(&self) -> &Arc<CrashMarkers> {
+        &self.parts.local.services.crash_markers
     }
 
     /// Enables standby copies for rooms that start later. Only the first call has an effect.

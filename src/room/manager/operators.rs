@@ -13,7 +13,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::hosting::Hosting;
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, EventFilter, EventItem, EventStream, own_events},
+    adapter::{
+        AdapterError, AdapterResult, Consistency, EventFilter, EventItem, EventStream, internal_registry, own_events,
+    },
     model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomClaim, RoomId, RoomRegistration, ServerId},
     registry::Rejection,
     room::{DistributedRoomManager, RoomHandle, requests::ORDER, wake},
@@ -111,9 +113,16 @@ impl DistributedRoomManager {
         }
     }
 
-    /// Disposes of an ownerless room by claiming it and then removing it.
+    /// Disposes of an ownerless room without running it.
     async fn dispose_ownerless(&self, record: RoomRegistration, reason: &str) -> AdapterResult<()> {
         let adapter = self.adapter();
+        if let Some(registry) = internal_registry(adapter.as_ref()) {
+            match registry.dispose_ownerless(&record.room_epoch(), reason).await {
+                // The backend or its data format lacks this call, so claim the room and then remove it.
+                Err(AdapterError::Rejected(Rejection::Invalid(_))) => {}
+                outcome => return outcome,
+            }
+        }
         let claimant = self
             .server_epoch()
             .ok_or_else(|| AdapterError::Unavailable("this server is not registered: ask another one".to_owned()))?;

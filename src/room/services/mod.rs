@@ -22,7 +22,7 @@ use self::{
     dev_mode::DevMode, health::Health, lease_deadline::LeaseDeadline, releases::Releases, restarts::Restarts,
     rollout::Rollout, seated::Sessions, shared_values::SharedValues, standby::Standby, tally::RoomTally, turns::Turns,
 };
-use super::requests::Dispatcher;
+use super::{crash_markers::CrashMarkers, requests::Dispatcher};
 use crate::{adapter::DistributedAdapter, clock::Clock};
 
 /// The parts of the server that its rooms use.
@@ -30,6 +30,7 @@ use crate::{adapter::DistributedAdapter, clock::Clock};
 pub(crate) struct Services {
     pub(crate) adapter: Arc<dyn DistributedAdapter>,
     pub(crate) clock: Clock,
+    pub(crate) crash_markers: Arc<CrashMarkers>,
     /// The common origin of all rooms' tick schedules.
     pub(crate) tick_origin: tokio::time::Instant,
     pub(crate) lease: Arc<LeaseDeadline>,

@@ -245,6 +245,7 @@ async fn state(side: &mut Side) -> (String, Vec<RoomRegistration>) {
     }
     for (room, snapshot) in rooms.iter().zip(snapshots) {
         lines.push(side.note(room));
+        lines.push(side.probation(room).await);
         lines.push(format!("saved: {:?}", snapshot.map(|snapshot| snapshot.state)));
     }
     lines.extend(open.into_iter().map(|room| format!("open: {:?}", room.map(|room| side.note(&room)))));

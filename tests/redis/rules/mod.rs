@@ -22,7 +22,10 @@ use test_support::redis::RedisServer;
 use self::{
     both::Both,
     lossy::LossyProxy,
-    steps::{Step, claim_of_given_up_rooms, sequence, sequence_of_expiry, sequence_of_failures, sequence_of_sleep},
+    steps::{
+        Step, claim_of_given_up_rooms, sequence, sequence_of_crashes, sequence_of_expiry, sequence_of_failures,
+        sequence_of_sleep,
+    },
 };
 
 fn compare(cases: u32, sequence: impl Strategy<Value = Vec<Step>>, side: impl AsyncFn() -> Both) {
@@ -61,6 +64,13 @@ fn rooms_sleep_and_wake_on_redis_as_in_the_registry() {
 fn sleeping_rooms_expire_on_redis_as_in_the_registry() {
     let server = RedisServer::start(&[]);
     compare(20, sequence_of_expiry(), async || Both::start(&server.url(), None).await);
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn probation_on_redis_follows_the_registry() {
+    let server = RedisServer::start(&[]);
+    compare(12, sequence_of_crashes(), async || Both::start(&server.url(), None).await);
 }
 
 #[test]

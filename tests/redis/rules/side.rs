@@ -14,7 +14,7 @@ use roomraft::{
 };
 use serde_json::json;
 
-use super::steps::{MATCH_SEATS, SEATS, SERVERS, START_MS, Step, TYPES};
+use super::steps::{MATCH_SEATS, ProbationCall, SEATS, SERVERS, START_MS, Step, TYPES};
 
 /// How long a seat is held, in milliseconds.
 const HOLD_MS: u64 = 5000;
@@ -159,9 +159,32 @@ impl Side {
             Step::Claim { .. } | Step::Offer { .. } | Step::ClaimOrphans { .. } => self.run_on_owner(step).await,
             Step::Sleep { .. } | Step::DeclareSleep { .. } | Step::ClaimDue { .. } => self.run_on_sleep(step).await,
             Step::Import { .. } => self.import(step).await,
+            Step::Probation { room, stale, call } => self.run_on_probation(&self.room(*room, *stale), *call).await,
             Step::Wait { .. } | Step::SpoilIndex { .. } => Ok(String::new()),
             _ => self.run_on_room(step).await,
         }
+    }
+
+    async fn run_on_probation(&mut self, room: &RoomEpoch, call: ProbationCall) -> Seen {
+        let registry = internal_registry(self.handles[0].as_ref()).unwrap();
+        let outcome = match call {
+            ProbationCall::Report(evidence) => registry.report_run(room, evidence).await,
+            ProbationCall::End => registry.end_probation(room).await,
+            ProbationCall::Park => registry.park_crashing_room(room, "it crashes", 60_000).await,
+            ProbationCall::Dispose => registry.dispose_ownerless(room, "an operator").await,
+        };
+        self.describe(outcome, |_, ()| "done".to_owned())
+    }
+
+    /// Returns a room's backoff and probation as text, without epochs.
+    pub async fn probation(&self, room: &RoomRegistration) -> String {
+        let registry = internal_registry(self.handles[1].as_ref()).unwrap();
+        let (_, details) = registry.claim_details(&room.room_epoch()).await.unwrap().unwrap();
+        let probation = details.probation.map(|probation| {
+            let runs: Vec<_> = probation.runs.iter().map(|(epoch, seen)| (*epoch > probation.judged, *seen)).collect();
+            (probation.lost_at, probation.pause_ms, runs)
+        });
+        format!("{:?}, {probation:?}", details.backoff)
     }
 
     async fn run_on_server(&mut self, step: &Step) -> Seen {

@@ -1,7 +1,7 @@
 //! Generates random sequences of steps. Servers, rooms and seats have few ids, so that steps often hit the same ones.
 
 use proptest::prelude::*;
-use roomraft::registry::SleepRule;
+use roomraft::registry::{Evidence, SleepRule};
 
 /// The clock's initial time.
 pub const START_MS: u64 = 1_700_000_000_000;
@@ -137,6 +137,11 @@ pub enum Step {
         room: usize,
         stale: bool,
         is_final: bool,
+    },
+    Probation {
+        room: usize,
+        stale: bool,
+        call: ProbationCall,
     },
     Retry {
         room: usize,
@@ -296,6 +301,44 @@ fn of_sleep() -> impl Strategy<Value = Step> {
     });
     let claim = (server(), types()).prop_map(|(server, types)| Step::ClaimDue { server, types });
     prop_oneof![2 => sleep, 1 => claim]
+}
+
+#[derive(Debug, Clone, Copy)]
+pub enum ProbationCall {
+    Report(Evidence),
+    End,
+    Park,
+    Dispose,
+}
+
+/// A sequence in which the servers of three saved rooms and of an uncreated one keep dying.
+pub fn sequence_of_crashes() -> impl Strategy<Value = Vec<Step>> {
+    let evidence = prop::sample::select(vec![Evidence::Innocent, Evidence::Running, Evidence::Conclusive]);
+    let call = prop_oneof![
+        8 => evidence.prop_map(ProbationCall::Report), 4 => Just(ProbationCall::Park), 1 => Just(ProbationCall::End),
+        1 => Just(ProbationCall::Dispose),
+    ];
+    let wait = prop_oneof![4 => 1..4_000_u64, 2 => Just(95_000)].prop_map(|ms| Step::Wait { ms, alive: u8::MAX });
+    let steps = prop_oneof![
+        20 => (0..4_usize, stale(), call).prop_map(|(room, stale, call)| vec![Step::Probation { room, stale, call }]),
+        20 => Just(vec![register(0, 4, 0), claim_orphans(0, 4)]),
+        8 => wait.prop_map(|wait| vec![wait]),
+        4 => of_failures(0..4_usize).prop_map(|step| vec![step]),
+        1 => Just(vec![Step::Wait { ms: 8 * 86_400_000, alive: 0 }]),
+    ];
+    prop::collection::vec(steps, 25).prop_map(|steps| {
+        let uncreated = Step::MakeRoom {
+            server: 0,
+            stale: false,
+            room_type: 0,
+            max: 2,
+            grace: false,
+            live: false,
+            attributes: 0,
+            name: None,
+        };
+        three_saved_rooms().chain([uncreated, register(1, 4, 0)]).chain(steps.concat()).collect()
+    })
 }
 
 fn of_failures(room: impl Strategy<Value = usize>) -> impl Strategy<Value = Step> {

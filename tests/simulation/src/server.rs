@@ -100,6 +100,7 @@ impl Server {
         let partners = Partners::start(endpoint.clone(), manager.clone());
         if let Some(partners) = &partners {
             partners.use_tcp(common.tcp.for_process(node));
+            partners.send_crash_markers(partners_address(node));
             if common.world.rules(|rules| rules.witnesses.watched.contains(&node)) {
                 partners.request_watches(partners_address(node));
             }

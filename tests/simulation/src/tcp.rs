@@ -23,12 +23,13 @@ use crate::{
 /// Retransmission timeout.
 const RESEND_MS: u64 = 200;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 enum Segment {
     Open,
     Opened,
     Refused,
     Byte(u8),
+    Markers(Vec<u8>),
     Closed,
     Reset,
 }
@@ -43,6 +44,7 @@ struct End {
     process: Option<UnboundedSender<Segment>>,
     /// Segments in flight, with their arrival times.
     sent: VecDeque<(u64, Segment)>,
+    sends_markers: bool,
 }
 
 #[derive(Debug, Default)]
@@ -127,7 +129,8 @@ impl Tcp {
     pub(crate) fn witnesses(&self, node: usize) -> Vec<usize> {
         let state = self.state.lock();
         let open = |id| state.ends.get(&id).filter(|end| end.process.is_some());
-        let accepted = state.ends.keys().filter(|id| id.1 && open(**id).is_some_and(|end| end.node == node));
+        let accepted =
+            state.ends.keys().filter(|id| id.1 && open(**id).is_some_and(|end| end.node == node && !end.sends_markers));
         accepted.filter_map(|id| Some(open(other(*id))?.node)).collect()
     }
 
@@ -142,7 +145,7 @@ impl Tcp {
             let process = self.state.lock().ends[&to].process.clone();
             match process {
                 Some(process) => drop(process.send(segment)),
-                None if matches!(segment, Segment::Byte(_)) => self.send(to, Segment::Reset),
+                None if matches!(segment, Segment::Byte(_) | Segment::Markers(_)) => self.send(to, Segment::Reset),
                 None => {}
             }
         }
@@ -228,7 +231,12 @@ impl partners::Tcp for Process {
         let id = {
             let mut state = self.tcp.state.lock();
             state.connections += 1;
-            let (id, end) = ((state.connections, false), |node| End { node, process: None, sent: VecDeque::new() });
+            let (id, end) = ((state.connections, false), |node| End {
+                node,
+                process: None,
+                sent: VecDeque::new(),
+                sends_markers: false,
+            });
             state.ends.extend([(id, end(self.node)), (other(id), end(to))]);
             id
         };
@@ -278,6 +286,42 @@ impl partners::Socket for Socket {
             Some(Segment::Closed) => Err(ErrorKind::UnexpectedEof.into()),
             _ => Err(ErrorKind::ConnectionReset.into()),
         }
+    }
+
+    async fn receive_available(&mut self) -> io::Result<Vec<u8>> {
+        match self.arrived.recv().await {
+            Some(Segment::Markers(bytes)) => Ok(bytes),
+            _ => Err(ErrorKind::ConnectionReset.into()),
+        }
+    }
+
+    fn writer(&self) -> io::Result<Box<dyn io::Write + Send>> {
+        self.tcp.state.lock().ends.entry(self.id).and_modify(|end| end.sends_markers = true);
+        Ok(Box::new(MarkerWriter { tcp: Arc::clone(&self.tcp), id: self.id }))
+    }
+}
+
+/// Adds crash markers to the segment that is still in flight, if there is one.
+struct MarkerWriter {
+    tcp: Arc<Tcp>,
+    id: EndId,
+}
+
+impl io::Write for MarkerWriter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let mut state = self.tcp.state.lock();
+        let end = state.ends.get_mut(&self.id).filter(|end| end.process.is_some()).ok_or(ErrorKind::BrokenPipe)?;
+        if let Some((_, Segment::Markers(waiting))) = end.sent.back_mut() {
+            waiting.extend_from_slice(bytes);
+        } else {
+            drop(state);
+            self.tcp.send(self.id, Segment::Markers(bytes.to_vec()));
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 

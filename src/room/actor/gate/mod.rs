@@ -233,7 +233,7 @@ impl RoomActor {
 
     fn start_work(&mut self, work: HookWork) {
         self.gate.running_work += 1;
-        let task = AbortOnDropHandle::new(spawn(work.0));
+        let task = AbortOnDropHandle::new(spawn(Arc::clone(self.handle.core_arc()).marked(work.0)));
         let panicked = |error| RoomError::Panicked(format!("in work of a hook: {error}"));
         self.work.push(Box::pin(async move { Done::Worked(task.await.map_err(panicked)) }));
     }

@@ -1,18 +1,20 @@
 //! Starts the tasks of rooms.
 
-use std::{panic::AssertUnwindSafe, sync::Arc};
+use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use serde_json::Value;
 use tokio::{
     sync::{mpsc, watch},
     task::AbortHandle,
+    time::timeout,
 };
 
 use super::{
-    Hosting,
+    Hosting, probation,
     table::{Admission, ExitGuard},
 };
 use crate::{
+    adapter::{ClaimDetails, internal_registry},
     model::{
         MigrationStage, RoomFailure, RoomPhase, RoomRegistration, RoomSnapshot, RoomState, SavedLogins, ServerEpoch,
     },
@@ -20,11 +22,23 @@ use crate::{
         JoinError, RoomContext, RoomHandle,
         actor::{FormerOwner, MAILBOX_CAPACITY, RoomActor, RoomReceivers, Start, leave_to_others},
         core::{Ended, RoomCore},
+        crash_markers::reports::persistently,
         manager::room_types::Definition,
         output::outbox::Outbox,
+        services::Services,
     },
     util::{log_limit::log_limited, task::spawn},
 };
+
+/// How long a starting room tries to read its private record.
+const READ_LIMIT: Duration = Duration::from_secs(30);
+
+/// What is known about a room before its task starts.
+struct Launch {
+    record: RoomRegistration,
+    snapshot: Option<(RoomSnapshot, SavedLogins)>,
+    has_run: bool,
+}
 
 impl Hosting {
     /// Returns the running room for `record`, starting it if necessary. Returns `None` if the room has already ended
@@ -56,7 +70,7 @@ impl Hosting {
             // When a registration ends, the server first clears `registered` and then stops all rooms. This check
             // therefore prevents a room from starting after the other rooms were stopped.
             let is_registered = self.local.registered.borrow().as_ref() == Some(server);
-            is_registered.then(|| self.prepare(record, definition, how_to_start(record, snapshot, has_run)))
+            is_registered.then(|| self.prepare(definition, Launch { record: record.clone(), snapshot, has_run }))
         });
         Ok(match admission {
             Admission::Running(room) => Some(room),
@@ -77,9 +91,8 @@ impl Hosting {
     /// Creates a room's handle, and the function that spawns its task.
     fn prepare(
         self: &Arc<Self>,
-        record: &RoomRegistration,
         definition: Definition,
-        start: Start,
+        launch: Launch,
     ) -> (RoomHandle, impl FnOnce() -> AbortHandle + use<>) {
         let services = Arc::clone(&self.local.services);
         let (mailbox_sender, mailbox) = mpsc::channel(MAILBOX_CAPACITY);
@@ -87,17 +100,26 @@ impl Hosting {
         let (stop_sender, stop) = watch::channel(None);
         let outbox = Arc::new(Outbox::new(Arc::clone(&services.lease)));
         let (clock, shared) = (services.clock.clone(), Arc::clone(&services.shared));
-        let core = RoomCore::new(record, definition.config, clock, shared, outbox, effects_sender);
+        let core = RoomCore::new(&launch.record, definition.config, clock, shared, outbox, effects_sender);
         let core = Arc::new(core);
         let handle = RoomHandle::new(Arc::clone(&core), mailbox_sender, Arc::new(stop_sender));
         let context = RoomContext::new(Arc::clone(&core), Arc::clone(&services.adapter));
         let receivers = RoomReceivers { mailbox, effects, stop };
+        let admitted = Box::pin(launch.admit(Arc::clone(&services), Arc::clone(&core)));
+        let marked = Arc::clone(&core);
         let exit = ExitGuard { table: Arc::clone(&self.table), core };
         let task_handle = handle.clone();
         let factory = definition.factory;
         let hosting = Arc::downgrade(self);
         let task = async move {
             let exit = exit;
+            let start = match admitted.await {
+                Ok(start) => start,
+                Err(ended) => {
+                    let _ = exit.core.ended.set(ended);
+                    return hosting.upgrade().map_or((), |hosting| hosting.compare_soon());
+                }
+            };
             let Ok(room) = std::panic::catch_unwind(AssertUnwindSafe(|| factory())) else {
                 let reason = "its factory panicked".to_owned();
                 let ended = match start {
@@ -129,8 +151,33 @@ impl Hosting {
                 _ => {}
             }
         };
-        (handle, move || spawn(task).abort_handle())
+        (handle, move || spawn(marked.marked(task)).abort_handle())
     }
+}
+
+impl Launch {
+    /// Decides how the room starts, or ends it before any game code has run.
+    async fn admit(mut self, services: Arc<Services>, core: Arc<RoomCore>) -> Result<Start, Ended> {
+        let read = timeout(READ_LIMIT, claim_details(&services, &self.record)).await;
+        if let Some((failure, details)) = read.map_err(|_| Ended::Lost("its record could not be read".to_owned()))? {
+            self.record.failure = failure;
+            if let Some(probation) = &details.probation {
+                probation::admit(&services, &core, &self.record, probation).await?;
+            }
+        }
+        Ok(how_to_start(&self.record, self.snapshot, self.has_run))
+    }
+}
+
+/// Reads what the record of a claimed room may lack. A new room costs no read. After a lasting error, the room's own
+/// calls fail too, and end it.
+async fn claim_details(services: &Services, record: &RoomRegistration) -> Option<ClaimDetails> {
+    let may_lack_failure = services.adapter.remote_registry().is_none() && record.updated_at != record.created_at;
+    if record.state == RoomState::Creating && record.failure.is_none() && !may_lack_failure {
+        return None;
+    }
+    let (registry, room) = (internal_registry(services.adapter.as_ref())?, record.room_epoch());
+    persistently(|| registry.claim_details(&room)).await.ok()?
 }
 
 /// Decides whether to create or restore a room. `has_run` is true if the room already ran under this epoch. In that

@@ -7,6 +7,7 @@ pub(super) mod match_watchers;
 mod migrate;
 pub(super) mod orphans;
 pub(super) mod ownership;
+mod probation;
 pub(super) mod reconcile;
 mod snapshots;
 mod stale_seats;

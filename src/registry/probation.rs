@@ -1,0 +1,180 @@
+//! The evidence against a room whose server has died, from [`Format::Eighth`] on.
+//!
+//! The loss of its server puts a room on probation. The registry then records what the room was doing at each further
+//! death. It never takes a room from a live owner: the next owner reads the [`Verdict`] before it runs any game code.
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Format, Registry, Rejection, Reply,
+    effects::{Effects, Outcome},
+    records::{Room, RoomNumber},
+    retries::{GIVEN_UP_PAUSES_MS, RESTORE_PAUSES_MS},
+};
+use crate::model::{Epoch, RoomEpoch, RoomState};
+
+/// How many runs of a room are remembered.
+pub(crate) const RUNS_KEPT: usize = 4;
+/// Probation ends at the first claim this long after the last death. For rooms that are only ever awake briefly.
+pub(crate) const PROBATION_MAX_MS: u64 = 7 * 86_400_000;
+/// The first pause of a room that may be innocent.
+const SUSPECT_PAUSE_MS: u64 = 60_000;
+/// The first pause of a room that has crashed servers repeatedly.
+const CRASH_PAUSE_MS: u64 = *GIVEN_UP_PAUSES_MS.start();
+
+/// What a room was doing when its run ended. A later variant replaces an earlier one. Stored by position.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Evidence {
+    /// The server was lost, and nobody has reported its crash markers.
+    Unknown,
+    /// The room did not crash the server.
+    Innocent,
+    /// The process ended while the room's code was running.
+    Running,
+    /// The same, and a coincidence is unlikely: no other marked room was running, and this one had hardly run yet.
+    Conclusive,
+}
+
+/// The record of a room on probation.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Probation {
+    /// When the room last lost its server, in milliseconds of cluster time.
+    pub lost_at: u64,
+    /// The latest runs, oldest first.
+    pub runs: Vec<(Epoch, Evidence)>,
+    /// The epoch at which the room was last parked for crashes, or else put on probation.
+    pub judged: Epoch,
+    /// The pause of the last verdict in milliseconds; 0 if there was none.
+    pub pause_ms: u64,
+}
+
+/// The decision to park a room instead of running it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Verdict {
+    /// The minimum pause before the next try, in milliseconds.
+    pub pause_ms: u64,
+    /// Whether crash markers alone justify it. Otherwise a late report may still clear the room.
+    pub is_proven: bool,
+}
+
+impl Probation {
+    /// Returns the verdict against the room, or `None` if it may run.
+    pub fn verdict(&self) -> Option<Verdict> {
+        if self.runs.last()?.1 == Evidence::Innocent {
+            return None;
+        }
+        // This also lengthens a short pause if reports arrived during it.
+        if self.crashes() >= 2 && self.pause_ms < CRASH_PAUSE_MS {
+            return Some(Verdict { pause_ms: CRASH_PAUSE_MS, is_proven: true });
+        }
+        let new = self.runs.iter().filter(|(epoch, _)| *epoch > self.judged).map(|(_, evidence)| *evidence);
+        let unexplained = new.clone().rev().take_while(|evidence| *evidence != Evidence::Innocent);
+        let unexplained = unexplained.filter(|evidence| *evidence == Evidence::Unknown).count();
+        let weight = |evidence| match evidence {
+            Evidence::Unknown | Evidence::Innocent => 0,
+            Evidence::Running => 1,
+            Evidence::Conclusive => 2,
+        };
+        let proven: usize = new.map(weight).sum();
+        let (needed, pause_ms) = if self.pause_ms == 0 { (2, SUSPECT_PAUSE_MS) } else { (1, CRASH_PAUSE_MS) };
+        (proven + unexplained >= needed).then_some(Verdict { pause_ms, is_proven: proven >= needed })
+    }
+
+    /// Counts the remembered deaths at which the room's code was running.
+    pub(crate) fn crashes(&self) -> usize {
+        self.runs.iter().filter(|(_, evidence)| *evidence >= Evidence::Running).count()
+    }
+
+    /// Reports may be repeated, and may arrive in any order.
+    fn record(&mut self, epoch: Epoch, evidence: Evidence) {
+        match self.runs.binary_search_by_key(&epoch, |(epoch, _)| *epoch) {
+            Ok(index) => self.runs[index].1 = self.runs[index].1.max(evidence),
+            Err(index) => self.runs.insert(index, (epoch, evidence)),
+        }
+        if self.runs.len() > RUNS_KEPT {
+            self.runs.remove(0);
+        }
+    }
+}
+
+impl Registry {
+    /// Returns a room's probation, for tests.
+    #[cfg(feature = "internals")]
+    #[doc(hidden)]
+    pub fn probation(&self, room_id: &crate::model::RoomId) -> Option<&Probation> {
+        self.room_details(room_id)?.probation.as_deref()
+    }
+
+    /// Records the loss of the server of a room that has just been orphaned.
+    pub(super) fn record_lost_owner(&mut self, effects: &mut Effects, number: RoomNumber) {
+        if self.format < Format::Eighth {
+            return;
+        }
+        let (lost_at, mut needs_retry) = (effects.now_ms, false);
+        self.change_room(effects, number, |room| {
+            let epoch = room.registration.epoch;
+            if let Some(probation) = &mut room.details.probation {
+                probation.lost_at = lost_at;
+                probation.record(epoch, Evidence::Unknown);
+            } else {
+                let probation = Probation { lost_at, runs: Vec::new(), judged: epoch, pause_ms: 0 };
+                room.details.probation = Some(Box::new(probation));
+            }
+            // Other rooms' crashes may have used up the attempts. Retry soon, and leave the decision to the verdict.
+            needs_retry = room.needs_newer_than().is_some() && room.snapshot.is_some();
+            if needs_retry {
+                room.registration.state = RoomState::Parked;
+            }
+        });
+        if needs_retry {
+            self.schedule_retry(effects, number, RESTORE_PAUSES_MS);
+        }
+    }
+
+    /// Records how a room's run under the given epoch ended. Does nothing unless the room is on probation.
+    pub(super) fn report_run(&mut self, effects: &mut Effects, run: &RoomEpoch, evidence: Evidence) -> Outcome {
+        let number = self.room_number(&run.room_id).ok_or_else(|| Rejection::RoomUnknown(run.room_id.clone()))?;
+        self.change_room(effects, number, |room| {
+            if let Some(probation) = room.details.probation.as_mut().filter(|_| run.epoch <= room.registration.epoch) {
+                probation.record(run.epoch, evidence);
+            }
+        });
+        Ok(Reply::Done)
+    }
+
+    pub(super) fn end_probation(&mut self, effects: &mut Effects, room: &RoomEpoch) -> Outcome {
+        let number = self.owned_room(room)?;
+        self.change_room(effects, number, |room| room.details.probation = None);
+        Ok(Reply::Done)
+    }
+
+    /// Carries out a [`Verdict`]. A room that was never created is parked too, so that its id is not created again at
+    /// once. It is removed after the pause.
+    pub(super) fn park_crashing_room(
+        &mut self,
+        effects: &mut Effects,
+        room: &RoomEpoch,
+        reason: &str,
+        pause_ms: u64,
+    ) -> Outcome {
+        let number = self.owned_room(room)?;
+        if self.rooms.get(&number).is_some_and(|record| record.lived) {
+            self.saved_room(room)?;
+        }
+        self.change_room(effects, number, |record| {
+            if let Some(probation) = &mut record.details.probation {
+                (probation.judged, probation.pause_ms) = (room.epoch, pause_ms);
+            }
+        });
+        self.park_with_reason(effects, number, reason, pause_ms..=*GIVEN_UP_PAUSES_MS.end());
+        self.use_up_attempts(effects, number);
+        Ok(Reply::Done)
+    }
+}
+
+impl Room {
+    /// Ends a probation that has lasted [`PROBATION_MAX_MS`].
+    pub(super) fn expire_probation(&mut self, now_ms: u64) {
+        self.details.probation.take_if(|probation| now_ms.saturating_sub(probation.lost_at) >= PROBATION_MAX_MS);
+    }
+}

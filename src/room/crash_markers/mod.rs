@@ -1,0 +1,206 @@
+//! Crash markers: they tell which room's code was running when the process ended.
+//!
+//! A room on probation opens its marker before each poll of its code, and closes it afterwards. Both changes are
+//! written to the kernel, which keeps them however the process ends.
+//!
+//! ```text
+//! room ─ open, close ─┬─ file in the data directory ─ this server, after its restart ─┬─ registry ─ next owner
+//!                     └─ TCP connection ───────────── a partner, when it closes ──────┘
+//! ```
+//!
+//! | to understand | read |
+//! |---|---|
+//! | the bytes; the file and the connection | `table`; `sinks`, `partners::witness::markers` |
+//! | how the evidence reaches the registry; what it means | `reports`; `registry::probation` |
+//! | when a room gets a marker, or is parked | `manager::hosting::probation` |
+#![cfg_attr(not(feature = "gateway"), allow(dead_code, reason = "without a relay, there is no partner"))]
+
+mod budget;
+pub(crate) mod reports;
+mod sinks;
+pub(crate) mod table;
+
+use std::{
+    fmt,
+    io::Write,
+    path::{Path, PathBuf},
+    sync::{Arc, OnceLock, Weak},
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
+
+use self::{budget::Budget, sinks::Sinks, table::State};
+use crate::{
+    adapter::{DistributedAdapter, InternalRegistry, internal_registry},
+    model::RoomEpoch,
+};
+
+/// The name of the markers' file in the data directory.
+pub(crate) const FILE: &str = "crash-markers";
+/// For this many polls, a room has run so little that an outside kill is unlikely to hit it.
+const EARLY_POLLS: u32 = 50;
+/// How long the start of a room waits for a connection to a partner that is being opened.
+const CONNECT_WAIT: Duration = Duration::from_millis(250);
+
+/// The crash markers of one server.
+pub(crate) struct CrashMarkers {
+    slots: Mutex<Slots>,
+    is_connecting: watch::Sender<bool>,
+}
+
+#[derive(Default)]
+struct Slots {
+    all: Vec<Slot>,
+    free: Vec<usize>,
+    sinks: Sinks,
+    budget: Budget,
+}
+
+struct Slot {
+    run: RoomEpoch,
+    /// How many threads run the room's code: its task, and its background work.
+    threads: u32,
+    polls: u32,
+    is_suspect: bool,
+    is_retired: bool,
+}
+
+/// One room's marker. Dropping it frees its slot.
+#[derive(Debug)]
+pub(crate) struct Marker {
+    markers: Arc<CrashMarkers>,
+    index: usize,
+}
+
+/// A room's reference to its marker, which is empty unless the room is on probation.
+#[derive(Debug, Default)]
+pub(crate) struct MarkerRef(OnceLock<Weak<Marker>>);
+
+/// Closes a marker when dropped.
+#[must_use]
+pub(crate) struct OpenMarker(Arc<Marker>);
+
+impl CrashMarkers {
+    pub(crate) fn new(adapter: &dyn DistributedAdapter) -> Arc<Self> {
+        let markers = Self { slots: Mutex::default(), is_connecting: watch::Sender::new(false) };
+        if let Some(folder) = internal_registry(adapter).and_then(InternalRegistry::data_dir) {
+            markers.keep_in(folder);
+        }
+        Arc::new(markers)
+    }
+
+    /// Sets the directory of the markers' file. Call this before the server starts.
+    pub(crate) fn keep_in(&self, folder: &Path) {
+        self.slots.lock().sinks.path = Some(folder.join(FILE));
+    }
+
+    fn path(&self) -> Option<PathBuf> {
+        self.slots.lock().sinks.path.clone()
+    }
+
+    /// Replaces the connection to the partner, and sends it all markers. `writer` must not block.
+    pub(crate) fn send_to(&self, writer: Option<Box<dyn Write + Send>>) {
+        let Slots { all, sinks, .. } = &mut *self.slots.lock();
+        let listed = all.iter().enumerate().filter(|(_, slot)| !slot.is_retired);
+        sinks.connect(writer, listed.map(|(index, slot)| (index, table::entry(slot.state(), &slot.run))));
+    }
+
+    /// Whether the connection to the partner still takes markers.
+    pub(crate) fn is_sending(&self) -> bool {
+        self.slots.lock().sinks.flush()
+    }
+
+    /// Sets whether a connection to a partner is expected shortly.
+    pub(crate) fn set_connecting(&self, is_connecting: bool) {
+        self.is_connecting.send_replace(is_connecting);
+    }
+
+    /// Adds a closed marker for a room; `None` if the table is full. A suspect keeps its marker under any load.
+    pub(crate) async fn add(self: &Arc<Self>, run: RoomEpoch, is_suspect: bool) -> Option<Arc<Marker>> {
+        let mut is_connecting = self.is_connecting.subscribe();
+        drop(timeout(CONNECT_WAIT, is_connecting.wait_for(|is_connecting| !is_connecting)).await);
+        let mut slots = self.slots.lock();
+        let index = slots.free.pop().or(Some(slots.all.len())).filter(|index| *index < table::SLOTS_MAX)?;
+        if slots.all.is_empty() {
+            slots.sinks.create_file();
+        }
+        slots.sinks.write(index, &table::entry(State::Closed, &run));
+        let slot = Slot { run, threads: 0, polls: 0, is_suspect, is_retired: false };
+        match slots.all.get_mut(index) {
+            Some(unused) => *unused = slot,
+            None => slots.all.push(slot),
+        }
+        Some(Arc::new(Marker { markers: Arc::clone(self), index }))
+    }
+}
+
+impl Slot {
+    fn open(&mut self, budget: &mut Budget) {
+        (self.threads, self.polls) = (self.threads + 1, self.polls.saturating_add(1));
+        if !self.is_retired && !budget.admit(Instant::now()) {
+            self.is_retired = !self.is_suspect && self.polls > EARLY_POLLS;
+        }
+    }
+
+    fn state(&self) -> State {
+        match self {
+            Self { is_retired: true, .. } => State::Unused,
+            Self { threads: 0, .. } => State::Closed,
+            Self { polls: ..=EARLY_POLLS, .. } => State::OpenEarly,
+            _ => State::Open,
+        }
+    }
+}
+
+impl Marker {
+    /// Removes the room from the table. A marker that is merely dropped stays there, closed, as proof of innocence.
+    pub(crate) fn retire(&self) {
+        self.change(|slot, _| slot.is_retired = true);
+    }
+
+    fn change(&self, change: fn(&mut Slot, &mut Budget)) {
+        let Slots { all, sinks, budget, .. } = &mut *self.markers.slots.lock();
+        let slot = &mut all[self.index];
+        let before = slot.state();
+        change(slot, budget);
+        if slot.state() != before {
+            sinks.write(self.index, &[slot.state() as u8]);
+        }
+    }
+}
+
+impl Drop for Marker {
+    fn drop(&mut self) {
+        self.markers.slots.lock().free.push(self.index);
+    }
+}
+
+impl MarkerRef {
+    pub(crate) fn set(&self, marker: &Arc<Marker>) {
+        self.0.get_or_init(|| Arc::downgrade(marker));
+    }
+
+    /// Opens the room's marker, if it has one.
+    pub(crate) fn open(&self) -> Option<OpenMarker> {
+        let marker = self.0.get()?.upgrade()?;
+        marker.change(Slot::open);
+        Some(OpenMarker(marker))
+    }
+}
+
+impl Drop for OpenMarker {
+    fn drop(&mut self) {
+        self.0.change(|slot, _| slot.threads -= 1);
+    }
+}
+
+impl fmt::Debug for CrashMarkers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CrashMarkers").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,68 @@
+//! Reports the crash markers of an ended process to the registry.
+
+use std::{fs, sync::Arc, time::Duration};
+
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{CrashMarkers, table::MarkerTable};
+use crate::{
+    adapter::{AdapterResult, DistributedAdapter, internal_registry},
+    model::ServerId,
+    registry::Evidence,
+    util::{
+        backoff::Backoff,
+        task::{join_all, spawn},
+        threads::blocking,
+    },
+};
+
+const RETRY: Backoff = Backoff { first: Duration::from_millis(50), max: Duration::from_secs(1) };
+/// How long a call is repeated. The cluster may have lost its majority, until a supervisor restarts the nodes.
+const RETRY_MAX: Duration = Duration::from_mins(10);
+/// How many reports are in flight.
+const BATCH: usize = 256;
+/// How long a starting server waits for its reports. The rest follows in the background.
+const START_WAIT: Duration = Duration::from_secs(5);
+
+impl CrashMarkers {
+    /// Reports the markers that this server's previous process has left in the data directory, and removes them.
+    pub(crate) async fn report_previous_process(&self, adapter: &Arc<dyn DistributedAdapter>, server_id: &ServerId) {
+        let Some(path) = self.path() else { return };
+        let file = path.clone();
+        let Ok(Ok(bytes)) = blocking(move || fs::read(file)).await else { return };
+        let reported = spawn(report(Arc::clone(adapter), server_id.clone(), MarkerTable::of_file(bytes)));
+        if timeout(START_WAIT, reported).await.is_ok() {
+            // If the file stays, its reports are repeated, which is harmless.
+            drop(blocking(move || fs::remove_file(path)).await);
+        }
+    }
+}
+
+/// Reports what each marked room was doing when the process of `server` ended.
+pub(crate) async fn report(adapter: Arc<dyn DistributedAdapter>, server: ServerId, table: MarkerTable) {
+    let Some(registry) = internal_registry(adapter.as_ref()) else { return };
+    let runs = table.evidence();
+    for (run, _) in runs.iter().filter(|(_, evidence)| *evidence >= Evidence::Running) {
+        tracing::warn!(room = %run.room_id, %server, "a server's process ended while this room's code was running");
+    }
+    for batch in runs.chunks(BATCH) {
+        let mut reports = Vec::new();
+        for (run, evidence) in batch {
+            reports.push(persistently(move || registry.report_run(run, *evidence)));
+        }
+        // A rejection means that the room is gone.
+        join_all(reports).await;
+    }
+}
+
+/// Repeats a call while its error is temporary, for [`RETRY_MAX`] at most.
+pub(crate) async fn persistently<T, F: Future<Output = AdapterResult<T>>>(call: impl Fn() -> F) -> AdapterResult<T> {
+    let (deadline, mut failures) = (Instant::now() + RETRY_MAX, 0);
+    loop {
+        match call().await {
+            Err(error) if error.is_temporary() && Instant::now() < deadline => sleep(RETRY.pause(failures)).await,
+            outcome => return outcome,
+        }
+        failures += 1;
+    }
+}

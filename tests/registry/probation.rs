@@ -1,0 +1,197 @@
+//! Verdicts against rooms whose servers die, and the automatic retries of failed rooms.
+
+use proptest::prelude::*;
+use roomraft::{
+    model::{RoomClaim, RoomEpoch, RoomRegistration, RoomState, SeatTarget, ServerEpoch},
+    registry::{
+        AnyCommand, AnyOperation,
+        Evidence::{self, Conclusive, Innocent, Running, Unknown},
+        Format, InternalOperation, Operation, Probation, Registry, Reply,
+    },
+};
+
+use crate::support::World;
+
+const MINUTE: u64 = 60_000;
+
+/// A room and its owner.
+struct Case {
+    world: World,
+    server: ServerEpoch,
+    room: RoomRegistration,
+}
+
+impl Case {
+    fn saved(format: Format) -> Self {
+        let mut world = World::with_format(format);
+        let server = world.server("a", 10);
+        let room = world.room(&server);
+        world.save(&room, 1);
+        Self { world, server, room }
+    }
+
+    /// A room that has lost its first server, and then one for each item.
+    fn after(deaths: &[Evidence]) -> Self {
+        let mut case = Self::saved(Format::Eighth);
+        for evidence in [Unknown].iter().chain(deaths) {
+            case.die(*evidence);
+        }
+        case
+    }
+
+    fn run(&self) -> RoomEpoch {
+        self.world.present(&self.room).room_epoch()
+    }
+
+    fn internal(&mut self, operation: InternalOperation) -> Reply {
+        let command =
+            AnyCommand { time_ms: self.world.time_ms, id: None, operation: AnyOperation::Internal(operation) };
+        command.apply_to(&mut self.world.registry).reply
+    }
+
+    fn die(&mut self, evidence: Evidence) {
+        self.internal(InternalOperation::ReportRun(self.run(), evidence));
+        self.server = self.world.server("a", 10);
+        self.wait_and_claim();
+    }
+
+    fn claim(&mut self) -> bool {
+        let claim = RoomClaim { claimant: self.server.clone(), room: self.run() };
+        matches!(self.world.apply(Operation::ClaimRoom(claim)), Reply::Room(_))
+    }
+
+    /// Claims the room as soon as possible, and returns how long that took.
+    fn wait_and_claim(&mut self) -> u64 {
+        let began = self.world.time_ms;
+        while !self.claim() {
+            self.world.wait(self.world.registry.next_deadline().expect("a retry") - self.world.time_ms);
+        }
+        self.world.time_ms - began
+    }
+
+    fn fail(&mut self) -> &mut Self {
+        self.world.apply(Operation::ParkFailedRoom { room: self.run(), reason: "no database".to_owned() });
+        self
+    }
+
+    fn park(&mut self, pause_ms: u64) -> &mut Self {
+        self.internal(InternalOperation::ParkCrashingRoom { room: self.run(), reason: "crash".to_owned(), pause_ms });
+        self
+    }
+
+    fn probation(&self) -> Option<&Probation> {
+        self.world.registry.probation(&self.room.room_id)
+    }
+
+    /// The pause in minutes, and whether the verdict is proven.
+    fn verdict(&self) -> Option<(u64, bool)> {
+        self.probation()?.verdict().map(|verdict| (verdict.pause_ms / MINUTE, verdict.is_proven))
+    }
+}
+
+#[test]
+fn verdict_follows_the_evidence() {
+    let verdict = |deaths: &[Evidence]| Case::after(deaths).verdict();
+    assert_eq!(verdict(&[Conclusive]), Some((1, true)));
+    assert_eq!(verdict(&[Running, Running]), Some((10, true)));
+    assert_eq!(verdict(&[Running, Innocent, Running]), Some((10, true)));
+    assert_eq!(verdict(&[Running, Unknown]), Some((1, false)));
+    assert_eq!(verdict(&[Unknown, Unknown]), Some((1, false)));
+    let rare = [Running, Innocent, Innocent, Innocent, Running];
+    for deaths in [&[][..], &[Running], &[Unknown], &[Unknown, Innocent, Unknown], &[Innocent; 9], &rare] {
+        assert_eq!(verdict(deaths), None, "{deaths:?}");
+    }
+}
+
+#[test]
+fn retry_of_a_crashing_room_costs_one_death_and_pauses_grow() {
+    let mut case = Case::after(&[Conclusive]);
+    for minutes in [1, 10, 30, 90, 270, 810, 1440, 1440] {
+        let pause_ms = case.verdict().expect("one death is enough").0 * MINUTE;
+        assert_eq!(case.park(pause_ms).wait_and_claim(), minutes * MINUTE);
+        assert_eq!(case.verdict(), None);
+        case.die(Running);
+    }
+}
+
+#[test]
+fn late_report_clears_a_suspect() {
+    let mut case = Case::after(&[Unknown]);
+    let run = case.run();
+    case.die(Unknown);
+    case.internal(InternalOperation::ReportRun(run, Innocent));
+    assert_eq!(case.verdict(), None);
+}
+
+#[test]
+fn probation_outlasts_parking_for_a_week() {
+    for (days, lasts) in [(6, true), (7, false)] {
+        let mut case = Case::after(&[]);
+        case.fail().world.wait(days * 1440 * MINUTE);
+        assert!(case.claim());
+        assert_eq!(case.probation().is_some(), lasts);
+    }
+}
+
+#[test]
+fn uncreated_room_blocks_its_id_only_for_the_pause() {
+    let mut case = Case::saved(Format::Eighth);
+    case.room = case.world.room_with(&case.server, |room| room.state = RoomState::Creating);
+    case.park(MINUTE).world.wait(MINUTE - 1);
+    assert!(!case.claim());
+    case.world.wait(1);
+    assert_eq!(case.world.registry.room(&case.room.room_id), None);
+}
+
+#[test]
+fn failed_restore_is_retried_with_growing_pauses() {
+    let mut case = Case::after(&[]);
+    assert_eq!([(); 7].map(|()| case.fail().wait_and_claim() / 1000), [2, 6, 18, 54, 162, 300, 300]);
+    case.world.wait(60 * MINUTE);
+    assert_eq!(case.fail().wait_and_claim(), 2_000);
+}
+
+#[test]
+fn given_up_room_is_retried_only_from_format_eight() {
+    for (format, is_retried) in [(Format::Seventh, false), (Format::Eighth, true)] {
+        let mut case = Case::saved(format);
+        case.world.apply(Operation::GiveUpRoom { room: case.run(), reason: "panics".to_owned() });
+        case.world.wait(10 * MINUTE - 1);
+        assert!(!case.claim());
+        case.world.wait(1);
+        assert_eq!(case.claim(), is_retried);
+    }
+}
+
+#[test]
+fn retries_do_not_keep_seats_for_ever() {
+    let mut case = Case::after(&[]);
+    case.world.join(&case.server, SeatTarget::Room(case.room.room_id.clone()));
+    while case.world.time_ms <= 60 * MINUTE {
+        assert_eq!(case.world.present(&case.room).seat_count, 1);
+        case.fail().wait_and_claim();
+    }
+    assert_eq!(case.world.present(&case.room).seat_count, 0);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { failure_persistence: None, cases: 64, ..ProptestConfig::default() })]
+
+    #[test]
+    fn saved_room_is_always_retried_across_restores(steps in prop::collection::vec(0..7_usize, 1..30)) {
+        let mut case = Case::after(&[]);
+        for step in steps {
+            match step {
+                0..4 => case.die([Unknown, Innocent, Running, Conclusive][step]),
+                4 => _ = case.fail(),
+                5 => _ = case.park(MINUTE),
+                _ => _ = case.internal(InternalOperation::EndProbation(case.run())),
+            }
+            let (verdict, deadline) = (case.verdict(), case.world.registry.next_deadline());
+            let image: Vec<_> = case.world.registry.records().collect();
+            case.world.registry = Registry::restore(image).expect("an image");
+            prop_assert_eq!((case.verdict(), case.world.registry.next_deadline()), (verdict, deadline));
+            prop_assert!(case.wait_and_claim() <= 1440 * MINUTE);
+        }
+    }
+}

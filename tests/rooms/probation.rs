@@ -1,0 +1,120 @@
+//! What the owner does with a room on probation, and with one that has failed. `tests/cluster` has real crashes.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use roomraft::{
+    adapter::{Consistency, DistributedAdapter, InternalRegistry, internal_registry},
+    model::{RoomId, RoomRegistration, RoomState},
+    registry::{Evidence, Probation},
+    room::{DistributedRoomManager, RoomConfig, RoomOrder},
+};
+use serde_json::Value;
+use tokio::time::sleep;
+
+use crate::fixtures::{
+    cluster::{Guest, eventually, record, say, serving},
+    lab::Lab,
+    probe::Script,
+};
+
+/// One saved room, on a server that is replaced at each crash.
+struct Case {
+    lab: Lab,
+    backend: Arc<dyn DistributedAdapter>,
+    script: Script,
+    manager: DistributedRoomManager,
+    room_id: RoomId,
+}
+
+async fn server(lab: &Lab, script: &Script) -> DistributedRoomManager {
+    serving(&lab.handle(), "s1", RoomConfig::new().auto_dispose(false), script).await
+}
+
+impl Case {
+    async fn new() -> Self {
+        let (lab, script, mut ann) = (Lab::new().await, Script::saving(), Guest::new("ann"));
+        let manager = server(&lab, &script).await;
+        let room_id = ann.enter(&manager).await.room_id;
+        say(&manager, &ann, "save", Value::Null).await;
+        ann.next_of("saved").await;
+        Self { backend: lab.backend(), lab, script, manager, room_id }
+    }
+
+    fn registry(&self) -> &dyn InternalRegistry {
+        internal_registry(self.backend.as_ref()).expect("a built-in backend")
+    }
+
+    async fn record(&self) -> RoomRegistration {
+        record(&self.backend, &self.room_id).await.expect("it is kept")
+    }
+
+    async fn probation(&self) -> Option<Box<Probation>> {
+        self.registry().room_details(&self.room_id, Consistency::Local).await.expect("connected")?.probation
+    }
+
+    async fn crash(&mut self, evidence: Evidence, expected: RoomState) {
+        self.registry().report_run(&self.record().await.room_epoch(), evidence).await.expect("connected");
+        self.lab.crash(self.manager.adapter()).await;
+        self.manager = server(&self.lab, &self.script).await;
+        self.reaches(expected).await;
+    }
+
+    async fn reaches(&self, state: RoomState) {
+        eventually(&format!("it is {state:?}"), async || {
+            let record = self.record().await;
+            record.state == state && record.failure.is_some() == (state == RoomState::Parked)
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn probation_ends_after_ten_minutes_of_running() {
+    let mut case = Case::new().await;
+    assert_eq!(case.probation().await, None);
+    case.crash(Evidence::Unknown, RoomState::Live).await;
+    sleep(Duration::from_secs(595)).await;
+    assert_eq!(case.probation().await.expect("not yet").runs, [(case.record().await.epoch, Evidence::Innocent)]);
+    eventually("it ends", async || case.probation().await.is_none()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn crashing_room_is_parked_and_disposed_without_running() {
+    let mut case = Case::new().await;
+    case.crash(Evidence::Unknown, RoomState::Live).await;
+    let journal = case.script.journal();
+    case.crash(Evidence::Conclusive, RoomState::Parked).await;
+    assert!(case.record().await.failure.expect("a reason").reason.contains(case.room_id.as_str()));
+    case.manager.order(&case.room_id, &RoomOrder::Dispose { reason: "a bug".to_owned() }).await.expect("it is gone");
+    assert_eq!(case.script.journal(), journal);
+}
+
+#[tokio::test(start_paused = true)]
+async fn wrongly_blamed_room_comes_back() {
+    let mut case = Case::new().await;
+    case.crash(Evidence::Unknown, RoomState::Live).await;
+    case.crash(Evidence::Conclusive, RoomState::Parked).await;
+    case.lab.pass(90);
+    case.reaches(RoomState::Live).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn simulated_crashes_on_the_memory_backend_park_nothing() {
+    let mut case = Case::new().await;
+    for _ in 0..5 {
+        case.crash(Evidence::Unknown, RoomState::Live).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_restore_is_retried_by_the_same_server() {
+    let mut case = Case::new().await;
+    case.script.fail_restore.store(true, Ordering::SeqCst);
+    case.crash(Evidence::Unknown, RoomState::Parked).await;
+    case.script.fail_restore.store(false, Ordering::SeqCst);
+    case.lab.pass(3);
+    case.reaches(RoomState::Live).await;
+}
