@@ -11,6 +11,7 @@ use roomraft::{
     game::TestGame,
     model::{NewRoom, NewServer, RoomEpoch, RoomId, RoomSnapshot, RoomState, RoomTypeSpec, ServerEpoch, Sleep},
     prelude::{Deserialize, Room, RoomContext, SaveConfig, Serialize},
+    raft::internals::do_everything_here,
     room::{DistributedRoomManager, HealthFinding, ManagerOptions, ProblemKind, RoomConfig},
 };
 use serde_json::{Value, json};
@@ -31,6 +32,8 @@ struct Site {
 
 impl Site {
     async fn new() -> Self {
+        // Otherwise heartbeats run on a thread that does not follow virtual time.
+        do_everything_here();
         let clock = Clock::runtime();
         let backend: Arc<dyn DistributedAdapter> =
             Arc::new(MemoryAdapter::new(MemoryOptions { clock: clock.clone(), ..MemoryOptions::default() }));
