@@ -82,10 +82,7 @@ impl<R: Room> RoomHooks for Hosted<R> {
 
     async fn on_leave(&mut self, ctx: &mut RoomContext, player: &Player, reason: &str) -> Result<(), RoomError> {
         self.room.on_leave(ctx, player, reason);
-        ctx.forget_requests_of(player.id());
-        if let Some(steps) = &mut ctx.steps {
-            steps.forget(player.id());
-        }
+        ctx.forget_player(player.id());
         Ok(())
     }
 

@@ -14,8 +14,8 @@ use crate::{
 /// not block: see [`RoomContext::wait_for`].
 ///
 /// A panic in a hook does not affect other rooms. The room restarts from its last saved state and keeps its players; it
-/// loses at most the changes since the last snapshot. The second restart is delayed by 2 s, the third by 10 s. After
-/// the fourth panic within ten minutes, the players are removed and the room is kept for a newer release of the game.
+/// loses at most the changes since the last snapshot. A sender whose inputs keep causing panics is refused, and a room
+/// that panics for everybody is parked: see [faulty hooks](crate::guide::faulty_hooks).
 #[expect(unused_variables, reason = "the defaults use none of their arguments, whose names are the documentation")]
 pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
     /// The messages that players can send: an enum with one variant per message type.

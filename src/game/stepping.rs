@@ -58,11 +58,13 @@ pub(super) fn tick<R: Room>(room: &mut R, ctx: &mut RoomContext, dt: f32) {
     for (id, step) in ctx.steps.get_or_insert_default().advance(dt, rate) {
         let Some(player) = ctx.player(&id) else { continue };
         ctx.acting_player = Some(id);
-        if let Err(error) = room.on_step(ctx, &player, step) {
+        let admitted = ctx.blame.admit(&player, "on_step", &step.input);
+        if let Err(error) = admitted.and_then(|()| room.on_step(ctx, &player, step)) {
             player.send(ERROR, &json!({ "message": error.to_string() }));
         }
     }
     ctx.acting_player = None;
+    ctx.blame.set_cause(None);
     #[expect(clippy::cast_precision_loss, reason = "the tick rate is at most 1,000")]
     room.on_tick(ctx, 1.0 / rate as f32);
 }

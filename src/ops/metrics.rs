@@ -27,7 +27,7 @@ const SECONDS: [f64; 13] = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 
 const WAIT_SECONDS: [f64; 10] = [0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 60.0, 120.0, 300.0];
 
 /// Counters without labels. They are initialised to 0, or Prometheus would miss the first increment.
-const COUNTERS: [(&str, &str); 19] = [
+const COUNTERS: [(&str, &str); 21] = [
     ("roomraft_gateway_joins_total", "Players that got a seat, or came back to theirs"),
     ("roomraft_gateway_redirects_total", "Players that were sent to another server"),
     ("roomraft_gateway_list_reads_total", "Reads of the registry for watched lists of rooms"),
@@ -38,6 +38,8 @@ const COUNTERS: [(&str, &str); 19] = [
     ("roomraft_standby_refusals_total", "Copies of this server's rooms that its standby did not take"),
     ("roomraft_unsavable_states_total", "Snapshots that failed because of the room's state"),
     ("roomraft_room_panics_total", "Panics in the game's code; each room goes on from its last snapshot"),
+    ("roomraft_inputs_refused_total", "Inputs that rooms refused because their senders had caused panics"),
+    ("roomraft_work_abandoned_total", "Background work of rooms that was given up"),
     ("roomraft_registrations_lost_total", "How often this server was declared dead while it ran"),
     ("roomraft_deaths_reported_total", "Ends of other servers' processes that this server reported as a witness"),
     ("roomraft_witness_false_alarms_total", "TCP connections to watched servers that were closed without such an end"),

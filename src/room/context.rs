@@ -14,15 +14,17 @@ use serde_json::Value;
 
 use super::{
     Connected, Connection, ConnectionId, Outgoing, Player, RoomError, RoomHooks,
+    blame::Blame,
     config::check_metadata,
     core::RoomCore,
-    effect::{Effect, Effects, HookWork, MessageToRoom, Problem},
+    effect::{Effect, Effects, MessageToRoom, Problem},
     output::packets::{binary_message, check_relayable, game_message, short_name},
     requests::{Requests, check_message_type},
     saved_timers::{Kind, Now, SavedTimers},
     saves::Saves,
     single,
     steps::Steps,
+    work::{HookWork, Progress},
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter},
@@ -56,6 +58,7 @@ pub struct RoomContext {
     pub(crate) is_after_panic: bool,
     /// The sender of the message that the current hook is handling.
     pub(crate) acting_player: Option<PlayerId>,
+    pub(crate) blame: Blame,
 }
 
 impl RoomContext {
@@ -71,6 +74,7 @@ impl RoomContext {
             disposal: OnceLock::new(),
             is_after_panic: false,
             acting_player: None,
+            blame: Blame::default(),
         }
     }
 
@@ -247,9 +251,10 @@ impl RoomContext {
     /// Runs `work`, such as a database query, in the background. When it finishes, `then` is called like a hook with
     /// its output. Only for a [`game::Room`](crate::game::Room); `R` must be the room's type.
     ///
-    /// If the room ends first or is restored after a crash, the work is cancelled and `then` is not called. A migration
-    /// waits for the work, but for at most about 15 s during a server shutdown. To survive these cases, record the
-    /// pending operation in the saved state and restart it in `on_restore`.
+    /// If the room ends first, the work [goes on](crate::guide::rooms#work-at-a-rooms-end) for up to 30 s, and `then`
+    /// is still called, even after `on_dispose`. A crash loses the work. To survive that, record the pending operation
+    /// in the saved state and restart it in `on_restore`.
+    #[track_caller]
     pub fn wait_for<R: 'static, T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
@@ -260,7 +265,8 @@ impl RoomContext {
             let then: Then<R> = Box::new(move |room, ctx| then(room, ctx, outcome));
             Box::new(then) as Box<dyn Any + Send>
         };
-        self.core.ask(Effect::Work(HookWork(Box::pin(work))));
+        let progress = Box::new(Progress::new(self.id().clone(), self.blame.cause()));
+        self.core.ask(Effect::Work(HookWork { future: Box::pin(work), progress }));
     }
 
     /// Sends a message to a room on any server. The target's `on_remote_message` receives it at most once. Messages to
@@ -335,6 +341,14 @@ impl RoomContext {
     /// The connections that have queued messages from hooks.
     pub(crate) fn event_receivers(&self) -> HashSet<ConnectionId> {
         self.core.outbox.event_receivers()
+    }
+
+    /// Drops the requests and steps of a player who has left.
+    pub(crate) fn forget_player(&mut self, player_id: &PlayerId) {
+        self.forget_requests_of(player_id);
+        if let Some(steps) = &mut self.steps {
+            steps.forget(player_id);
+        }
     }
 
     pub(crate) fn tick_rate(&self) -> u32 {

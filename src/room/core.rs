@@ -58,6 +58,8 @@ pub(crate) struct RoomCore {
     pub(crate) ended: OnceLock<Ended>,
     /// Cancelled when the room's task has ended.
     pub(crate) gone: CancellationToken,
+    /// When the background work is given up. Set after `gone`.
+    pub(crate) work_deadline: OnceLock<tokio::time::Instant>,
     pub(crate) stats: Mutex<RoomStats>,
     state: Mutex<State>,
 }
@@ -95,7 +97,7 @@ pub(crate) enum Ended {
     Disposed(String),
     /// A hook panicked. This server restarts the room from its last snapshot.
     Panicked(String),
-    /// Hooks panicked too often. The room is parked for a long pause, or until a newer release runs.
+    /// Hooks panicked too often, or one hung. The room is parked for a long pause, or until a newer release runs.
     GivenUp(String),
     /// The room was saved and released for another server to claim.
     Parked,
@@ -133,15 +135,6 @@ impl fmt::Display for Ended {
 }
 
 impl RoomCore {
-    /// Wraps a task that runs the room's code.
-    pub(crate) fn marked<T>(self: Arc<Self>, task: impl Future<Output = T>) -> impl Future<Output = T> {
-        let mut task = Box::pin(task);
-        std::future::poll_fn(move |context| {
-            let _open = self.crash_marker.open();
-            task.as_mut().poll(context)
-        })
-    }
-
     pub(crate) fn new(
         record: &RoomRegistration,
         config: RoomConfig,
@@ -181,6 +174,7 @@ impl RoomCore {
             begun: CancellationToken::new(),
             ended: OnceLock::new(),
             gone: CancellationToken::new(),
+            work_deadline: OnceLock::new(),
             stats: Mutex::default(),
             state: Mutex::new(state),
         }

@@ -1,13 +1,13 @@
 //! Effects: actions that a hook requests from its room's task.
 
-use std::{any::Any, collections::BTreeSet, fmt, sync::Arc};
+use std::{collections::BTreeSet, fmt, sync::Arc};
 
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::{
-    RoomError,
+    HookWork, RoomError,
     requests::{OpenRequest, RemoteAnswer},
 };
 use crate::model::{PlayerId, RoomId, RoomUpdate};
@@ -41,6 +41,16 @@ pub(crate) enum Effect {
     Report(Problem, RoomError),
     /// Save again, because the backend has lost the last snapshot.
     SaveAgain,
+}
+
+impl Effect {
+    /// Selects the effects that count if a closure of `wait_for` runs after its room has ended. A room that is not
+    /// removed has a successor: this state can no longer be saved, and must not speak for the room.
+    pub(crate) fn after_end(mut effects: Vec<Self>, is_removed: bool) -> Vec<Self> {
+        let needs_save = effects.iter().any(|effect| matches!(effect, Self::Save));
+        effects.retain(|effect| is_removed || (matches!(effect, Self::Work(_)) && !needs_save));
+        effects
+    }
 }
 
 /// Deduplication key for error reports: each problem is reported once until it is resolved.
@@ -102,15 +112,6 @@ impl Effects {
 
     pub(crate) fn resolve(&self, problem: &Problem) {
         self.reported.lock().remove(problem);
-    }
-}
-
-/// Background work started by a hook. The output is passed to `on_work_done`.
-pub(crate) struct HookWork(pub(crate) BoxFuture<'static, Box<dyn Any + Send>>);
-
-impl fmt::Debug for HookWork {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("HookWork")
     }
 }
 

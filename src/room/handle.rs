@@ -119,7 +119,7 @@ impl RoomHandle {
     pub async fn save(&self) -> Result<u64, RoomError> {
         let (reply, answer) = oneshot::channel();
         self.command(RoomCommand::Save { reply }).await?;
-        answer.await.unwrap_or(Err(RoomError::Ended))
+        self.reply(answer).await.unwrap_or(Err(RoomError::Ended))
     }
 
     /// Returns the snapshot that a save would write now, whatever its size.
@@ -148,13 +148,31 @@ impl RoomHandle {
         self.mailbox.send(command).await.map_err(|_| RoomError::Ended)
     }
 
+    /// Waits for the reply to a command; `None` if the room ends without one. A blocked task never drops the sender.
+    pub(crate) async fn reply<T>(&self, mut answer: oneshot::Receiver<T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            answer = &mut answer => answer.ok(),
+            () = self.wait_until_ended() => answer.try_recv().ok(),
+        }
+    }
+
+    pub(crate) fn requested_stop(&self) -> Option<Stop> {
+        self.stop.borrow().clone()
+    }
+
+    /// Schedules a poll of the room's task, which always waits for a stop request.
+    pub(crate) fn wake_task(&self) {
+        self.stop.send_modify(|_| {});
+    }
+
     /// Removes a player; returns once `on_leave` has run, or the room has ended here.
     pub(crate) async fn remove_player_and_wait(&self, player_id: &PlayerId, leaver: Leaver, reason: &str) {
         let (done, left) = oneshot::channel();
         let (player_id, reason) = (player_id.clone(), reason.to_owned());
         match self.command(RoomCommand::Leave { player_id, leaver, reason, done }).await {
             // No reply means that the room has ended, so the player is no longer in it.
-            Ok(()) => _ = left.await,
+            Ok(()) => _ = self.reply(left).await,
             // The room is shutting down, but has not removed its players yet.
             Err(_) => self.wait_until_ended().await,
         }
@@ -182,7 +200,7 @@ impl RoomHandle {
     /// Waits until the room has handled all earlier commands and sent their messages, or has ended here.
     pub(crate) async fn settled(&self) {
         let (done, settled) = oneshot::channel();
-        if self.command(RoomCommand::Settle { done }).await.is_err() || settled.await.is_err() {
+        if self.command(RoomCommand::Settle { done }).await.is_err() || self.reply(settled).await.is_none() {
             self.wait_until_ended().await;
         }
     }

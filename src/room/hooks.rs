@@ -23,8 +23,8 @@ use crate::{
 /// returned.
 ///
 /// A panic in a hook does not affect other rooms. The room restarts from its last snapshot with a new value of this
-/// type. It ends instead if it has no snapshot, or if it is empty and would have been disposed of anyway. After the
-/// fourth panic within ten minutes, the room is parked until a newer release of the game runs.
+/// type. It ends instead if it has no snapshot, or if it is empty and would have been disposed of anyway.
+/// For repeated panics and hooks that block, see [faulty hooks](crate::guide::faulty_hooks).
 #[async_trait]
 #[expect(unused_variables, reason = "the defaults use none of their arguments, whose names are the documentation")]
 pub trait RoomHooks: Send + 'static {

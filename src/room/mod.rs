@@ -15,11 +15,14 @@
 //! | moves to another server | `migration` |
 //! | rooms that exist once in the cluster | `single` |
 //! | the built-in room | `builtin` |
-//! | hooks that panic | `actor::after_panic`, `services::restarts` |
+//! | hooks that panic | `actor::after_panic`, `actor::senders`, `blame`, `panic_history` |
+//! | hooks that block | `watchdog`, `manager::hosting::blocked_room` |
+//! | the work of `wait_for` | `work`, `actor::running_work`, `actor::ended_room` |
 //! | hooks that end the process | `crash_markers` |
 //! | what all rooms of a server share: the lease, the standby, save throttling | `services` |
 
 mod actor;
+mod blame;
 mod builtin;
 mod config;
 mod context;
@@ -36,6 +39,7 @@ mod hooks;
 mod manager;
 mod migration;
 mod output;
+mod panic_history;
 mod player;
 mod player_message;
 pub(crate) mod requests;
@@ -48,6 +52,8 @@ mod stage;
 mod steps;
 mod takeovers;
 mod wake;
+mod watchdog;
+mod work;
 
 pub use crate::protocol::{RequestError, message::LEFT as LEFT_MESSAGE};
 pub use builtin::RelayRoom;
@@ -56,7 +62,7 @@ pub use config::{
 };
 pub use context::RoomContext;
 pub(crate) use context::Then;
-pub(crate) use effect::{Effect, HookWork, Problem};
+pub(crate) use effect::{Effect, Problem};
 #[cfg(feature = "gateway")]
 pub(crate) use entry::attempt::{Attempt, Entered, EntryRequest, Goal, Join, NoGateway, PlayerGateway};
 pub(crate) use entry::budget::RoomBudget;
@@ -97,6 +103,7 @@ pub(crate) use services::standby::{NewCopy, SnapshotId, Standby, write_json};
 pub(crate) use stage::{Stage, connect};
 pub use steps::Step;
 pub(crate) use steps::Steps;
+pub(crate) use work::{HookWork, WORK_AFTER_END};
 #[cfg(feature = "gateway")]
 pub(crate) use {
     self::core::FORMER_PLAYERS_MAX,

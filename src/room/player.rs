@@ -44,6 +44,8 @@ struct Inner {
     effects: Effects,
     /// Cancelled when the player has left the room.
     left: CancellationToken,
+    /// Has a lock of its own, because game code runs under it and may never return.
+    data: Mutex<Value>,
     state: Mutex<State>,
 }
 
@@ -52,7 +54,6 @@ struct State {
     session_token: Option<String>,
     /// Number of joins and reconnects.
     connects: u64,
-    data: Value,
     login: KeptLogin,
     /// Messages buffered until the player reconnects; `None` while buffering is off.
     waiting: Option<Waiting>,
@@ -92,13 +93,12 @@ impl Player {
             connection: None,
             session_token: None,
             connects: 0,
-            data,
             login: KeptLogin::Unknown,
             waiting: None,
             takeovers,
             unseated,
         });
-        Self { inner: Arc::new(Inner { id, room_id, seat_id, outbox, effects, left, state }) }
+        Self { inner: Arc::new(Inner { id, room_id, seat_id, outbox, effects, left, data: Mutex::new(data), state }) }
     }
 
     /// The player's id, which is stable across reconnects and migrations.
@@ -133,7 +133,7 @@ impl Player {
 
     /// A copy of the player's data.
     pub fn data(&self) -> Value {
-        self.inner.state.lock().data.clone()
+        self.inner.data.lock().clone()
     }
 
     /// Deserializes the player's data, with the same rules as for a room's input messages. Missing data counts as `{}`.
@@ -150,12 +150,12 @@ impl Player {
 
     /// Replaces the player's data.
     pub fn set_data(&self, data: Value) {
-        self.inner.state.lock().data = data;
+        *self.inner.data.lock() = data;
     }
 
     /// Changes the player's data in place. `change` must not call this player's methods: that can deadlock.
     pub fn update_data<T>(&self, change: impl FnOnce(&mut Value) -> T) -> T {
-        change(&mut self.inner.state.lock().data)
+        change(&mut self.inner.data.lock())
     }
 
     /// The [login](crate::guide::logins) with which the player joined. Unlike player data, the login cannot be chosen
@@ -256,6 +256,10 @@ impl Player {
 
     pub(crate) fn is_on(&self, connection: ConnectionId) -> bool {
         self.inner.state.lock().connection.as_ref().is_some_and(|present| present.id() == connection)
+    }
+
+    pub(super) fn is_anonymous(&self) -> bool {
+        self.inner.state.lock().login == KeptLogin::Anonymous
     }
 
     pub(crate) fn set_login(&self, login: KeptLogin) {

@@ -82,6 +82,10 @@ impl Stage {
         self.core.remove(id)
     }
 
+    pub(crate) fn close_outbox(&self) {
+        self.core.outbox.close();
+    }
+
     pub(crate) fn has_effects(&self) -> bool {
         !self.effects.is_empty()
     }

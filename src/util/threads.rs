@@ -26,6 +26,11 @@ pub fn do_everything_here() {
     EVERYTHING_HERE.set(true);
 }
 
+/// Whether this thread has called [`do_everything_here`].
+pub(crate) fn is_everything_here() -> bool {
+    EVERYTHING_HERE.get()
+}
+
 /// Runs `work` on the blocking thread pool. Fails if `work` panics or the runtime shuts down.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
     if EVERYTHING_HERE.get() {

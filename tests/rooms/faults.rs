@@ -95,13 +95,14 @@ async fn room_restarts_from_its_snapshot_after_a_panic() {
 async fn room_that_keeps_crashing_waits_for_a_newer_game_version() {
     let backend = backend();
     let script = Script::saving();
-    let manager = serving(&backend, "s1", seats(1), &script).await;
+    let manager = serving(&backend, "s1", seats(4), &script).await;
     let mut ann = Guest::new("ann");
     let place = ann.enter(&manager).await;
     say(&manager, &ann, "write", json!("kept")).await;
     say(&manager, &ann, "save", Value::Null).await;
-    for _ in 0..3 {
-        say(&manager, &ann, "panic", Value::Null).await;
+    for other in ["bob", "eve", "joe"].map(Guest::new) {
+        other.enter(&manager).await;
+        say(&manager, &other, "panic", Value::Null).await;
         ann.next_of("$left").await;
         ann.reconnect(&manager, &place.session_token).await.expect("it starts again");
     }
@@ -112,11 +113,11 @@ async fn room_that_keeps_crashing_waits_for_a_newer_game_version() {
     eventually("it has no server", async || kept().await.server_id.is_none()).await;
     let failure = kept().await.failure.expect("a reason");
     assert!(failure.reason.contains("as told"), "{failure:?}");
-    let same = serving(&backend, "s2", seats(1), &script).await;
+    let same = serving(&backend, "s2", seats(4), &script).await;
     ann.reconnect(&same, &place.session_token).await.expect_err("the same release would fail again");
 
     let newer = bare(&backend, "s3", |options| options.release += 1);
-    define(&newer, seats(1), &script);
+    define(&newer, seats(4), &script);
     newer.start().await.expect("connected");
     eventually("the newer release has it", async || newer.room(&place.room_id).is_some()).await;
     ann.reconnect(&newer, &place.session_token).await.expect("her seat was kept");

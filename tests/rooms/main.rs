@@ -2,6 +2,7 @@
 #![expect(clippy::expect_used, reason = "a helper of a test that cannot go on fails it")]
 
 mod author_limits;
+mod blocked_hooks;
 mod calls;
 mod carrying;
 mod churn;
@@ -15,10 +16,12 @@ mod fixtures;
 mod health;
 mod heartbeats;
 mod joining;
+mod last_work;
 mod lost_leases;
 mod manager;
 mod migration;
 mod outages;
+mod panic_senders;
 mod probation;
 mod redirects;
 mod refusals;

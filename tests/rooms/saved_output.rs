@@ -188,7 +188,7 @@ async fn final_output_waits_until_the_room_is_unregistered() {
         assert_eq!(output(&ledger, &mut ann).await, [""; 0], "{payer:?}");
         removals.add_permits(1);
         let kinds = output(&ledger, &mut ann).await;
-        assert!(kinds.ends_with(&["message", "request"]), "{payer:?}: {kinds:?}");
+        assert!(kinds.ends_with(&["message", "request", "work"]), "{payer:?}: {kinds:?}");
         assert_eq!(kinds.contains(&"broadcast"), payer.0 == "on_input", "players have left before the last hooks");
         assert_eq!(record(manager.adapter(), &room).await, None);
     }

@@ -148,6 +148,7 @@ impl TestCluster {
     pub async fn kill(&mut self, server: usize) {
         let server = self.at(server);
         server.dead.cancel();
+        server.manager.cancel_work();
         self.cut_off(&server).await;
     }
 

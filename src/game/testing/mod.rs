@@ -9,3 +9,4 @@ mod saved;
 mod seen;
 mod steps;
 mod warnings;
+mod work;

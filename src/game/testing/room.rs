@@ -5,22 +5,18 @@ use std::{
     fmt,
     ops::{Deref, DerefMut},
     sync::Arc,
-    task::{Context, Poll},
     time::Duration,
 };
 
-use futures_util::{FutureExt, task::noop_waker};
+use futures_util::FutureExt;
 use serde_json::Value;
 
-use super::{requests::TestRequests, seen::Seen, warnings::Warnings};
+use super::{requests::TestRequests, seen::Seen, warnings::Warnings, work::TestWork};
 use crate::{
     clock::Clock,
     game::{Room, hosted::Hosted, saved},
     model::{KeptLogin, Login, Metadata, PlayerId, PlayerSnapshot, SavedLogins},
-    room::{
-        Effect, HookWork, Player, Problem, RoomContext, RoomError, RoomHooks, SharedValues, Stage, connect,
-        left_message,
-    },
+    room::{Effect, Player, Problem, RoomContext, RoomError, RoomHooks, SharedValues, Stage, connect, left_message},
 };
 
 /// The time at which a test begins.
@@ -73,7 +69,9 @@ pub struct TestRoom<R: Room> {
     /// The login that each player gets on joining, by player name.
     logins: BTreeMap<String, Login>,
     pub(in crate::game) requests: TestRequests,
-    work: Vec<HookWork>,
+    work: TestWork,
+    /// The rooms that [`restart`](Self::restart) has replaced, while their work goes on.
+    predecessors: Vec<(Hosted<R>, Stage, TestWork)>,
     since_tick: Duration,
     /// The sub-millisecond remainder of the elapsed time, which the clock cannot represent.
     ahead_of_clock: Duration,
@@ -144,7 +142,8 @@ impl<R: Room> TestRoom<R> {
             players: BTreeMap::new(),
             logins: BTreeMap::new(),
             requests: TestRequests::default(),
-            work: Vec::new(),
+            work: TestWork::default(),
+            predecessors: Vec::new(),
             since_tick: Duration::ZERO,
             ahead_of_clock: Duration::ZERO,
             ended: None,
@@ -306,7 +305,10 @@ impl<R: Room> TestRoom<R> {
         next.logins = std::mem::take(&mut self.logins);
         let players = self.stage.context.players();
         next.restore(saved, players.iter().map(Player::snapshot).collect(), &Player::logins(&players));
-        *self = next;
+        let Self { hosted, stage, work, predecessors, .. } = std::mem::replace(self, next);
+        self.predecessors = predecessors;
+        self.predecessors.push((hosted, stage, work));
+        self.continue_work_after_end();
     }
 
     /// Restores a saved state and reconnects the players.
@@ -410,6 +412,7 @@ impl<R: Room> TestRoom<R> {
     }
 
     fn settle(&mut self) {
+        self.continue_work_after_end();
         if self.ended.is_some() {
             return;
         }
@@ -467,26 +470,36 @@ impl<R: Room> TestRoom<R> {
         let ended = now(self.hosted.on_dispose(&mut self.stage.context));
         assert!(ended.is_ok(), "on_dispose has failed: {ended:?}");
         while let Some(effect) = self.stage.effect() {
-            self.requests.add(effect, self.clock.boot());
+            match effect {
+                Effect::Work(work) => self.work.push(work),
+                other => self.requests.add(other, self.clock.boot()),
+            }
         }
         self.ended = Some(reason);
+        self.continue_work_after_end();
     }
 
     /// Polls the futures that hooks have started. Returns whether any completed.
     fn do_work(&mut self) -> bool {
-        let waker = noop_waker();
-        let mut is_done = false;
-        for mut work in std::mem::take(&mut self.work) {
-            match work.0.as_mut().poll(&mut Context::from_waker(&waker)) {
-                Poll::Pending => self.work.push(work),
-                Poll::Ready(outcome) => {
-                    let done = self.hosted.on_work_done(&mut self.stage.context, outcome);
-                    assert!(done.is_ok(), "{done:?}");
-                    is_done = true;
-                }
-            }
+        let outputs = self.work.poll();
+        let is_done = !outputs.is_empty();
+        for output in outputs {
+            let done = self.hosted.on_work_done(&mut self.stage.context, output);
+            assert!(done.is_ok(), "{done:?}");
         }
         is_done
+    }
+
+    fn continue_work_after_end(&mut self) {
+        self.predecessors.retain_mut(|(hosted, stage, work)| {
+            work.continue_after_end(hosted, stage, false, &mut self.warnings);
+            !work.is_empty()
+        });
+        if self.ended.is_some() {
+            for effect in self.work.continue_after_end(&mut self.hosted, &mut self.stage, true, &mut self.warnings) {
+                self.requests.add(effect, self.clock.boot());
+            }
+        }
     }
 
     /// Sends `$left` to a player.

@@ -34,9 +34,11 @@ pub(crate) fn raise_open_files_limit() {
 }
 
 /// Lowers the priority of the calling thread, on Linux only: elsewhere `nice` affects the whole process.
+/// `niceness` is relative to the main thread, so it does not add up when one lowered thread starts another.
 pub(crate) fn lower_thread_priority(niceness: i32) -> io::Result<()> {
     if cfg!(target_os = "linux") {
-        rustix::process::nice(niceness)?;
+        let wanted = rustix::process::getpriority_process(Some(rustix::process::getpid()))? + niceness;
+        rustix::process::nice((wanted - rustix::process::getpriority_process(None)?).max(0))?;
     }
     Ok(())
 }

@@ -40,7 +40,7 @@ impl RoomActor {
         if let Err(ended) = self.void_copies().await {
             return ended;
         }
-        let Some(pause) = self.services.restarts.admit(&self.core().room_id, Instant::now()) else {
+        let Some(pause) = self.charge_panic() else {
             let reason = format!("it has failed too often: {reason}");
             return match park_failed(&self.services, self.core(), reason.clone(), true).await {
                 Ended::Parked => Ended::GivenUp(reason),

@@ -139,6 +139,7 @@ impl RoomActor {
                 if may_have_lost_changes {
                     self.note_rollback();
                 }
+                self.context.blame.history = self.services.restarts.history(&self.core().room_id);
                 self.context.is_after_panic = self.services.restarts.take_admission(&self.core().room_id);
                 self.run_first_hook(Hook::Restore(snapshot.state)).await
             }

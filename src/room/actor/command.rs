@@ -1,11 +1,9 @@
 //! Inputs of a room's task: commands, results of background work and stop requests.
 
-use std::any::Any;
-
 use serde_json::Value;
 use tokio::sync::oneshot;
 
-use super::move_out::MoveOrder;
+use super::{WorkOutput, move_out::MoveOrder};
 use crate::{
     adapter::AdapterResult,
     model::{PlayerId, RoomUpdate, SeatGrant, SeatId},
@@ -87,7 +85,7 @@ pub(super) enum Done {
     /// The result of checking whether every seat is free.
     Vacant(AdapterResult<Vacancy>),
     /// The output of a hook's background work.
-    Worked(Result<Box<dyn Any + Send>, RoomError>),
+    Worked(Box<WorkOutput>),
     /// The outcome of one of the room's requests.
     Answered(Box<OpenRequest>, Asked),
 }

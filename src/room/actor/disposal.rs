@@ -5,7 +5,12 @@
 
 use super::{Hook, RoomActor, ending::RETRY, is_loss, wait_for_abandon};
 use crate::{
-    room::{Effect, Problem, RoomError, core::Ended, output::packets::left_message},
+    room::{
+        Effect, Problem, RoomError,
+        core::{Ended, RoomCore},
+        output::packets::left_message,
+        services::Services,
+    },
     util::log_limit::log_limited,
 };
 
@@ -43,7 +48,7 @@ impl RoomActor {
             self.gate.open();
             self.queue_output();
         }
-        let is_removed = self.unregister(reason).await;
+        let is_removed = unregister(&self.services, self.core(), reason).await;
         if is_removed && (!self.gate.is_holding() || self.is_still_owner().await) {
             while self.gate.is_holding() {
                 self.release_batch();
@@ -92,23 +97,23 @@ impl RoomActor {
             self.gate.hold();
         }
     }
+}
 
-    /// Removes the room from the registry; retries until the registry answers. Returns `false` if the removal is
-    /// rejected.
-    pub(super) async fn unregister(&mut self, reason: &str) -> bool {
-        let room = self.core().room_epoch();
-        loop {
-            let turn = self.services.turns.ending().await;
-            let answer = self.services.adapter.unregister_room(&room, reason).await;
-            drop(turn);
-            match answer {
-                Ok(()) => return true,
-                Err(error) if error.is_temporary() => tokio::time::sleep(RETRY).await,
-                Err(error) if is_loss(&error) => return false,
-                Err(error) => {
-                    log_limited!(error, room = %room.room_id, %error, "the room was not unregistered");
-                    return false;
-                }
+/// Removes the room from the registry; retries until the registry answers. Returns `false` if the removal is
+/// rejected.
+pub(crate) async fn unregister(services: &Services, core: &RoomCore, reason: &str) -> bool {
+    let room = core.room_epoch();
+    loop {
+        let turn = services.turns.ending().await;
+        let answer = services.adapter.unregister_room(&room, reason).await;
+        drop(turn);
+        match answer {
+            Ok(()) => return true,
+            Err(error) if error.is_temporary() => tokio::time::sleep(RETRY).await,
+            Err(error) if is_loss(&error) => return false,
+            Err(error) => {
+                log_limited!(error, room = %room.room_id, %error, "the room was not unregistered");
+                return false;
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{RoomActor, RoomCommand, leave_to_others};
+use super::{EndedRoom, RoomActor, RoomCommand, leave_to_others, unregister};
 use crate::{
     adapter::AdapterError,
     model::{RoomState, RoomUpdate},
@@ -15,7 +15,12 @@ pub(super) const RETRY: Duration = Duration::from_millis(500);
 
 impl RoomActor {
     /// Ends the room on this server. Depending on `ended`, also unregisters or parks the room before returning.
-    pub(super) async fn end(mut self, ended: Ended) {
+    pub(super) async fn end(mut self, ended: Ended) -> Option<Box<EndedRoom>> {
+        if self.core().ended.get().is_some() {
+            // The room was ended from outside while a hook blocked this task.
+            self.handle.wait_until_ended().await;
+            return None;
+        }
         if !matches!(ended, Ended::Disposed(_)) && !self.services.lease.may_act() {
             // Without a lease the messages of the last hook must not be sent.
             self.gate.drop_messages();
@@ -59,7 +64,7 @@ impl RoomActor {
             Ended::Disposed(reason) => self.dispose(reason).await,
             Ended::Failed(reason) => {
                 self.tell_players(reason, false);
-                self.unregister(reason).await;
+                unregister(&self.services, self.core(), reason).await;
             }
             Ended::Moved(owner) => self.forward_to_new_owner(owner).await,
             Ended::Panicked(_) => self.tell_players("the room starts again from its last saved state", true),
@@ -75,6 +80,7 @@ impl RoomActor {
         self.dismiss_spectators(&ended);
         self.return_messages().await;
         self.forget_players();
+        self.into_ended(&ended)
     }
 
     /// Drains the mailbox and hands unhandled messages back for resending.

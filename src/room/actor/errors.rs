@@ -28,6 +28,7 @@ impl RoomActor {
             log_limited!(error, %room, %room_type, error = %fatal, "a hook has panicked");
             metrics::counter!("roomraft_room_panics_total").increment(1);
             self.context.saves.end();
+            self.context.blame.panicked();
             // A room that was disposed of must not restart.
             if !matches!(self.ending, Some(Ended::Disposed(_))) {
                 self.ending = Some(Ended::Panicked(fatal.to_string()));

@@ -14,12 +14,12 @@ use tokio::time::timeout;
 
 use crate::{
     model::RoomType,
-    room::RoomError,
+    room::{
+        RoomError,
+        watchdog::{SLOW, current_room, in_hook},
+    },
     util::log_limit::{LineLimit, PAUSE},
 };
-
-/// Threshold for reporting a slow hook. A hook blocks its room, and also a shared worker thread while it computes.
-const SLOW: Duration = Duration::from_millis(100);
 
 /// A room type and hook name, for logs and metrics.
 #[derive(Debug, Clone, Copy)]
@@ -29,9 +29,10 @@ pub(super) struct HookOf<'a>(pub(super) &'a RoomType, pub(super) &'static str);
 pub(super) async fn guard<T>(
     name: HookOf<'_>,
     limit: Duration,
-    hook: Pin<Box<dyn Future<Output = Result<T, RoomError>> + Send + '_>>,
+    mut hook: Pin<Box<dyn Future<Output = Result<T, RoomError>> + Send + '_>>,
 ) -> Result<T, RoomError> {
     let mut time = HookTime::begin(name);
+    let hook = poll_fn(move |context| in_hook(name.1, || hook.poll_unpin(context)));
     let mut hook = AssertUnwindSafe(hook).catch_unwind();
     // Most hooks return at once, and need no timer.
     let outcome = if let Poll::Ready(outcome) = poll_fn(|context| Poll::Ready(hook.poll_unpin(context))).await {
@@ -53,7 +54,7 @@ pub(super) async fn guard<T>(
 /// Calls synchronous game code and catches its panics.
 pub(super) fn guard_call<T>(name: HookOf<'_>, call: impl FnOnce() -> T) -> Result<T, RoomError> {
     let _time = HookTime::begin(name);
-    std::panic::catch_unwind(AssertUnwindSafe(call)).map_err(|panic| panicked(&*panic))
+    std::panic::catch_unwind(AssertUnwindSafe(|| in_hook(name.1, call))).map_err(|panic| panicked(&*panic))
 }
 
 /// Times one hook call. Reports on drop, so that hooks that time out are included.
@@ -82,12 +83,13 @@ impl Drop for HookTime<'_> {
             .increment(1);
         if let Some(left_out) = LIMIT.admit(Instant::now()) {
             let (ms, computing_ms) = (crate::clock::millis(took), crate::clock::millis(self.computed.unwrap_or(took)));
-            tracing::warn!(%room_type, hook, ms, computing_ms, left_out, "a hook took long, or the machine is too busy: its room did nothing else meanwhile");
+            let room = current_room().map(tracing::field::display);
+            tracing::warn!(room, %room_type, hook, ms, computing_ms, left_out, "a hook took long, or the machine is too busy: its room did nothing else meanwhile");
         }
     }
 }
 
-fn panicked(panic: &(dyn Any + Send)) -> RoomError {
+pub(super) fn panicked(panic: &(dyn Any + Send)) -> RoomError {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
     RoomError::Panicked(text.unwrap_or_else(|| "without a message".to_owned()))

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Hook timeout. A running hook blocks joins, leaves and the room's shutdown.
-const LIMIT: Duration = Duration::from_mins(1);
+pub(crate) const HOOK_LIMIT: Duration = Duration::from_mins(1);
 /// Timeout for `on_create` and `restore`.
 pub(super) const BEGIN_LIMIT: Duration = Duration::from_secs(30);
 /// Timeout for hooks while the room is ending.
@@ -46,10 +46,13 @@ impl RoomActor {
             return None;
         }
         self.gate.close();
+        if let Some(refused) = self.screen(&hook) {
+            return Some(refused);
+        }
         let limit = match hook {
             Hook::Create(_) | Hook::Restore(_) => BEGIN_LIMIT,
             _ if self.core().ended.get().is_some() => END_LIMIT,
-            _ => LIMIT,
+            _ => HOOK_LIMIT,
         };
         self.context.acting_player =
             if let Hook::Message(player, ..) = hook { Some(player.id().clone()) } else { None };

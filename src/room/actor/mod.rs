@@ -17,6 +17,7 @@ mod begin;
 mod command;
 mod copying;
 mod disposal;
+mod ended_room;
 mod ending;
 mod errors;
 mod game_timers;
@@ -26,13 +27,16 @@ mod hook;
 mod joining;
 mod leaving;
 mod lost_room;
+mod mailbox;
 mod move_in;
 mod move_out;
 mod record;
 mod requests;
 mod rollback;
 mod room_messages;
+mod running_work;
 mod saving;
+mod senders;
 mod sleeping;
 mod spectators;
 mod ticks;
@@ -56,12 +60,17 @@ pub(crate) use begin::Start;
 use command::Done;
 pub(crate) use command::{Leaver, PlayerJoin, RoomCommand, SeatEntry, Stop};
 use copying::Copying;
+pub(crate) use disposal::unregister;
+use ended_room::EndedRoom;
 use gate::Gate;
 use guard::{HookOf, guard_call};
+pub(crate) use hook::HOOK_LIMIT;
 use hook::Hook;
-pub(crate) use move_in::{FormerOwner, leave_to_others};
+pub(crate) use mailbox::{Mailbox, WeakMailbox};
+pub(crate) use move_in::{FormerOwner, leave_to_others, park_failed};
 pub(crate) use move_out::MoveOrder;
 use record::Record;
+use running_work::{RunningWork, WorkOutput};
 use timers::{Timer, Timers};
 
 use super::{
@@ -72,6 +81,7 @@ use super::{
     requests::{REMOTE_REQUEST, Receipts},
     saves::Reason,
     services::Services,
+    watchdog::WatchedRoom,
 };
 use crate::{
     model::{PlayerId, SeatId},
@@ -85,7 +95,7 @@ pub(crate) const MAILBOX_CAPACITY: usize = 1_024;
 
 /// The receiving ends of a room's channels.
 pub(crate) struct RoomReceivers {
-    pub(crate) mailbox: mpsc::Receiver<RoomCommand>,
+    pub(crate) mailbox: Mailbox,
     pub(crate) effects: mpsc::UnboundedReceiver<Effect>,
     pub(crate) stop: watch::Receiver<Option<Stop>>,
 }
@@ -163,6 +173,7 @@ impl RoomActor {
         handle: RoomHandle,
         services: Arc<Services>,
         receivers: RoomReceivers,
+        watched: Arc<WatchedRoom>,
     ) -> Self {
         let core = handle.core();
         // `saving` is game code and may panic.
@@ -175,7 +186,7 @@ impl RoomActor {
             absent: AbsentPlayers::default(),
             keep_empty: KeepEmpty::default(),
             transfer: Transfer::default(),
-            work: Background::default(),
+            work: Background::new(RunningWork::new(watched, Arc::clone(&services))),
             receipts: Receipts::default(),
             ending: None,
             saving,
@@ -187,15 +198,15 @@ impl RoomActor {
         }
     }
 
-    /// Runs the room from its beginning to its end.
-    pub(crate) async fn run(mut self, start: Start) {
+    /// Runs the room from its beginning to its end. Returns what is left to do once the room is gone.
+    pub(crate) async fn run(mut self, start: Start) -> Option<Box<EndedRoom>> {
         let is_new = matches!(start, Start::Create { .. });
         // Box the start and end futures to halve a room's memory.
         let ended = match Box::pin(self.begin(start)).await {
             Ok(()) => self.serve(is_new).await.map_or_else(|ended| ended, Ended::from),
             Err(ended) => ended,
         };
-        Box::pin(self.end(ended)).await;
+        Box::pin(self.end(ended)).await
     }
 
     /// Runs the room's loop until a stop is requested. Returns an error if the room ends for another reason.
@@ -235,7 +246,7 @@ impl RoomActor {
             }
             if let Err(error) = self.wait_until_idle(Instant::now() + self.services.work_patience).await {
                 self.ending.take().map_or(Ok(()), Err)?;
-                log_limited!(warn, room = %self.core().room_id, %error, "the room is parked without waiting for the work of its hooks any longer");
+                log_limited!(warn, room = %self.core().room_id, %error, "the room is parked while the work of its hooks goes on");
             }
         }
         Ok(stop)
@@ -410,8 +421,10 @@ impl RoomActor {
             }
             Done::Closed { .. } => {}
             Done::Vacant(answer) => self.vacant(&answer),
-            Done::Worked(outcome) => {
-                self.gate.running_work -= 1;
+            Done::Worked(output) => {
+                let WorkOutput { outcome, mut progress } = *output;
+                self.context.blame.set_cause(progress.cause.take());
+                progress.finish();
                 self.work_done(outcome).await;
             }
             Done::Answered(open, asked) => self.answered(*open, asked).await,

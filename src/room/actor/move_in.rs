@@ -84,7 +84,7 @@ async fn give_back(services: &Services, core: &RoomCore, former_owner: &FormerOw
 
 /// Parks a failed room and records the reason. If `is_final`, only a newer release may restore the room. Retries until
 /// the registry answers.
-pub(super) async fn park_failed(services: &Services, core: &RoomCore, reason: String, is_final: bool) -> Ended {
+pub(crate) async fn park_failed(services: &Services, core: &RoomCore, reason: String, is_final: bool) -> Ended {
     loop {
         let (adapter, room) = (&services.adapter, core.room_epoch());
         let parked = if is_final {

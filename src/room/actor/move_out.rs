@@ -65,7 +65,7 @@ impl RoomActor {
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        !self.record.is_busy && !self.context.saves.is_writing() && self.gate.running_work == 0
+        !self.record.is_busy && !self.context.saves.is_writing() && self.work.of_hooks.is_empty()
     }
 
     /// Migrates the room. Returns once the room's next owner is known or the migration is postponed.
@@ -79,7 +79,7 @@ impl RoomActor {
             return;
         }
         let saves = &self.context.saves;
-        if order.forced_at.is_none() && saves.is_writing() && !saves.is_holding() && self.gate.running_work == 0 {
+        if order.forced_at.is_none() && saves.is_writing() && !saves.is_holding() && self.work.of_hooks.is_empty() {
             // Postpone the migration until the periodic save completes. The save may be throttled, and the room should
             // not stay frozen for that long.
             order.forced_at = Some(frozen + (order.deadline - frozen) / 2);

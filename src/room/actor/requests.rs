@@ -3,12 +3,14 @@
 use std::{mem::take, sync::Arc};
 
 use futures_util::StreamExt;
+use tokio::task::JoinError;
 
 use super::{Done, RoomActor};
 use crate::{
     room::{
         core::{Ended, RoomCore},
         requests::{Asked, OpenRequest, RemoteAnswer},
+        services::Services,
     },
     util::{
         log_limit::log_limited,
@@ -37,6 +39,7 @@ impl RoomActor {
     /// Hands the outcome of a request to the room.
     pub(super) async fn answered(&mut self, open: OpenRequest, asked: Asked) {
         self.receipts.closed(&open.request, &asked, self.context.saves.version());
+        self.context.blame.set_cause(None);
         self.work_done(Ok(self.context.close_request(open, asked.outcome))).await;
     }
 
@@ -64,25 +67,33 @@ impl RoomActor {
         });
     }
 
-    /// Sends a request from a separate task, which keeps running if the room is disposed of.
     fn send_request(&self, open: OpenRequest) {
-        let (services, core) = (Arc::clone(&self.services), Arc::clone(self.handle.core_arc()));
-        let (request, timeout, was_sent) = (open.request.clone(), open.timeout, open.is_restored());
-        let task = spawn_detached(async move {
-            let asked = tokio::select! {
-                asked = services.dispatcher.ask(request, Some(core.room_id.clone()), timeout, was_sent) => asked,
-                () = has_left(&core) => return None,
-            };
-            if let (Err(error), Some(_)) = (&asked.outcome, core.ended.get()) {
-                log_limited!(warn, room = %core.room_id, %error, "a request failed after its room had ended");
-            }
-            Some(asked)
-        });
+        let task = ask_in_background(&self.services, self.handle.core_arc(), &open);
         self.work.requests.push(Box::pin(async move {
             let stopped = || Asked::unanswered(true, "the server is stopping".to_owned());
             Done::Answered(Box::new(open), task.await.ok().flatten().unwrap_or_else(stopped))
         }));
     }
+}
+
+/// Sends a request from a separate task, which keeps running if the room is disposed of.
+pub(super) fn ask_in_background(
+    services: &Arc<Services>,
+    core: &Arc<RoomCore>,
+    open: &OpenRequest,
+) -> impl Future<Output = Result<Option<Asked>, JoinError>> + use<> {
+    let (services, core) = (Arc::clone(services), Arc::clone(core));
+    let (request, timeout, was_sent) = (open.request.clone(), open.timeout, open.is_restored());
+    spawn_detached(async move {
+        let asked = tokio::select! {
+            asked = services.dispatcher.ask(request, Some(core.room_id.clone()), timeout, was_sent) => asked,
+            () = has_left(&core) => return None,
+        };
+        if let (Err(error), Some(_)) = (&asked.outcome, core.ended.get()) {
+            log_limited!(warn, room = %core.room_id, %error, "a request failed after its room had ended");
+        }
+        Some(asked)
+    })
 }
 
 /// Resolves when the room has ended on this server but may be restored. The caller can then cancel pending requests,

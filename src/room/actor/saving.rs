@@ -136,7 +136,7 @@ impl RoomActor {
     /// Returns `None` after the deadline.
     pub(super) async fn next_write(&mut self, deadline: Instant) -> Option<Vec<Step>> {
         loop {
-            if let Done::Written(reason, answer) = timeout_at(deadline, self.work.next()).await.ok()?? {
+            if let Done::Written(reason, answer) = timeout_at(deadline, self.work.next_internal()).await.ok()?? {
                 return Some(self.context.saves.written(reason, answer));
             }
         }

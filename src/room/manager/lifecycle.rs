@@ -73,7 +73,7 @@ impl DistributedRoomManager {
     ///
     /// If `graceful`, it [drains](Self::drain) first. Otherwise single and named rooms and those of types that sleep
     /// are parked. All other rooms are disposed of with their snapshots, provided that this server's lease is valid.
-    /// Safe to call if the manager is stopped or has not started.
+    /// Safe to call if the manager is stopped or has not started. Background work gets up to 5 s to finish.
     ///
     /// # Errors
     /// The backend's error if the server could not be unregistered; its lease then ends by itself.
@@ -93,6 +93,7 @@ impl DistributedRoomManager {
         } else {
             self.parts.hosting.dispose_rooms().await;
         }
+        local.services.work.finish(local.services.work_patience).await;
         let server = local.registration();
         local.services.releases.flush().await;
         local.cancel.cancel();

@@ -105,13 +105,14 @@ use super::{
         turns::Turns,
     },
     single,
+    work::ServerWork,
 };
 use crate::{
     adapter::{AdapterResult, Consistency, DistributedAdapter, InternalRegistry, internal_registry},
     model::{PlayerId, RoomId, RoomQuery, RoomRegistration, RoomType, ServerEpoch, ServerRegistration},
 };
 
-/// How long a room waits for its background work before it is parked.
+/// How long a room waits for its background work before it is parked, and a server before it stops.
 const WORK_PATIENCE: Duration = Duration::from_secs(5);
 
 /// Manages the rooms of one server. Cheap to clone.
@@ -155,6 +156,7 @@ impl DistributedRoomManager {
             dispatcher: Dispatcher::new(Arc::clone(&adapter), options.server_id.clone(), options.clock.clone()),
             turns: Turns::new(options.snapshot_interval),
             restarts: Restarts::default(),
+            work: ServerWork::default(),
             rollout: Rollout::default(),
             health: Health::default(),
             tally: RoomTally::default(),
@@ -245,6 +247,11 @@ impl DistributedRoomManager {
     /// Pauses or resumes all rooms, to simulate a stopped process.
     pub(crate) fn hold(&self, held: bool) {
         self.parts.local.services.lease.hold(held);
+    }
+
+    /// Cancels the background work of all rooms, to simulate a killed process.
+    pub(crate) fn cancel_work(&self) {
+        self.parts.local.services.work.cancel.cancel();
     }
 
     /// This server's current registration; `None` while it is not registered.

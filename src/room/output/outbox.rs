@@ -31,6 +31,7 @@ pub(crate) struct Outbox {
 #[derive(Debug, Default)]
 struct Queue {
     corked: bool,
+    is_closed: bool,
     order: Order,
     /// The `on_join` call in progress, and the messages that it has sent.
     joining: Option<(JoinAttempt, Messages)>,
@@ -77,6 +78,9 @@ impl Outbox {
     /// Sends a message to several players, or holds it back while corked.
     pub(crate) fn send_all(&self, connections: impl IntoIterator<Item = Connection>, message: &Outgoing) {
         let mut queue = self.queue.lock();
+        if queue.is_closed {
+            return;
+        }
         let messages = connections.into_iter().map(|connection| (connection, message.clone()));
         if let Some((_, sent)) = queue.joining.as_mut().filter(|(attempt, _)| attempt.is_caller()) {
             return sent.extend(messages);
@@ -93,6 +97,9 @@ impl Outbox {
     /// Sends a full state or a patch, ahead of the queued messages from hooks.
     pub(crate) fn send_state(&self, connections: &[Connection], message: &Outgoing) {
         let mut queue = self.queue.lock();
+        if queue.is_closed {
+            return;
+        }
         queue.held.extend(connections.iter().map(|connection| (connection.clone(), message.clone())));
         if !queue.corked && self.lease.may_act() {
             queue.flush();
@@ -223,6 +230,11 @@ impl Outbox {
         held.clear();
         events.truncate(*earlier);
         *event_bytes = bytes(events);
+    }
+
+    /// Drops all waiting and future messages.
+    pub(crate) fn close(&self) {
+        *self.queue.lock() = Queue { is_closed: true, ..Queue::default() };
     }
 
     /// Drops all waiting messages.

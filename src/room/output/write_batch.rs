@@ -31,7 +31,7 @@ pub(super) trait Flush: Send + Sync {
 }
 
 #[derive(Default)]
-struct Batch(Mutex<Waiting>);
+pub(in crate::room) struct Batch(Mutex<Waiting>);
 
 #[derive(Default)]
 struct Waiting {
@@ -69,6 +69,11 @@ pub(in crate::room) fn write_if_due() {
     });
 }
 
+/// Returns this thread's batch, so that another thread can flush it while this one is blocked.
+pub(in crate::room) fn of_this_thread() -> Arc<Batch> {
+    BATCH.with(Arc::clone)
+}
+
 impl Batch {
     fn len(&self) -> usize {
         self.0.lock().sockets.len()
@@ -78,7 +83,7 @@ impl Batch {
         self.0.lock().since.is_some_and(|since| since.elapsed() >= WAIT_MAX)
     }
 
-    fn write(&self) {
+    pub(in crate::room) fn write(&self) {
         let sockets = {
             let mut waiting = self.0.lock();
             waiting.since = None;

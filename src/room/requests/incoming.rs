@@ -20,6 +20,7 @@ use crate::{
     room::{
         Effect, Outgoing, Player, Problem, RoomContext, RoomError,
         output::{packets::written_message, unsafe_integers},
+        panic_history,
     },
     util::log_limit::log_limited,
 };
@@ -84,7 +85,10 @@ impl RoomContext {
         let key = RequestKey { sender: Sender(Some(player.id().clone()), client), id };
         let arrival =
             Arrival { key, oldest, previous: None, may_roll_back: false, keep: Duration::ZERO, address: None };
-        self.handle(arrival, |ctx| hook(ctx, &request_type, data));
+        self.handle(arrival, |ctx| {
+            ctx.blame.admit(player, &request_type, &data)?;
+            hook(ctx, &request_type, data)
+        });
     }
 
     /// Handles a request from another room or from code outside any room. Calls `hook` unless the request is a
@@ -107,7 +111,12 @@ impl RoomContext {
             keep: Duration::from_millis(remaining_ms).min(TIMEOUT_MAX) + KEEP_MARGIN,
             address: Some(address),
         };
-        self.handle(arrival, |ctx| hook(ctx, request.for_hook(sender)));
+        self.handle(arrival, |ctx| {
+            let request = request.for_hook(sender.clone());
+            let sender = sender.map_or(panic_history::Sender::Programs, panic_history::Sender::Room);
+            ctx.blame.admit_remote(sender, request.request_type(), request.data())?;
+            hook(ctx, request)
+        });
     }
 
     /// Rejects a player's `$request` in a room that is not a `game::Room`.

@@ -112,8 +112,12 @@ impl RoomContext {
             .and_then(|request| self.with_requests(|requests| requests.sent.add(request, deadline_ms)));
         match request {
             Ok(request) => {
+                let cause = self.blame.cause();
                 let then: Callback = Box::new(|outcome| {
-                    let then: Then<R> = Box::new(|room, ctx| then(room, ctx, read_outcome(outcome)));
+                    let then: Then<R> = Box::new(|room, ctx| {
+                        ctx.blame.set_cause(cause);
+                        then(room, ctx, read_outcome(outcome));
+                    });
                     Box::new(then)
                 });
                 self.effects().send(Effect::Request(Box::new(OpenRequest { request, timeout, then: Some(then) })));

@@ -29,6 +29,8 @@ pub enum ProblemKind {
     SlowStart,
     /// A hook has not returned, and blocks a thread.
     BlockedHook,
+    /// After panics, a room refuses inputs of a whole group of senders.
+    RefusedSenders,
     /// A room cannot be saved.
     UnsavedRoom,
     /// This server's wall clock disagrees with the cluster.
@@ -51,6 +53,7 @@ impl ProblemKind {
         Self::OverdueTimer,
         Self::SlowStart,
         Self::BlockedHook,
+        Self::RefusedSenders,
         Self::UnsavedRoom,
         Self::WrongClock,
         Self::NoLoginKeys,

@@ -22,7 +22,7 @@ use self::{
     dev_mode::DevMode, health::Health, lease_deadline::LeaseDeadline, releases::Releases, restarts::Restarts,
     rollout::Rollout, seated::Sessions, shared_values::SharedValues, standby::Standby, tally::RoomTally, turns::Turns,
 };
-use super::{crash_markers::CrashMarkers, requests::Dispatcher};
+use super::{crash_markers::CrashMarkers, requests::Dispatcher, work::ServerWork};
 use crate::{adapter::DistributedAdapter, clock::Clock};
 
 /// The parts of the server that its rooms use.
@@ -39,6 +39,7 @@ pub(crate) struct Services {
     pub(crate) dispatcher: Dispatcher,
     pub(crate) turns: Turns,
     pub(crate) restarts: Restarts,
+    pub(crate) work: ServerWork,
     pub(crate) rollout: Rollout,
     pub(crate) health: Health,
     pub(crate) tally: RoomTally,
@@ -49,6 +50,6 @@ pub(crate) struct Services {
     pub(crate) dev: OnceLock<DevMode>,
     /// Time between periodic snapshots; zero = none.
     pub(crate) snapshot_interval: Duration,
-    /// How long a room waits for its background work before it is parked.
+    /// How long a room waits for its background work before it is parked, and a server before it stops.
     pub(crate) work_patience: Duration,
 }

@@ -1,19 +1,18 @@
-//! Limits the restarts of a room whose hooks panic.
+//! Keeps the recent panics of rooms across their restarts.
 
-use std::{
-    collections::{HashMap, HashSet, VecDeque},
-    time::Duration,
-};
+use std::collections::{HashMap, HashSet, VecDeque};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::model::RoomId;
-
-/// Delays before a room's first, second and third restart within [`PERIOD`]. They give a dependency, such as a
-/// database, time to recover.
-const PAUSES: [Duration; 3] = [Duration::ZERO, Duration::from_secs(2), Duration::from_secs(10)];
-const PERIOD: Duration = Duration::from_mins(10);
+use crate::{
+    model::RoomId,
+    room::{
+        Player,
+        blame::Blame,
+        panic_history::{Charge, PERIOD, PanicHistory},
+    },
+};
 
 /// Tracks which rooms this server has restarted within the last `PERIOD`.
 #[derive(Debug, Default)]
@@ -22,27 +21,33 @@ pub(crate) struct Restarts(Mutex<Recent>);
 #[derive(Debug, Default)]
 struct Recent {
     in_order: VecDeque<(Instant, RoomId)>,
-    by_room: HashMap<RoomId, usize>,
+    by_room: HashMap<RoomId, PanicHistory>,
     /// Rooms whose restart is allowed but has not happened yet.
     admitted: HashSet<RoomId>,
 }
 
 impl Restarts {
-    /// Records a restart and returns its backoff, or `None` if the restart limit is reached.
-    pub(crate) fn admit(&self, room_id: &RoomId, now: Instant) -> Option<Duration> {
+    /// Records a panic. Returns `None` if the restart limit is reached.
+    pub(in crate::room) fn admit(&self, room_id: &RoomId, players: &[Player], blame: &Blame) -> Option<Charge> {
         let mut recent = self.0.lock();
+        let now = Instant::now();
         recent.forget_until(now);
-        let restarts = recent.by_room.entry(room_id.clone()).or_default();
-        let pause = PAUSES.get(*restarts).copied()?;
-        *restarts += 1;
+        let first = || PanicHistory::new(players.iter().map(|player| player.id().clone()).collect());
+        let charge = blame.charge(recent.by_room.entry(room_id.clone()).or_insert_with(first), now)?;
         recent.in_order.push_back((now, room_id.clone()));
         recent.admitted.insert(room_id.clone());
-        Some(pause)
+        Some(charge)
     }
 
     /// Consumes the restart permission that `admit` granted to a room. Returns `false` if the room has none.
     pub(crate) fn take_admission(&self, room_id: &RoomId) -> bool {
         self.0.lock().admitted.remove(room_id)
+    }
+
+    pub(crate) fn history(&self, room_id: &RoomId) -> Option<Box<PanicHistory>> {
+        let mut recent = self.0.lock();
+        recent.forget_until(Instant::now());
+        recent.by_room.get(room_id).cloned().map(Box::new)
     }
 }
 
@@ -50,27 +55,10 @@ impl Recent {
     fn forget_until(&mut self, now: Instant) {
         let is_over = |(restart, _): &mut (Instant, RoomId)| now.saturating_duration_since(*restart) >= PERIOD;
         while let Some((_, room_id)) = self.in_order.pop_front_if(is_over) {
-            if let Some(restarts) = self.by_room.get_mut(&room_id) {
-                *restarts -= 1;
-                if *restarts == 0 {
-                    self.by_room.remove(&room_id);
-                    self.admitted.remove(&room_id);
-                }
+            if self.by_room.get_mut(&room_id).is_some_and(|history| !history.retain_recent(now)) {
+                self.by_room.remove(&room_id);
+                self.admitted.remove(&room_id);
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn restarts_are_limited_to_three_in_ten_minutes() {
-        let (restarts, start) = (Restarts::default(), Instant::now());
-        let [bad, rare] = ["bad", "rare"].map(|id| RoomId::new(id).expect("a valid id"));
-        let admitted = |id, minute: u64| restarts.admit(id, start + Duration::from_mins(minute)).is_some();
-        assert_eq!([0, 1, 2, 9, 10, 10].map(|minute| admitted(&bad, minute)), [true, true, true, false, true, false]);
-        assert!((3..20).all(|time| admitted(&rare, 5 * time)), "a fault now and then");
     }
 }

@@ -16,22 +16,20 @@ mod state;
 use std::{collections::VecDeque, sync::Arc};
 
 use tokio::{sync::oneshot, time::Instant};
-use tokio_util::task::AbortOnDropHandle;
 
 use event_order::EventOrder;
 use patch_schedule::PatchSchedule;
 
-use super::{Done, RoomActor, record::merged, room_messages::RoomMessages};
+use super::{RoomActor, record::merged, room_messages::RoomMessages};
 use crate::{
     model::RoomUpdate,
     room::{
-        Player, RoomError,
+        HookWork, Player,
         core::RoomCore,
-        effect::{Effect, HookWork, MessageToRoom},
+        effect::{Effect, MessageToRoom},
         output::outbox::Outbox,
         requests::{OpenRequest, RemoteAnswer},
     },
-    util::task::spawn,
 };
 
 #[derive(Debug)]
@@ -44,9 +42,7 @@ pub(super) struct Gate {
     event_order: EventOrder,
     /// Whether players may have missed a patch.
     needs_full_state: bool,
-    room_messages: RoomMessages,
-    /// Number of running background tasks started by hooks.
-    pub(super) running_work: usize,
+    pub(super) room_messages: RoomMessages,
 }
 
 /// The output of hooks, except messages to players.
@@ -74,7 +70,6 @@ impl Gate {
             event_order: EventOrder::default(),
             needs_full_state: false,
             room_messages: RoomMessages::default(),
-            running_work: 0,
         }
     }
 
@@ -225,16 +220,8 @@ impl RoomActor {
         self.record.change(batch.update);
         self.gate.room_messages.send(batch.room_messages, &self.handle.core().effects);
         self.send_requests_and_answers(batch.requests, batch.answers);
-        // Start no background work once the room has ended.
-        if self.core().ended.get().is_none() {
-            batch.work.into_iter().for_each(|work| self.start_work(work));
+        for work in batch.work {
+            self.work.of_hooks.start(work);
         }
-    }
-
-    fn start_work(&mut self, work: HookWork) {
-        self.gate.running_work += 1;
-        let task = AbortOnDropHandle::new(spawn(Arc::clone(self.handle.core_arc()).marked(work.0)));
-        let panicked = |error| RoomError::Panicked(format!("in work of a hook: {error}"));
-        self.work.push(Box::pin(async move { Done::Worked(task.await.map_err(panicked)) }));
     }
 }

@@ -20,14 +20,15 @@ use crate::{
     },
     room::{
         JoinError, RoomContext, RoomHandle,
-        actor::{FormerOwner, MAILBOX_CAPACITY, RoomActor, RoomReceivers, Start, leave_to_others},
+        actor::{FormerOwner, MAILBOX_CAPACITY, Mailbox, RoomActor, RoomReceivers, Start, leave_to_others},
         core::{Ended, RoomCore},
         crash_markers::reports::persistently,
         manager::room_types::Definition,
         output::outbox::Outbox,
         services::Services,
+        watchdog::in_hook,
     },
-    util::{log_limit::log_limited, task::spawn},
+    util::log_limit::log_limited,
 };
 
 /// How long a starting room tries to read its private record.
@@ -104,11 +105,11 @@ impl Hosting {
         let core = Arc::new(core);
         let handle = RoomHandle::new(Arc::clone(&core), mailbox_sender, Arc::new(stop_sender));
         let context = RoomContext::new(Arc::clone(&core), Arc::clone(&services.adapter));
-        let receivers = RoomReceivers { mailbox, effects, stop };
+        let receivers = RoomReceivers { mailbox: Mailbox::new(mailbox), effects, stop };
+        let watched = self.watch(&handle, &receivers.mailbox);
         let admitted = Box::pin(launch.admit(Arc::clone(&services), Arc::clone(&core)));
-        let marked = Arc::clone(&core);
         let exit = ExitGuard { table: Arc::clone(&self.table), core };
-        let task_handle = handle.clone();
+        let (task_handle, task_watched) = (handle.clone(), Arc::clone(&watched));
         let factory = definition.factory;
         let hosting = Arc::downgrade(self);
         let task = async move {
@@ -120,7 +121,7 @@ impl Hosting {
                     return hosting.upgrade().map_or((), |hosting| hosting.compare_soon());
                 }
             };
-            let Ok(room) = std::panic::catch_unwind(AssertUnwindSafe(|| factory())) else {
+            let Ok(room) = std::panic::catch_unwind(AssertUnwindSafe(|| in_hook("factory", || factory()))) else {
                 let reason = "its factory panicked".to_owned();
                 let ended = match start {
                     Start::Restore { former_owner, .. } => {
@@ -138,7 +139,8 @@ impl Hosting {
                 }
                 return;
             };
-            RoomActor::new(room, context, task_handle, services, receivers).run(start).await;
+            let ended_room =
+                RoomActor::new(room, context, task_handle, services, receivers, task_watched).run(start).await;
             let starts_again = matches!(exit.core.ended.get(), Some(Ended::Panicked(_)));
             let is_orderly =
                 matches!(exit.core.ended.get(), Some(Ended::Disposed(_) | Ended::Moved(_) | Ended::Asleep));
@@ -150,8 +152,11 @@ impl Hosting {
                 Some(hosting) if hosting.has_reserved_place() => hosting.claim_now.notify_one(),
                 _ => {}
             }
+            if let Some(mut ended_room) = ended_room {
+                ended_room.finish_work().await;
+            }
         };
-        (handle, move || spawn(marked.marked(task)).abort_handle())
+        (handle, move || watched.spawn(Box::pin(task)).abort_handle())
     }
 }
 

@@ -1,5 +1,6 @@
 //! The rooms that run on this server: starts them, takes them over, moves them, and reconciles them with the registry.
 
+mod blocked_room;
 pub(super) mod drain;
 pub(super) mod launch;
 #[cfg(feature = "gateway")]

@@ -226,7 +226,7 @@ impl Joins {
         });
         let entry = SeatEntry { seat_id: token.seat_id(), token, connection: connection.clone(), respond, reply };
         if room.command(command(entry)).await.is_ok()
-            && let Ok(joined) = answer.await
+            && let Some(joined) = room.reply(answer).await
         {
             let joined = joined?;
             let session = LocalSession::enter(

@@ -1,0 +1,73 @@
+//! Runs the background work of a room's hooks. Its tasks outlive the room's task, however that ends.
+
+use std::{any::Any, future::poll_fn, panic::AssertUnwindSafe, sync::Arc};
+
+use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
+use tokio::{
+    task::JoinHandle,
+    time::{Instant, sleep_until},
+};
+
+use super::guard::panicked;
+use crate::room::{
+    RoomError,
+    core::RoomCore,
+    services::Services,
+    watchdog::{WORK, WatchedRoom, in_hook},
+    work::{HookWork, Progress, WORK_AFTER_END},
+};
+
+pub(super) struct RunningWork {
+    room: Arc<WatchedRoom>,
+    services: Arc<Services>,
+    tasks: FuturesUnordered<JoinHandle<Option<Box<WorkOutput>>>>,
+}
+
+/// Work whose future has completed or panicked.
+pub(super) struct WorkOutput {
+    pub(super) outcome: Result<Box<dyn Any + Send>, RoomError>,
+    pub(super) progress: Box<Progress>,
+}
+
+impl RunningWork {
+    pub(super) fn new(room: Arc<WatchedRoom>, services: Arc<Services>) -> Self {
+        Self { room, services, tasks: FuturesUnordered::new() }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.tasks.is_empty()
+    }
+
+    pub(super) fn start(&self, HookWork { mut future, mut progress }: HookWork) {
+        let (core, services) = (Arc::clone(&self.room.core), Arc::clone(&self.services));
+        progress.start(&services.work);
+        let running = poll_fn(move |context| in_hook(WORK, || future.poll_unpin(context)));
+        self.tasks.push(self.room.spawn(Box::pin(async move {
+            let outcome = tokio::select! {
+                biased;
+                () = work_expired(&services, &core) => return None,
+                outcome = AssertUnwindSafe(running).catch_unwind() => outcome.map_err(|panic| panicked(&*panic)),
+            };
+            progress.await_closure();
+            Some(Box::new(WorkOutput { outcome, progress }))
+        })));
+    }
+
+    /// Waits for the next output; returns `None` if no work is left. Cancel-safe.
+    pub(super) async fn next(&mut self) -> Option<Box<WorkOutput>> {
+        loop {
+            if let Ok(Some(output)) = self.tasks.next().await? {
+                return Some(output);
+            }
+        }
+    }
+}
+
+/// Resolves when the room's work must be given up.
+pub(super) async fn work_expired(services: &Services, core: &RoomCore) {
+    let expired = async {
+        core.gone.cancelled().await;
+        sleep_until(*core.work_deadline.get_or_init(|| Instant::now() + WORK_AFTER_END)).await;
+    };
+    services.work.cancel.run_until_cancelled(expired).await;
+}

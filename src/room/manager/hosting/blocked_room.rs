@@ -1,0 +1,136 @@
+//! Ends a room from outside, because a hook blocks the room's task.
+//!
+//! The thread cannot be stopped. If the hook returns after all, its output is dropped and its task ends.
+
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+
+use super::{Hosting, table::ExitGuard};
+use crate::{
+    room::{
+        RoomHandle,
+        actor::{HOOK_LIMIT, Mailbox, Stop, WeakMailbox, park_failed, unregister},
+        core::{Ended, RoomCore},
+        left_message,
+        services::Services,
+        watchdog::{Supervisor, WatchedRoom},
+    },
+    util::task::spawn,
+};
+
+/// How long a hook may block a room that is to be disposed of or abandoned. An operator's command waits for 5 s.
+const STOP_LIMIT: Duration = Duration::from_secs(4);
+
+impl Hosting {
+    /// Puts a new room under the watchdog.
+    pub(super) fn watch(self: &Arc<Self>, room: &RoomHandle, mailbox: &Mailbox) -> Arc<WatchedRoom> {
+        let mailbox = Mutex::new(Some(mailbox.downgrade()));
+        let supervisor = RoomSupervisor { hosting: Arc::downgrade(self), room: room.clone(), mailbox };
+        WatchedRoom::new(Arc::clone(room.core_arc()), self.local.services.health.clone(), Box::new(supervisor))
+    }
+}
+
+struct RoomSupervisor {
+    hosting: Weak<Hosting>,
+    room: RoomHandle,
+    /// `None` once the supervisor has ended the room.
+    mailbox: Mutex<Option<WeakMailbox>>,
+}
+
+impl Supervisor for RoomSupervisor {
+    fn wake_rooms(&self) {
+        if let Some(hosting) = self.hosting.upgrade() {
+            hosting.table.rooms().iter().for_each(RoomHandle::wake_task);
+        }
+    }
+
+    fn hook_blocks(&self, hook: &'static str, blocked_for: Duration) {
+        let (core, stop) = (self.room.core(), self.room.requested_stop());
+        let Some(hosting) = self.hosting.upgrade().filter(|_| !self.room.has_ended()) else { return };
+        let is_due = blocked_for >= limit(stop.as_ref(), hosting.local.options.migration_timeout);
+        let Some(mailbox) = self.mailbox.lock().take_if(|_| is_due) else { return };
+        let reason = format!("{hook} has not returned for {} s", blocked_for.as_secs());
+        let ended = core.ended.get_or_init(|| {
+            let ended = outcome(stop, core.saved_version() > 0, reason.clone());
+            hosting.local.services.tally.ended(&ended);
+            ended
+        });
+        core.outbox.close();
+        self.room.stop(Stop::Abandon(reason));
+        let (exit, ended) =
+            (ExitGuard { table: Arc::clone(&hosting.table), core: Arc::clone(self.room.core_arc()) }, ended.clone());
+        spawn(async move {
+            let (services, core) = (&hosting.local.services, &exit.core);
+            tracing::error!(room = %core.room_id, hook, %ended, "a room is ended although its hook is still running");
+            update_registry(services, core, &ended).await;
+            mailbox.close_and_clear().await;
+            dismiss_players(services, core, &ended);
+            drop(exit);
+            hosting.compare_soon();
+        });
+    }
+}
+
+/// How long a hook may block its room.
+fn limit(stop: Option<&Stop>, migration_timeout: Duration) -> Duration {
+    match stop {
+        None => HOOK_LIMIT,
+        // Leave time to park the room before the drain gives up.
+        Some(Stop::Park) => HOOK_LIMIT.min(migration_timeout / 10 * 9),
+        Some(_) => STOP_LIMIT,
+    }
+}
+
+fn outcome(stop: Option<Stop>, is_saved: bool, reason: String) -> Ended {
+    match stop {
+        // No other server of this release may try: it would probably lose a thread too.
+        None | Some(Stop::Park) if is_saved => Ended::GivenUp(reason),
+        None | Some(Stop::Park) => Ended::Failed(reason),
+        Some(stop) => stop.into(),
+    }
+}
+
+async fn update_registry(services: &Services, core: &RoomCore, ended: &Ended) {
+    match ended {
+        Ended::GivenUp(reason) => _ = park_failed(services, core, reason.clone(), true).await,
+        Ended::Disposed(reason) | Ended::Failed(reason) => _ = unregister(services, core, reason).await,
+        _ => {}
+    }
+    if let Some(standby) = services.standby.get() {
+        if !ended.goes_on() {
+            standby.withdraw(&core.room_epoch());
+        }
+        standby.release(&core.room_epoch());
+    }
+}
+
+fn dismiss_players(services: &Services, core: &RoomCore, ended: &Ended) {
+    let reason = if let Ended::Disposed(reason) = ended { reason.as_str() } else { "the room does not respond" };
+    let left = left_message(&core.room_id, reason, ended.goes_on());
+    for member in core.audience() {
+        if !(ended.goes_on() && member.connection.gateway_reconnects()) {
+            member.connection.send(left.clone());
+        }
+        core.remove_spectator(member.connection.id());
+    }
+    for player in core.players() {
+        services.sessions.remove(player.id(), core);
+        core.remove(player.id());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn blocked_room_is_parked_after_a_minute_if_saved() {
+        assert_eq!(limit(None, Duration::from_secs(10)), Duration::from_mins(1));
+        assert_eq!(outcome(None, true, String::new()), Ended::GivenUp(String::new()));
+        assert_eq!(outcome(None, false, String::new()), Ended::Failed(String::new()));
+    }
+}

@@ -1,0 +1,143 @@
+//! Charges a room's panics to their senders, and decides what the room refuses. Pure: time is passed in.
+//!
+//! | a sender's panic within [`PERIOD`] | result |
+//! |---|---|
+//! | first | counts against the room, like a panic without a sender |
+//! | second | the same input is refused |
+//! | third | inputs of that type are refused |
+//! | fourth | all its inputs are refused |
+//! | further | refusing has not helped, so these count against the room |
+
+use std::{
+    collections::BTreeSet,
+    fmt,
+    hash::{DefaultHasher, Hash, Hasher},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use crate::model::{PlayerId, RoomId};
+
+/// How long a panic is remembered.
+pub(super) const PERIOD: Duration = Duration::from_mins(10);
+/// Delays of the restarts that count against the room; one more parks it. They give a dependency, such as a database,
+/// time to recover.
+const PAUSES: [Duration; 3] = [Duration::ZERO, Duration::from_secs(2), Duration::from_secs(10)];
+const REFUSALS: [Refusal; 4] = [Refusal::Nothing, Refusal::SameInput, Refusal::SameType, Refusal::Everything];
+
+/// The recent panics of one room.
+#[derive(Debug, Clone)]
+pub(crate) struct PanicHistory {
+    /// The players who were in the room at the first panic.
+    members: BTreeSet<PlayerId>,
+    charges: Vec<Charge>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Sender {
+    Player(PlayerId),
+    /// All anonymous players who came after the first panic. A new connection gives such a player a new id.
+    Newcomers,
+    Room(RoomId),
+    /// The requests of all code outside rooms.
+    Programs,
+    /// All messages from rooms and programs, since a message does not name its sender.
+    Unknown,
+}
+
+/// The hashes of an input's type and data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Input {
+    kind: u64,
+    data: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Refusal {
+    Nothing,
+    SameInput,
+    SameType,
+    Everything,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Charge {
+    until: Instant,
+    pub(super) sender: Option<Sender>,
+    pub(super) input: Option<Input>,
+    pub(super) refusal: Refusal,
+    is_against_room: bool,
+    /// The delay before the room restarts.
+    pub(super) pause: Duration,
+}
+
+impl PanicHistory {
+    pub(super) fn new(members: BTreeSet<PlayerId>) -> Self {
+        Self { members, charges: Vec::new() }
+    }
+
+    pub(super) fn is_member(&self, player_id: &PlayerId) -> bool {
+        self.members.contains(player_id)
+    }
+
+    /// Drops old panics. Returns whether any are left.
+    pub(super) fn retain_recent(&mut self, now: Instant) -> bool {
+        self.charges.retain(|charge| now < charge.until);
+        !self.charges.is_empty()
+    }
+
+    /// Records a panic. Returns `None` if the room must be parked.
+    pub(super) fn charge(&mut self, sender: Option<Sender>, input: Option<Input>, now: Instant) -> Option<Charge> {
+        let own: Vec<&Charge> = sender.iter().flat_map(|sender| self.charges_of(sender)).collect();
+        let refusal = REFUSALS.get(own.len()).copied();
+        let is_against_room = refusal.is_none() || !own.iter().any(|charge| charge.is_against_room);
+        let restarts = self.charges.iter().filter(|charge| charge.is_against_room).count();
+        let pause = if is_against_room { *PAUSES.get(restarts)? } else { Duration::ZERO };
+        let refusal = refusal.unwrap_or(Refusal::Everything);
+        self.charges.push(Charge { until: now + PERIOD, sender, input, refusal, is_against_room, pause });
+        self.charges.last().cloned()
+    }
+
+    /// Whether the room refuses this input. No refusal counts as wider than `widest`.
+    pub(super) fn refuses(&self, sender: &Sender, input: Input, widest: Refusal) -> bool {
+        self.charges_of(sender).any(|charge| match charge.refusal.min(widest) {
+            Refusal::Nothing => false,
+            Refusal::SameInput => charge.input == Some(input),
+            Refusal::SameType => charge.input.is_some_and(|charged| charged.kind == input.kind),
+            Refusal::Everything => true,
+        })
+    }
+
+    fn charges_of(&self, sender: &Sender) -> impl Iterator<Item = &Charge> {
+        self.charges.iter().filter(move |charge| charge.sender.as_ref() == Some(sender))
+    }
+}
+
+impl Input {
+    pub(super) fn new(kind: &str, data: impl Hash) -> Self {
+        Self { kind: hash(kind), data: hash(data) }
+    }
+
+    pub(super) fn is_of_kind(self, kind: &str) -> bool {
+        self.kind == hash(kind)
+    }
+}
+
+impl fmt::Display for Sender {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Player(id) => write!(f, "player {id}"),
+            Self::Newcomers => f.write_str("new anonymous players"),
+            Self::Room(id) => write!(f, "room {id}"),
+            Self::Programs => f.write_str("programs"),
+            Self::Unknown => f.write_str("senders of remote messages"),
+        }
+    }
+}
+
+fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
