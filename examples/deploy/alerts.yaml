@@ -59,7 +59,13 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }}: a room's state cannot be saved, so a crash or a move loses its progress"
-          action: "The log names the room and the field or limit. Repair the game's state, or raise --room-snapshot-bytes-max"
+          action: "The log names the room and the field or limit. Do not stop this server: see 'A room cannot be saved' in the manual's emergencies"
+      - alert: RoomraftLargeSnapshot
+        expr: increase(roomraft_large_snapshots_total[1h]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: a room's snapshot takes more than three quarters of the size limit"
+          action: "The log names the room. Raise --room-snapshot-bytes-max on all nodes, or let the game keep less"
       - alert: RoomraftRoomPanics
         expr: increase(roomraft_room_panics_total[10m]) > 0
         labels: { severity: ticket }

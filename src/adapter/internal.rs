@@ -13,7 +13,9 @@ use super::{
 };
 use crate::{
     clock::{Clock, ClockReading},
-    model::{RoomEpoch, RoomFailure, RoomId, RoomSnapshot, RoomType, SavedLogins, ServerEpoch},
+    model::{
+        NewRoom, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, ServerEpoch,
+    },
     registry::{Evidence, InternalOperation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey, SleepRule},
 };
 
@@ -61,6 +63,12 @@ pub trait InternalRegistry: Send + Sync {
 
     /// Parks a new or an existing room with this snapshot. Only for `save_snapshot`: see `adapter::import`.
     async fn import_room(&self, import: RoomImport, snapshot: &RoomSnapshot) -> AdapterResult<()>;
+    /// The size limit of an encoded snapshot.
+    fn snapshot_bytes_max(&self) -> usize;
+    /// Registers a room that only a join needs so far: see [`RoomDetails::is_unused`].
+    async fn register_unused_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration>;
+    /// Clears [`RoomDetails::is_unused`].
+    async fn set_room_used(&self, room: &RoomEpoch) -> AdapterResult<()>;
 }
 
 /// Returns the internal calls of the backend behind any wrappers; `None` for another crate's [`DistributedAdapter`].
@@ -146,5 +154,17 @@ impl<B: RegistryBackend> InternalRegistry for B {
 
     async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>> {
         self.look(consistency, |registry| registry.room_details(room_id).cloned()).await
+    }
+
+    fn snapshot_bytes_max(&self) -> usize {
+        self.snapshot_terms().bytes_max.min(crate::registry::SNAPSHOT_BYTES_MAX)
+    }
+
+    async fn register_unused_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration> {
+        outcome::room(propose(self, InternalOperation::RegisterUnusedRoom(server.clone(), Box::new(room))).await?)
+    }
+
+    async fn set_room_used(&self, room: &RoomEpoch) -> AdapterResult<()> {
+        outcome::done(propose(self, InternalOperation::SetRoomUsed(room.clone())).await?)
     }
 }

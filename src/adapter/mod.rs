@@ -8,6 +8,7 @@
 
 mod backend;
 mod carry_over;
+mod creator;
 mod death_report;
 mod error;
 mod events;
@@ -55,6 +56,7 @@ pub use former_paths::{RedisAdapter, RedisOptions, RedisTls};
 #[cfg(feature = "raft")]
 pub(crate) use leases::LeaseTable;
 // Exported only for tests; these items may change with any release.
+pub(crate) use creator::Creator;
 #[cfg(feature = "internals")]
 #[doc(hidden)]
 pub use import::import_room;

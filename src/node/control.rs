@@ -56,6 +56,11 @@ impl NodeControl for Control {
             return Err(obstacle);
         }
         let report = self.drain().await;
+        for room in self.server.manager().rooms() {
+            if let Some(failure) = room.core().save_failure() {
+                return Err(format!("room {} cannot be saved, and keeps running here: {failure}", room.id()));
+            }
+        }
         // Stop the server first, so that no player is routed here while the node tries to leave the cluster.
         self.server.stop(true).await.map_err(|error| error.to_string())?;
         leave(adapter).await?;

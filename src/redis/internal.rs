@@ -16,10 +16,11 @@ use super::{
 };
 use crate::{
     adapter::{
-        AdapterError, AdapterResult, ClaimDetails, ClockRequest, Consistency, InternalRegistry, encode_snapshot,
+        AdapterError, AdapterResult, ClaimDetails, ClockRequest, Consistency, Creator, InternalRegistry,
+        encode_snapshot,
     },
     clock::{Clock, ClockReading},
-    model::{RoomEpoch, RoomId, RoomSnapshot, RoomType, SavedLogins, ServerEpoch},
+    model::{NewRoom, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, ServerEpoch},
     registry::{Evidence, Rejection, RoomDetails, RoomImport, RoomSurvey, SleepRule, limits},
 };
 
@@ -106,5 +107,17 @@ impl InternalRegistry for Core {
             Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => Ok(None),
             answer => records::details(&answer?.fields()?).map(Some),
         }
+    }
+
+    fn snapshot_bytes_max(&self) -> usize {
+        self.options.snapshots.bytes_max
+    }
+
+    async fn register_unused_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration> {
+        self.register_room(server, &room, Creator::Join).await
+    }
+
+    async fn set_room_used(&self, room: &RoomEpoch) -> AdapterResult<()> {
+        self.change_room("set_used", room, Arguments::new()).await
     }
 }

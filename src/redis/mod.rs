@@ -266,7 +266,7 @@ impl DistributedAdapter for RedisAdapter {
     }
 
     async fn register_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration> {
-        self.core.register_room(server, &room).await
+        self.core.register_room(server, &room, crate::adapter::Creator::Game).await
     }
 
     async fn unregister_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {

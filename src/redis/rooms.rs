@@ -14,7 +14,7 @@ use super::{
     },
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult},
+    adapter::{AdapterError, AdapterResult, Creator},
     clock::millis,
     model::{
         DistributedEvent, NewRoom, RoomEpoch, RoomId, RoomRegistration, RoomState, RoomUpdate, ServerEpoch, Sleep,
@@ -23,8 +23,14 @@ use crate::{
 };
 
 impl Core {
-    pub(super) async fn register_room(&self, server: &ServerEpoch, room: &NewRoom) -> AdapterResult<RoomRegistration> {
+    pub(super) async fn register_room(
+        &self,
+        server: &ServerEpoch,
+        room: &NewRoom,
+        creator: Creator,
+    ) -> AdapterResult<RoomRegistration> {
         let mut call = new_room_arguments("register", server, room)?;
+        call.insert("for_join".to_owned(), (creator == Creator::Join).into());
         let shard = self.reserve_shard(room, self.usual_shard(server, room)).await?;
         let nothing = || AdapterError::Damaged("a room was neither registered nor refused".to_owned());
         let mut answer =

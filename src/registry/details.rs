@@ -14,6 +14,8 @@ pub struct RoomDetails {
     pub backoff: RetryBackoff,
     /// Set from the loss of the room's server until the room has run for a while.
     pub probation: Option<Box<Probation>>,
+    /// Whether a join has created the room, and its owner has not reported a player, a message or a request since.
+    pub is_unused: bool,
 }
 
 impl Registry {

@@ -74,6 +74,7 @@ impl Registry {
         self.change_room(effects, number, |room| {
             room.leave_owner(RoomState::Parked, now_ms);
             room.lived = true;
+            room.details.is_unused = false;
             room.details.saved_by_release = server.registration.metadata.release();
             let record = &mut room.registration;
             (record.epoch, record.failure, record.options) = (epoch, None, String::new());

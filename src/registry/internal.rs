@@ -7,7 +7,7 @@ use super::{
     Applied, CommandId, Evidence, Format, Operation, Registry, Rejection, RoomImport, SleepRule,
     effects::{Effects, Outcome},
 };
-use crate::model::{RoomEpoch, RoomType, ServerEpoch};
+use crate::model::{NewRoom, RoomEpoch, RoomType, ServerEpoch};
 
 /// A change to the registry that only this crate proposes. Needs [`Format::Eighth`]. Variants are stored by position.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -38,6 +38,10 @@ pub enum InternalOperation {
     },
     /// Disposes of a room that has no owner, with a reason.
     DisposeOwnerless(RoomEpoch, String),
+    /// Like [`Operation::RegisterRoom`], for a room that only a join needs so far.
+    RegisterUnusedRoom(ServerEpoch, Box<NewRoom>),
+    /// Records the first use of a room that a join has created.
+    SetRoomUsed(RoomEpoch),
 }
 
 /// A public or an internal operation.
@@ -92,6 +96,8 @@ impl Registry {
                 self.park_crashing_room(effects, room, reason, *pause_ms)
             }
             InternalOperation::DisposeOwnerless(room, reason) => self.dispose_ownerless(effects, room, reason),
+            InternalOperation::RegisterUnusedRoom(server, room) => self.register_unused_room(effects, server, room),
+            InternalOperation::SetRoomUsed(room) => self.set_room_used(effects, room),
         }
     }
 }

@@ -47,6 +47,7 @@ mod sleep;
 mod sleep_rules;
 mod snapshots;
 mod survey;
+mod unused;
 
 use std::sync::Arc;
 

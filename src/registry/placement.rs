@@ -104,6 +104,7 @@ impl Registry {
         }
         let server = Arc::clone(self.first_fit(wanted_room.room_type, candidates)?);
         let number = self.make_room(effects, &server, &new_room(&server, wanted_room));
+        let number = number.inspect(|number| self.set_unused(effects, *number, true));
         Some(number.map_err(Into::into).and_then(|number| self.take_seat(effects, number, request, true)))
     }
 

@@ -22,8 +22,8 @@ use super::{
     requests::{Requests, check_message_type},
     saved_timers::{Kind, Now, SavedTimers},
     saves::Saves,
-    single,
     steps::Steps,
+    waker::Waker,
     work::{HookWork, Progress},
 };
 use crate::{
@@ -47,6 +47,7 @@ pub(crate) type Then<R> = Box<dyn FnOnce(&mut R, &mut RoomContext) + Send>;
 pub struct RoomContext {
     pub(super) core: Arc<RoomCore>,
     pub(super) adapter: Arc<dyn DistributedAdapter>,
+    waker: Arc<Waker>,
     pub(super) saves: Saves,
     pub(super) requests: Mutex<Option<Box<Requests>>>,
     pub(crate) timers: SavedTimers,
@@ -62,11 +63,12 @@ pub struct RoomContext {
 }
 
 impl RoomContext {
-    pub(super) fn new(core: Arc<RoomCore>, adapter: Arc<dyn DistributedAdapter>) -> Self {
+    pub(super) fn new(core: Arc<RoomCore>, adapter: Arc<dyn DistributedAdapter>, waker: Arc<Waker>) -> Self {
         let (saves, timers) = (Saves::new(core.saved_version()), SavedTimers::default());
         Self {
             core,
             adapter,
+            waker,
             saves,
             requests: Mutex::default(),
             timers,
@@ -271,9 +273,10 @@ impl RoomContext {
 
     /// Sends a message to a room on any server. The target's `on_remote_message` receives it at most once. Messages to
     /// one target arrive in order unless either room migrates. They are sent one at a time, and each takes about one
-    /// round trip to the cluster's leader. If 1,000 messages are queued for a target, further ones are dropped.
+    /// round trip to the cluster's leader. If 1,000 messages are queued for a target, further ones are dropped. A
+    /// message to a sleeping room waits for [its turn to wake it](crate::guide::sleep#waking-many-rooms).
     pub fn send_to_room(&self, room_id: &RoomId, message_type: &str, data: &(impl Serialize + ?Sized)) {
-        let (adapter, room_id, message_type) = (Arc::clone(&self.adapter), room_id.clone(), message_type.to_owned());
+        let (waker, room_id, message_type) = (Arc::clone(&self.waker), room_id.clone(), message_type.to_owned());
         let (effects, attempt) = (self.effects().clone(), self.core.outbox.join_attempt());
         let data = match check_message_type(&message_type).and_then(|()| remote_data(data)) {
             Ok(data) => data,
@@ -284,8 +287,9 @@ impl RoomContext {
             if attempt.is_some_and(|attempt| attempt.is_refused()) {
                 return;
             }
-            if let Err(error) = single::send_to_room(adapter.as_ref(), &room_id, &message_type, data, None).await {
-                report_unsent(&effects, &room_id, &message_type, &error);
+            let message = (message_type, data, None);
+            if let Err(error) = waker.send(&room_id, &message).await {
+                report_unsent(&effects, &room_id, &message.0, &error);
             }
         };
         self.core.ask(Effect::SendToRoom(MessageToRoom { to, send: Box::pin(send) }));
@@ -395,13 +399,16 @@ fn remote_data(data: &(impl Serialize + ?Sized)) -> AdapterResult<Value> {
     Ok(data)
 }
 
-/// Logs a failed send to another room. Also reports the error to the sending room if the message itself is the cause.
+/// Logs a failed send to another room. Also tells the sending room if the message or an overload is the cause.
 fn report_unsent(effects: &Effects, to: &RoomId, message_type: &str, error: &AdapterError) {
     log_limited!(warn, room = %to, message_type, %error, "a message to another room was not sent");
-    if matches!(error, AdapterError::TooLarge { .. } | AdapterError::Rejected(Rejection::Invalid(_))) {
-        let name = short_name(message_type);
-        effects.report(Problem::RemoteMessage(name.clone()), || {
-            format!("message {name:?} to room {to} is not sent: {error}")
-        });
-    }
+    let name = short_name(message_type);
+    let problem = match error {
+        AdapterError::TooLarge { .. } | AdapterError::Rejected(Rejection::Invalid(_)) => {
+            Problem::RemoteMessage(name.clone())
+        }
+        AdapterError::Unavailable(_) | AdapterError::Rejected(Rejection::NoCapacity(_)) => Problem::RemoteOverload,
+        _ => return,
+    };
+    effects.report(problem, || format!("message {name:?} to room {to} is not sent: {error}"));
 }

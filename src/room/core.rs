@@ -19,6 +19,7 @@ use super::{
     crash_markers::MarkerRef,
     effect::{Effect, Effects},
     output::outbox::Outbox,
+    saves::health::{SaveFailure, SaveHealth},
     services::shared_values::SharedValues,
 };
 use crate::{
@@ -40,6 +41,8 @@ pub(crate) struct RoomCore {
     pub(crate) saved_type: RoomType,
     /// The current ownership epoch. Changes when the room is offered and then claimed back.
     epoch: AtomicU64,
+    /// When this server got the room, or a little later, in milliseconds of cluster time.
+    pub(crate) claimed_at: u64,
     /// True while the room is frozen for a migration. The manager then leaves ownership checks to the room's task.
     moving: AtomicBool,
     /// Notified when the room's record may have changed.
@@ -52,10 +55,13 @@ pub(crate) struct RoomCore {
     pub(crate) crash_marker: MarkerRef,
     /// The version of the newest snapshot that the backend has acknowledged; 0 if there is none.
     saved_version: AtomicU64,
+    pub(crate) save_health: Mutex<SaveHealth>,
     /// Cancelled once the room is created or restored, and live in the registry.
     pub(crate) begun: CancellationToken,
     /// Why the room ended; unset while it runs.
     pub(crate) ended: OnceLock<Ended>,
+    /// Whether the room was removed because nobody had used it.
+    pub(crate) ended_unused: AtomicBool,
     /// Cancelled when the room's task has ended.
     pub(crate) gone: CancellationToken,
     /// When the background work is given up. Set after `gone`.
@@ -162,6 +168,7 @@ impl RoomCore {
                 record.room_type.defined()
             },
             epoch: AtomicU64::new(record.epoch.0),
+            claimed_at: record.updated_at,
             moving: AtomicBool::new(false),
             record_changed: Notify::new(),
             config,
@@ -171,8 +178,10 @@ impl RoomCore {
             effects: Effects::new(effects),
             crash_marker: MarkerRef::default(),
             saved_version: AtomicU64::new(record.snapshot_version.unwrap_or(0)),
+            save_health: Mutex::default(),
             begun: CancellationToken::new(),
             ended: OnceLock::new(),
+            ended_unused: AtomicBool::new(false),
             gone: CancellationToken::new(),
             work_deadline: OnceLock::new(),
             stats: Mutex::default(),
@@ -196,6 +205,11 @@ impl RoomCore {
         self.saved_version.load(Ordering::Acquire)
     }
 
+    /// Why the room's latest save failed; `None` if it succeeded.
+    pub(crate) fn save_failure(&self) -> Option<SaveFailure> {
+        self.save_health.lock().failure()
+    }
+
     pub(crate) fn has_started(&self) -> bool {
         self.begun.is_cancelled()
     }
@@ -204,11 +218,12 @@ impl RoomCore {
         self.saved_version.fetch_max(version, Ordering::AcqRel);
     }
 
-    /// Whether unhandled messages must be resent, because the room fell asleep or could not be restored here.
+    /// Whether unhandled messages must be resent, because the room fell asleep, was unused or failed to restore.
     pub(crate) fn returns_messages(&self) -> bool {
         match self.ended.get() {
             Some(Ended::Asleep) => true,
             Some(Ended::Parked) => !self.has_started(),
+            Some(Ended::Disposed(_)) => self.ended_unused.load(Ordering::Acquire),
             _ => false,
         }
     }

@@ -63,6 +63,8 @@ pub(crate) enum Problem {
     RemoteMessage(String),
     /// The send queue to another room is full.
     RemoteQueue,
+    /// A message to another room was not sent, because the cluster is full or unavailable.
+    RemoteOverload,
     /// This room's mailbox is full.
     Mailbox,
     /// This room has received requests from too many distinct non-player senders.

@@ -52,6 +52,7 @@ mod stage;
 mod steps;
 mod takeovers;
 mod wake;
+mod waker;
 mod watchdog;
 mod work;
 

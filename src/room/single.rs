@@ -7,8 +7,10 @@ use serde_json::Value;
 
 use super::{services::rollout, wake::send_or_wake};
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness, is_served, server_list},
-    model::{Names, NewRoom, PlayerId, RoomId, RoomKind, RoomRegistration, RoomType, ServerRegistration, ServerStatus},
+    adapter::{
+        AdapterError, AdapterResult, Consistency, Creator, DistributedAdapter, Freshness, is_served, server_list,
+    },
+    model::{NewRoom, PlayerId, RoomId, RoomKind, RoomRegistration, RoomType, ServerRegistration, ServerStatus},
     registry::Rejection,
 };
 
@@ -23,36 +25,15 @@ pub(super) async fn ensure(
     let Some(room_type) = room_type else { return Ok(None) };
     let record = match adapter.room(name, Consistency::Local).await? {
         Some(record) => record,
-        None if is_served(adapter, &room_type, freshness).await? => register(adapter, name, &room_type).await?,
+        None if is_served(adapter, &room_type, freshness).await? => {
+            register(adapter, name, &room_type, Creator::Game).await?
+        }
         None => return Ok(None),
     };
     Ok((record.room_type == room_type).then_some(record))
 }
 
-/// Sends a game's message to a room on any server. Rejects internal room ids, because the id may come from a player.
-pub(super) async fn send_to_room(
-    adapter: &dyn DistributedAdapter,
-    room_id: &RoomId,
-    message_type: &str,
-    data: Value,
-    player_id: Option<&PlayerId>,
-) -> AdapterResult<()> {
-    room_id.check_names().map_err(|_| Rejection::RoomUnknown(room_id.clone()))?;
-    deliver(adapter, room_id, message_type, data, player_id).await
-}
-
-/// Like [`send_to_room`], but never creates the room.
-pub(super) async fn send_to_existing(
-    adapter: &dyn DistributedAdapter,
-    room_id: &RoomId,
-    message_type: &str,
-    data: &Value,
-) -> AdapterResult<()> {
-    room_id.check_names().map_err(|_| Rejection::RoomUnknown(room_id.clone()))?;
-    send_or_wake(adapter, room_id, message_type, data, None).await
-}
-
-/// Sends a message to any room. Registers a single room first if it does not exist.
+/// Sends an internal message to any room. Registers a single room first if it does not exist.
 pub(super) async fn deliver(
     adapter: &dyn DistributedAdapter,
     room_id: &RoomId,
@@ -77,18 +58,17 @@ pub(super) async fn register(
     adapter: &dyn DistributedAdapter,
     name: &RoomId,
     room_type: &RoomType,
+    creator: Creator,
 ) -> AdapterResult<RoomRegistration> {
     let servers = server_list(adapter, Freshness::Current).await?;
-    if room_type.kind() == RoomKind::Named && !rollout::is_complete(&servers) {
-        return Err(AdapterError::Unavailable("named rooms are created only once all servers are updated".to_owned()));
-    }
+    check_rollout(room_type, &servers)?;
     let mut servers: Vec<&ServerRegistration> =
         servers.iter().filter(|server| server.status == ServerStatus::Online).collect();
     servers.sort_by_key(|server| server.room_count);
     for server in servers {
         let Some(spec) = server.room_types.get(room_type) else { continue };
         let room = NewRoom { room_id: Some(name.clone()), ..NewRoom::new(room_type.clone(), spec.clone()) };
-        match adapter.register_room(&server.server_epoch(), room).await {
+        match creator.register(adapter, &server.server_epoch(), room).await {
             Err(AdapterError::Rejected(Rejection::RoomExists(_))) => {
                 let ended = || AdapterError::Unavailable(format!("room {name} has just ended"));
                 return adapter.room(name, Consistency::Linearizable).await?.ok_or_else(ended);
@@ -98,4 +78,12 @@ pub(super) async fn register(
         }
     }
     Err(Rejection::NoCapacity(room_type.defined()).into())
+}
+
+/// Fails for a type of named rooms while a server runs a release without them.
+pub(super) fn check_rollout(room_type: &RoomType, servers: &[ServerRegistration]) -> AdapterResult<()> {
+    if room_type.kind() == RoomKind::Named && !rollout::is_complete(servers) {
+        return Err(AdapterError::Unavailable("named rooms are created only once all servers are updated".to_owned()));
+    }
+    Ok(())
 }

@@ -49,7 +49,9 @@ impl Stage {
         // The lease deadline is never set here, so the lease never expires.
         let outbox = Arc::new(Outbox::new(Arc::new(LeaseDeadline::new(clock.clone()))));
         let core = Arc::new(RoomCore::new(&record, config, clock, shared, outbox, asked));
-        let context = RoomContext::new(Arc::clone(&core), Arc::new(MemoryAdapter::default()));
+        let adapter = Arc::new(MemoryAdapter::default());
+        let waker = Arc::new(super::waker::Waker::new(Arc::clone(&adapter) as _));
+        let context = RoomContext::new(Arc::clone(&core), adapter, waker);
         Ok(Self { context, core, effects, seats: 0 })
     }
 

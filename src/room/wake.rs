@@ -1,26 +1,18 @@
-//! Wakes a sleeping room for a message. Joins wake rooms in the registry, and timers in `manager::hosting::orphans`.
-
-use std::{sync::Arc, time::Duration};
+//! Wakes a sleeping room at once, for an internal message such as an operator's order.
+//!
+//! A game's messages and requests wake rooms in `waker`, joins in the registry, and timers in `manager::hosting::orphans`.
 
 use rand::seq::SliceRandom;
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
 
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness, server_list},
     model::{PlayerId, RoomClaim, RoomId, RoomRegistration, ServerRegistration},
     registry::{Rejection, may_restore},
-    util::{log_limit::log_limited, task::spawn},
 };
 
 /// Maximum attempts to wake a room for one message. The room may fall asleep again before the message is sent.
 const WAKE_ATTEMPTS_MAX: usize = 3;
-/// Timeout and retry interval for resending a message to a room that has no owner.
-const OWNER_WAIT_MAX: Duration = Duration::from_secs(10);
-const OWNER_PAUSE: Duration = Duration::from_millis(250);
-
-/// A message to a room: its type, its data and its player.
-pub(super) type Message = (String, Value, Option<PlayerId>);
 
 /// Sends a message to an existing room, waking the room if it is asleep.
 pub(super) async fn send_or_wake(
@@ -37,26 +29,6 @@ pub(super) async fn send_or_wake(
         }
     }
     Err(Rejection::RoomOrphaned(room_id.clone()).into())
-}
-
-/// Resends messages in a background task. Used for messages that arrived while the target room was falling asleep or
-/// failing to wake.
-pub(super) fn send_again(adapter: &Arc<dyn DistributedAdapter>, room_id: &RoomId, messages: Vec<Message>) {
-    let (adapter, room_id) = (Arc::clone(adapter), room_id.clone());
-    spawn(async move {
-        let deadline = Instant::now() + OWNER_WAIT_MAX;
-        for (message_type, data, player_id) in messages {
-            while let Err(error) = send_or_wake(&*adapter, &room_id, &message_type, &data, player_id.as_ref()).await {
-                let lacks_server =
-                    matches!(error, AdapterError::Rejected(Rejection::RoomOrphaned(_) | Rejection::NoCapacity(_)));
-                if !lacks_server || Instant::now() >= deadline {
-                    log_limited!(warn, room = %room_id, %error, "a message could not wake its room");
-                    break;
-                }
-                sleep(OWNER_PAUSE).await;
-            }
-        }
-    });
 }
 
 /// Assigns a sleeping room to a server, which starts the room on its next message. Returns whether the room now has an

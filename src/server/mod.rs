@@ -167,7 +167,7 @@ impl Server {
         if graceful {
             let moved = |room: &DrainedRoom| matches!(room.fate, RoomFate::Moved { .. });
             // Wait until the players' last messages have reached the migrated rooms.
-            if self.manager.drain().await.rooms.iter().any(moved)
+            if self.manager.drain_for_stop().await.rooms.iter().any(moved)
                 && let Some(gateway) = self.gateway()
             {
                 gateway.players_returned().await;

@@ -367,7 +367,7 @@ async fn sleeping_rooms_fire_timers_once_despite_a_crash_and_later_expire() {
     for id in &rooms {
         tell(&manager, id, "message", Some(10_000)).await;
     }
-    sleep(Duration::from_secs(9)).await;
+    sleep(Duration::from_secs(8)).await;
     assert!(manager.adapter().sleeping_room_count().await.unwrap() == 240 && manager.rooms().is_empty());
     let has_woken_some = |place: &usize| !cluster.manager(*place).rooms().is_empty();
     let victim = until("the first timers", async || (0..3).find(has_woken_some).ok_or("all sleep")).await;

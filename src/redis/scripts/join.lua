@@ -212,7 +212,7 @@ local function join_new(candidates)
   if owner_id then
     check_held()
     local new = {
-      type = call.type, state = 'creating', options = call.options, maker = call.by,
+      type = call.type, state = 'creating', options = call.options, maker = call.by, for_join = true,
     }
     for _, field in ipairs(SPEC) do
       new[field] = owner[field]

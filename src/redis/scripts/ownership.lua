@@ -240,6 +240,7 @@ local function make_room(owner_id, owner, new)
     options = new.state == 'live' and '' or new.options,
     created = text(now), updated = text(now), lived = new.state == 'live' and '1' or '0',
     ttl = new.single and '0' or call.room_ttl,
+    unused_as_of = new.for_join and '' or nil,
   }
   for _, field in ipairs(SPEC) do
     room[field] = new[field]

@@ -204,9 +204,11 @@ pub(in crate::redis) fn room_types(fields: &Fields) -> AdapterResult<BTreeMap<Ro
 
 /// Reads a room's private record from the fields of its hash. Rooms of older releases lack these fields.
 pub(in crate::redis) fn details(fields: &Fields) -> AdapterResult<RoomDetails> {
+    let last_save: String = optional(fields, "snap_by")?.unwrap_or_default();
     Ok(RoomDetails {
         saved_by_release: optional(fields, "snap_release")?.unwrap_or(0),
         backoff: backoff(fields)?,
         probation: probation(fields)?,
+        is_unused: fields.get("unused_as_of") == Some(&last_save),
     })
 }

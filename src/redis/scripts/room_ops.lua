@@ -149,6 +149,18 @@ local function reject_outdated(room)
   reject('SnapshotOutdated', about)
 end
 
+-- A room is unused while `unused_as_of` names its last save. Older releases report no use, but their saves end that.
+local function keep_unused(room, next_save)
+  if room.unused_as_of then
+    write_hash(room_key(room.id), room, { unused_as_of = room.unused_as_of == (room.snap_by or '') and next_save })
+  end
+end
+
+local function set_used()
+  write_hash(room_key(call.room), owned_room(call.room, call.epoch), { unused_as_of = false })
+  return { 'OK' }
+end
+
 -- ARGV[2] is the encoded snapshot. The call that saved the last one may be repeated: `by` is the name of the call.
 local function save_snapshot()
   local room = owned_room(call.room, call.epoch)
@@ -156,6 +168,7 @@ local function save_snapshot()
     reject_outdated(room)
   end
   redis.call('SET', base .. 'snap:' .. room.id, ARGV[2])
+  keep_unused(room, call.by)
   local release = server_copy(room.owner).release or '0'
   change_room(room, { snap = call.version, snap_ttl = call.ttl_ms, snap_by = call.by, snap_release = release })
   return { 'OK' }
@@ -184,6 +197,7 @@ end
 local function delete_snapshot()
   local room = owned_room(call.room, call.epoch)
   redis.call('DEL', base .. 'snap:' .. room.id)
+  keep_unused(room, '')
   change_room(room, { snap = false, snap_ttl = false, snap_by = false })
   return { 'OK' }
 end
@@ -219,6 +233,7 @@ local operations = {
   register = register, unregister = unregister, withdraw = withdraw, update = update, message = message,
   park_failed = park_failed, retry = retry, sleep = sleep, details = details,
   save_snapshot = save_snapshot, delete_snapshot = delete_snapshot, load_snapshot = load_snapshot, import = import,
+  set_used = set_used,
 }
 
 return answer(function()

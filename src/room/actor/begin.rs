@@ -82,10 +82,12 @@ impl RoomActor {
             crash_point("migration::restored").await;
         }
         if is_waking {
+            self.context.expire_requests_after_sleep();
             // Update the record in the background: a player may be waiting, and no former owner needs the confirmation.
             self.record.change(update);
         } else {
             tokio::try_join!(self.mark_live(update), self.save_first())?;
+            self.expect_first_use();
         }
         if self.transfer.is_restoring {
             self.linger();

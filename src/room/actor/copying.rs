@@ -141,9 +141,10 @@ impl RoomActor {
         }
     }
 
-    /// Deletes the standby's copy unless ownership was lost, in which case the next owner needs it.
+    /// Deletes the standby's copy unless the next owner needs it: ownership was lost, or the last save failed.
     pub(super) fn end_copying(&mut self, ended: &Ended) {
-        if !matches!(ended, Ended::Lost(_)) {
+        let is_unsaved = *ended == Ended::Parked && self.core().save_failure().is_some();
+        if !is_unsaved && !matches!(ended, Ended::Lost(_)) {
             self.withdraw_copy();
         }
         self.copying = None;

@@ -49,6 +49,7 @@ impl RoomActor {
             self.queue_output();
         }
         let is_removed = unregister(&self.services, self.core(), reason).await;
+        self.return_messages_if_unused(reason);
         if is_removed && (!self.gate.is_holding() || self.is_still_owner().await) {
             while self.gate.is_holding() {
                 self.release_batch();

@@ -6,7 +6,7 @@ use super::{EndedRoom, RoomActor, RoomCommand, leave_to_others, unregister};
 use crate::{
     adapter::AdapterError,
     model::{RoomState, RoomUpdate},
-    room::{RoomError, core::Ended, output::packets::left_message, wake},
+    room::{RoomError, core::Ended, output::packets::left_message},
     util::log_limit::log_limited,
 };
 
@@ -96,7 +96,7 @@ impl RoomActor {
             }
         }
         if self.core().returns_messages() && !late.is_empty() {
-            wake::send_again(&self.services.adapter, &self.core().room_id, late);
+            self.services.waker.send_again(&self.core().room_id, late);
         }
     }
 
@@ -107,7 +107,12 @@ impl RoomActor {
             && let Err(error) = self.save_final_state().await
         {
             // Fall back to an older snapshot. If there is no snapshot, the registry refuses to park the room.
-            log_limited!(warn, room = %self.core().room_id, %error, "the last state was not saved");
+            let (room, snapshot_version) = (&self.core().room_id, self.context.saves.stored_version());
+            let loss = match snapshot_version {
+                Some(_) => "all changes since its last snapshot are lost, unless its standby has a copy",
+                None => "the room is lost, because it has no snapshot",
+            };
+            tracing::error!(%room, snapshot_version, %error, "the last state was not saved: {loss}");
         }
         self.release_ownership().await
     }

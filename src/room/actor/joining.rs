@@ -152,6 +152,7 @@ impl RoomActor {
     /// Sends the join or reconnect response to an admitted player, ahead of the messages that the hook sent.
     async fn send_response(&mut self, player: &Player, entry: SeatEntry) {
         self.core().set_joined();
+        self.note_entry();
         self.keep_empty = KeepEmpty::default();
         if !self.is_still_owner().await {
             // Drop the reply channel, so that the caller looks up the room's new owner.

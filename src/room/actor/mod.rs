@@ -41,6 +41,7 @@ mod sleeping;
 mod spectators;
 mod ticks;
 mod timers;
+mod unused;
 
 use std::{
     any::Any,
@@ -369,8 +370,15 @@ impl RoomActor {
     async fn handle_item(&mut self, item: Item) {
         let runs_no_hook = matches!(
             item,
-            Item::Timer(Timer::Copy | Timer::Snapshot | Timer::Patch | Timer::Flush | Timer::Game | Timer::Sleep)
-                | Item::Done(Done::Written(..))
+            Item::Timer(
+                Timer::Copy
+                    | Timer::Snapshot
+                    | Timer::Patch
+                    | Timer::Flush
+                    | Timer::Game
+                    | Timer::Sleep
+                    | Timer::Unused
+            ) | Item::Done(Done::Written(..))
         );
         if !runs_no_hook {
             self.copy_soon();
@@ -394,6 +402,7 @@ impl RoomActor {
             }
             Item::Timer(Timer::Game) => Box::pin(self.fire_game_timer()).await,
             Item::Timer(Timer::Sleep) => Box::pin(self.try_to_sleep()).await,
+            Item::Timer(Timer::Unused) => Box::pin(self.remove_if_unused()).await,
             Item::Timer(Timer::Copy) => self.copy().await,
             Item::Timer(Timer::Grace) => self.remove_expired().await,
             Item::Timer(Timer::Vacancy) => self.ask_vacancy(),
@@ -465,6 +474,9 @@ impl RoomActor {
                 self.context.reject_remote_request(data);
             }
             RoomCommand::Remote { message_type, data, player_id } => {
+                if self.timers.unused.is_some() {
+                    Box::pin(self.note_first_message()).await;
+                }
                 self.linger();
                 self.call_hook(Hook::RemoteMessage(&message_type, data, player_id.as_ref())).await;
             }

@@ -117,6 +117,10 @@ pub(super) async fn is_vacant(services: &Services, core: &RoomCore) -> AdapterRe
     if !seats_free(services, core).await? {
         return Ok(Vacancy::Taken);
     }
+    if core.saved_type.kind().has_fixed_id() {
+        // A lock would fail a join that comes too late. Without one, that join creates the room again.
+        return Ok(Vacancy::Free);
+    }
     let lock = RoomUpdate { is_locked: Some(true), ..RoomUpdate::default() };
     services.adapter.update_room(&core.room_epoch(), lock).await?;
     let free = seats_free(services, core).await?;

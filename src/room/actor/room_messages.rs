@@ -1,22 +1,33 @@
 //! Sends messages to other rooms, with one ordered queue per target.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use tokio::{sync::Semaphore, task::JoinHandle};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    task::JoinHandle,
+    time::Instant,
+};
 
 use crate::{
     model::RoomId,
-    room::effect::{Effects, MessageToRoom, Problem},
+    room::{
+        effect::{Effects, MessageToRoom, Problem},
+        waker::Waker,
+    },
     util::{log_limit::log_limited, task::spawn},
 };
 
 /// Maximum number of queued messages per target.
 const WAITING_MAX: usize = 1_000;
+/// Interval for removing empty queues. A room may have too many queues to check them after each hook.
+const PRUNE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The send queues, by target room.
 #[derive(Debug, Default)]
 pub(super) struct RoomMessages {
     under_way: HashMap<RoomId, Queue>,
+    pruned_at: Option<Instant>,
+    stays_awake: Option<OwnedSemaphorePermit>,
 }
 
 #[derive(Debug)]
@@ -28,7 +39,9 @@ struct Queue {
 impl RoomMessages {
     /// Sends the messages in order, even if this room ends meanwhile.
     pub(super) fn send(&mut self, room_messages: Vec<MessageToRoom>, effects: &Effects) {
-        self.under_way.retain(|_, queue| !queue.last.is_finished());
+        if !self.under_way.is_empty() && self.pruned_at.is_none_or(|time| time.elapsed() >= PRUNE_INTERVAL) {
+            self.prune(effects);
+        }
         for MessageToRoom { to, send } in room_messages {
             let before = self.under_way.remove(&to);
             let places = before
@@ -51,6 +64,24 @@ impl RoomMessages {
                 drop(place);
             });
             self.under_way.insert(to, Queue { places, last });
+        }
+    }
+
+    /// Whether the room stays awake because of unsent messages.
+    pub(super) fn keeps_awake(&mut self, waker: &Waker) -> bool {
+        let permit = self.stays_awake.take();
+        if self.under_way.values().any(|queue| !queue.last.is_finished()) {
+            self.stays_awake = permit.or_else(|| waker.admit_awake_sender());
+        }
+        self.stays_awake.is_some()
+    }
+
+    fn prune(&mut self, effects: &Effects) {
+        self.pruned_at = Some(Instant::now());
+        self.under_way.retain(|_, queue| !queue.last.is_finished());
+        if self.under_way.is_empty() {
+            (self.under_way, self.stays_awake) = (HashMap::new(), None);
+            effects.resolve(&Problem::RemoteOverload);
         }
     }
 }

@@ -21,7 +21,7 @@ use crate::{
         Player, RoomContext, RoomError,
         core::{Ended, RoomCore},
         effect::{Effect, Problem},
-        saves::{Awaited, Reason, Step, Unsaved},
+        saves::{Awaited, Reason, Step, Unsaved, health::SaveFailure},
     },
     util::log_limit::log_limited,
 };
@@ -39,6 +39,10 @@ impl RoomActor {
                 Step::Take(reason) => {
                     let snapshot = self.state().and_then(|state| snapshot(self.core(), state));
                     let next = self.context.saves.taken(reason, snapshot, Instant::now());
+                    if next.iter().all(|step| matches!(step, Step::Release | Step::Report(Ok(())))) {
+                        // The state needs no write.
+                        self.core().save_health.lock().saved(self.context.saves.version());
+                    }
                     if matches!(next[..], [Step::Report(Ok(()))]) {
                         // The registry already has this state. Drop the standby's copy, so that an idle room uses no
                         // memory there.
@@ -70,8 +74,13 @@ impl RoomActor {
 
     /// Calls the room's `save` hook and returns the state.
     pub(super) fn state(&self) -> Result<Option<Value>, RoomError> {
-        guard_call(HookOf(self.handle.room_type(), "save"), || self.room.try_save(&self.context))?
-            .inspect_err(|error| report_unsavable(self.core(), error))
+        guard_call(HookOf(self.handle.room_type(), "save"), || self.room.try_save(&self.context))?.inspect_err(
+            |error| {
+                let core = self.core();
+                report_unsavable(core, error);
+                core.save_health.lock().failed(&core.room_id, self.context.saves.version(), SaveFailure::State);
+            },
+        )
     }
 
     fn write_in_background(&self, reason: Reason, unsaved: Box<Unsaved>) {
@@ -85,7 +94,7 @@ impl RoomActor {
                 Reason::Requested => None,
             };
             loop {
-                match write(&*services.adapter, &core, &unsaved.snapshot, &logins).await {
+                match write_new(&*services.adapter, &core, &unsaved, &logins).await {
                     Err(error) if reason == Reason::Requested && error.is_temporary() => {
                         tokio::time::sleep(RETRY).await;
                     }
@@ -157,7 +166,7 @@ impl RoomContext {
                         saves.verified(unsaved, record.and_then(|record| record.snapshot_version))
                     }
                     Awaited::Write(unsaved) => {
-                        let answer = write(&**adapter, core, &unsaved.snapshot, &logins).await;
+                        let answer = write_new(&**adapter, core, &unsaved, &logins).await;
                         saves.written_now(unsaved, answer)?
                     }
                     Awaited::Stored(version) => return Ok(version),
@@ -165,6 +174,9 @@ impl RoomContext {
             }
         };
         let outcome = save.await;
+        if matches!(outcome, Ok(_) | Err(RoomError::NothingToSave)) {
+            core.save_health.lock().saved(saves.version());
+        }
         if let Err(RoomError::Save(error)) = &outcome
             && is_loss(error)
         {
@@ -185,6 +197,26 @@ pub(super) fn snapshot(core: &RoomCore, state: Option<Value>) -> Result<RoomSnap
         version: 0,
         timestamp: core.clock.wall_ms(),
     })
+}
+
+/// Writes a new state, and records the outcome for operators.
+async fn write_new(
+    adapter: &dyn DistributedAdapter,
+    core: &RoomCore,
+    unsaved: &Unsaved,
+    logins: &SavedLogins,
+) -> AdapterResult<()> {
+    let written = write(adapter, core, &unsaved.snapshot, logins).await;
+    let mut health = core.save_health.lock();
+    match written.as_ref().map_err(SaveFailure::of) {
+        Ok(()) => {
+            health.saved(unsaved.snapshot.version);
+            health.check_size(&core.room_id, unsaved.content.len());
+        }
+        Err(Some(failure)) => health.failed(&core.room_id, unsaved.snapshot.version, failure),
+        Err(None) => {}
+    }
+    written
 }
 
 async fn write(

@@ -51,6 +51,9 @@ impl RoomActor {
         if !self.is_at_rest() || !services.rollout.is_complete(&*services.adapter).await {
             return;
         }
+        if self.is_still_unused().await.unwrap_or(true) {
+            return;
+        }
         services.releases.flush().await;
         let turn = services.turns.ending().await;
         let saved = self.save_now().await;
@@ -67,10 +70,11 @@ impl RoomActor {
     }
 
     fn is_at_rest(&mut self) -> bool {
-        // The room remembers incoming requests for a while, to detect duplicates. Stay awake until these entries have
-        // expired. Each wake-up restarts the expiry period, so a room that slept sooner would keep the entries forever.
+        if self.gate.room_messages.keeps_awake(&self.services.waker) {
+            return false;
+        }
         self.context.expire_requests();
-        let has_requests = self.context.has_open_requests() || self.context.keeps_remote_requests();
+        let has_requests = self.context.has_open_requests() || self.context.owes_remote_answers();
         let is_due_soon = self.context.next_timer_in().is_some_and(|wait| Some(wait) <= self.saving.sleep_after);
         let has_input = !self.receivers.mailbox.is_empty() || !self.receivers.effects.is_empty();
         let has_output = self.gate.is_holding() || self.record.update != RoomUpdate::default();

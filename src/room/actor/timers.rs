@@ -37,6 +37,8 @@ pub(super) enum Timer {
     Game,
     /// The room may fall asleep.
     Sleep,
+    /// The room may have waited long enough for its first use.
+    Unused,
 }
 
 /// A room's timer deadlines. `None` means that the timer is off.
@@ -62,6 +64,8 @@ pub(super) struct Timers {
     pub(super) overdue: usize,
     /// When the room may fall asleep.
     pub(super) sleep_at: Option<Instant>,
+    /// When to check whether the room is unused; `None` once it is known to be used.
+    pub(super) unused: Option<Instant>,
     tick_period: Option<Duration>,
     snapshot_period: Option<Duration>,
 }
@@ -83,6 +87,7 @@ impl Timers {
             game: None,
             overdue: 0,
             sleep_at: None,
+            unused: None,
             tick_period,
             snapshot_period: (!snapshot_interval.is_zero()).then_some(snapshot_interval),
         }
@@ -154,6 +159,7 @@ impl Timers {
             (self.flush, Timer::Flush),
             (self.game, Timer::Game),
             (self.sleep_at, Timer::Sleep),
+            (self.unused, Timer::Unused),
         ];
         timers.into_iter().filter_map(|(time, timer)| Some((time?, timer))).min_by_key(|(time, _)| *time)
     }

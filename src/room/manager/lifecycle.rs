@@ -73,14 +73,15 @@ impl DistributedRoomManager {
     ///
     /// If `graceful`, it [drains](Self::drain) first. Otherwise single and named rooms and those of types that sleep
     /// are parked. All other rooms are disposed of with their snapshots, provided that this server's lease is valid.
-    /// Safe to call if the manager is stopped or has not started. Background work gets up to 5 s to finish.
+    /// Rooms that cannot be saved end in both cases. Safe to call if the manager is stopped or has not started.
+    /// Background work gets up to 5 s to finish.
     ///
     /// # Errors
     /// The backend's error if the server could not be unregistered; its lease then ends by itself.
     pub async fn stop(&self, graceful: bool) -> AdapterResult<()> {
         let local = &self.parts.local;
         if graceful {
-            self.drain().await;
+            self.drain_for_stop().await;
         }
         let was = std::mem::replace(&mut *local.phase.lock(), Phase::Stopping);
         if !matches!(was, Phase::Running | Phase::Draining) {
@@ -94,6 +95,9 @@ impl DistributedRoomManager {
             self.parts.hosting.dispose_rooms().await;
         }
         local.services.work.finish(local.services.work_patience).await;
+        if let kib @ 1.. = local.services.waker.waiting_kib() {
+            tracing::warn!(kib, "messages still wait for their rooms to wake: they are lost when this process ends");
+        }
         let server = local.registration();
         local.services.releases.flush().await;
         local.cancel.cancel();

@@ -104,7 +104,7 @@ use super::{
         tally::RoomTally,
         turns::Turns,
     },
-    single,
+    waker::Waker,
     work::ServerWork,
 };
 use crate::{
@@ -146,6 +146,7 @@ impl DistributedRoomManager {
         }
         let server = watch::Sender::new(None);
         let (releases, release_writer) = Releases::new(Arc::clone(&adapter), server.subscribe());
+        let waker = Arc::new(Waker::new(Arc::clone(&adapter)));
         let services = Services {
             adapter: Arc::clone(&adapter),
             clock: options.clock.clone(),
@@ -153,7 +154,13 @@ impl DistributedRoomManager {
             lease: Arc::new(LeaseDeadline::new(options.clock.clone())),
             sessions: Arc::new(Sessions::default()),
             releases,
-            dispatcher: Dispatcher::new(Arc::clone(&adapter), options.server_id.clone(), options.clock.clone()),
+            dispatcher: Dispatcher::new(
+                Arc::clone(&adapter),
+                Arc::clone(&waker),
+                options.server_id.clone(),
+                options.clock.clone(),
+            ),
+            waker,
             turns: Turns::new(options.snapshot_interval),
             restarts: Restarts::default(),
             work: ServerWork::default(),
@@ -320,7 +327,8 @@ impl DistributedRoomManager {
         &self.parts.local.services.sessions
     }
 
-    /// Sends a message to a room on any server. The room's `on_remote_message` gets it at most once.
+    /// Sends a message to a room on any server. The room's `on_remote_message` gets it at most once. If the room
+    /// sleeps, this waits for [its turn to wake](crate::guide::sleep#waking-many-rooms).
     pub async fn send_to_remote_room(
         &self,
         room_id: &RoomId,
@@ -329,13 +337,13 @@ impl DistributedRoomManager {
         player_id: Option<&PlayerId>,
     ) -> AdapterResult<()> {
         check_message_type(message_type)?;
-        single::send_to_room(self.parts.local.adapter.as_ref(), room_id, message_type, data, player_id).await
+        self.parts.local.services.waker.send(room_id, &(message_type.to_owned(), data, player_id.cloned())).await
     }
 
     /// Like `send_to_remote_room`, but allows internal message types and room ids.
     #[cfg(feature = "gateway")]
     pub(crate) async fn send_internal(&self, room_id: &RoomId, message_type: &str, data: Value) -> AdapterResult<()> {
-        single::deliver(self.parts.local.adapter.as_ref(), room_id, message_type, data, None).await
+        super::single::deliver(self.parts.local.adapter.as_ref(), room_id, message_type, data, None).await
     }
 }
 

@@ -10,7 +10,7 @@ use super::{hosting::Hosting, operators::carry_out};
 use crate::{
     adapter::{AdapterResult, Consistency},
     model::{DistributedEvent, EventPayload, PlayerId, RoomId},
-    room::{actor::MAILBOX_CAPACITY, migration::FORWARDED, requests::ORDER, wake},
+    room::{actor::MAILBOX_CAPACITY, migration::FORWARDED, requests::ORDER, waker::Message},
     util::{log_limit::log_limited, task::spawn},
 };
 
@@ -20,7 +20,7 @@ const STARTS_MAX: usize = 256;
 pub(super) struct RoomMessages {
     hosting: Arc<Hosting>,
     /// The messages for rooms that are being started, in order.
-    waiting: Mutex<HashMap<RoomId, Vec<wake::Message>>>,
+    waiting: Mutex<HashMap<RoomId, Vec<Message>>>,
     starts: Arc<Semaphore>,
 }
 
@@ -76,7 +76,7 @@ impl RoomMessages {
         messages.retain(|(kind, data, player_id)| !self.hand_over(room_id, kind, data, player_id.as_ref()));
         drop(waiting);
         if !messages.is_empty() && self.hosting.table.returns_messages(room_id) {
-            wake::send_again(&self.hosting.local.adapter, room_id, messages);
+            self.hosting.local.services.waker.send_again(room_id, messages);
         }
     }
 

@@ -24,7 +24,10 @@ use crate::{
     model::{DistributedEvent, EventKind, EventPayload, RoomId, ServerId},
     protocol::RequestError,
     registry::Rejection,
-    room::{migration::FORWARDED, single},
+    room::{
+        migration::FORWARDED,
+        waker::{Cause, Waker, check_target, lacks_owner},
+    },
     util::{backoff::Backoff, task::spawn},
 };
 
@@ -97,6 +100,7 @@ impl Asked {
 #[derive(Debug)]
 pub(crate) struct Dispatcher {
     adapter: Arc<dyn DistributedAdapter>,
+    waker: Arc<Waker>,
     server_id: ServerId,
     clock: Clock,
     /// The answer channels of pending requests, keyed by the number in their [`ReturnAddress`].
@@ -108,9 +112,22 @@ pub(crate) struct Dispatcher {
 }
 
 impl Dispatcher {
-    pub(in crate::room) fn new(adapter: Arc<dyn DistributedAdapter>, server_id: ServerId, clock: Clock) -> Self {
+    pub(in crate::room) fn new(
+        adapter: Arc<dyn DistributedAdapter>,
+        waker: Arc<Waker>,
+        server_id: ServerId,
+        clock: Clock,
+    ) -> Self {
         let program_requests = Semaphore::new(PROGRAM_REQUESTS_MAX);
-        Self { adapter, server_id, clock, waiting: Mutex::default(), idle_clients: Mutex::default(), program_requests }
+        Self {
+            adapter,
+            waker,
+            server_id,
+            clock,
+            waiting: Mutex::default(),
+            idle_clients: Mutex::default(),
+            program_requests,
+        }
     }
 
     /// Sends a request from application code outside rooms.
@@ -233,20 +250,30 @@ impl Dispatcher {
 
     /// Resends the request until the deadline or a permanent error.
     async fn repeat(&self, message: &mut RemoteRequest, deadline: Instant, progress: &Mutex<Progress>) {
-        let mut repetitions = 0;
+        let (target, mut repetitions) = (message.request.target.clone(), 0);
+        if let Err(error) = check_target(&target) {
+            return progress.lock().last_error = Some(error);
+        }
+        let cause = if message.request.is_for_existing { Cause::RequestToExisting } else { Cause::Request };
+        let mut has_just_started = false;
         // Never resend after the deadline: the target room may no longer recognize the request as a duplicate.
         while Instant::now() < deadline {
             message.remaining_ms = millis(deadline.saturating_duration_since(Instant::now()));
             let data: Value = json!(message);
             progress.lock().attempts += 1;
-            let sent = if message.request.is_for_existing {
-                single::send_to_existing(&*self.adapter, &message.request.target, REMOTE_REQUEST, &data).await
-            } else {
-                single::send_to_room(&*self.adapter, &message.request.target, REMOTE_REQUEST, data, None).await
-            };
-            let is_over = sent.as_ref().is_err_and(is_final);
+            let sent = self.adapter.send_to_room(&target, REMOTE_REQUEST, data, None).await;
+            let needs_start = !std::mem::take(&mut has_just_started) && sent.as_ref().is_err_and(lacks_owner);
             progress.lock().sent(sent);
-            if is_over {
+            if needs_start {
+                progress.lock().last_error =
+                    Some(AdapterError::Unavailable(format!("room {target} waits for a free place")));
+                let Err(error) = Box::pin(self.waker.start(&target, cause)).await else {
+                    has_just_started = true;
+                    continue;
+                };
+                progress.lock().last_error = Some(error);
+            }
+            if progress.lock().last_error.as_ref().is_some_and(is_final) {
                 return;
             }
             let unanswered = self.waiting.lock().len();

@@ -89,8 +89,8 @@ impl HandledRequests {
         self.senders.is_empty()
     }
 
-    pub(super) fn has_remote_senders(&self) -> bool {
-        self.remote_senders > 0
+    pub(super) fn has_open_remote(&self) -> bool {
+        self.senders.values().take(self.remote_senders).any(|history| history.open_count() > 0)
     }
 
     /// Decides whether to handle a request, and marks it as open if so.
@@ -101,6 +101,7 @@ impl HandledRequests {
             return refusal;
         }
         self.change(sender, |history| {
+            history.silent_since = None;
             history.keep = history.keep.max(arrival.keep);
             history.expires = history.expires.max(now + arrival.keep);
             history.acknowledge(0..arrival.oldest.min(id), arrival.may_roll_back);
@@ -169,6 +170,23 @@ impl HandledRequests {
         let remote = self.senders.iter().take(self.remote_senders);
         let over: Vec<Sender> =
             remote.filter(|(_, history)| history.expires <= now).map(|(it, _)| it.clone()).collect();
+        for sender in over {
+            self.remove(&sender);
+        }
+    }
+
+    /// Removes the non-player senders that have been silent for their retry period. Each wake restarts the periods that
+    /// [`expire`](Self::expire) checks, so this compares the cluster times of two wakes instead.
+    pub(super) fn expire_after_sleep(&mut self, woken_at: u64) {
+        let mut over = Vec::new();
+        for (sender, history) in self.senders.iter_mut().take(self.remote_senders) {
+            // The cluster time may be earlier after a move to another backend.
+            let since = history.silent_since.map_or(woken_at, |since| since.min(woken_at));
+            history.silent_since = Some(since);
+            if Duration::from_millis(woken_at - since) > history.keep {
+                over.push(sender.clone());
+            }
+        }
         for sender in over {
             self.remove(&sender);
         }

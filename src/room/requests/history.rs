@@ -22,6 +22,8 @@ pub(super) struct History {
     /// The longest retention time of any of the sender's requests.
     pub(super) keep: Duration,
     pub(super) expires: Duration,
+    /// The room's first wake after the sender's last request, in milliseconds of cluster time.
+    pub(super) silent_since: Option<u64>,
     /// Whether retries from this sender may still be in flight. Set by the sender's receipt, and after a restore.
     pub(super) has_repetitions: bool,
     answers: usize,
@@ -49,6 +51,8 @@ struct Saved<'a> {
     /// The ids of handled or abandoned requests. Omitted if they can be derived from `floor` and `ids`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     used: Option<Cow<'a, IdSet>>,
+    #[serde(default, rename = "silentSince", skip_serializing_if = "Option::is_none")]
+    silent_since: Option<u64>,
 }
 
 impl History {
@@ -163,13 +167,20 @@ impl Serialize for History {
         let floor = self.floor();
         let is_implied = floor == 0 || self.used.ranges().next().is_some_and(|ids| ids.start == 0 && ids.end >= floor);
         let used = (!is_implied).then_some(Cow::Borrowed(&self.used));
-        Saved { floor, ids: Cow::Borrowed(&self.entries), keep: self.keep.as_secs(), used }.serialize(serializer)
+        Saved {
+            floor,
+            ids: Cow::Borrowed(&self.entries),
+            keep: self.keep.as_secs(),
+            used,
+            silent_since: self.silent_since,
+        }
+        .serialize(serializer)
     }
 }
 
 impl From<Saved<'_>> for History {
-    fn from(Saved { floor, ids, keep, used }: Saved<'_>) -> Self {
-        let mut history = Self { keep: Duration::from_secs(keep), ..Self::default() };
+    fn from(Saved { floor, ids, keep, used, silent_since }: Saved<'_>) -> Self {
+        let mut history = Self { keep: Duration::from_secs(keep), silent_since, ..Self::default() };
         match used {
             Some(used) => used.ranges().for_each(|ids| history.used.insert(ids)),
             None => history.used.insert(0..floor),

@@ -144,9 +144,16 @@ impl RoomContext {
         }
     }
 
-    /// Whether this room still tracks requests that a non-player sender may retry.
-    pub(in crate::room) fn keeps_remote_requests(&mut self) -> bool {
-        self.requests.get_mut().as_ref().is_some_and(|requests| requests.handled.has_remote_senders())
+    /// Forgets the requests whose retry period has ended while the room slept. Call after a wake.
+    pub(in crate::room) fn expire_requests_after_sleep(&mut self) {
+        if let Some(requests) = self.requests.get_mut() {
+            requests.handled.expire_after_sleep(self.core.claimed_at);
+        }
+    }
+
+    /// Whether a room or program may still wait for the answer to a request that was left open.
+    pub(in crate::room) fn owes_remote_answers(&mut self) -> bool {
+        self.requests.get_mut().as_ref().is_some_and(|requests| requests.handled.has_open_remote())
     }
 
     /// Drops the cached answers after a requested save has failed. Otherwise a retried request could get an answer that

@@ -11,6 +11,7 @@
 //! At most two batches of output are held: one for the requested save in flight, and one for the next requested save.
 
 pub(super) mod config;
+pub(super) mod health;
 
 #[cfg(test)]
 mod tests;

@@ -22,7 +22,7 @@ use self::{
     dev_mode::DevMode, health::Health, lease_deadline::LeaseDeadline, releases::Releases, restarts::Restarts,
     rollout::Rollout, seated::Sessions, shared_values::SharedValues, standby::Standby, tally::RoomTally, turns::Turns,
 };
-use super::{crash_markers::CrashMarkers, requests::Dispatcher, work::ServerWork};
+use super::{crash_markers::CrashMarkers, requests::Dispatcher, waker::Waker, work::ServerWork};
 use crate::{adapter::DistributedAdapter, clock::Clock};
 
 /// The parts of the server that its rooms use.
@@ -37,6 +37,7 @@ pub(crate) struct Services {
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) releases: Releases,
     pub(crate) dispatcher: Dispatcher,
+    pub(crate) waker: Arc<Waker>,
     pub(crate) turns: Turns,
     pub(crate) restarts: Restarts,
     pub(crate) work: ServerWork,

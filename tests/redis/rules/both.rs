@@ -247,6 +247,9 @@ async fn state(side: &mut Side) -> (String, Vec<RoomRegistration>) {
         lines.push(side.note(room));
         lines.push(side.probation(room).await);
         lines.push(format!("saved: {:?}", snapshot.map(|snapshot| snapshot.state)));
+        let details =
+            internal_registry(&*side.handles[1]).unwrap().room_details(&room.room_id, Consistency::Linearizable);
+        lines.push(format!("unused: {:?}", details.await.unwrap().map(|details| details.is_unused)));
     }
     lines.extend(open.into_iter().map(|room| format!("open: {:?}", room.map(|room| side.note(&room)))));
     lines.extend(survey(side).await);

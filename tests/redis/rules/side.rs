@@ -243,7 +243,12 @@ impl Side {
                         },
                     )
                 };
-                let outcome = self.handle_of(server).register_room(&self.server(server, stale), room).await;
+                let (handle, server) = (self.handle_of(server), self.server(server, stale));
+                let outcome = if max == 2 {
+                    internal_registry(&**handle).unwrap().register_unused_room(&server, room).await
+                } else {
+                    handle.register_room(&server, room).await
+                };
                 self.describe(outcome, |side, room| side.note(&room))
             }
             Step::RemoveRoom { room, stale } => {
@@ -270,6 +275,10 @@ impl Side {
                 let parking =
                     if is_final { handle.give_up_room(&room, reason) } else { handle.park_failed_room(&room, reason) };
                 self.describe(parking.await, |_, ()| "failed".to_owned())
+            }
+            Step::SetUsed { room, stale } => {
+                let outcome = internal_registry(&*handle).unwrap().set_room_used(&self.room(room, stale)).await;
+                self.describe(outcome, |_, ()| "done".to_owned())
             }
             Step::Retry { room } => {
                 let outcome = handle.retry_room(&self.room(room, false).room_id).await;

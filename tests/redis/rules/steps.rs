@@ -146,6 +146,10 @@ pub enum Step {
     Retry {
         room: usize,
     },
+    SetUsed {
+        room: usize,
+        stale: bool,
+    },
     /// Imports a snapshot into a known room, or else under a chosen id.
     Import {
         server: usize,
@@ -370,6 +374,7 @@ pub fn sequence() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         2 => of_servers(), 4 => of_rooms(), 6 => of_seats(), 4 => of_owners(), 3 => of_sleep(),
         2 => of_failures(room()), 3 => waiting(), 1 => importing(),
+        1 => (room(), stale()).prop_map(|(room, stale)| Step::SetUsed { room, stale }),
     ];
     let begin = (0..SERVERS, 1..5_u32)
         .prop_map(|(first, capacity)| (first..SERVERS).map(|server| register(server, capacity, 0)).collect::<Vec<_>>());

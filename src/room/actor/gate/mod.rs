@@ -97,6 +97,11 @@ impl Gate {
         }
     }
 
+    /// Whether the last hook has asked for background work, or has made a request.
+    pub(super) fn starts_work(&self) -> bool {
+        !self.last_hook.work.is_empty() || !self.last_hook.requests.is_empty()
+    }
+
     pub(super) fn ticked(&mut self) {
         self.schedule.ticked();
     }

@@ -9,6 +9,7 @@ use serde_json::Value;
 use tokio::sync::mpsc;
 
 use crate::{
+    adapter::Creator,
     clock::millis,
     model::{
         Metadata, PlayerId, Preferences, RoomId, RoomRegistration, RoomType, SeatId, SeatRequest, SeatState, SeatTarget,
@@ -42,7 +43,7 @@ impl DistributedRoomManager {
         let room = self
             .parts
             .placement
-            .place_room(&preferring(&servers), &new.room_type, &new.options, &new.metadata, true)
+            .place_room(&preferring(&servers), &new.room_type, &new.options, &new.metadata, true, Creator::Game)
             .await?;
         let outcome = self.hold_seats(&room.room_id, seats, hold).await;
         if outcome.is_err() {

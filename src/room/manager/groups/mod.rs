@@ -22,7 +22,7 @@ use super::{
     seats::{Seats, is_joined_here},
 };
 use crate::{
-    adapter::AdapterError,
+    adapter::{AdapterError, Creator},
     clock::millis,
     model::{PlayerId, Preferences, Public, RoomId, RoomRegistration, SeatId, SeatRequest, SeatTarget, ServerEpoch},
     registry::Rejection,
@@ -110,7 +110,9 @@ impl Groups {
                 room
             } else {
                 let GroupRequest { room_type, options, metadata, private, .. } = request;
-                self.placement.place_room(&preferring(&servers), room_type, options, metadata, *private).await?
+                self.placement
+                    .place_room(&preferring(&servers), room_type, options, metadata, *private, Creator::Game)
+                    .await?
             };
             let seats = if free_seats(&room) < players.len() {
                 let (count, most) = (players.len(), room.max_players);

@@ -9,7 +9,7 @@ use std::{
 use futures_util::{StreamExt, stream};
 use tokio::{
     sync::{Mutex, Semaphore},
-    time::{Instant, timeout, timeout_at},
+    time::{Instant, sleep, timeout},
 };
 
 use super::Hosting;
@@ -17,13 +17,13 @@ use crate::{
     adapter::Consistency,
     model::{RoomId, ServerId},
     room::{
-        DistributedRoomManager, DrainReport, DrainedRoom, MigrationError, RoomFate, RoomHandle,
+        DistributedRoomManager, DrainReport, DrainedRoom, MigrationError, RoomError, RoomFate, RoomHandle,
         actor::Stop,
         core::Ended,
         manager::local_server::{LocalServer, Phase},
         migration::{RoomToMove, spread},
     },
-    util::log_limit::log_limited,
+    util::{log_limit::log_limited, task::join_all},
 };
 
 /// Lower and upper bound on concurrent migrations. Other rooms keep running meanwhile. Lower concurrency shortens each
@@ -37,6 +37,8 @@ const ROOMS_FOR_ONE_MORE: usize = 64;
 const TURN_MAX: Duration = Duration::from_secs(1);
 /// Maximum number of servers that a room is offered to before it is parked.
 const ROUNDS: usize = 3;
+/// Delay before retrying a save that the backend did not take.
+const SAVE_RETRY: Duration = Duration::from_millis(500);
 
 impl DistributedRoomManager {
     /// Moves all rooms of this server to other servers. Returns when none is left, or reports those that stayed.
@@ -45,11 +47,24 @@ impl DistributedRoomManager {
     /// registered as draining until it is [stopped](Self::stop). The rooms are spread evenly over
     /// the servers that serve their type and have capacity. Several rooms move at a time, and each
     /// move is limited by `migration_timeout`. A room that no server can take is saved and parked;
-    /// a room without a state to save is disposed of. Safe to call again: the report is empty if
-    /// this server has no rooms left, or does not run.
+    /// a room without a state to save is disposed of. A room whose save fails keeps running, and is
+    /// reported as [stayed](RoomFate::Stayed). Safe to call again: the report is empty if this server has no rooms
+    /// left, or does not run.
     pub async fn drain(&self) -> DrainReport {
-        self.parts.drain.run().await
+        self.parts.drain.run(UnsavedRooms::Stay).await
     }
+
+    /// Like [`drain`](Self::drain), but also ends the rooms that cannot be saved.
+    pub(crate) async fn drain_for_stop(&self) -> DrainReport {
+        self.parts.drain.run(UnsavedRooms::End).await
+    }
+}
+
+/// What a drain does with the rooms whose save fails.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum UnsavedRooms {
+    Stay,
+    End,
 }
 
 pub(crate) struct Drain {
@@ -64,7 +79,7 @@ impl Drain {
         Self { local: Arc::clone(&hosting.local), hosting, running: Mutex::default() }
     }
 
-    async fn run(&self) -> DrainReport {
+    async fn run(&self, unsaved: UnsavedRooms) -> DrainReport {
         let _one_at_a_time = self.running.lock().await;
         let began = Instant::now();
         self.local.change_phase(Phase::Running, Phase::Draining);
@@ -77,7 +92,7 @@ impl Drain {
         while self.hosting.table.len() > 0 {
             self.move_rooms(&mut drained).await;
             let left = self.hosting.table.rooms();
-            self.park_rooms(&left, &mut drained).await;
+            self.park_rooms(&left, unsaved, &mut drained).await;
             if left.iter().any(|room| !room.has_ended()) {
                 break;
             }
@@ -140,31 +155,59 @@ impl Drain {
     }
 
     /// Saves and parks rooms, and records each outcome.
-    async fn park_rooms(&self, rooms: &[RoomHandle], drained: &mut BTreeMap<RoomId, DrainedRoom>) {
+    async fn park_rooms(
+        &self,
+        rooms: &[RoomHandle],
+        unsaved: UnsavedRooms,
+        drained: &mut BTreeMap<RoomId, DrainedRoom>,
+    ) {
         for room in rooms {
-            room.stop(Stop::Park);
+            drained.entry(room.id().clone()).or_insert_with(|| drained_room(room));
         }
-        let deadline = Instant::now() + self.local.options.migration_timeout;
-        for room in rooms {
-            let entry = drained.entry(room.id().clone()).or_insert_with(|| drained_room(room));
-            let over = async {
-                tokio::select! {
-                    biased;
-                    over = timeout_at(deadline, room.wait_until_ended()) => over.map_err(|_| "it did not end in time: a hook is still running, or the registry does not answer"),
-                    () = self.local.lease_lost() => Err("this server has lost its connection to the cluster"),
-                }
-            };
-            entry.fate = match over.await {
-                Ok(()) => fate(room),
-                Err(reason) => RoomFate::Stayed { reason: reason.to_owned() },
-            };
+        let fates = join_all(rooms.iter().map(|room| self.park_in_time(room, unsaved))).await;
+        for (room, fate) in rooms.iter().zip(fates) {
+            drained.entry(room.id().clone()).and_modify(|entry| entry.fate = fate);
         }
+    }
+
+    async fn park_in_time(&self, room: &RoomHandle, unsaved: UnsavedRooms) -> RoomFate {
+        let stayed = |reason: &str| RoomFate::Stayed { reason: reason.to_owned() };
+        tokio::select! {
+            biased;
+            fate = self.park(room, unsaved) => fate,
+            () = sleep(self.local.options.migration_timeout) => {
+                stayed("it did not end in time: a hook is still running, or the registry does not answer")
+            }
+            () = self.local.lease_lost() => stayed("this server has lost its connection to the cluster"),
+        }
+    }
+
+    async fn park(&self, room: &RoomHandle, unsaved: UnsavedRooms) -> RoomFate {
+        if unsaved == UnsavedRooms::Stay {
+            // A stop cannot be taken back, so find out first whether the room can be saved.
+            let _ = timeout(self.local.options.migration_timeout / 4, save_with_retries(room)).await;
+            if let Some(failure) = room.core().save_failure().filter(|_| !room.has_ended()) {
+                return RoomFate::Stayed { reason: format!("it cannot be saved, and keeps running: {failure}") };
+            }
+        }
+        room.stop(Stop::Park);
+        room.wait_until_ended().await;
+        fate(room)
+    }
+}
+
+async fn save_with_retries(room: &RoomHandle) {
+    while matches!(room.save().await, Err(RoomError::Save(error)) if error.is_temporary()) {
+        sleep(SAVE_RETRY).await;
     }
 }
 
 /// The drain outcome of a room that has ended on this server.
 fn fate(room: &RoomHandle) -> RoomFate {
     match room.core().ended.get() {
+        Some(Ended::Parked) if let Some(failure) = room.core().save_failure() => {
+            RoomFate::Stayed { reason: format!("it was parked without its last state: {failure}") }
+        }
         Some(Ended::Parked | Ended::Asleep | Ended::GivenUp(_)) => RoomFate::Parked,
         Some(Ended::Disposed(reason) | Ended::Failed(reason)) => RoomFate::Disposed { reason: reason.clone() },
         Some(Ended::Moved(owner)) if let Some(to) = owner.server_id.clone() => {

@@ -14,7 +14,7 @@ use super::{
     table::{Admission, ExitGuard},
 };
 use crate::{
-    adapter::{ClaimDetails, internal_registry},
+    adapter::{ClaimDetails, InternalRegistry, internal_registry},
     model::{
         MigrationStage, RoomFailure, RoomPhase, RoomRegistration, RoomSnapshot, RoomState, SavedLogins, ServerEpoch,
     },
@@ -25,6 +25,7 @@ use crate::{
         crash_markers::reports::persistently,
         manager::room_types::Definition,
         output::outbox::Outbox,
+        saves::health::SaveHealth,
         services::Services,
         watchdog::in_hook,
     },
@@ -102,9 +103,11 @@ impl Hosting {
         let outbox = Arc::new(Outbox::new(Arc::clone(&services.lease)));
         let (clock, shared) = (services.clock.clone(), Arc::clone(&services.shared));
         let core = RoomCore::new(&launch.record, definition.config, clock, shared, outbox, effects_sender);
+        let bytes_max = internal_registry(&*services.adapter).map(InternalRegistry::snapshot_bytes_max);
+        *core.save_health.lock() = SaveHealth::new(services.health.clone(), bytes_max);
         let core = Arc::new(core);
         let handle = RoomHandle::new(Arc::clone(&core), mailbox_sender, Arc::new(stop_sender));
-        let context = RoomContext::new(Arc::clone(&core), Arc::clone(&services.adapter));
+        let context = RoomContext::new(Arc::clone(&core), Arc::clone(&services.adapter), Arc::clone(&services.waker));
         let receivers = RoomReceivers { mailbox: Mailbox::new(mailbox), effects, stop };
         let watched = self.watch(&handle, &receivers.mailbox);
         let admitted = Box::pin(launch.admit(Arc::clone(&services), Arc::clone(&core)));

@@ -147,6 +147,7 @@ impl RoomTable {
     }
 
     fn remove(&self, core: &RoomCore) {
+        core.save_health.lock().end();
         let mut inner = self.inner.lock();
         if inner.rooms.get(&core.room_id).is_some_and(|entry| std::ptr::eq(entry.handle.core(), core)) {
             inner.rooms.remove(&core.room_id);

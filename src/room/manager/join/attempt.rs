@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{END_LIMIT, Joins, Round, in_a_room, room_ended, seats::seat_target};
 use crate::{
-    adapter::Consistency,
+    adapter::{Consistency, Creator},
     clock::millis,
     model::{Metadata, PlayerId, Preferences, RoomId, RoomQuery, RoomType, SeatId, SeatRequest, ServerEpoch},
     room::{
@@ -195,8 +195,11 @@ impl Joins {
             return Some(room.room_id);
         }
         join.budget.check().ok()?;
-        let room =
-            self.placement.place_room(&Preferences::default(), room_type, options, metadata, false).await.ok()?;
+        let room = self
+            .placement
+            .place_room(&Preferences::default(), room_type, options, metadata, false, Creator::Join)
+            .await
+            .ok()?;
         join.budget.record(&room.room_id);
         policy.made_room();
         Some(room.room_id)

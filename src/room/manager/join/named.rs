@@ -2,7 +2,7 @@
 
 use super::Joins;
 use crate::{
-    adapter::Freshness,
+    adapter::{Creator, Freshness},
     model::{RoomId, RoomType},
     room::{
         JoinError, Redirect,
@@ -31,7 +31,7 @@ impl Joins {
         // Count the room toward the IP address's room limit before registering the room. A registration that times out
         // may still create the room. If no room was created, the entry soon stops counting toward the limit.
         join.budget.record(room_id);
-        single::register(self.local.adapter.as_ref(), room_id, &room_type).await.map_err(refusal)?;
+        single::register(self.local.adapter.as_ref(), room_id, &room_type, Creator::Join).await.map_err(refusal)?;
         Ok(None)
     }
 

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::Joins;
 use crate::{
-    adapter::{AdapterError, Freshness},
+    adapter::{AdapterError, Creator, Freshness},
     model::{Metadata, RoomId, RoomType, RoutingRequest, SeatId, SeatRequest, SeatTarget, ServerRegistration},
     registry::Rejection,
     room::{
@@ -53,8 +53,10 @@ impl Joins {
             (JoinTarget::Type { room_type, .. }, _) => self.reserve_any(seat, room_type.clone(), join).await,
             (JoinTarget::Private { room_type, options, metadata }, _) => {
                 join.budget.check()?;
-                let room =
-                    self.placement.place_room(&join.request.preferences, room_type, options, metadata, true).await?;
+                let room = self
+                    .placement
+                    .place_room(&join.request.preferences, room_type, options, metadata, true, Creator::Join)
+                    .await?;
                 join.budget.record(&room.room_id);
                 let found = self.reserve_in(seat, &room.room_id, join).await;
                 if found.is_err() {

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{Placement, codes::private_id};
 use crate::{
-    adapter::{AdapterResult, Consistency, Freshness, ServerList},
+    adapter::{AdapterResult, Consistency, Creator, Freshness, ServerList},
     model::{
         Metadata, NewRoom, PlayerId, Preferences, RoomQuery, RoomRegistration, RoomType, RoomTypeSpec, RoutingRequest,
         ServerId,
@@ -64,6 +64,7 @@ impl Placement {
         options: &Value,
         metadata: &Metadata,
         is_private: bool,
+        creator: Creator,
     ) -> Result<RoomRegistration, JoinError> {
         if metadata.queue().is_none() {
             self.local.types.check_open(room_type)?;
@@ -78,7 +79,7 @@ impl Placement {
         };
         let room = NewRoom { options: options_text(options), ..NewRoom::new(registered, RoomTypeSpec::default()) };
         let register = |plan, servers| async {
-            let placed = self.register_on_first(plan, servers, &room, metadata).await?;
+            let placed = self.register_on_first(plan, servers, &room, metadata, creator).await?;
             placed.ok_or_else(|| Rejection::NoCapacity(room_type.clone()).into())
         };
         self.place(&request, register).await
@@ -92,6 +93,7 @@ impl Placement {
         servers: ServerList,
         room: &NewRoom,
         metadata: &Metadata,
+        creator: Creator,
     ) -> AdapterResult<Option<RoomRegistration>> {
         let candidates: Vec<ServerId> = match plan {
             Plan::Anywhere(candidates) => candidates,
@@ -105,7 +107,7 @@ impl Placement {
             // while.
             let room_id = room.room_type.kind().is_unlisted().then(|| private_id(&room.room_type)).transpose()?;
             let room = NewRoom { room_id, spec, ..room.clone() };
-            match self.local.adapter.register_room(&server.server_epoch(), room).await {
+            match creator.register(&*self.local.adapter, &server.server_epoch(), room).await {
                 Ok(record) => return Ok(Some(record)),
                 Err(error) if error.is_server_unfit() => {}
                 Err(error) => return Err(error),

@@ -1,0 +1,114 @@
+//! Removes a room that a join has created, if nobody enters it and nothing is sent to it.
+//!
+//! The registry knows whether a join has created the room. The first use clears that fact, so a later owner reaches the
+//! same decision after a crash.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use tokio::time::{Instant, sleep};
+
+use super::{RoomActor, command::Vacancy, ending::RETRY, record::is_vacant, wait_for_abandon};
+use crate::{
+    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, internal_registry},
+    model::{RoomEpoch, RoomId, RoomKind},
+    room::core::Ended,
+    util::task::spawn,
+};
+
+const REASON: &str = "nobody has entered it";
+/// How long a room waits for its first use.
+const WAIT: Duration = Duration::from_secs(3);
+/// The wait of a room whose players are likely to try again.
+const LONG_WAIT: Duration = Duration::from_mins(1);
+/// Time between two checks of an unused room that has a seat taken, a spectator or work.
+const RECHECK: Duration = Duration::from_secs(1);
+
+impl RoomActor {
+    /// Starts to wait for the room's first use, unless the room has been used or ends anyway when it is empty.
+    pub(super) fn expect_first_use(&mut self) {
+        let core = self.core();
+        if core.was_joined() || matches!(core.saved_type.kind(), RoomKind::Single | RoomKind::Queue) {
+            return;
+        }
+        let ends_when_empty = core.config.auto_dispose && self.saving.sleep_after.is_none();
+        if !ends_when_empty || self.keep_empty.for_first_player {
+            // A room that loads its members from a database may refuse everybody until it has them.
+            let wait = if ends_when_empty || self.gate.starts_work() { LONG_WAIT } else { WAIT };
+            self.timers.unused = Some(Instant::now() + wait);
+        }
+    }
+
+    /// Records that a player has entered. The player need not wait for that, because snapshots record it too.
+    pub(super) fn note_entry(&mut self) {
+        if self.timers.unused.take().is_some() {
+            let (adapter, core) = (Arc::clone(&self.services.adapter), Arc::clone(self.handle.core_arc()));
+            spawn(async move { _ = core.gone.run_until_cancelled(set_used(&*adapter, &core.room_epoch())).await });
+        }
+    }
+
+    /// Records the first message or request before the room handles it, so that no snapshot of an unused room has it.
+    pub(super) async fn note_first_message(&mut self) {
+        self.timers.unused = None;
+        let room = self.core().room_epoch();
+        tokio::select! {
+            () = set_used(&*self.services.adapter, &room) => {}
+            _ = wait_for_abandon(&mut self.receivers.stop) => {}
+        }
+    }
+
+    /// Returns whether only joins have needed the room so far.
+    pub(super) async fn is_still_unused(&mut self) -> AdapterResult<bool> {
+        if self.timers.unused.is_some() && !read_unused(&*self.services.adapter, self.handle.id()).await? {
+            self.timers.unused = None;
+        }
+        Ok(self.timers.unused.is_some())
+    }
+
+    pub(super) async fn remove_if_unused(&mut self) {
+        let is_unused = matches!(self.is_still_unused().await, Ok(true));
+        if is_unused && self.is_deserted() {
+            match is_vacant(&self.services, self.handle.core()).await {
+                Ok(Vacancy::Free) if self.is_deserted() => {
+                    self.ending = Some(Ended::Disposed(REASON.to_owned()));
+                }
+                Ok(Vacancy::Taken) => {}
+                // The vacancy check may have locked the room.
+                Ok(_) | Err(_) => _ = self.record.update.is_locked.get_or_insert(self.record.is_locked),
+            }
+        }
+        self.timers.unused = self.timers.unused.map(|_| Instant::now() + RECHECK);
+    }
+
+    /// Lets the messages that arrive too late for an unused room create it again. Call once the room is unregistered.
+    pub(super) fn return_messages_if_unused(&self, reason: &str) {
+        self.core().ended_unused.store(self.timers.unused.is_some() && reason == REASON, Ordering::Release);
+    }
+
+    fn is_deserted(&self) -> bool {
+        let has_visitors = !self.core().spectators().is_empty() || !self.absent.returning.is_empty();
+        self.is_idle() && !has_visitors && !self.context.has_open_requests() && self.receivers.mailbox.is_empty()
+    }
+}
+
+async fn read_unused(adapter: &dyn DistributedAdapter, room_id: &RoomId) -> AdapterResult<bool> {
+    let Some(registry) = internal_registry(adapter) else { return Ok(false) };
+    // A local read could show an earlier room with the same id.
+    Ok(registry.room_details(room_id, Consistency::Linearizable).await?.is_some_and(|details| details.is_unused))
+}
+
+/// Records a room's use; retries until the registry answers.
+async fn set_used(adapter: &dyn DistributedAdapter, room: &RoomEpoch) {
+    let Some(registry) = internal_registry(adapter) else { return };
+    while read_unused(adapter, &room.room_id).await.unwrap_or(true)
+        && registry.set_room_used(room).await.is_err_and(|error| !is_final(&error))
+    {
+        sleep(RETRY).await;
+    }
+}
+
+fn is_final(error: &AdapterError) -> bool {
+    matches!(error, AdapterError::Fenced { .. } | AdapterError::Rejected(_))
+}
