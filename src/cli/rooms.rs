@@ -63,7 +63,7 @@ fn failure(room: &Value) -> String {
     let reason = printable::line(reason.unwrap_or("each server ended while it tried"));
     let attempts = &failure["attempts"];
     format!(
-        "{room_id} could not be restored in {attempts} attempts ({reason}): it is kept; a newer release tries again, or \
+        "{room_id} could not be restored in {attempts} attempts ({reason}): it is kept and retried later. To retry now: \
          `roomraft retry {room_id}`, or `--all` of them"
     )
 }

@@ -286,7 +286,7 @@ async function showRoom() {
   const { room, players, stats, live } = await ask(`room?id=${encodeURIComponent(id)}`);
   if (view.room !== id) return;
   at("room-problem").textContent = room.failure
-    ? `No server could restore it in ${room.failure.attempts} attempts: ${room.failure.reason || "each server stopped during its attempt"}. It is kept; a newer release tries again.` : "";
+    ? `No server could restore it in ${room.failure.attempts} attempts: ${room.failure.reason || "each server stopped during its attempt"}. It is kept and retried later.` : "";
   const [tick, size] = figures(room, stats);
   const facts = [["type", typeOf(room)], ...(room.key ? [["key", room.key]] : []), ["state", stateOf(room)], ["server", room.serverId ?? "none"],
     ["seats", `${room.seatCount} of ${room.maxPlayers} taken`], ["locked", room.isLocked ? "yes" : "no"],

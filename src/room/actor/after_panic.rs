@@ -2,7 +2,7 @@
 //!
 //! The state may be inconsistent, so the room restarts from its last snapshot. The task ends, but this server keeps
 //! ownership. The next reconnect or reconciliation restarts the room, and players reconnect as after a server crash.
-//! After too many panics, the room is parked until a newer release of the game runs.
+//! After too many panics, the room is parked for a long pause, or until a newer release of the game runs.
 
 use tokio::time::{Instant, sleep, timeout_at};
 

@@ -82,7 +82,7 @@ async fn give_back(services: &Services, core: &RoomCore, former_owner: &FormerOw
     }
 }
 
-/// Parks a failed room and records the reason. If `is_final`, only a newer release may restore the room. Retries until
+/// Parks a failed room and records the reason. If `is_final`, the pause before its next try is long. Retries until
 /// the registry answers.
 pub(crate) async fn park_failed(services: &Services, core: &RoomCore, reason: String, is_final: bool) -> Ended {
     loop {
