@@ -16,7 +16,7 @@ use crate::{
         NewRoom, NewServer, RoomClaim, RoomId, RoomPhase, RoomQuery, RoomRegistration, RoomSnapshot, RoomState,
         RoomType, RoomTypeSpec, RoomUpdate, ServerEpoch, ServerId, ServerRegistration,
     },
-    registry::{Rejection, SleepRule},
+    registry::{Rejection, RoomDetails, SleepRule},
     util::{crash_point::crash_point, gather::Gather},
 };
 
@@ -61,7 +61,11 @@ pub async fn carry_over(from: &dyn DistributedAdapter, to: &dyn DistributedAdapt
         for room in &parked {
             let snapshot = from.load_snapshot(&room.room_id).await?;
             let snapshot = snapshot.ok_or_else(|| Rejection::SnapshotMissing(room.room_id.clone()))?;
-            let is_new = carrier.carry(room, &snapshot).await?;
+            let details = match internal_registry(from) {
+                Some(source) => source.room_details(&room.room_id, Consistency::Local).await?,
+                None => None,
+            };
+            let is_new = carrier.carry(room, details.as_ref(), &snapshot).await?;
             if is_new { &mut done.carried } else { &mut done.present }.push(room.room_id.clone());
         }
         Ok(())
@@ -123,7 +127,12 @@ impl<'a> Carrier<'a> {
     }
 
     /// Copies a room; `false` if it had been copied before.
-    pub(crate) async fn carry(&self, room: &RoomRegistration, snapshot: &RoomSnapshot) -> AdapterResult<bool> {
+    pub(crate) async fn carry(
+        &self,
+        room: &RoomRegistration,
+        details: Option<&RoomDetails>,
+        snapshot: &RoomSnapshot,
+    ) -> AdapterResult<bool> {
         match self.to.room(&room.room_id, Consistency::Linearizable).await? {
             Some(present) if present.snapshot_version.is_some() => return Ok(false),
             Some(present) if present.server_id.is_none() => self.remove_unfinished(&present).await?,
@@ -133,8 +142,11 @@ impl<'a> Carrier<'a> {
         crash_point("carry_over::registered").await;
         // Lock the room before saving the snapshot. A retry after a crash skips every room that has a snapshot, so the
         // opposite order could leave the room unlocked.
-        if room.is_locked {
-            self.to.update_room(&copy, RoomUpdate { is_locked: Some(true), ..RoomUpdate::default() }).await?;
+        let max_players =
+            details.is_some_and(|details| details.settings.has_own_max_players).then_some(room.max_players);
+        let update = RoomUpdate { is_locked: room.is_locked.then_some(true), max_players, ..RoomUpdate::default() };
+        if update != RoomUpdate::default() {
+            self.to.update_room(&copy, update).await?;
         }
         self.to.save_snapshot(copy.epoch, snapshot).await?;
         crash_point("carry_over::saved").await;

@@ -5,7 +5,7 @@ use std::any::Any;
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::{Room, feed::Feed, import, input, saved, stepping};
+use super::{Room, feed::Feed, import, input, other_release, saved, stepping};
 use crate::{
     adapter::Sealed,
     model::{Login, PlayerId, RoomKind, RoomType},
@@ -168,12 +168,14 @@ impl<R: Room> RoomHooks for Hosted<R> {
     }
 
     async fn restore(&mut self, ctx: &mut RoomContext, mut state: Value) -> Result<(), RoomError> {
+        let Some(room) = other_release::restore(ctx, &mut state)? else { return Ok(()) };
         let (requests, disposal) = (saved::take_requests(&mut state), saved::take_disposal(&mut state));
         ctx.timers = saved::take_timers(&mut state)?;
         if R::STEPS {
             stepping::restore(ctx, saved::take_steps(&mut state)?.unwrap_or_default());
         }
-        self.room = saved::restored(state)?;
+        self.room = room;
+        drop(state);
         if let Some(requests) = requests {
             ctx.restore_requests(requests)?;
         }

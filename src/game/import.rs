@@ -7,8 +7,8 @@ use super::{Room, saved};
 use crate::room::{SavedTimers, Steps, requests::Requests};
 
 /// The fields that a restore reads beside the room's own.
-const FIELDS: [&str; 7] =
-    ["stateVersion", "readableBy", "readableWithTimersBy", "state", "requests", "timers", "steps"];
+const FIELDS: [&str; 8] =
+    ["stateVersion", "readableBy", "readableWithTimersBy", "release", "state", "requests", "timers", "steps"];
 
 /// Checks that `R` can be restored from `saved`, and adapts the timers and requests. Returns the paths of the fields that
 /// a restore ignores.

@@ -41,7 +41,7 @@
 //! |---|---|
 //! | how state is sent to players | `feed` |
 //! | how a message becomes an `Input` | `input` |
-//! | versions of a saved state | `saved`, `saved_check` |
+//! | versions of a saved state | `saved`, `saved_check`, `other_release`, `unknown_fields` |
 //! | rooms with a fixed step; rewind; visibility | `stepping`, `history`, `sight` |
 //! | how an imported state is checked | `import` |
 //! | the test kit | `testing` |
@@ -52,6 +52,7 @@ mod history;
 mod hosted;
 mod import;
 mod input;
+mod other_release;
 mod room;
 mod saved;
 #[cfg(feature = "gateway")]
@@ -59,6 +60,7 @@ mod saved_check;
 mod sight;
 mod stepping;
 mod testing;
+mod unknown_fields;
 
 pub use exact::Exact;
 pub use history::History;

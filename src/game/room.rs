@@ -144,7 +144,8 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
     fn view_for(&self, player: &PlayerId) -> impl Serialize {}
 
     /// Converts a state saved by an older version of this room, before it is deserialized. The default returns it
-    /// unchanged, which is enough if new fields have `#[serde(default)]`.
+    /// unchanged, which is enough if new fields have `#[serde(default)]`. With `readable_by`, it may be called
+    /// [again for the same room](crate::guide::game_updates#state-versions).
     fn upgrade(version: u32, state: Value) -> Result<Value, RoomError> {
         Ok(state)
     }

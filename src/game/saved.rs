@@ -2,8 +2,8 @@
 
 use std::fmt::Display;
 
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde::{Deserialize, Serialize, de::IgnoredAny};
+use serde_json::{Map, Value};
 
 use super::Room;
 use crate::{
@@ -25,6 +25,9 @@ struct Saved<'a, S> {
     /// then `u32::MAX`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     readable_with_timers_by: Option<u32>,
+    /// The release of the game that wrote this state, or the one whose fields it carries.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    release: Option<u64>,
     state: S,
     /// The room's saved requests, restored by [`take_requests`]. Releases without request support ignore this field.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
@@ -41,9 +44,42 @@ struct Saved<'a, S> {
     disposal: Option<&'a String>,
 }
 
+/// A room's fields, and those that it carries for a newer release.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Fields<'a, R> {
+    Own(&'a R),
+    WithCarried {
+        #[serde(flatten)]
+        carried: &'a Map<String, Value>,
+        #[serde(flatten)]
+        room: &'a R,
+    },
+}
+
+/// The code that wrote a saved state.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Origin {
+    pub(super) state_version: u32,
+    /// The oldest `state_version` that can read the state.
+    pub(super) readable_by: u32,
+    /// `None` if an older version of this library wrote the state.
+    pub(super) release: Option<u64>,
+}
+
+impl Origin {
+    pub(super) fn of(saved: &Value) -> Result<Self, RoomError> {
+        let Saved { state_version, readable_by, readable_with_timers_by, release, .. } =
+            Saved::<IgnoredAny>::deserialize(saved)?;
+        Ok(Self { state_version, readable_by: readable_with_timers_by.unwrap_or(readable_by), release })
+    }
+}
+
 /// The parts of the context that are saved with the room's own fields.
 #[derive(Clone, Copy, Default)]
 struct Pending<'a> {
+    release: Option<u64>,
+    carried: Option<&'a Map<String, Value>>,
     requests: Option<&'a Requests>,
     timers: Option<&'a SavedTimers>,
     steps: Option<&'a Steps>,
@@ -54,7 +90,11 @@ impl Pending<'_> {
     fn of<T>(ctx: &RoomContext, read: impl FnOnce(Pending<'_>) -> T) -> T {
         let timers = (!ctx.timers.is_empty()).then_some(&ctx.timers);
         let (steps, disposal) = (ctx.steps.as_deref(), ctx.disposal.get());
-        ctx.with_saved_requests(|requests| read(Pending { requests, timers, steps, disposal }))
+        let (release, carried) = match &ctx.release.carried {
+            Some(carried) => (Some(carried.release), Some(&carried.fields)),
+            None => (ctx.release.own, None),
+        };
+        ctx.with_saved_requests(|requests| read(Pending { release, carried, requests, timers, steps, disposal }))
     }
 }
 
@@ -78,6 +118,11 @@ pub(super) fn saved<R: Room>(room: &R) -> Result<Restorable, RoomError> {
 /// deserialize again.
 pub(super) fn with_pending<R: Room>(room: &R, ctx: &RoomContext) -> Result<Restorable, RoomError> {
     Pending::of(ctx, |pending| restorable(room, pending))
+}
+
+/// Whether the room can be saved and restored with these additional fields.
+pub(super) fn can_carry<R: Room>(room: &R, fields: &Map<String, Value>) -> bool {
+    restorable(room, Pending { carried: Some(fields), ..Pending::default() }).is_ok()
 }
 
 fn restorable<R: Room>(room: &R, pending: Pending<'_>) -> Result<Restorable, RoomError> {
@@ -116,12 +161,13 @@ fn write<R: Room>(room: &R, pending: Pending<'_>, bytes: &mut Vec<u8>) -> Result
     Ok(())
 }
 
-fn versioned<'a, R: Room>(room: &'a R, pending: Pending<'a>) -> Saved<'a, &'a R> {
-    let Pending { requests, timers, steps, disposal } = pending;
+fn versioned<'a, R: Room>(room: &'a R, pending: Pending<'a>) -> Saved<'a, Fields<'a, R>> {
+    let Pending { release, carried, requests, timers, steps, disposal } = pending;
     let RoomConfig { state_version, readable_by, .. } = R::CONFIG;
     let oldest = readable_by.unwrap_or(state_version);
     let (readable_by, readable_with_timers_by) = timers.map_or((oldest, None), |_| (u32::MAX, Some(oldest)));
-    Saved { state_version, readable_by, readable_with_timers_by, state: room, requests, timers, steps, disposal }
+    let state = carried.map_or(Fields::Own(room), |carried| Fields::WithCarried { carried, room });
+    Saved { state_version, readable_by, readable_with_timers_by, release, state, requests, timers, steps, disposal }
 }
 
 /// Finds every NaN and infinity in the room's state, and returns each with its JSON pointer.
@@ -170,21 +216,28 @@ pub(super) fn take_disposal(saved: &mut Value) -> Option<String> {
 }
 
 /// Deserializes a room from its saved state, upgrading older versions.
-pub(super) fn restored<R: Room>(saved: Value) -> Result<R, RoomError> {
-    let Saved { state_version, readable_by, readable_with_timers_by, mut state, .. } =
-        serde_json::from_value::<Saved<Value>>(saved)?;
+pub(super) fn restored<R: Room>(mut saved: Value) -> Result<R, RoomError> {
+    read(&mut saved)
+}
+
+/// Like [`restored`], but leaves the upgraded state in `saved`.
+pub(super) fn read<R: Room>(saved: &mut Value) -> Result<R, RoomError> {
+    let Origin { state_version, readable_by, .. } = Origin::of(saved)?;
     let own = R::CONFIG.state_version;
-    if own < readable_with_timers_by.unwrap_or(readable_by) {
+    if own < readable_by {
         let problem = format!(
             "its state was saved by version {state_version} of the room, and version {own}, which runs here, cannot read \
              it: update this server, or let the newer version say `readable_by({own})`"
         );
         return Err(RoomError::Game(problem));
     }
-    if state_version < own {
-        state = R::upgrade(state_version, state)?;
+    if state_version < own
+        && let Some(state) = saved.get_mut("state")
+    {
+        *state = R::upgrade(state_version, state.take())?;
+        saved["stateVersion"] = own.into();
     }
-    serde_path_to_error::deserialize(state).map_err(|error| RoomError::Malformed(error.to_string()))
+    serde_path_to_error::deserialize(&saved["state"]).map_err(|error| RoomError::Malformed(error.to_string()))
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ const SECONDS: [f64; 13] = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 
 const WAIT_SECONDS: [f64; 10] = [0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 60.0, 120.0, 300.0];
 
 /// Counters without labels. They are initialised to 0, or Prometheus would miss the first increment.
-const COUNTERS: [(&str, &str); 22] = [
+const COUNTERS: [(&str, &str); 23] = [
     ("roomraft_gateway_joins_total", "Players that got a seat, or came back to theirs"),
     ("roomraft_gateway_redirects_total", "Players that were sent to another server"),
     ("roomraft_gateway_list_reads_total", "Reads of the registry for watched lists of rooms"),
@@ -35,6 +35,10 @@ const COUNTERS: [(&str, &str); 22] = [
     ("roomraft_gateway_connections_refused_total", "Connections of players that were refused"),
     ("roomraft_rooms_failed_total", "Rooms that could not be restored; they are kept with the reason"),
     ("roomraft_rooms_restored_from_copy_total", "Rooms that this server took over from a standby's copy"),
+    (
+        "roomraft_dropped_fields_total",
+        "Saved fields that restored rooms dropped, because this release does not know them",
+    ),
     ("roomraft_standby_refusals_total", "Copies of this server's rooms that its standby did not take"),
     ("roomraft_large_snapshots_total", "Snapshots that took more than three quarters of the size limit"),
     ("roomraft_unsavable_states_total", "Snapshots that failed because of the room's state"),

@@ -208,6 +208,7 @@ fn new_room_arguments(operation: &str, server: &ServerEpoch, room: &NewRoom) -> 
         "caller": server.server_id,
         "epoch": number(server.epoch.0),
         "type": room.room_type,
+        "is_match": room.spec.metadata.queue().is_some(),
         "options": room.options,
         "state": state,
         "single": room.room_type.kind().has_fixed_id(),

@@ -8,14 +8,13 @@ use crate::model::RoomId;
 /// A room's private record. Before [`Format::Eighth`](super::Format::Eighth) it keeps its default value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoomDetails {
-    /// The game release of the server that saved the room's snapshot; 0 if it is unknown.
-    pub saved_by_release: u64,
     /// The pause between automatic retries after a failure.
     pub backoff: RetryBackoff,
     /// Set from the loss of the room's server until the room has run for a while.
     pub probation: Option<Box<Probation>>,
     /// Whether a join has created the room, and its owner has not reported a player, a message or a request since.
     pub is_unused: bool,
+    pub(crate) settings: super::settings::RoomSettings,
 }
 
 impl Registry {

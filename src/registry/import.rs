@@ -75,7 +75,6 @@ impl Registry {
             room.leave_owner(RoomState::Parked, now_ms);
             room.lived = true;
             room.details.is_unused = false;
-            room.details.saved_by_release = server.registration.metadata.release();
             let record = &mut room.registration;
             (record.epoch, record.failure, record.options) = (epoch, None, String::new());
             (record.is_locked, record.metadata) = (import.is_locked, import.spec.metadata.clone());

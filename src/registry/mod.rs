@@ -43,6 +43,7 @@ mod rooms;
 mod seat_records;
 mod seats;
 mod servers;
+pub(crate) mod settings;
 mod sleep;
 mod sleep_rules;
 mod snapshots;

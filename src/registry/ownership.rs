@@ -178,6 +178,7 @@ impl Registry {
         let new_owner = &claimant.registration.server_id;
         let mut from_server = None;
         let was_asleep = self.rooms.get(&number).is_some_and(|room| room.registration.is_asleep());
+        let takes_settings = self.format >= Format::Eighth;
         let counts_attempts = self.format >= Format::Second;
         self.change_room(effects, number, |room| {
             if counts_attempts && room.registration.server_id.is_none() {
@@ -194,6 +195,9 @@ impl Registry {
             registration.updated_at = now_ms;
             registration.migration = claimed;
             room.ownerless_since = 0;
+            if takes_settings {
+                room.take_settings_of(claimant);
+            }
         });
         if !was_asleep
             && from_server.as_ref() != Some(new_owner)

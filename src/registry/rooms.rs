@@ -10,6 +10,7 @@ use super::{
     effects::{Effects, Outcome, Refusal},
     limits,
     records::{Room, RoomNumber, Server},
+    settings::RoomSettings,
 };
 use crate::model::{
     Epoch, EventKind, EventPayload, NewRoom, RoomEpoch, RoomId, RoomRegistration, RoomState, RoomType, RoomUpdate,
@@ -61,6 +62,9 @@ impl Registry {
         };
         let now_ms = effects.now_ms;
         self.change_room(effects, number, |room| change_registration(room, update, now_ms));
+        if update.max_players.is_some() && self.format >= Format::Eighth {
+            self.change_room(effects, number, |room| room.details.settings.keep_max_players());
+        }
         announce_update(effects, &before, update);
         Ok(Reply::Done)
     }
@@ -106,6 +110,10 @@ impl Registry {
         let payload = EventPayload::Json(json!({ "roomType": room.room_type, "state": room.state }));
         let owner_id = Some(&owner.registration.server_id);
         effects.room_event(EventKind::RoomCreated, owner_id, &registration.room_id, payload);
+        let mut details = RoomDetails::default();
+        if self.format >= Format::Eighth {
+            details.settings = RoomSettings::of_new(room, owner);
+        }
         self.insert_room(
             effects,
             Room {
@@ -116,7 +124,7 @@ impl Registry {
                 last_server: None,
                 lived,
                 snapshot: None,
-                details: RoomDetails::default(),
+                details,
                 seats: OrdMap::new(),
             },
         );

@@ -197,6 +197,7 @@ impl Registry {
             announce_player(effects, room, seat, EventKind::PlayerLeft);
         }
         self.remove_seat(effects, number, seat_id);
+        self.shrink_room(effects, number);
     }
 
     fn seat_reply(&self, number: RoomNumber, seat_id: SeatId, created: bool) -> Outcome {

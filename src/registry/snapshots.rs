@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{
-    Change, Format, Registry, Rejection, Reply,
+    Change, Registry, Rejection, Reply,
     effects::{Effects, Outcome},
     limits,
     records::{RoomNumber, SnapshotMeta},
@@ -40,12 +40,10 @@ impl Registry {
         bytes: &Bytes,
     ) {
         let Some(room_id) = self.rooms.get(&number).map(|room| room.registration.room_id.clone()) else { return };
-        let release = self.owner_release(number).filter(|_| self.format >= Format::Eighth);
         self.drop_snapshot_bytes(effects, number);
         self.change_room(effects, number, |room| {
             room.registration.snapshot_version = Some(snapshot.version);
             room.snapshot = Some(snapshot);
-            room.details.saved_by_release = release.unwrap_or(0);
         });
         effects.change(Change::SnapshotSaved { room_id, index: effects.index, bytes: bytes.clone() });
     }
@@ -69,11 +67,6 @@ impl Registry {
             let room_id = room.registration.room_id.clone();
             effects.change(Change::SnapshotDropped { room_id, index: snapshot.index });
         }
-    }
-
-    fn owner_release(&self, number: RoomNumber) -> Option<u64> {
-        let owner = self.rooms.get(&number)?.registration.server_id.as_ref()?;
-        Some(self.servers.get(owner)?.registration.metadata.release())
     }
 
     fn kept_snapshot(&self, number: RoomNumber) -> Option<&SnapshotMeta> {

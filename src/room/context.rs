@@ -18,6 +18,7 @@ use super::{
     config::check_metadata,
     core::RoomCore,
     effect::{Effect, Effects, MessageToRoom, Problem},
+    game_release::GameRelease,
     output::packets::{binary_message, check_relayable, game_message, short_name},
     requests::{Requests, check_message_type},
     saved_timers::{Kind, Now, SavedTimers},
@@ -51,6 +52,7 @@ pub struct RoomContext {
     pub(super) saves: Saves,
     pub(super) requests: Mutex<Option<Box<Requests>>>,
     pub(crate) timers: SavedTimers,
+    pub(crate) release: GameRelease,
     /// The state of the room's [fixed steps](crate::guide::steps); `None` if the room does not use them.
     pub(crate) steps: Option<Box<Steps>>,
     /// The reason that a hook passed to [`dispose`](Self::dispose), if any.
@@ -72,6 +74,7 @@ impl RoomContext {
             saves,
             requests: Mutex::default(),
             timers,
+            release: GameRelease::default(),
             steps: None,
             disposal: OnceLock::new(),
             is_after_panic: false,

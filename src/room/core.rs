@@ -222,7 +222,7 @@ impl RoomCore {
     pub(crate) fn returns_messages(&self) -> bool {
         match self.ended.get() {
             Some(Ended::Asleep) => true,
-            Some(Ended::Parked) => !self.has_started(),
+            Some(Ended::Parked | Ended::Moved(_)) => !self.has_started(),
             Some(Ended::Disposed(_)) => self.ended_unused.load(Ordering::Acquire),
             _ => false,
         }
@@ -329,8 +329,14 @@ impl RoomCore {
         }
     }
 
+    /// The number of seats. Players from before the limit was lowered keep theirs.
     pub(crate) fn max_players(&self) -> u32 {
-        self.state.lock().max_players
+        let state = self.state.lock();
+        state.max_players.max(u32::try_from(state.players.len()).unwrap_or(u32::MAX))
+    }
+
+    pub(crate) fn set_max_players(&self, max_players: u32) {
+        self.state.lock().max_players = max_players;
     }
 
     pub(crate) fn is_full(&self) -> bool {

@@ -10,6 +10,7 @@ mod cluster;
 mod codes;
 mod engines;
 mod exchanges;
+mod game_updates;
 mod greedy;
 mod handshakes;
 mod joining;

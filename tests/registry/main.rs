@@ -13,6 +13,7 @@ mod ownership;
 mod probation;
 mod properties;
 mod servers;
+mod settings;
 mod sleep;
 mod sleep_rules;
 mod steps;

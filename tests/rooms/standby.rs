@@ -61,6 +61,10 @@ struct Server {
 
 impl Server {
     async fn start(name: &str, backend: &Arc<MemoryAdapter>) -> Self {
+        Self::start_with::<Board<100>>(name, backend, ManagerOptions::default()).await
+    }
+
+    async fn start_with<R: Room>(name: &str, backend: &Arc<MemoryAdapter>, options: ManagerOptions) -> Self {
         let server_id = ServerId::new(name).expect("a name");
         let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of these tests").expect("a secret"));
         let identity = Identity::new(NodeId(rand::random()), server_id.clone(), None);
@@ -68,10 +72,10 @@ impl Server {
         let metadata = Attribute::publish(&endpoint.local_addr().expect("bound").to_string(), None, &Metadata::EMPTY);
         // Each room type overrides this interval.
         let snapshot_interval = Duration::from_millis(1);
-        let options = ManagerOptions { server_id, metadata, snapshot_interval, ..ManagerOptions::default() };
+        let options = ManagerOptions { server_id, metadata, snapshot_interval, ..options };
         let backend = Arc::new(Flaky::new(Arc::clone(backend) as _));
         let manager = DistributedRoomManager::new(Arc::clone(&backend) as _, options);
-        manager.define("copied", RoomConfig::new(), hosted::<Board<100>>).expect("a type");
+        manager.define("copied", RoomConfig::new(), hosted::<R>).expect("a type");
         manager.define("uncopied", RoomConfig::new(), hosted::<Board<0>>).expect("a type");
         let partners = Partners::start(endpoint.clone(), manager.clone()).expect("an attribute");
         endpoint.serve(Arc::new(partners.clone()));
@@ -268,4 +272,62 @@ async fn import_supersedes_the_owner_and_its_copy() {
     assert!(running.save().await.is_err());
     pair.kill_owner().await;
     assert_eq!(pair.score_after_takeover(&room).await, 42);
+}
+
+/// A later release of [`Board`], with one more field.
+#[derive(Default, Serialize, Deserialize)]
+struct BoardWithBest<const VERSION: u32> {
+    score: u64,
+    best: u64,
+}
+
+impl<const VERSION: u32> Room for BoardWithBest<VERSION> {
+    type Input = ();
+    const CONFIG: RoomConfig = RoomConfig::new().state_version(VERSION);
+    const SAVING: SaveConfig = Board::<100>::SAVING;
+
+    fn on_remote_message(&mut self, _: &mut RoomContext, _: &str, score: Value) {
+        self.score = score.as_u64().expect("a score");
+    }
+}
+
+fn newer_release() -> ManagerOptions {
+    let options = ManagerOptions::default();
+    ManagerOptions { release: options.release + 1, enable_failover: false, ..options }
+}
+
+#[tokio::test]
+async fn copy_keeps_a_field_that_its_release_does_not_know() {
+    let pair = Pair::start().await;
+    let newer = DistributedRoomManager::new(Arc::clone(&pair.backend) as _, newer_release());
+    newer.define("copied", RoomConfig::new(), hosted::<BoardWithBest<1>>).unwrap();
+    newer.start().await.unwrap();
+    let room = newer.create(&"copied".parse().unwrap(), Value::Null).await.unwrap().id().clone();
+    newer.drain().await;
+    pair.owner.backend.save_gate.set(Semaphore::new(0)).unwrap();
+    pair.set_and_copy(&room, 7).await;
+    pair.kill_owner().await;
+    assert_eq!(pair.taken_over(&room).await.state["state"], json!({ "score": 7, "best": 0 }));
+}
+
+#[tokio::test]
+async fn older_server_passes_a_copy_on_and_players_learn_of_the_failover() {
+    let backend = Arc::new(MemoryAdapter::default());
+    let owner = Server::start_with::<BoardWithBest<2>>("owner", &backend, newer_release()).await;
+    let pair = Pair { standby: Server::start("standby", &backend).await, owner, backend };
+    until(async || !pair.owner.partners.chosen().borrow().is_empty()).await;
+    let newer = DistributedRoomManager::new(Arc::clone(&pair.backend) as _, newer_release());
+    newer.define("copied", RoomConfig::new(), hosted::<BoardWithBest<2>>).unwrap();
+    newer.start().await.unwrap();
+    let room = pair.create("copied").await;
+    pair.owner.backend.save_gate.set(Semaphore::new(0)).unwrap();
+    pair.join(&room, "ada").await;
+    let token = pair.owner.manager.room(&room).unwrap().players()[0].session_token().unwrap();
+    pair.set_and_copy(&room, 7).await;
+    pair.kill_owner().await;
+    until(async || newer.save_snapshot(&room).await.is_ok()).await;
+    assert_eq!(pair.stored(&room).await.unwrap().state["state"]["score"], 7);
+    let (connection, mut inbox) = Connection::new(64);
+    newer.reconnect(&token, connection, Box::new(|_| None)).await.unwrap();
+    assert!(format!("{:?}", inbox.recv().await).contains("$restored"));
 }

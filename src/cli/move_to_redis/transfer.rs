@@ -68,7 +68,7 @@ impl Transfer<'_> {
         if let Some(carrier) = self.carrier {
             if !is_saved {
                 self.target.acquire_lock(&begun, RECEIPT_TTL).await?;
-                carrier.carry(room, snapshot).await?;
+                carrier.carry(room, self.source.room_details(room_id), snapshot).await?;
             }
             self.target.acquire_lock(&done, RECEIPT_TTL).await?;
         }

@@ -107,6 +107,10 @@ pub(crate) struct NodeArguments {
     /// Maximum rooms on this server [default: 100]
     #[arg(long, env = "ROOMRAFT_CAPACITY", value_name = "N", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) capacity: Option<i64>,
+    /// The game's release number, which grows with each release, such as the time of its commit [default: the binary's
+    /// modification time, in seconds since 1970]
+    #[arg(long, env = "ROOMRAFT_GAME_RELEASE", value_name = "N", value_parser = whole_number, allow_negative_numbers = true)]
+    pub(crate) game_release: Option<i64>,
     /// The backend: raft, memory or redis [default: raft, or redis where --redis-url is given]
     #[arg(long, env = "ROOMRAFT_ADAPTER", value_name = "KIND")]
     pub(crate) adapter: Option<String>,
@@ -347,6 +351,7 @@ impl NodeArguments {
             )?,
             enable_failover: self.enable_failover.unwrap_or(default.enable_failover),
             capacity: number("capacity", self.capacity, default.capacity, 1..=1_000_000)?,
+            release: number("game-release", self.game_release, default.release, 0..=crate::model::SAFE_INTEGER_MAX)?,
             place: manager::place(self)?,
             router: Arc::new(manager::router(self)?),
             ..default

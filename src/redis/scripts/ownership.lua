@@ -68,6 +68,16 @@ local function no_failure(changes)
   return changes
 end
 
+-- A room takes the settings of each new owner, except those that were set for this room: see `registry/settings.rs`.
+local function take_settings(room, owner, changes)
+  if not room.own_grace then
+    changes.grace = owner.grace
+  end
+  if owner.max and not room.own_max then
+    limit_seats(room, owner.max, changes)
+  end
+end
+
 -- Makes the claimant the owner of a room.
 local function take_over(room, claimant_id, claimant)
   local changes = {
@@ -92,6 +102,7 @@ local function take_over(room, claimant_id, claimant)
   else
     no_migration(changes)
   end
+  take_settings(room, claimant, changes)
   local from, was_asleep = room.owner or room.last, room.standing == 'asleep'
   change_room(room, changes)
   if from ~= claimant_id and not was_asleep then
@@ -245,6 +256,8 @@ local function make_room(owner_id, owner, new)
   for _, field in ipairs(SPEC) do
     room[field] = new[field]
   end
+  room.own_max = (new.is_match or new.max ~= (owner.max or new.max)) and '1' or nil
+  room.own_grace = new.grace ~= (owner.grace or new.grace) and '1' or nil
   insert_room(room)
   room_event('room:created', room, '{"roomType":' .. quote(new.type) .. ',"state":"' .. new.state .. '"}')
   return room

@@ -15,7 +15,7 @@ use crate::{
         RoomType, RoomTypeSpec, Seat, SeatGrant, SeatId, SeatState, ServerRegistration, ServerStatus, TokenHash,
     },
     protocol::check_readable,
-    registry::{Evidence, Probation, Rejection, RetryBackoff, RoomDetails},
+    registry::{Evidence, Probation, Rejection, RetryBackoff, RoomDetails, settings::RoomSettings},
 };
 
 fn damaged(what: &str, problem: impl std::fmt::Display) -> AdapterError {
@@ -74,6 +74,14 @@ pub(in crate::redis) fn spec(spec: &RoomTypeSpec) -> AdapterResult<Arguments> {
         "grace": number(time(spec.reconnect_grace_ms)),
         "meta": json_text(&metadata_texts(&spec.metadata)?)?,
     }))
+}
+
+fn settings(fields: &Fields) -> AdapterResult<RoomSettings> {
+    Ok(RoomSettings {
+        has_own_max_players: fields.contains_key("own_max"),
+        has_own_grace: fields.contains_key("own_grace"),
+        shrinks_to: optional(fields, "shrinks_to")?,
+    })
 }
 
 fn failure(fields: &Fields) -> AdapterResult<Option<RoomFailure>> {
@@ -206,7 +214,7 @@ pub(in crate::redis) fn room_types(fields: &Fields) -> AdapterResult<BTreeMap<Ro
 pub(in crate::redis) fn details(fields: &Fields) -> AdapterResult<RoomDetails> {
     let last_save: String = optional(fields, "snap_by")?.unwrap_or_default();
     Ok(RoomDetails {
-        saved_by_release: optional(fields, "snap_release")?.unwrap_or(0),
+        settings: settings(fields)?,
         backoff: backoff(fields)?,
         probation: probation(fields)?,
         is_unused: fields.get("unused_as_of") == Some(&last_save),

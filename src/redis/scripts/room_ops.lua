@@ -42,6 +42,9 @@ local function update()
   check_update(room)
   local owner, locked_before = room.owner, room.locked
   local changes = { updated = text(now), locked = call.locked, max = call.max, meta = call.meta }
+  if call.max then
+    changes.own_max, changes.shrinks_to = '1', false
+  end
   if call.state == 'parked' then
     settle_seats(room, PARKED_GRACE_MS)
     leave_owner(room, 'parked', changes)
@@ -169,8 +172,7 @@ local function save_snapshot()
   end
   redis.call('SET', base .. 'snap:' .. room.id, ARGV[2])
   keep_unused(room, call.by)
-  local release = server_copy(room.owner).release or '0'
-  change_room(room, { snap = call.version, snap_ttl = call.ttl_ms, snap_by = call.by, snap_release = release })
+  change_room(room, { snap = call.version, snap_ttl = call.ttl_ms, snap_by = call.by })
   return { 'OK' }
 end
 
@@ -188,7 +190,7 @@ local function import()
   settle_seats(room, PARKED_GRACE_MS)
   leave_owner(room, 'parked', no_failure({
     epoch = text(stamp()), lived = '1', options = '', locked = call.locked, meta = call.meta,
-    snap = call.version, snap_ttl = '0', snap_by = call.once, snap_release = server.release or '0',
+    snap = call.version, snap_ttl = '0', snap_by = call.once,
   }))
   announce('room:updated', nil, room, '{"imported":true}')
   return { 'OK' }

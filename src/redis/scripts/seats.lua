@@ -92,12 +92,22 @@ local function player_event(kind, room, seat)
   announce_to_all(kind, room.owner, room, '{"playerId":' .. quote(seat.player) .. '}')
 end
 
+-- Adds the changes that give a room the `max_players` of its type, as far as its taken seats allow.
+local function limit_seats(room, max, changes)
+  local is_over = tonumber(room.seats) > tonumber(max)
+  changes.max, changes.shrinks_to = is_over and room.seats or max, is_over and max
+  return changes
+end
+
 -- Frees a seat. If a player had joined, it has left the room now.
 local function free_seat(room, seat_id, seat)
   if seat.state ~= 'h' then
     player_event('player:left', room, seat)
   end
   put_seat(room, seat_id, nil)
+  if room.shrinks_to then
+    change_room(room, limit_seats(room, room.shrinks_to, {}))
+  end
 end
 
 -- All seats of a room, in order of their ids.

@@ -126,8 +126,9 @@ impl RoomActor {
                     // one.
                     self.context.saves.copied();
                 }
-                let may_have_lost_changes = self.transfer.former_owner.is_none() && !is_waking;
-                if is_first_attempt && may_have_lost_changes {
+                let former_owner = self.transfer.former_owner.as_ref();
+                let may_have_lost_changes = former_owner.is_none_or(|owner| !owner.has_run) && !is_waking;
+                if is_first_attempt && may_have_lost_changes && former_owner.is_none() {
                     self.take_copy(&mut snapshot, &mut logins).await;
                 }
                 self.wait_for_lease().await?;
@@ -143,9 +144,18 @@ impl RoomActor {
                 }
                 self.context.blame.history = self.services.restarts.history(&self.core().room_id);
                 self.context.is_after_panic = self.services.restarts.take_admission(&self.core().room_id);
-                self.run_first_hook(Hook::Restore(snapshot.state)).await
+                self.restore(snapshot.state).await
             }
         }
+    }
+
+    /// Restores the room here, unless a server of a newer release takes it.
+    async fn restore(&mut self, state: Value) -> Result<(), Ended> {
+        self.run_first_hook(Hook::Restore(state)).await?;
+        let Some(newer) = self.context.release.deferred.take() else { return Ok(()) };
+        Box::pin(self.pass_on(&newer)).await?;
+        self.context.release.must_run_here = true;
+        self.run_first_hook(Hook::Restore(newer.saved)).await
     }
 
     async fn run_first_hook(&mut self, hook: Hook<'_>) -> Result<(), Ended> {

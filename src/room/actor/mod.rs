@@ -30,6 +30,7 @@ mod lost_room;
 mod mailbox;
 mod move_in;
 mod move_out;
+mod pass_on;
 mod record;
 mod requests;
 mod rollback;

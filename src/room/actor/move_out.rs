@@ -112,6 +112,15 @@ impl RoomActor {
         crash_point("migration::frozen").await;
         let version = self.save_now().await.map_err(|error| self.not_saved(error))?;
         crash_point("migration::saved").await;
+        self.offer_saved(order, version).await
+    }
+
+    /// Offers the room with its snapshot of this version. Returns the record once the room has moved.
+    pub(super) async fn offer_saved(
+        &mut self,
+        order: &MoveOrder,
+        version: u64,
+    ) -> Result<RoomRegistration, MigrationError> {
         let offered = self.core().room_epoch();
         self.offer(order, &offered, version).await?;
         crash_point("migration::offered").await;

@@ -106,6 +106,7 @@ impl Events {
         }
         self.on_server_event(event);
         self.health_reports.on_event(event, &self.local.options.server_id);
+        self.local.services.departures.note(event);
         match (&event.kind, &event.room_id) {
             // Nothing to do: a named room is started by the join or message that created it. Reading the registry here
             // would delay room messages during a burst.

@@ -95,6 +95,7 @@ use super::{
     requests::{Dispatcher, check_message_type},
     services::{
         Services,
+        departures::Departures,
         health::Health,
         lease_deadline::LeaseDeadline,
         releases::{ReleaseWriter, Releases},
@@ -151,6 +152,9 @@ impl DistributedRoomManager {
             adapter: Arc::clone(&adapter),
             clock: options.clock.clone(),
             crash_markers: CrashMarkers::new(adapter.as_ref()),
+            game_release: options.registration().metadata.release(),
+            registration: server.subscribe(),
+            departures: Departures::default(),
             lease: Arc::new(LeaseDeadline::new(options.clock.clone())),
             sessions: Arc::new(Sessions::default()),
             releases,

@@ -1,5 +1,6 @@
 //! The services that all rooms of a server share.
 
+pub(super) mod departures;
 pub(super) mod dev_mode;
 pub(super) mod health;
 pub(super) mod lease_deadline;
@@ -23,7 +24,7 @@ use self::{
     rollout::Rollout, seated::Sessions, shared_values::SharedValues, standby::Standby, tally::RoomTally, turns::Turns,
 };
 use super::{crash_markers::CrashMarkers, requests::Dispatcher, waker::Waker, work::ServerWork};
-use crate::{adapter::DistributedAdapter, clock::Clock};
+use crate::{adapter::DistributedAdapter, clock::Clock, model::ServerEpoch};
 
 /// The parts of the server that its rooms use.
 #[derive(Debug)]
@@ -31,6 +32,11 @@ pub(crate) struct Services {
     pub(crate) adapter: Arc<dyn DistributedAdapter>,
     pub(crate) clock: Clock,
     pub(crate) crash_markers: Arc<CrashMarkers>,
+    /// The release of the game that this server runs.
+    pub(crate) game_release: u64,
+    /// This server's current registration.
+    pub(crate) registration: tokio::sync::watch::Receiver<Option<ServerEpoch>>,
+    pub(crate) departures: departures::Departures,
     /// The common origin of all rooms' tick schedules.
     pub(crate) tick_origin: tokio::time::Instant,
     pub(crate) lease: Arc<LeaseDeadline>,

@@ -72,6 +72,16 @@ fn specs(mask: u8) -> BTreeMap<RoomType, RoomTypeSpec> {
     (0..TYPES).filter(|number| mask & (1 << number) != 0).map(|number| (room_type(number), spec(number))).collect()
 }
 
+/// Each release has other settings, which rooms take when they change their owner.
+fn specs_of_release(mask: u8, release: u64) -> BTreeMap<RoomType, RoomTypeSpec> {
+    let mut specs = specs(mask);
+    for spec in specs.values_mut() {
+        spec.max_players = [2, 1, 3, 1][usize::try_from(release % 4).unwrap()];
+        spec.reconnect_grace_ms += release / 2 * 20_000;
+    }
+    specs
+}
+
 fn token(stranger: bool) -> TokenHash {
     TokenHash([if stranger { 9 } else { 7 }; 32])
 }
@@ -190,11 +200,12 @@ impl Side {
     async fn run_on_server(&mut self, step: &Step) -> Seen {
         match *step {
             Step::Register { server, handle, capacity, types, release } => {
+                let room_types = specs_of_release(types, release);
                 let release = (release > 0).then(|| ("release".to_owned(), json!(release)));
                 let new = NewServer {
                     capacity,
                     metadata: metadata(4).entries().clone().into_iter().chain(release).collect(),
-                    room_types: specs(types),
+                    room_types,
                     ..NewServer::new(server_id(server), "game.example".to_owned(), 3000)
                 };
                 let outcome = self.handles[handle].register_server(new).await;

@@ -107,7 +107,9 @@ impl Hosting {
         *core.save_health.lock() = SaveHealth::new(services.health.clone(), bytes_max);
         let core = Arc::new(core);
         let handle = RoomHandle::new(Arc::clone(&core), mailbox_sender, Arc::new(stop_sender));
-        let context = RoomContext::new(Arc::clone(&core), Arc::clone(&services.adapter), Arc::clone(&services.waker));
+        let mut context =
+            RoomContext::new(Arc::clone(&core), Arc::clone(&services.adapter), Arc::clone(&services.waker));
+        context.release.own = Some(services.game_release);
         let receivers = RoomReceivers { mailbox: Mailbox::new(mailbox), effects, stop };
         let watched = self.watch(&handle, &receivers.mailbox);
         let admitted = Box::pin(launch.admit(Arc::clone(&services), Arc::clone(&core)));
@@ -169,6 +171,9 @@ impl Launch {
         let read = timeout(READ_LIMIT, claim_details(&services, &self.record)).await;
         if let Some((failure, details)) = read.map_err(|_| Ended::Lost("its record could not be read".to_owned()))? {
             self.record.failure = failure;
+            if let Some(max_players) = details.settings.shrinks_to {
+                core.set_max_players(max_players);
+            }
             if let Some(probation) = &details.probation {
                 probation::admit(&services, &core, &self.record, probation).await?;
             }
@@ -216,5 +221,5 @@ pub(crate) fn options_text(options: &Value) -> String {
 /// The server that a migrating room comes from; `None` if the room is not migrating.
 fn former_owner(record: &RoomRegistration) -> Option<FormerOwner> {
     let migration = record.migration.as_ref().filter(|migration| migration.stage == MigrationStage::Claimed)?;
-    Some(FormerOwner { from: migration.from.clone(), version: migration.version })
+    Some(FormerOwner { from: migration.from.clone(), version: migration.version, has_run: record.failure.is_none() })
 }

@@ -1,0 +1,74 @@
+//! Decides what happens to the saved fields that this release of the game does not know.
+//!
+//! | saved by | unknown fields |
+//! |---|---|
+//! | an older release | were removed, and are dropped |
+//! | a newer release | defer the restore, so that the room's task can pass the room to a newer server |
+//! | the same release, or a newer one that cannot take the room | are carried into every save if they are top-level |
+//!
+//! Nested fields cannot be carried: once a list has changed, a field would return to the wrong item.
+
+use serde_json::Value;
+
+use super::{
+    Room,
+    saved::{self, Origin},
+    unknown_fields::UnknownFields,
+};
+use crate::{
+    room::{CarriedFields, NewerState, RoomContext, RoomError},
+    util::log_limit::log_limited,
+};
+
+/// Maximum number of fields that a log line names.
+const LOGGED_MAX: usize = 8;
+
+/// Deserializes a room from its saved state. Returns `None` if the restore is deferred, and then moves `saved` to `ctx`.
+pub(super) fn restore<R: Room>(ctx: &mut RoomContext, saved: &mut Value) -> Result<Option<R>, RoomError> {
+    let Some(own) = ctx.release.own else { return saved::read(saved).map(Some) };
+    let origin = Origin::of(saved)?;
+    let release = origin.release.unwrap_or(0).max(own);
+    let may_defer = release > own && !ctx.release.must_run_here;
+    let mut defer = |saved: &mut Value, needs_newer_code| {
+        ctx.release.deferred = Some(Box::new(NewerState { saved: saved.take(), release, needs_newer_code }));
+        Ok(None)
+    };
+    if may_defer && R::CONFIG.state_version < origin.readable_by {
+        return defer(saved, true);
+    }
+    let room: R = saved::read(saved)?;
+    let unknown = saved.get_mut("state").map(|state| UnknownFields::find(&room, state)).unwrap_or_default();
+    if may_defer && !unknown.is_empty() {
+        return defer(saved, !unknown.nested.is_empty());
+    }
+    let dropped = if is_older(origin, own, R::CONFIG.state_version) {
+        unknown.into_pointers()
+    } else {
+        carry(ctx, &room, unknown, release)
+    };
+    report_dropped(ctx, &dropped, origin);
+    Ok(Some(room))
+}
+
+/// Whether the state is known to come from older code. Different builds may have the same release number.
+fn is_older(origin: Origin, own_release: u64, own_version: u32) -> bool {
+    origin.state_version <= own_version && (origin.release, origin.state_version) < (Some(own_release), own_version)
+}
+
+/// Keeps the top-level fields for the room's saves. Returns the pointers of the fields that it cannot keep.
+fn carry<R: Room>(ctx: &mut RoomContext, room: &R, unknown: UnknownFields, release: u64) -> Vec<String> {
+    if unknown.top_level.is_empty() || !saved::can_carry(room, &unknown.top_level) {
+        return unknown.into_pointers();
+    }
+    let fields: Vec<&String> = unknown.top_level.keys().take(LOGGED_MAX).collect();
+    log_limited!(info, room = %ctx.id(), ?fields, "a room keeps saved fields that this release does not know");
+    ctx.release.carried = Some(Box::new(CarriedFields { fields: unknown.top_level, release }));
+    unknown.nested
+}
+
+fn report_dropped(ctx: &RoomContext, pointers: &[String], origin: Origin) {
+    let Some(fields) = pointers.chunks(LOGGED_MAX).next() else { return };
+    metrics::counter!("roomraft_dropped_fields_total").increment(pointers.len() as u64);
+    let (room, saved_by, release) = (ctx.id(), origin.release, ctx.release.own);
+    log_limited!(warn, %room, ?fields, saved_by, release, "a room drops saved fields that this release does not know");
+}

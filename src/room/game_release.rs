@@ -1,0 +1,33 @@
+//! What a room knows about the releases of its game. `game::other_release` and `actor::pass_on` share it.
+
+use serde_json::{Map, Value};
+
+/// The release that runs a room, and what a newer release has left in the room's state.
+#[derive(Debug, Default)]
+pub(crate) struct GameRelease {
+    /// This server's release; `None` in a `TestRoom`.
+    pub(crate) own: Option<u64>,
+    /// Set by a `restore` hook that has not restored the room, because a newer server should run it.
+    pub(crate) deferred: Option<Box<NewerState>>,
+    /// Set when no newer server has taken the room, so that `restore` does not defer again.
+    pub(crate) must_run_here: bool,
+    pub(crate) carried: Option<Box<CarriedFields>>,
+}
+
+/// A saved state with fields that only a newer release knows.
+#[derive(Debug)]
+pub(crate) struct NewerState {
+    pub(crate) saved: Value,
+    /// The release that saved the state.
+    pub(crate) release: u64,
+    /// Whether this release would drop nested fields of the state, or refuse its version.
+    pub(crate) needs_newer_code: bool,
+}
+
+/// Top-level fields that this release does not know, and adds unchanged to each save.
+#[derive(Debug)]
+pub(crate) struct CarriedFields {
+    pub(crate) fields: Map<String, Value>,
+    /// The release that the saves name, so that the releases before it do not take the fields for removed ones.
+    pub(crate) release: u64,
+}
