@@ -4,10 +4,11 @@
 use std::{sync::Arc, time::Duration};
 
 use roomraft::{
-    adapter::{DistributedAdapter, EventFilter, EventItem, MemoryAdapter, MemoryOptions},
+    adapter::{DistributedAdapter, EventFilter, EventItem, MemoryAdapter, MemoryOptions, import_room},
     clock::Clock,
     contract::{self, Backend},
-    model::{DistributedEvent, EventKind, EventPayload},
+    model::{DistributedEvent, EventKind, EventPayload, RoomSnapshot, RoomTypeSpec},
+    registry::RoomImport,
     room::{DistributedRoomManager, ManagerOptions, RoomConfig, RoomHooks},
 };
 use test_support::wait::{DEADLINE, until};
@@ -90,6 +91,23 @@ async fn overrides_are_called_through_a_wrapper() {
         assert_eq!((adapter.display_time_ms(1), adapter.round_trips().len()), (2, 1));
         assert_eq!(adapter.totals(&manager.options().server_id).await.unwrap().rooms, 7);
     }
+}
+
+#[tokio::test]
+async fn wrapper_transforms_an_imported_snapshot() {
+    let manager = start_server(nested(MemoryAdapter::default()), "s1").await;
+    let snapshot = r#"{"roomId":"one","roomType":"table","state":7,"players":[],"version":1,"timestamp":1}"#;
+    let snapshot: RoomSnapshot = serde_json::from_str(snapshot).unwrap();
+    let import = RoomImport {
+        server: manager.server_epoch().unwrap(),
+        room_id: snapshot.room_id.clone(),
+        room_type: snapshot.room_type.clone(),
+        spec: RoomTypeSpec::default(),
+        is_locked: false,
+        may_replace: false,
+    };
+    import_room(manager.adapter().as_ref(), import, &snapshot).await.unwrap();
+    assert_eq!(manager.adapter().load_snapshot(&snapshot.room_id).await.unwrap(), Some(snapshot));
 }
 
 /// Checks that a server's events pass its wrapper, and that an event for one server does not become a broadcast.

@@ -8,7 +8,7 @@ use roomraft::{
         Epoch, MigrationStage, RoomId, RoomQuery, RoomRegistration, RoomState, SeatState, SeatTarget, ServerId,
         ServerStatus,
     },
-    registry::{Applied, Command, Operation, Record, RecordKind, Registry, Reply},
+    registry::{AnyCommand, AnyOperation, Applied, Operation, Record, RecordKind, Registry, Reply},
 };
 
 use crate::{
@@ -16,16 +16,16 @@ use crate::{
     support::World,
 };
 
-fn next(registry: &mut Registry, command: &Command) -> Applied {
-    registry.apply(command)
+fn next(registry: &mut Registry, command: &AnyCommand) -> Applied {
+    command.apply_to(registry)
 }
 
 /// Applies a sequence of commands. Before each command, calls `each` with the registry and the command.
-fn run(sequence: &Sequence, mut each: impl FnMut(&Registry, &Command)) -> Registry {
+fn run(sequence: &Sequence, mut each: impl FnMut(&Registry, &AnyCommand)) -> Registry {
     let mut registry = Registry::default();
     let mut time_ms = 1000;
     for operation in std::iter::once(Operation::RaiseFormat(sequence.format)).chain(three_servers()) {
-        let command = Command { time_ms, id: None, operation };
+        let command = AnyCommand { time_ms, id: None, operation: AnyOperation::Public(operation) };
         each(&registry, &command);
         next(&mut registry, &command);
     }
@@ -119,11 +119,11 @@ proptest! {
     fn rejected_command_only_advances_time(steps in steps(60)) {
         run(&steps, |registry, command| {
             let operation = command.operation.clone();
-            let command = Command { id: None, operation, ..*command };
+            let command = AnyCommand { id: None, operation, ..*command };
             let (mut refused, mut ticked) = (registry.clone(), registry.clone());
             let applied = next(&mut refused, &command);
             if matches!(applied.reply, Reply::Fenced { .. } | Reply::Rejected(_)) {
-                let tick = next(&mut ticked, &Command { operation: Operation::Tick, ..command });
+                let tick = next(&mut ticked, &AnyCommand { operation: AnyOperation::Public(Operation::Tick), ..command });
                 assert_eq!((applied.changes, applied.events), (tick.changes, tick.events));
                 assert_eq!(image(&refused), image(&ticked));
             }

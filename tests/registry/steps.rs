@@ -7,10 +7,15 @@ use roomraft::{
         RoomOffer, RoomQuery, RoomState, RoomType, RoomTypeSpec, RoomUpdate, SeatConfirmation, SeatId, SeatRelease,
         SeatRequest, SeatTarget, ServerEpoch, ServerId, ServerStatus, ServerUpdate, TokenHash,
     },
-    registry::{Command, CommandId, Format, Operation, ProposerId, Registry},
+    registry::{
+        AnyCommand, AnyOperation, CommandId, Format, InternalOperation, Operation, ProposerId, Registry, RoomImport,
+    },
 };
 
 use crate::sleep::to_sleep;
+
+/// The kind of a step that imports a room.
+const IMPORT: u8 = 100;
 
 /// A template for a command. Its ids and epochs are looked up in the registry when it runs.
 #[derive(Debug, Clone)]
@@ -63,6 +68,7 @@ fn step() -> impl Strategy<Value = Step> {
         8 => Just(17_u8),
         6 => Just(10_u8),
         4 => 0..19_u8,
+        4 => Just(IMPORT),
     ];
     (elapsed, prop::option::weighted(0.6, id), kind, any::<[u8; 6]>(), prop::bool::weighted(0.05))
         .prop_map(|(elapsed_ms, id, kind, picks, stale)| Step { elapsed_ms, id, kind, picks, stale })
@@ -93,9 +99,23 @@ pub fn room_type(pick: u8) -> RoomType {
 }
 
 impl Step {
-    pub fn command(&self, registry: &Registry, time_ms: u64) -> Command {
+    pub fn command(&self, registry: &Registry, time_ms: u64) -> AnyCommand {
         let id = self.id.map(|id| id.id(registry));
-        Command { time_ms, id, operation: self.operation(registry) }
+        let operation = match self.kind {
+            IMPORT => AnyOperation::Internal(self.import(registry)),
+            _ => AnyOperation::Public(self.operation(registry)),
+        };
+        AnyCommand { time_ms, id, operation }
+    }
+
+    fn import(&self, registry: &Registry) -> InternalOperation {
+        let [server, room, settings, named, version, flags] = self.picks;
+        let NewRoom { room_id, room_type, spec, .. } = new_room(room, settings, named);
+        let room_id = room_id.unwrap_or_else(|| self.room(registry, room).room_id);
+        let version = kept_version(registry, &room_id) + u64::from(version % 4);
+        let (server, is_locked, may_replace) = (self.server(registry, server), flags.is_multiple_of(3), flags > 30);
+        let import = RoomImport { server, room_id, room_type, spec, is_locked, may_replace };
+        InternalOperation::ImportRoom { import, version, bytes: vec![flags; 3].into() }
     }
 
     #[expect(clippy::many_single_char_names, reason = "picks have no meaning until they are used")]
