@@ -61,7 +61,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
 }
 
 fn from_node(Arguments { room, saved, request, .. }: &Arguments) -> Result<RoomFile, Failure> {
-    let query = query_string(&[("id", room), ("saved", &saved.to_string())]);
+    let query = query_string(&[("id", room)]) + if *saved { "&saved=true" } else { "" };
     serde_json::from_value(request.send(&format!("/admin/export?{query}"))?)
         .map_err(|error| Failure::Fault(format!("the answer of {} is not a room ({error})", request.query.ops)))
 }

@@ -3,7 +3,7 @@
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use super::{Room, saved};
+use super::{Room, saved, unknown_fields::UnknownFields};
 use crate::room::{SavedTimers, Steps, requests::Requests};
 
 /// The fields that a restore reads beside the room's own.
@@ -14,9 +14,16 @@ const FIELDS: [&str; 8] =
 /// a restore ignores.
 pub(super) fn prepare<R: Room>(saved: &mut Value, is_copy: bool) -> Result<Vec<String>, String> {
     let mut unknown = prepare_context(saved, is_copy)?;
-    saved::restored::<R>(saved.clone()).map_err(|error| error.to_string())?;
-    unknown.sort();
+    let mut upgraded = saved.clone();
+    let room: R = saved::read(&mut upgraded).map_err(|error| error.to_string())?;
+    let pointers = UnknownFields::find(&room, &mut upgraded["state"]).into_pointers();
+    unknown.extend(pointers.iter().map(|pointer| path_in_file(pointer)));
     Ok(unknown)
+}
+
+/// Converts a JSON pointer into the room's fields to the dotted form of the other errors.
+fn path_in_file(pointer: &str) -> String {
+    format!("saved.state{}", pointer.replace('/', ".").replace("~1", "/").replace("~0", "~"))
 }
 
 fn prepare_context(saved: &mut Value, is_copy: bool) -> Result<Vec<String>, String> {

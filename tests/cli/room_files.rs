@@ -294,13 +294,14 @@ async fn mistakes_are_named_and_change_nothing() {
     for (right, wrong, reason) in [
         (r#""rank":1"#, r#""rank":"high""#, "members.ada.rank"),
         (r#""gold":5"#, r#""gold":1.8e19"#, "gold"),
+        ("rank", "rnak", "saved.state.members.ada.rnak"),
         ("timers", "timer", "saved.timer"),
         ("dueMs", "due", "saved.timers"),
         ("season", "upkeep", "two timers"),
         (r#""null""#, r#""hello""#, "is not JSON"),
         (r#""state":"#, r#""disposal":"over","state":"#, "saved.disposal"),
         ("isLocked", "locked", "unknown field `locked`"),
-        ("guild", "gild", "no type gild"),
+        ("guild", "gild", "no type `gild`"),
     ] {
         refused(&operator.import(&with(right, wrong), &["--replace"]), reason);
     }

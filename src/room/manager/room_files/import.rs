@@ -106,7 +106,8 @@ impl DistributedRoomManager {
         let serving = others.filter(|server| server.room_types.keys().any(|served| served.defined() == *name));
         let names: Vec<_> = serving.map(|server| server.server_id.as_str()).take(NAMED_MAX).collect();
         let elsewhere = if names.is_empty() { String::new() } else { format!(", or ask one of {}", names.join(", ")) };
-        invalid(format!("this server has no type {name} for room {room_id}: choose one with --type or --as{elsewhere}"))
+        let fix = "choose one with --type or --as";
+        invalid(format!("this server has no type `{name}` for room {room_id}: {fix}{elsewhere}"))
     }
 
     /// Starts the room unless another server has claimed it. Returns the reason if it does not run.
