@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{
-    Registry, Rejection, Reply,
+    Evidence, Registry, Rejection, Reply, RetryBackoff,
     effects::{Effects, Outcome},
     limits,
     records::{Room, SnapshotMeta},
@@ -75,6 +75,11 @@ impl Registry {
             room.leave_owner(RoomState::Parked, now_ms);
             room.lived = true;
             room.details.is_unused = false;
+            room.details.backoff = RetryBackoff::default();
+            // The new state gets a run whatever the old one did. It stays on probation, in case it crashes too.
+            if let Some(probation) = &mut room.details.probation {
+                probation.record(epoch, Evidence::Innocent);
+            }
             let record = &mut room.registration;
             (record.epoch, record.failure, record.options) = (epoch, None, String::new());
             (record.is_locked, record.metadata) = (import.is_locked, import.spec.metadata.clone());

@@ -86,7 +86,7 @@ impl Probation {
     }
 
     /// Reports may be repeated, and may arrive in any order.
-    fn record(&mut self, epoch: Epoch, evidence: Evidence) {
+    pub(super) fn record(&mut self, epoch: Epoch, evidence: Evidence) {
         match self.runs.binary_search_by_key(&epoch, |(epoch, _)| *epoch) {
             Ok(index) => self.runs[index].1 = self.runs[index].1.max(evidence),
             Err(index) => self.runs.insert(index, (epoch, evidence)),

@@ -6,11 +6,11 @@ use roomraft::{
     registry::{
         AnyCommand, AnyOperation,
         Evidence::{self, Conclusive, Innocent, Running, Unknown},
-        Format, InternalOperation, Operation, Probation, Registry, Reply,
+        Format, InternalOperation, Operation, Probation, Registry, Reply, RoomImport,
     },
 };
 
-use crate::support::World;
+use crate::support::{World, new_room};
 
 const MINUTE: u64 = 60_000;
 
@@ -172,6 +172,19 @@ fn retries_do_not_keep_seats_for_ever() {
         case.fail().wait_and_claim();
     }
     assert_eq!(case.world.present(&case.room).seat_count, 0);
+}
+
+#[test]
+fn imported_room_runs_until_it_crashes_again() {
+    let mut case = Case::after(&[Running, Running]);
+    case.park(MINUTE);
+    let RoomRegistration { room_id, room_type, .. } = case.room.clone();
+    let (server, spec) = (case.server.clone(), new_room().spec);
+    let import = RoomImport { server, room_id, room_type, spec, is_locked: false, may_replace: true };
+    case.internal(InternalOperation::ImportRoom { import, version: 2, bytes: "repaired".into() });
+    assert_eq!((case.wait_and_claim(), case.verdict()), (0, None));
+    case.die(Running);
+    assert!(case.verdict().is_some());
 }
 
 proptest! {

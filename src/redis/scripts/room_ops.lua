@@ -190,6 +190,8 @@ local function import()
   settle_seats(room, PARKED_GRACE_MS)
   leave_owner(room, 'parked', no_failure({
     epoch = text(stamp()), lived = '1', options = '', locked = call.locked, meta = call.meta,
+    -- The evidence 1 is `Innocent`.
+    retry_pause = false, retried_at = false, p_runs = room.p_lost and runs_with(room, text(stamp()), 1),
     snap = call.version, snap_ttl = '0', snap_by = call.once,
   }))
   announce('room:updated', nil, room, '{"imported":true}')
