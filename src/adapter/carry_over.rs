@@ -10,7 +10,7 @@ use std::{
 
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::{AdapterError, AdapterResult, Consistency, DistributedAdapter, internal_registry};
+use super::{AdapterError, AdapterResult, Consistency, Creator, DistributedAdapter, internal_registry};
 use crate::{
     model::{
         NewRoom, NewServer, RoomClaim, RoomId, RoomPhase, RoomQuery, RoomRegistration, RoomSnapshot, RoomState,
@@ -138,7 +138,8 @@ impl<'a> Carrier<'a> {
             Some(present) if present.server_id.is_none() => self.remove_unfinished(&present).await?,
             _ => {}
         }
-        let copy = self.to.register_room(&self.server, self.new_room(room)).await?.room_epoch();
+        let creator = if details.is_some_and(|details| details.is_unused) { Creator::Join } else { Creator::Game };
+        let copy = creator.register(self.to, &self.server, self.new_room(room)).await?.room_epoch();
         crash_point("carry_over::registered").await;
         // Lock the room before saving the snapshot. A retry after a crash skips every room that has a snapshot, so the
         // opposite order could leave the room unlocked.
