@@ -228,6 +228,12 @@ async fn outgrown_room_is_repaired(mut operator: Operator) {
     assert_eq!(say(&mut member, "deposit", json!(1)).await, "6");
 
     assert!(succeeded(operator.import(&file, &["--replace"])).contains("was replaced"));
+    if operator.cluster.nodes.len() == 1 {
+        // A node in memory has no relay, so the client reconnects by itself.
+        let token = member.message("$redirect").await.expect("a redirect")["sessionToken"].take();
+        member = Client::connect(&operator.node().gateway).await.expect("connected");
+        member.call("ReconnectRoom", json!({ "sessionToken": token })).await.expect("its seat");
+    }
     member.message("$restored").await.expect("the player stays");
     assert_eq!(say(&mut member, "deposit", json!(1)).await, (u64::MAX - 1).to_string());
     assert_eq!(operator.export(&[ROOM])["saved"]["timers"], file["saved"]["timers"]);
