@@ -167,6 +167,9 @@ impl Room {
         failure.attempts += 1;
         failure.release = failure.release.max(release);
         failure.tried.push(server.registration.epoch);
+        if let Some(probation) = &mut self.details.probation {
+            probation.release = probation.release.max(release);
+        }
     }
 
     /// Returns the newest game release that failed to restore the room, or `None` if restore attempts remain.

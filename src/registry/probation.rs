@@ -46,6 +46,8 @@ pub struct Probation {
     pub judged: Epoch,
     /// The pause of the last verdict in milliseconds; 0 if there was none.
     pub pause_ms: u64,
+    /// The newest release of the game that has tried to restore the room during its probation.
+    pub release: u64,
 }
 
 /// The decision to park a room instead of running it.
@@ -117,7 +119,7 @@ impl Registry {
                 probation.lost_at = lost_at;
                 probation.record(epoch, Evidence::Unknown);
             } else {
-                let probation = Probation { lost_at, runs: Vec::new(), judged: epoch, pause_ms: 0 };
+                let probation = Probation { lost_at, runs: Vec::new(), judged: epoch, pause_ms: 0, release: 0 };
                 room.details.probation = Some(Box::new(probation));
             }
             // Other rooms' crashes may have used up the attempts. Retry soon, and leave the decision to the verdict.
@@ -168,6 +170,12 @@ impl Registry {
         });
         self.park_with_reason(effects, number, reason, pause_ms..=*GIVEN_UP_PAUSES_MS.end());
         self.use_up_attempts(effects, number);
+        // The server that crashed may be newer than the one that parks the room, and must wait too.
+        self.change_room(effects, number, |record| {
+            if let (Some(failure), Some(probation)) = (&mut record.registration.failure, &record.details.probation) {
+                failure.release = failure.release.max(probation.release);
+            }
+        });
         Ok(Reply::Done)
     }
 }

@@ -8,7 +8,7 @@ use roomraft::{
 use crate::support::{World, new_server, room_type, server_id};
 
 /// Registers a server that runs the given release of the game.
-fn server(world: &mut World, name: &str, release: u64) -> ServerEpoch {
+pub fn server(world: &mut World, name: &str, release: u64) -> ServerEpoch {
     let mut server = new_server(name, 10, 2);
     server.metadata = [("release", release)].into_iter().collect();
     match world.apply(Operation::RegisterServer(server)) {

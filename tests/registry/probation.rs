@@ -115,6 +115,20 @@ fn retry_of_a_crashing_room_costs_one_death_and_pauses_grow() {
 }
 
 #[test]
+fn release_that_crashed_waits_although_an_older_one_parks_the_room() {
+    let mut case = Case::saved(Format::Eighth);
+    let restart_and_claim = |case: &mut Case, release: u64| {
+        case.server = crate::failures::server(&mut case.world, "a", release);
+        case.claim()
+    };
+    assert!(restart_and_claim(&mut case, 2));
+    assert!(restart_and_claim(&mut case, 1));
+    case.park(MINUTE);
+    assert!(!restart_and_claim(&mut case, 2));
+    assert!(restart_and_claim(&mut case, 3));
+}
+
+#[test]
 fn late_report_clears_a_suspect() {
     let mut case = Case::after(&[Unknown]);
     let run = case.run();

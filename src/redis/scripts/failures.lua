@@ -2,6 +2,7 @@
 --
 --   retry_pause, retried_at      its backoff
 --   p_lost, p_judged, p_pause    its probation
+--   p_release                    the newest release that has tried to restore it during its probation
 --   p_runs                       EPOCH:EVIDENCE of its latest runs, oldest first, separated by commas
 
 local function schedule_retry(room, min_ms, max_ms, changes)
@@ -19,6 +20,7 @@ end
 
 local function no_probation(changes)
   changes.p_lost, changes.p_judged, changes.p_pause, changes.p_runs = false, false, false, false
+  changes.p_release = false
   return changes
 end
 

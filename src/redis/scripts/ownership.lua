@@ -61,6 +61,9 @@ local function begin_attempt(room, copy, changes)
   changes.f_count, changes.f_tried = text(tonumber(count) + 1), tried .. copy.epoch .. ','
   changes.f_release = tonumber(release) > tonumber(last) and release or last
   changes.f_reason = room.f_reason or ''
+  if room.p_lost and tonumber(release) > tonumber(room.p_release or '0') then
+    changes.p_release = release
+  end
 end
 
 local function no_failure(changes)

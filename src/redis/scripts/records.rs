@@ -107,7 +107,8 @@ fn probation(fields: &Fields) -> AdapterResult<Option<Box<Probation>>> {
     };
     let runs = field(fields, "p_runs")?.split(',').filter_map(run).collect();
     let (judged, pause_ms) = (Epoch(parsed(fields, "p_judged")?), parsed(fields, "p_pause")?);
-    Ok(Some(Box::new(Probation { lost_at, runs, judged, pause_ms })))
+    let release = optional(fields, "p_release")?.unwrap_or(0);
+    Ok(Some(Box::new(Probation { lost_at, runs, judged, pause_ms, release })))
 }
 
 pub(in crate::redis) fn room(fields: &Fields) -> AdapterResult<RoomRegistration> {

@@ -102,6 +102,10 @@ local function park_failed()
   end
   if call.crash_pause and room.p_lost then
     failure.p_judged, failure.p_pause = room.epoch, text(call.crash_pause)
+    -- The server that crashed may be newer than the one that parks the room, and must wait too.
+    if tonumber(room.p_release or '0') > tonumber(failure.f_release) then
+      failure.f_release = room.p_release
+    end
   end
   settle_seats(room, SEATS_KEPT_MS)
   -- Automatic retries must not keep the seats for ever.

@@ -192,7 +192,7 @@ impl Side {
         let (_, details) = registry.claim_details(&room.room_epoch()).await.unwrap().unwrap();
         let probation = details.probation.map(|probation| {
             let runs: Vec<_> = probation.runs.iter().map(|(epoch, seen)| (*epoch > probation.judged, *seen)).collect();
-            (probation.lost_at, probation.pause_ms, runs)
+            (probation.lost_at, probation.pause_ms, probation.release, runs)
         });
         format!("{:?}, {probation:?}", details.backoff)
     }
