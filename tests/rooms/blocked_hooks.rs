@@ -145,11 +145,14 @@ async fn blocked_room_is_named_and_can_be_disposed_of() {
 }
 
 #[tokio::test]
-async fn drain_parks_a_blocked_room() {
+async fn drain_parks_a_blocked_room_and_reports_the_loss() {
     let setup = Setup::new("drained").await;
     let (room, mut ann) = setup.blocked_room("ann").await;
     let report = setup.manager.drain().await;
-    assert!(matches!(report.rooms[0].fate, RoomFate::Parked), "{report:?}");
+    assert!(
+        matches!(&report.rooms[0].fate, RoomFate::Stayed { reason } if reason.contains("without its last state")),
+        "{report:?}"
+    );
     assert_eq!(ann.next_of("$left").await["canReconnect"], false);
     setup.manager.stop(true).await.expect("connected");
     setup.assert_parked(&room).await;

@@ -74,13 +74,12 @@ impl RoomActor {
 
     /// Calls the room's `save` hook and returns the state.
     pub(super) fn state(&self) -> Result<Option<Value>, RoomError> {
-        guard_call(HookOf(self.handle.room_type(), "save"), || self.room.try_save(&self.context))?.inspect_err(
-            |error| {
-                let core = self.core();
-                report_unsavable(core, error);
+        let core = self.core();
+        guard_call(HookOf(self.handle.room_type(), "save"), || self.room.try_save(&self.context))
+            .and_then(|state| state.inspect_err(|error| report_unsavable(core, error)))
+            .inspect_err(|_| {
                 core.save_health.lock().failed(&core.room_id, self.context.saves.version(), SaveFailure::State);
-            },
-        )
+            })
     }
 
     fn write_in_background(&self, reason: Reason, unsaved: Box<Unsaved>) {

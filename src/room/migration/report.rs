@@ -27,7 +27,7 @@ pub enum RoomFate {
         /// Why the room was disposed of.
         reason: String,
     },
-    /// The room is still on this server, or its outcome is unknown.
+    /// The room is still on this server, was parked without its last state, or its outcome is unknown.
     Stayed {
         /// Why the room did not move.
         reason: String,

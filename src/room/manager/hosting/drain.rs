@@ -208,7 +208,10 @@ fn fate(room: &RoomHandle) -> RoomFate {
         Some(Ended::Parked) if let Some(failure) = room.core().save_failure() => {
             RoomFate::Stayed { reason: format!("it was parked without its last state: {failure}") }
         }
-        Some(Ended::Parked | Ended::Asleep | Ended::GivenUp(_)) => RoomFate::Parked,
+        Some(Ended::GivenUp(reason)) => {
+            RoomFate::Stayed { reason: format!("it was parked without its last state: {reason}") }
+        }
+        Some(Ended::Parked | Ended::Asleep) => RoomFate::Parked,
         Some(Ended::Disposed(reason) | Ended::Failed(reason)) => RoomFate::Disposed { reason: reason.clone() },
         Some(Ended::Moved(owner)) if let Some(to) = owner.server_id.clone() => {
             RoomFate::Moved { to, frozen: Duration::ZERO }
