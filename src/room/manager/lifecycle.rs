@@ -170,7 +170,13 @@ impl Hosting {
             let rooms = self.table.rooms();
             for room in &rooms {
                 let room_type = &room.core().saved_type;
-                let sleeps = self.local.types.definition(room_type).is_some_and(|of| of.is_known_to_sleep());
+                // The rule is unknown while the type's first room waits for its start.
+                let is_saved = room.core().saved_version() > 0;
+                let sleeps = self
+                    .local
+                    .types
+                    .definition(room_type)
+                    .is_some_and(|of| of.is_known_to_sleep() || (is_saved && !of.is_known_to_stay_awake()));
                 let is_kept = sleeps || room_type.kind().has_fixed_id();
                 room.stop(if is_kept { Stop::Park } else { Stop::Dispose("the server is stopping".to_owned()) });
             }

@@ -34,6 +34,10 @@ impl Definition {
         self.sleep_rule.get().is_some_and(|rule| *rule != SleepRule::StayAwake)
     }
 
+    pub(super) fn is_known_to_stay_awake(&self) -> bool {
+        self.sleep_rule.get() == Some(&SleepRule::StayAwake)
+    }
+
     /// Returns the type's rule, and makes a room to read it if necessary. If the game panics, its rooms are kept.
     pub(super) fn sleep_rule(&self) -> SleepRule {
         if self.sleep_rule.get().is_none() {
