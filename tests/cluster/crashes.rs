@@ -66,6 +66,30 @@ impl Room for Mine {
     }
 }
 
+/// A room whose tick ends the process, two seconds after each start.
+#[derive(Default, Serialize, Deserialize)]
+struct Ticker {
+    #[serde(skip)]
+    ticks: u32,
+}
+
+impl Room for Ticker {
+    type Input = ();
+    const CONFIG: RoomConfig = RoomConfig::new().tick_rate(30).auto_dispose(false);
+
+    fn on_join(&mut self, ctx: &mut RoomContext, _: &Player) -> Result<(), RoomError> {
+        ctx.save();
+        Ok(())
+    }
+
+    fn on_tick(&mut self, _: &mut RoomContext, _: f32) {
+        self.ticks += 1;
+        if self.ticks == 60 {
+            crash();
+        }
+    }
+}
+
 /// A room without bugs, unless `CRASH_ON_READ` is set.
 #[derive(Default, Serialize, Deserialize)]
 struct Town {
@@ -94,7 +118,13 @@ impl Room for Town {
 #[ignore = "a child process of other tests"]
 fn serve() {
     if std::env::var_os(ARGUMENTS).is_some() {
-        Game::from_env().expect("settings").named::<Mine>("mine").named::<Town>("town").run().expect("it serves");
+        Game::from_env()
+            .expect("settings")
+            .named::<Mine>("mine")
+            .named::<Ticker>("ticker")
+            .named::<Town>("town")
+            .run()
+            .expect("it serves");
     }
 }
 
@@ -146,7 +176,8 @@ impl Supervisor {
 
     /// Starts a room with a bug, and returns the reason for which it is parked.
     async fn contain(&mut self, bug: &str) -> String {
-        drop(join(self.cluster.any(), "mine", bug).await);
+        let room_type = if bug == "tick" { "ticker" } else { "mine" };
+        drop(join(self.cluster.any(), room_type, bug).await);
         let (room_id, reason) = until("a parked room", async || {
             self.restart_dead();
             let rooms = self.cluster.any().rooms().await?;
@@ -157,7 +188,7 @@ impl Supervisor {
             rooms.iter().find_map(failure).ok_or(format!("{} deaths, {rooms:?}", self.deaths))
         })
         .await;
-        assert!(join(self.cluster.any(), "mine", bug).await.is_err());
+        assert!(join(self.cluster.any(), room_type, bug).await.is_err());
         self.restart_dead();
         println!("{bug}: {} deaths", self.deaths);
         assert!((2..=3).contains(&self.deaths), "{} deaths", self.deaths);
@@ -183,6 +214,11 @@ async fn join(node: &Node, room_type: &str, key: &str) -> Result<Visitor, String
 #[tokio::test]
 async fn partner_names_a_crashing_timer() {
     Supervisor::start(Cluster::new(3, &[]), true).await.contain_beside_a_town("timer").await;
+}
+
+#[tokio::test]
+async fn crashing_tick_is_parked() {
+    Supervisor::start(Cluster::new(1, &["--bootstrap-expect", "1"]), false).await.contain_beside_a_town("tick").await;
 }
 
 #[tokio::test]
