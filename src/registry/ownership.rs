@@ -185,6 +185,8 @@ impl Registry {
                 room.begin_attempt(claimant);
             }
             room.expire_probation(now_ms);
+            // A woken room does not report its first use.
+            room.details.is_unused &= !was_asleep;
             let claimed = room.offer().filter(|offer| offer.to == *new_owner).and_then(migration_once_claimed);
             let last_server = room.last_server.take();
             let registration = &mut room.registration;

@@ -107,6 +107,10 @@ local function take_over(room, claimant_id, claimant)
   end
   take_settings(room, claimant, changes)
   local from, was_asleep = room.owner or room.last, room.standing == 'asleep'
+  if was_asleep then
+    -- Older releases put unused rooms to sleep, and a woken room does not report its first use.
+    changes.unused_as_of = false
+  end
   change_room(room, changes)
   if from ~= claimant_id and not was_asleep then
     local payload = '{"fromServer":' .. (from and quote(from) or 'null') .. ',"toServer":' .. quote(claimant_id) .. '}'

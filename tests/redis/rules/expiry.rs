@@ -5,7 +5,7 @@ use std::time::Duration;
 use roomraft::{
     adapter::{Consistency, DistributedAdapter, internal_registry},
     clock::Clock,
-    model::{NewRoom, NewServer, OrphanClaim, RoomEpoch, RoomState, RoomTypeSpec, ServerEpoch, Sleep},
+    model::{NewRoom, NewServer, OrphanClaim, RoomClaim, RoomEpoch, RoomState, RoomTypeSpec, ServerEpoch, Sleep},
     redis::{RedisAdapter, RedisOptions},
     registry::SleepRule,
 };
@@ -107,4 +107,18 @@ async fn redis_expires_nothing_for_a_server_that_disagrees_with_its_clock() {
     assert!(host.has(&room).await);
     set_error_ms(0);
     assert!(!host.has(&room).await);
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn unused_room_that_an_older_release_put_to_sleep_is_used_after_its_wake() {
+    let redis = RedisServer::start(&[]);
+    let Host { adapter, server } = Host::start(&redis, &Clock::manual(START_MS), 0).await;
+    let registry = internal_registry(&adapter).unwrap();
+    let room = NewRoom { state: RoomState::Live, ..NewRoom::new(room_type(0), RoomTypeSpec::default()) };
+    let room = registry.register_unused_room(&server, room).await.unwrap().room_epoch();
+    adapter.save_snapshot(room.epoch, &snapshot(&room.room_id, 1)).await.unwrap();
+    adapter.put_to_sleep(&room, 1, Sleep::new(None, None)).await.unwrap();
+    let woken = adapter.claim_room(RoomClaim { claimant: server, room }).await.unwrap();
+    assert!(!registry.room_details(&woken.room_id, Consistency::Local).await.unwrap().unwrap().is_unused);
 }
