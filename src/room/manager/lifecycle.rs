@@ -176,7 +176,7 @@ impl Hosting {
                     .local
                     .types
                     .definition(room_type)
-                    .is_some_and(|of| of.is_known_to_sleep() || (is_saved && !of.is_known_to_stay_awake()));
+                    .is_some_and(|of| of.may_sleep() || (is_saved && !of.is_known_to_stay_awake()));
                 let is_kept = sleeps || room_type.kind().has_fixed_id();
                 room.stop(if is_kept { Stop::Park } else { Stop::Dispose("the server is stopping".to_owned()) });
             }

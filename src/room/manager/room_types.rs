@@ -38,6 +38,11 @@ impl Definition {
         self.sleep_rule.get() == Some(&SleepRule::StayAwake)
     }
 
+    /// Also true while the rule is unknown: a claimed room may still wait for its start.
+    pub(super) fn may_sleep(&self) -> bool {
+        self.sleep_rule.get() != Some(&SleepRule::StayAwake)
+    }
+
     /// Returns the type's rule, and makes a room to read it if necessary. If the game panics, its rooms are kept.
     pub(super) fn sleep_rule(&self) -> SleepRule {
         if self.sleep_rule.get().is_none() {
