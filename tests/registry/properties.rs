@@ -107,6 +107,9 @@ proptest! {
             if command.id.is_none() {
                 return;
             }
+            // If the command has confirmed a sleep rule, the next command deletes the overdue rooms.
+            let operation = AnyOperation::Public(Operation::Tick);
+            next(&mut registry, &AnyCommand { id: None, operation, ..*command });
             let before = without_header(&registry);
             let second = next(&mut registry, command);
             assert_eq!(second.reply, first.reply);

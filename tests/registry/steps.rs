@@ -9,6 +9,7 @@ use roomraft::{
     },
     registry::{
         AnyCommand, AnyOperation, CommandId, Format, InternalOperation, Operation, ProposerId, Registry, RoomImport,
+        SleepRule,
     },
 };
 
@@ -16,6 +17,8 @@ use crate::sleep::to_sleep;
 
 /// The kind of a step that imports a room.
 const IMPORT: u8 = 100;
+/// The kind of a step that declares a server's sleep rule.
+const DECLARE_SLEEP: u8 = 101;
 
 /// A template for a command. Its ids and epochs are looked up in the registry when it runs.
 #[derive(Debug, Clone)]
@@ -69,6 +72,7 @@ fn step() -> impl Strategy<Value = Step> {
         6 => Just(10_u8),
         4 => 0..19_u8,
         4 => Just(IMPORT),
+        10 => Just(DECLARE_SLEEP),
     ];
     (elapsed, prop::option::weighted(0.6, id), kind, any::<[u8; 6]>(), prop::bool::weighted(0.05))
         .prop_map(|(elapsed_ms, id, kind, picks, stale)| Step { elapsed_ms, id, kind, picks, stale })
@@ -103,9 +107,21 @@ impl Step {
         let id = self.id.map(|id| id.id(registry));
         let operation = match self.kind {
             IMPORT => AnyOperation::Internal(self.import(registry)),
+            DECLARE_SLEEP => AnyOperation::Internal(self.declare_sleep(registry)),
             _ => AnyOperation::Public(self.operation(registry)),
         };
         AnyCommand { time_ms, id, operation }
+    }
+
+    fn declare_sleep(&self, registry: &Registry) -> InternalOperation {
+        let [server, of_type, rule, ..] = self.picks;
+        let rule = match rule % 8 {
+            0 => SleepRule::Keep,
+            1 => SleepRule::StayAwake,
+            2 | 3 => SleepRule::ExpireAfter(20_000),
+            _ => SleepRule::ExpireAfter(500),
+        };
+        InternalOperation::DeclareSleep(self.server(registry, server), room_type(of_type), rule)
     }
 
     fn import(&self, registry: &Registry) -> InternalOperation {
