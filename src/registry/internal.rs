@@ -1,4 +1,5 @@
 //! Operations that are not part of the public [`Operation`], which cannot gain variants.
+#![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports these items"))]
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
