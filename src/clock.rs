@@ -43,9 +43,9 @@ enum Source {
     System,
     Runtime(tokio::time::Instant),
     Manual(Arc<AtomicU64>),
-    /// The system clock, with a wrapping offset to its wall-clock time.
+    /// Another clock, with a wrapping offset to its wall-clock time.
     #[cfg(feature = "internals")]
-    Shifted(Arc<AtomicU64>),
+    Shifted(Arc<Clock>, Arc<AtomicU64>),
 }
 
 /// The initial reading of a runtime clock.
@@ -75,12 +75,13 @@ impl Clock {
         }
     }
 
-    /// Returns a system clock, and a function that sets its error in milliseconds. Only for tests.
+    /// Returns a clock that follows this one and counts as a system clock, and a function that sets its error in
+    /// milliseconds. Only for tests.
     #[cfg(feature = "internals")]
     #[doc(hidden)]
-    pub fn shifted() -> (Self, impl Fn(i64)) {
+    pub fn shifted(self) -> (Self, impl Fn(i64)) {
         let offset = Arc::new(AtomicU64::new(0));
-        let clock = Self { source: Source::Shifted(Arc::clone(&offset)), anchor: None };
+        let clock = Self { source: Source::Shifted(Arc::new(self), Arc::clone(&offset)), anchor: None };
         (clock, move |error_ms: i64| offset.store(error_ms.cast_unsigned(), Ordering::SeqCst))
     }
 
@@ -122,7 +123,7 @@ impl Clock {
     fn unchecked_ms(&self) -> u64 {
         match &self.source {
             #[cfg(feature = "internals")]
-            Source::Shifted(offset) => Self::system().wall_ms().wrapping_add(offset.load(Ordering::SeqCst)),
+            Source::Shifted(base, offset) => base.wall_ms().wrapping_add(offset.load(Ordering::SeqCst)),
             Source::Manual(manual) => manual.load(Ordering::SeqCst),
             Source::Runtime(start) => millis(RUNTIME_START + start.elapsed()),
             Source::System => SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, millis),
@@ -152,7 +153,7 @@ impl Clock {
             Source::Runtime(start) => RUNTIME_START + start.elapsed(),
             Source::System => crate::platform::boot_time(),
             #[cfg(feature = "internals")]
-            Source::Shifted(_) => Self::system().boot(),
+            Source::Shifted(base, _) => base.boot(),
         }
     }
 }

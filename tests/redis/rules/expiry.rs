@@ -99,7 +99,7 @@ async fn rooms_of_an_older_release_follow_the_declared_rule_on_redis() {
 #[tokio::test]
 #[ignore = "needs redis-server"]
 async fn redis_expires_nothing_for_a_server_that_disagrees_with_its_clock() {
-    let (redis, (clock, set_error_ms)) = (RedisServer::start(&[]), Clock::shifted());
+    let (redis, (clock, set_error_ms)) = (RedisServer::start(&[]), Clock::system().shifted());
     set_error_ms(-3_600_000);
     let host = Host::start(&redis, &clock, 0).await;
     host.declare(SleepRule::ExpireAfter(0)).await;

@@ -11,8 +11,8 @@ use roomraft::{
 
 use crate::{
     chance::dice,
-    copies,
-    games::{Game, Session},
+    copies, deployments,
+    games::{Bug, Game, Session},
     layouts::set_distance,
     network::Network,
     node::{Common, Node},
@@ -66,10 +66,16 @@ pub(crate) fn run(seed: u64, game: Option<Game>, round_trip_ms: u64, chosen: imp
     faults.extend(witnesses::draw(&mut further, &faults, nodes));
     let mut for_copies = dice(seed, "copies");
     faults.extend(copies::draw(&mut for_copies, &faults, nodes));
+    if game == Some(Game::Releases) {
+        faults.extend(deployments::draw(&mut dice(seed, "deployments"), nodes));
+    }
+    if matches!(game, Some(Game::Bugs | Game::Releases)) {
+        faults.extend(plan::draw_wrong_clock(&mut dice(seed, "clock"), &faults, nodes));
+    }
     let faults: Vec<_> = faults.into_iter().enumerate().filter(|(number, _)| chosen(*number)).collect();
     let players = if game.is_some() { 0 } else { draws.random_range(2..12) };
     let mut cluster = Cluster::with_game(seed, nodes, players, game);
-    cluster.session = game.map(|game| Session::new(game, seed, &cluster, &faults));
+    cluster.session = game.map(|game| Session::new(game, seed, &cluster, &faults, &Bug::draw(seed)));
     copies::choose_older(&cluster, &mut for_copies);
     witnesses::choose_watched(&mut cluster, &mut further);
     set_distance(&cluster, &(0..nodes).collect::<Vec<_>>(), round_trip_ms);
@@ -79,9 +85,29 @@ pub(crate) fn run(seed: u64, game: Option<Game>, round_trip_ms: u64, chosen: imp
 
 /// Plays a game on three nodes, which fail one after the other.
 pub(crate) fn run_outages(seed: u64, game: Game, outage: plan::Outage) -> Outcome {
-    let faults: Vec<_> = plan::each_node(outage, 3).into_iter().enumerate().collect();
+    run_script(seed, game, plan::each_node(outage, 3))
+}
+
+/// Plays the game with bugs on three nodes, without other faults.
+pub(crate) fn run_bugs(seed: u64, bugs: &[Bug]) -> Outcome {
+    let mut cluster = Cluster::with_game(seed, 3, 0, Some(Game::Bugs));
+    cluster.session = Some(Session::new(Game::Bugs, seed, &cluster, &[], bugs));
+    witnesses::choose_watched(&mut cluster, &mut dice(seed, "witnesses"));
+    cluster.run(&[]);
+    cluster.outcome(Vec::new())
+}
+
+/// Deploys and rolls back the game with two releases on three nodes. The only other fault is a wrong clock.
+pub(crate) fn run_deployment(seed: u64) -> Outcome {
+    let mut faults = deployments::draw(&mut dice(seed, "deployments"), 3);
+    faults.extend(plan::draw_wrong_clock(&mut dice(seed, "clock"), &faults, 3));
+    run_script(seed, Game::Releases, faults)
+}
+
+fn run_script(seed: u64, game: Game, faults: Vec<Fault>) -> Outcome {
+    let faults: Vec<_> = faults.into_iter().enumerate().collect();
     let mut cluster = Cluster::with_game(seed, 3, 0, Some(game));
-    cluster.session = Some(Session::new(game, seed, &cluster, &faults));
+    cluster.session = Some(Session::new(game, seed, &cluster, &faults, &Bug::draw(seed)));
     cluster.run(&faults);
     cluster.outcome(faults)
 }
@@ -139,6 +165,7 @@ impl Cluster {
                 }
             }
             self.step();
+            let calm_ms = calm_ms.max(self.world.rules(|rules| rules.games.service.disturbed_ms));
             if now_ms % LOOK_EVERY_MS == 0 && now_ms > calm_ms {
                 match self.unfinished(calm_ms) {
                     None => return,
@@ -228,7 +255,7 @@ impl Cluster {
             }
         }
         if let Some(session) = &self.session {
-            return session.unfinished();
+            return session.unfinished(calm_ms);
         }
         let waits = self.players.iter().position(|player| player.played_ms() <= calm_ms);
         waits.map(|player| format!("p{player} is in no room"))

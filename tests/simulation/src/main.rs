@@ -16,9 +16,9 @@
 //! | fast failover: its faults, scripted runs and TCP | `witnesses`, `deaths`, `tcp` |
 //! | what must always hold | `rules` |
 //! | a run from its beginning to its end | `cluster` |
-//! | how a node runs, is paused and crashes | `node`, `machine`, `network` |
+//! | how a node runs, is paused and crashes | `node`, `kill_switch`, `machine`, `network` |
 //! | what players and servers do meanwhile | `player`, `hall`, `lock_user`, `server` |
-//! | the bank, the chests and the queue | `games` |
+//! | the games, and how their releases are deployed | `games`, `deployments` |
 //! | why a seed always gives the same run | `chance` |
 //!
 //! The adapter, openraft, QUIC with encryption, the log files, sled, leases, the room manager and rooms are **real**.
@@ -29,8 +29,10 @@ mod chance;
 mod cluster;
 mod copies;
 mod deaths;
+mod deployments;
 mod games;
 mod hall;
+mod kill_switch;
 mod layouts;
 mod lock_user;
 mod log;
@@ -87,6 +89,12 @@ struct Run {
     /// Injects this fault on each node in turn, instead of random faults.
     #[arg(long, requires = "game", conflicts_with_all = ["only", "round_trip_ms"])]
     each_node: Option<plan::Outage>,
+    /// Plays the game `bugs` with these bugs, and without other faults.
+    #[arg(long, value_delimiter = ',', conflicts_with_all = ["game", "only", "layout", "death", "bad_links", "redials"])]
+    bugs: Vec<games::Bug>,
+    /// Plays the game `releases` with only its deployments and a wrong clock.
+    #[arg(long, conflicts_with_all = ["game", "bugs", "only", "layout", "death", "bad_links", "redials"])]
+    deployment: bool,
     /// Runs this wide-area layout instead of random faults.
     #[arg(long, conflicts_with = "only")]
     layout: Option<layouts::Layout>,
@@ -118,7 +126,8 @@ fn main() -> ExitCode {
 
 /// Runs one seed on a new thread, whose random stream is still unused.
 fn run(options: Run) -> bool {
-    let Run { seed, only, game, each_node, layout, death, bad_links, redials, round_trip_ms, log } = options;
+    let Run { seed, only, game, each_node, bugs, deployment, layout, death, bad_links, redials, round_trip_ms, log } =
+        options;
     if let Some(level) = log {
         log::show(level);
     }
@@ -136,6 +145,8 @@ fn run(options: Run) -> bool {
             (_, Some(scenario), ..) => deaths::run(seed, scenario),
             (.., Some(seconds), _) => deaths::run_bad_links(seed, seconds),
             (.., Some(cuts)) => redials::run(seed, round_trip_ms, cuts),
+            _ if !bugs.is_empty() => cluster::run_bugs(seed, &bugs),
+            _ if deployment => cluster::run_deployment(seed),
             _ if let Some((game, outage)) = game.zip(each_node) => cluster::run_outages(seed, game, outage),
             _ => cluster::run(seed, game, round_trip_ms, |number| {
                 only.as_ref().is_none_or(|only| only.contains(&number))

@@ -111,7 +111,7 @@ impl Network {
         socket
     }
 
-    /// Removes a node's sockets and their unread datagrams.
+    /// Removes a node's sockets and their unread datagrams. The sockets send nothing more.
     pub(crate) fn unplug(&self, node: usize) {
         self.state.lock().sockets.retain(|address, _| node_at(*address) != node);
     }
@@ -156,6 +156,9 @@ impl Network {
         let to = transmit.destination;
         let now_us = self.world.now_ms() * 1_000;
         let mut state = self.state.lock();
+        if !state.sockets.contains_key(&from) {
+            return;
+        }
         let link = state.links.get(&(node_at(from), node_at(to))).copied().unwrap_or(GOOD);
         let has_no_partners = |address| state.partner_cuts.get(&node_at(address)).is_some_and(|cuts| *cuts > 0);
         let is_cut = link.cuts > 0 || (to.port() == PARTNERS_PORT && [from, to].into_iter().any(has_no_partners));

@@ -12,7 +12,9 @@ use tokio::{
 };
 
 use crate::{
+    deployments,
     games::Game,
+    kill_switch::KillSwitch,
     log,
     machine::{Condition, HEALTHY, Machine},
     network::Network,
@@ -42,12 +44,14 @@ pub(crate) struct Common {
     pub(crate) game: Option<Game>,
 }
 
-#[derive(Debug)]
 pub(crate) struct Node {
     pub(crate) number: usize,
     common: Common,
     dice: StdRng,
     clock: Clock,
+    /// The clock that the server reads. In a game it can be wrong, and the server compares it with those of the others.
+    system_clock: Clock,
+    pub(crate) set_clock_error_ms: Box<dyn Fn(i64)>,
     drift: i64,
     condition: Condition,
     /// The last time at which the disk was full.
@@ -66,6 +70,10 @@ pub(crate) struct Node {
     pub(crate) close_delay_ms: u64,
     /// Earliest time of the next process start.
     start_at_ms: u64,
+    /// The release of the game that the next process runs.
+    release: u64,
+    /// The time until which the clock has been advanced.
+    ran_ms: u64,
 }
 
 #[derive(Debug)]
@@ -84,6 +92,8 @@ impl Node {
         // Saved requests and tickets have wall-clock deadlines, so games need roughly synchronized clocks.
         let latest_ms = if common.game.is_some() { 1_002_000 } else { 1_000_000_000 };
         let clock = Clock::manual(dice.random_range(1_000_000..latest_ms));
+        let (shifted, set_clock_error_ms) = clock.clone().shifted();
+        let system_clock = if common.game.is_some() { shifted } else { clock.clone() };
         let drift = dice.random_range(-DRIFT_MAX..=DRIFT_MAX);
         let start_at_ms = dice.random_range(0..300);
         let data = common.folder.join(format!("s{number}-0"));
@@ -92,6 +102,8 @@ impl Node {
             common,
             dice,
             clock,
+            system_clock,
+            set_clock_error_ms: Box::new(set_clock_error_ms),
             drift,
             condition: HEALTHY,
             full_ms: 0,
@@ -103,6 +115,8 @@ impl Node {
             downs: 0,
             close_delay_ms: 0,
             start_at_ms,
+            release: deployments::FIRST,
+            ran_ms: 0,
         }
     }
 
@@ -150,6 +164,14 @@ impl Node {
         }
     }
 
+    /// Restarts the node with another release of the game.
+    pub(crate) fn deploy(&mut self, release: u64) {
+        self.release = release;
+        if let Some(process) = &self.process {
+            process.server.stop();
+        }
+    }
+
     /// Runs the node until `now_ms`.
     pub(crate) fn pass(&mut self, now_ms: u64) {
         if self.pauses > 0 {
@@ -177,9 +199,13 @@ impl Node {
         } else {
             self.clock.advance(Duration::from_millis(gap));
         }
-        process.passed_ms = due;
+        (process.passed_ms, self.ran_ms) = (due, now_ms);
         let until = process.origin + Duration::from_millis(due);
         process.runtime.block_on(async { sleep_until(until).await });
+        if process.server.kill_switch.is_dead() {
+            self.crash(false);
+            return self.plan_restart(now_ms);
+        }
         if let Some(node_id) = process.server.adapter.node().map(|node| node.proposer().node)
             && self.raft_id.replace(node_id).is_some_and(|before| before != node_id)
         {
@@ -191,6 +217,11 @@ impl Node {
     }
 
     fn start(&mut self, now_ms: u64) {
+        if self.common.game.is_some() {
+            // The wall clock has run while the process was down.
+            self.clock.advance(Duration::from_millis(now_ms - self.ran_ms));
+            self.ran_ms = now_ms;
+        }
         self.processes += 1;
         self.common.world.trace("start", &[self.number as u64, u64::from(self.processes)]);
         let dice = crate::chance::dice(self.dice.random(), "disk");
@@ -198,10 +229,14 @@ impl Node {
         let machine = Machine::new(self.number, network, self.data.clone(), self.condition, dice);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
         let runtime = runtime.expect("a runtime without threads and files");
+        let next_data = self.common.folder.join(format!("s{}-{}", self.number, self.processes));
         let setup = Setup {
+            kill_switch: Arc::new(KillSwitch::new(self.number, self.common.clone(), Arc::clone(&machine), next_data)),
+            close_delay_ms: self.close_delay_ms,
+            release: self.release,
             node: self.number,
             common: self.common.clone(),
-            clock: self.clock.clone(),
+            clock: self.system_clock.clone(),
             data_dir: self.data.clone(),
             machine: Arc::clone(&machine),
             seed: self.dice.random(),
@@ -228,19 +263,20 @@ impl Node {
             self.common.network.unplug(self.number);
             drop(process);
         }
+        self.plan_restart(now_ms);
+    }
+
+    /// Restarts the process soon, as a supervisor does.
+    fn plan_restart(&mut self, now_ms: u64) {
         self.start_at_ms = now_ms + self.dice.random_range(100..1_000);
     }
 
     /// Kills the process. If `power` is set, also simulates a power cut.
     pub(crate) fn crash(&mut self, power: bool) {
         let Some(process) = self.process.take() else { return };
-        self.common.world.trace("crash", &[self.number as u64, u64::from(power)]);
-        self.common.network.unplug(self.number);
-        self.common.tcp.kill(self.number, (!power).then_some(self.close_delay_ms));
-        self.common.world.rules(|rules| rules.witnesses.seems_dead(self.number));
-        let next = self.common.folder.join(format!("s{}-{}", self.number, self.processes));
-        process.machine.crash(power, &next).expect("the folder for the simulation can be written");
-        let former = std::mem::replace(&mut self.data, next);
+        let kill_switch = &process.server.kill_switch;
+        kill_switch.kill((!power).then_some(self.close_delay_ms));
+        let former = std::mem::replace(&mut self.data, kill_switch.next_data.clone());
         drop(process);
         // A failed cleanup only wastes space.
         let _ = std::fs::remove_dir_all(former);

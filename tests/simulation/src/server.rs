@@ -24,8 +24,9 @@ use tokio::sync::Notify;
 
 use crate::{
     chance,
-    games::Game,
+    games::{self, Game},
     hall::Hall,
+    kill_switch::KillSwitch,
     lock_user,
     machine::Machine,
     network::{address, partners_address},
@@ -46,6 +47,9 @@ pub(crate) struct Setup {
     pub(crate) clock: Clock,
     pub(crate) data_dir: PathBuf,
     pub(crate) machine: Arc<Machine>,
+    pub(crate) kill_switch: Arc<KillSwitch>,
+    pub(crate) close_delay_ms: u64,
+    pub(crate) release: u64,
     pub(crate) seed: u64,
 }
 
@@ -59,6 +63,9 @@ pub(crate) struct Server {
     pub(crate) partners: Option<Partners>,
     pub(crate) queue: Option<QueueEntrance>,
     pub(crate) seed: u64,
+    pub(crate) kill_switch: Arc<KillSwitch>,
+    /// Delay between an abort and the kernel closing the sockets.
+    pub(crate) close_delay_ms: u64,
     game: Option<Game>,
     stopping: Notify,
     ended: Mutex<Option<String>>,
@@ -68,7 +75,7 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) fn new(setup: Setup) -> Arc<Self> {
-        let Setup { node, common, clock, data_dir, machine, seed } = setup;
+        let Setup { node, common, clock, data_dir, machine, kill_switch, close_delay_ms, release, seed } = setup;
         let name = ServerId::new(format!("s{node}")).expect("a valid name");
         let security = ClusterSecurity::Secret(common.secret);
         let identity = Identity::new(NodeId(seed), name.clone(), None);
@@ -79,6 +86,9 @@ impl Server {
         config.peers = (0..common.nodes).map(|node| address(node).to_string()).collect();
         // Use the smallest log size limit, so that lagging nodes have to catch up from Raft snapshots.
         config.snapshots = SnapshotLimits { log_bytes: 64 * 1024, entries_kept: 100, ..SnapshotLimits::default() };
+        if common.game == Some(Game::Bugs) {
+            config.snapshots.room_bytes_max = games::SNAPSHOT_BYTES_MAX;
+        }
         config.machine = Some(machine);
         let adapter = Arc::new(RaftAdapter::new(RaftOptions { clock: clock.clone(), ..RaftOptions::new(config) }));
         let mut metadata = Metadata::EMPTY;
@@ -91,7 +101,7 @@ impl Server {
             server_port: 1,
             snapshot_interval: Duration::from_secs(2),
             metadata,
-            release: 1,
+            release,
             clock,
             ..ManagerOptions::default()
         };
@@ -108,14 +118,28 @@ impl Server {
         }
         Arc::new_cyclic(|server| {
             let (world, game) = (common.world, common.game);
-            let queue = game.and_then(|game| game.define(&manager, server, &world));
+            let queue = game.and_then(|game| game.define(&manager, release, server, &world));
             if game.is_none() {
                 for room_type in TYPES {
                     define(&manager, room_type, server);
                 }
             }
             let (stopping, ended, locked_ms) = (Notify::new(), Mutex::new(None), AtomicU64::new(0));
-            Self { node, world, adapter, manager, partners, queue, seed, game, stopping, ended, locked_ms }
+            Self {
+                node,
+                world,
+                adapter,
+                manager,
+                partners,
+                queue,
+                seed,
+                kill_switch,
+                close_delay_ms,
+                game,
+                stopping,
+                ended,
+                locked_ms,
+            }
         })
     }
 

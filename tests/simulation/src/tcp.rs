@@ -50,6 +50,7 @@ struct End {
 #[derive(Debug, Default)]
 struct Host {
     has_power: bool,
+    has_process: bool,
     listener: Option<UnboundedSender<Socket>>,
     /// Number of active firewalls that refuse connections to this host.
     firewalls: u32,
@@ -82,7 +83,9 @@ impl Tcp {
 
     /// Creates the TCP interface for a new process on `node`.
     pub(crate) fn for_process(self: &Arc<Self>, node: usize) -> Arc<dyn partners::Tcp> {
-        self.state.lock().hosts.entry(node).or_default().has_power = true;
+        let mut state = self.state.lock();
+        let host = state.hosts.entry(node).or_default();
+        (host.has_power, host.has_process) = (true, true);
         Arc::new(Process { tcp: Arc::clone(self), node })
     }
 
@@ -91,7 +94,7 @@ impl Tcp {
     pub(crate) fn kill(&self, node: usize, delay_ms: Option<u64>) {
         let mut state = self.state.lock();
         let host = state.hosts.entry(node).or_default();
-        (host.has_power, host.listener) = (delay_ms.is_some(), None);
+        (host.has_power, host.has_process, host.listener) = (delay_ms.is_some(), false, None);
         for end in state.ends.values_mut().filter(|end| end.node == node) {
             match (end.process.take(), delay_ms) {
                 (Some(_), Some(delay_ms)) => end.sent.push_back((self.world.now_ms() + delay_ms, Segment::Closed)),
@@ -225,7 +228,7 @@ impl partners::Tcp for Process {
 
     async fn connect(&self, address: &str) -> io::Result<Box<dyn partners::Socket>> {
         let to = node_at(address.parse().map_err(io::Error::other)?);
-        if self.tcp.is_refused(to) {
+        if self.tcp.is_refused(to) || !self.tcp.state.lock().hosts[&self.node].has_process {
             return Err(ErrorKind::ConnectionRefused.into());
         }
         let id = {

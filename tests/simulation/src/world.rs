@@ -1,11 +1,13 @@
 //! Global state of a run: the simulation clock, the event trace and the first rule violation.
 
+use std::collections::BTreeSet;
+
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::rules::{
-    leases::Leases, locks::Locks, matches::Matches, moments::Moments, outputs::Outputs, prizes::Prizes,
-    registries::Registries, requests::Requests, rooms::Rooms, service::Service, timelines::Timelines,
-    witnesses::Witnesses,
+    aborts::Aborts, expiries::Expiries, leases::Leases, locks::Locks, matches::Matches, moments::Moments,
+    outputs::Outputs, prizes::Prizes, registries::Registries, requests::Requests, rooms::Rooms, service::Service,
+    statuses::Statuses, timelines::Timelines, witnesses::Witnesses,
 };
 
 /// Global state of a simulation run: the clock, the event trace and the invariant checkers.
@@ -20,6 +22,7 @@ struct State {
     trace: u64,
     events: u64,
     broken: Option<String>,
+    printed: BTreeSet<String>,
     rules: Rules,
 }
 
@@ -44,6 +47,9 @@ pub(crate) struct GameRules {
     pub(crate) prizes: Prizes,
     pub(crate) matches: Matches,
     pub(crate) service: Service,
+    pub(crate) aborts: Aborts,
+    pub(crate) expiries: Expiries,
+    pub(crate) statuses: Statuses,
 }
 
 impl World {
@@ -57,7 +63,8 @@ impl World {
             witnesses: Witnesses::default(),
             games: GameRules::default(),
         };
-        let state = State { now_ms: 0, trace: 0xcbf2_9ce4_8422_2325, events: 0, broken: None, rules };
+        let state =
+            State { now_ms: 0, trace: 0xcbf2_9ce4_8422_2325, events: 0, broken: None, printed: BTreeSet::new(), rules };
         Self { state: Mutex::new(state) }
     }
 
@@ -86,6 +93,14 @@ impl World {
     pub(crate) fn traced(&self) -> (u64, u64) {
         let state = self.state.lock();
         (state.trace, state.events)
+    }
+
+    /// Prints the first occurrence of a situation, so that a scenario can check that it occurs.
+    pub(crate) fn print_once(&self, situation: &str) {
+        let mut state = self.state.lock();
+        if state.printed.insert(situation.to_owned()) {
+            println!("  at {} ms, {situation}", state.now_ms);
+        }
     }
 
     /// Runs a rule check and records any violation.

@@ -85,7 +85,7 @@ pub(super) fn unfinished(shared: &Shared) -> Option<String> {
     let records = shared.records.lock();
     let waiting = records.saved().find(|(_, record)| record.state["waiting"] != 0);
     let awake =
-        || records.saved().find(|(_, record)| !record.is_asleep).map(|(room, _)| format!("room {room} stays awake"));
+        || records.saved().find(|(_, record)| !record.is_asleep()).map(|(room, _)| format!("room {room} stays awake"));
     waiting.map(|(room, _)| format!("a timer of room {room} does not fire")).or_else(awake).or_else(|| {
         shared.world.rules(|rules| rules.games.requests.unfinished(|moment| rules.games.outputs.is_stored(moment)))
     })

@@ -55,6 +55,11 @@ impl Client {
         self.shared.world.rules(|rules| rules.games.service.served(self.id.as_str(), now_ms));
     }
 
+    /// Records that the game may end without serving this player.
+    pub(super) fn expects_nothing(&self) {
+        self.shared.world.rules(|rules| rules.games.service.exempt(self.id.as_str()));
+    }
+
     /// Sleeps for a random time. If a fault is due earlier, wakes just before the fault, so that the fault interrupts
     /// the player's next operation.
     pub(super) async fn pause(&mut self, ms: Range<u64>) {

@@ -1,20 +1,25 @@
 //! Simulated games built on `game::Room`, and their players. A seed produces the same faults with or without a game.
+//! `bugs` and `releases` add some of their own.
 //!
 //! | to understand | read |
 //! |---|---|
-//! | the rooms of a game, and what its players do | `alarms`, `bank`, `chests`, `queue` |
+//! | the rooms of a game, and what its players do | `alarms`, `bank`, `bugs`, `chests`, `queue`, `releases` |
 //! | how hooks tell the rules what they do | `observer` |
 //! | how players join, repeat requests and come back | `client`, `socket` |
 //! | what the registry has stored | `records` |
+//! | what operators see | `status` |
 
 mod alarms;
 mod bank;
+mod bugs;
 mod chests;
 mod client;
 mod observer;
 mod queue;
 mod records;
+mod releases;
 mod socket;
+mod status;
 
 use std::{
     sync::{Arc, Weak},
@@ -29,6 +34,7 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
+pub(crate) use self::bugs::{Bug, SNAPSHOT_BYTES_MAX};
 use self::{observer::Observer, records::Records, socket::Incoming};
 use crate::{cluster::Cluster, node::Node, plan::Fault, rules::matches::TWO_SEATS_MS, server::Server, world::World};
 
@@ -39,10 +45,14 @@ pub(crate) enum Game {
     /// Players trigger payments between account rooms, which transfer coins through room-to-room requests. One of the
     /// accounts is a single room.
     Bank,
+    /// Some rooms abort the process, panic, fail to restore or outgrow the size limit.
+    Bugs,
     /// Rooms that award one prize and then close.
     Chests,
     /// Parties and single players wait in a queue for matches of two teams.
     Queue,
+    /// A second release of the game is deployed node by node, and rolled back.
+    Releases,
 }
 
 impl Game {
@@ -50,6 +60,7 @@ impl Game {
     pub(crate) fn define(
         self,
         manager: &DistributedRoomManager,
+        release: u64,
         server: &Weak<Server>,
         world: &Arc<World>,
     ) -> Option<QueueEntrance> {
@@ -57,10 +68,17 @@ impl Game {
         match self {
             Self::Alarms => alarms::define(manager),
             Self::Bank => bank::define(manager),
+            Self::Bugs => bugs::define(manager),
+            Self::Releases => releases::define(manager, release),
             Self::Chests => chests::define(manager),
             Self::Queue => return Some(queue::define(manager)),
         }
         None
+    }
+
+    /// Whether all rooms are of types that sleep, and none disposes of itself.
+    fn keeps_rooms(self) -> bool {
+        matches!(self, Self::Alarms | Self::Bugs | Self::Releases)
     }
 }
 
@@ -86,7 +104,8 @@ struct Shared {
 }
 
 impl Session {
-    pub(crate) fn new(game: Game, seed: u64, cluster: &Cluster, faults: &[(usize, Fault)]) -> Self {
+    /// Starts the players. Only [`Game::Bugs`] uses `bugs`.
+    pub(crate) fn new(game: Game, seed: u64, cluster: &Cluster, faults: &[(usize, Fault)], bugs: &[Bug]) -> Self {
         let faults: Vec<Fault> = faults.iter().map(|(_, fault)| fault.clone()).collect();
         let calm_ms = faults.iter().map(|fault| fault.to_ms).max().unwrap_or_default();
         let (connections, incoming) = mpsc::unbounded_channel();
@@ -96,7 +115,7 @@ impl Session {
             nodes: cluster.nodes.len(),
             faults,
             last_ms: calm_ms + if game == Game::Queue { TWO_SEATS_MS } else { 0 },
-            records: Mutex::default(),
+            records: Mutex::new(Records::new(game)),
             connections,
         });
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
@@ -107,7 +126,10 @@ impl Session {
                 Game::Bank => bank::start(&shared),
                 Game::Chests => chests::start(&shared),
                 Game::Queue => queue::start(&shared),
+                Game::Bugs => bugs::start(&shared, bugs),
+                Game::Releases => releases::start(&shared),
             }
+            status::start(&shared);
             Instant::now()
         });
         Self { game, shared, incoming, runtime, origin }
@@ -130,16 +152,21 @@ impl Session {
     }
 
     /// Returns the reason why the game cannot end yet, or `None` if it can.
-    pub(crate) fn unfinished(&self) -> Option<String> {
+    pub(crate) fn unfinished(&self, calm_ms: u64) -> Option<String> {
         let waiting = self.shared.waiting();
-        match self.game {
+        let problem = match self.game {
             Game::Alarms => {
                 waiting.map(|it| format!("{it} sets no timer")).or_else(|| alarms::unfinished(&self.shared))
             }
             Game::Bank => waiting.map(|it| format!("{it} gets no answer")).or_else(|| bank::unfinished(&self.shared)),
             Game::Chests => waiting.map(|it| format!("{it} wins nothing")).or_else(|| chests::unfinished(&self.shared)),
             Game::Queue => waiting.map(|it| format!("{it} gets no match")),
-        }
+            Game::Bugs => waiting.map(|it| format!("{it} cannot deposit")),
+            Game::Releases => {
+                waiting.map(|it| format!("{it} cannot buy")).or_else(|| releases::unfinished(&self.shared))
+            }
+        };
+        problem.or_else(|| self.shared.world.rules(|rules| rules.games.statuses.unfinished(self.shared.nodes, calm_ms)))
     }
 }
 

@@ -10,6 +10,9 @@ use crate::{
     world::{GameRules, World},
 };
 
+/// How long a run goes on after an abort at least, so that the next abort would be seen.
+const AFTER_ABORT_MS: u64 = 5_000;
+
 /// Gives room hooks access to the invariant checkers. All rooms of a server share one observer.
 pub(super) struct Observer {
     server: Weak<Server>,
@@ -36,6 +39,28 @@ pub(super) fn saves(ctx: &RoomContext, hook: &str, moment: &mut Moment) {
     *moment = world.rules(|rules| rules.games.moments.after(*moment));
     world.trace(&format!("{hook} of {}", ctx.id()), &[*moment]);
     ctx.save();
+}
+
+/// Ends the server's process at this instant. The hook returns, but nothing that the process does has an effect.
+pub(super) fn aborts(ctx: &RoomContext) {
+    let Some(server) = ctx.shared::<Observer>().server.upgrade() else { return };
+    if server.kill_switch.kill(Some(server.close_delay_ms)) {
+        server.world.check(|rules, now_ms| {
+            println!("  room {} aborts s{} at {now_ms} ms", ctx.id(), server.node);
+            rules.games.service.disturbed(now_ms + AFTER_ABORT_MS);
+            rules.games.aborts.aborted(ctx.id().as_str(), now_ms)
+        });
+    }
+}
+
+/// Fails the run because of what the room has done.
+pub(super) fn fails(ctx: &RoomContext, problem: &str) {
+    ctx.shared::<Observer>().world.fail(&format!("room {} {problem}", ctx.id()));
+}
+
+/// Returns the simulation time.
+pub(super) fn now_ms(ctx: &RoomContext) -> u64 {
+    ctx.shared::<Observer>().world.now_ms()
 }
 
 /// Lets `tell` record an event in the game's invariant checkers, without running a check.

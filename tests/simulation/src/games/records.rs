@@ -4,17 +4,19 @@ use std::collections::BTreeMap;
 
 use futures_util::FutureExt;
 use roomraft::{
-    model::{RoomId, RoomQuery},
+    model::{RoomId, RoomQuery, RoomRegistration, RoomState, ServerId},
     raft::internals::RaftNode,
     registry::Registry,
 };
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{node::Node, world::World};
+use super::{Game, releases};
+use crate::{deployments::FIRST, node::Node, world::World};
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Records {
+    game: Game,
     /// Log index up to which the registry has been read.
     index: u64,
     rooms: BTreeMap<String, Record>,
@@ -23,7 +25,9 @@ pub(super) struct Records {
 #[derive(Debug, Default)]
 pub(super) struct Record {
     pub(super) owner: Option<usize>,
-    pub(super) is_asleep: bool,
+    asleep_since_ms: Option<u64>,
+    /// The release of the server on which the room is live.
+    release: Option<u64>,
     /// The saved state of a `game::Room`, or null.
     pub(super) state: Value,
     /// Index of the command that stored the snapshot.
@@ -38,6 +42,10 @@ struct Saved<S> {
 }
 
 impl Records {
+    pub(super) fn new(game: Game) -> Self {
+        Self { game, index: 0, rooms: BTreeMap::new() }
+    }
+
     pub(super) fn has(&self, room: &str) -> bool {
         self.rooms.contains_key(room)
     }
@@ -60,20 +68,73 @@ impl Records {
     fn read_from(&mut self, node: &RaftNode, world: &World) {
         let (registry, mut before) = (node.registry().view(), std::mem::take(&mut self.rooms));
         self.index = registry.last_index();
+        let mut releases = BTreeMap::new();
+        for server in registry.servers() {
+            let release = serde_json::to_value(&server.metadata).ok().and_then(|it| it["release"].as_u64());
+            releases.insert(node_of(&server.server_id), release.expect("every server has a release"));
+        }
         for room in registry.rooms(&RoomQuery::default()) {
             let name = room.room_id.as_str();
             let mut record = before.remove(name).unwrap_or_default();
-            record.owner = room.server_id.as_ref().and_then(|server| server.as_str()[1..].parse().ok());
-            record.is_asleep = room.is_asleep();
+            if let Some(release) = record.release.filter(|_| self.game == Game::Releases && room.is_asleep()) {
+                world.check(|_, _| releases::check_seats(name, room.max_players, release));
+            }
+            record.update(&room, &releases, world.now_ms());
             let stored_by = registry.snapshot_meta(&room.room_id).map(|snapshot| snapshot.index);
             if stored_by != record.stored_by {
-                (record.stored_by, record.state) = (stored_by, state(node, &room.room_id));
-                let moment = record.state["moment"].as_u64().unwrap_or_default();
-                world.check(|rules, _| rules.games.outputs.stored(name, moment, &rules.games.moments));
+                record.stored_by = stored_by;
+                record.store(name, state(node, &room.room_id), world);
             }
             self.rooms.insert(name.to_owned(), record);
         }
+        for (room, record) in before.iter().filter(|_| self.game.keeps_rooms()) {
+            record.check_deletion(room, world);
+        }
+        let now_ms = world.now_ms();
+        for (node, release) in releases {
+            world.rules(|rules| rules.games.expiries.registered(node, release, now_ms));
+        }
     }
+}
+
+impl Record {
+    pub(super) fn is_asleep(&self) -> bool {
+        self.asleep_since_ms.is_some()
+    }
+
+    fn update(&mut self, room: &RoomRegistration, releases: &BTreeMap<usize, u64>, now_ms: u64) {
+        self.owner = room.server_id.as_ref().map(node_of);
+        self.release = self.owner.filter(|_| room.state == RoomState::Live).and_then(|it| releases.get(&it).copied());
+        self.asleep_since_ms = room.is_asleep().then(|| self.asleep_since_ms.unwrap_or(now_ms));
+    }
+
+    /// Checks that a new snapshot has all that the previous one had.
+    fn store(&mut self, room: &str, state: Value, world: &World) {
+        let [moment, gems, gems_before] =
+            [&state["moment"], &state["gems"], &self.state["gems"]].map(|it| it.as_u64().unwrap_or_default());
+        world.check(|rules, _| rules.games.outputs.stored(room, moment, &rules.games.moments));
+        world.check(|rules, _| rules.games.moments.check(room, "its new field", gems_before, gems));
+        if gems > 0 && self.release == Some(FIRST) {
+            world.print_once("the first release has saved a field of the second");
+        }
+        self.state = state;
+    }
+
+    fn check_deletion(&self, room: &str, world: &World) {
+        // A room that has stored no change holds nothing that was acknowledged.
+        if self.state["moment"].as_u64().unwrap_or_default() == 0 {
+            return;
+        }
+        world.print_once(&format!("a {} has expired", room.split(':').next().unwrap_or(room)));
+        world.check(|rules, now_ms| {
+            rules.games.outputs.deleted(room);
+            rules.games.expiries.deleted(room, self.asleep_since_ms, |it| releases::expiry_ms(room, it), now_ms)
+        });
+    }
+}
+
+fn node_of(server: &ServerId) -> usize {
+    server.as_str()[1..].parse().expect("the name of a node")
 }
 
 fn state(node: &RaftNode, room: &RoomId) -> Value {

@@ -2,7 +2,9 @@
 //!
 //! The rules do no I/O. Each receives events with their simulation time and reports violations.
 
+pub(crate) mod aborts;
 pub(crate) mod coins;
+pub(crate) mod expiries;
 pub(crate) mod leases;
 pub(crate) mod locks;
 pub(crate) mod matches;
@@ -13,5 +15,6 @@ pub(crate) mod registries;
 pub(crate) mod requests;
 pub(crate) mod rooms;
 pub(crate) mod service;
+pub(crate) mod statuses;
 pub(crate) mod timelines;
 pub(crate) mod witnesses;

@@ -32,6 +32,11 @@ impl Outputs {
         Ok(())
     }
 
+    /// Lets a new room with this id begin a history of its own.
+    pub(crate) fn deleted(&mut self, room: &str) {
+        self.newest.remove(room);
+    }
+
     pub(crate) fn is_stored(&self, moment: Moment) -> bool {
         moment == 0 || self.stored.contains(&moment)
     }

@@ -1,5 +1,6 @@
 //! Short runs of the simulation. `tests/simulation/run` plays longer campaigns.
 
+mod bugs;
 mod fast_failover;
 mod games;
 mod seeds;
