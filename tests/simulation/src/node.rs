@@ -174,6 +174,11 @@ impl Node {
 
     /// Runs the node until `now_ms`.
     pub(crate) fn pass(&mut self, now_ms: u64) {
+        // An aborted process is dropped only now, after the rules have read what it last committed.
+        if self.process.as_ref().is_some_and(|process| process.server.kill_switch.is_dead()) {
+            self.crash(false);
+            self.plan_restart(now_ms);
+        }
         if self.pauses > 0 {
             return;
         }
@@ -202,10 +207,6 @@ impl Node {
         (process.passed_ms, self.ran_ms) = (due, now_ms);
         let until = process.origin + Duration::from_millis(due);
         process.runtime.block_on(async { sleep_until(until).await });
-        if process.server.kill_switch.is_dead() {
-            self.crash(false);
-            return self.plan_restart(now_ms);
-        }
         if let Some(node_id) = process.server.adapter.node().map(|node| node.proposer().node)
             && self.raft_id.replace(node_id).is_some_and(|before| before != node_id)
         {

@@ -17,7 +17,7 @@ use roomraft::{
     model::{DistributedEvent, EventKind, EventPayload, Metadata, NodeId, RoomId, ServerId},
     partners::{Attribute, Partners},
     quic::{ClusterSecurity, Endpoint, Identity},
-    raft::{RaftAdapter, RaftConfig, RaftOptions, SnapshotLimits},
+    raft::{RaftAdapter, RaftConfig, RaftOptions, SnapshotLimits, internals::RaftNode},
     room::{DistributedRoomManager, ManagerOptions, RoomConfig},
 };
 use tokio::sync::Notify;
@@ -68,6 +68,8 @@ pub(crate) struct Server {
     pub(crate) close_delay_ms: u64,
     game: Option<Game>,
     stopping: Notify,
+    /// The Raft node while it stops. The adapter no longer has it then, but it still commits commands.
+    stopping_node: Mutex<Option<RaftNode>>,
     ended: Mutex<Option<String>>,
     /// Simulation time of the last lock acquisition.
     locked_ms: AtomicU64,
@@ -137,6 +139,7 @@ impl Server {
                 close_delay_ms,
                 game,
                 stopping,
+                stopping_node: Mutex::default(),
                 ended,
                 locked_ms,
             }
@@ -152,7 +155,9 @@ impl Server {
                 // Ignore errors: lease expiry cleans up after an incomplete stop.
                 let _ = self.manager.stop(true).await;
                 if let Some(partners) = &self.partners { partners.close(); }
+                *self.stopping_node.lock() = self.adapter.node();
                 let _ = self.adapter.disconnect().await;
+                self.stopping_node.lock().take();
                 STOPPED.to_owned()
             }
         };
@@ -176,6 +181,11 @@ impl Server {
     /// Requests a graceful stop, which hands over the rooms.
     pub(crate) fn stop(&self) {
         self.stopping.notify_one();
+    }
+
+    /// Returns the Raft node for as long as it may apply commands.
+    pub(crate) fn raft_node(&self) -> Option<RaftNode> {
+        self.adapter.node().or_else(|| self.stopping_node.lock().clone())
     }
 
     pub(crate) fn is_registered(&self) -> bool {

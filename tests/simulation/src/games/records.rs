@@ -58,7 +58,7 @@ impl Records {
     /// Reads registry changes and reports new snapshots to the invariant checkers. Checks every node, because a command
     /// can have visible effects as soon as any one node has applied it.
     pub(super) fn read(&mut self, nodes: &[Node], world: &World) {
-        for node in nodes.iter().filter_map(|node| node.server()?.adapter.node()) {
+        for node in nodes.iter().filter_map(|node| node.server()?.raft_node()) {
             if node.registry().read(Registry::last_index) > self.index {
                 self.read_from(&node, world);
             }
