@@ -5,13 +5,16 @@ use std::fmt::Write;
 
 use roomraft::{
     model::{Metadata, NodeId, RoomOffer, SeatTarget},
-    registry::{Command, CommandId, Format, Operation, ProposerId, Record, Registry},
+    registry::{Command, CommandId, Format, Operation, ProposerId, Record, Registry, SleepRule},
 };
 
-use crate::support::{World, new_server};
+use crate::{
+    sleep_rules::declare,
+    support::{World, new_server},
+};
 
 /// The expected record bytes for each data format.
-const GOLDEN: [(Format, &str); 7] = [
+const GOLDEN: [(Format, &str); 8] = [
     (Format::First, include_str!("golden.txt")),
     (Format::Second, include_str!("golden_second.txt")),
     (Format::Third, include_str!("golden_third.txt")),
@@ -19,6 +22,7 @@ const GOLDEN: [(Format, &str); 7] = [
     (Format::Fifth, include_str!("golden_fifth.txt")),
     (Format::Sixth, include_str!("golden_sixth.txt")),
     (Format::Seventh, include_str!("golden_seventh.txt")),
+    (Format::Eighth, include_str!("golden_eighth.txt")),
 ];
 
 /// A registry with one record of each kind.
@@ -43,6 +47,13 @@ fn one_of_each(format: Format) -> Registry {
     let operation = Operation::AcquireLock { key: "key".to_owned(), ttl_ms: 1000 };
     let id = Some(CommandId { proposer, serial: 4, settled_below: 3 });
     world.registry.apply(&Command { time_ms: world.time_ms, id, operation });
+    if format >= Format::Eighth {
+        declare(&mut world, &server, SleepRule::ExpireAfter(7));
+        let lost = world.server("c", 1);
+        let on_probation = world.room(&lost);
+        world.save(&on_probation, 1);
+        world.expire(&lost);
+    }
     world.registry
 }
 

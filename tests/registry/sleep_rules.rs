@@ -15,7 +15,7 @@ use crate::{
 
 const YEAR_MS: u64 = 365 * 86_400_000;
 
-fn declare(world: &mut World, server: &ServerEpoch, rule: SleepRule) {
+pub fn declare(world: &mut World, server: &ServerEpoch, rule: SleepRule) {
     let operation = AnyOperation::Internal(InternalOperation::DeclareSleep(server.clone(), room_type(), rule));
     let command = AnyCommand { time_ms: world.time_ms, id: None, operation };
     assert_eq!(command.apply_to(&mut world.registry).reply, Reply::Done);
