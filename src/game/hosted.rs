@@ -186,6 +186,10 @@ impl<R: Room> RoomHooks for Hosted<R> {
         Ok(())
     }
 
+    fn roomraft_can_defer_restore(&self, _: Sealed) -> bool {
+        true
+    }
+
     fn roomraft_prepare_import(&self, _: Sealed, saved: &mut Value, is_copy: bool) -> Result<Vec<String>, String> {
         import::prepare::<R>(saved, is_copy)
     }

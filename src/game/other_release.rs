@@ -28,7 +28,7 @@ pub(super) fn restore<R: Room>(ctx: &mut RoomContext, saved: &mut Value) -> Resu
     let Some(own) = ctx.release.own else { return saved::read(saved).map(Some) };
     let origin = Origin::of(saved)?;
     let release = origin.release.unwrap_or(0).max(own);
-    let may_defer = release > own && !ctx.release.must_run_here;
+    let may_defer = release > own && ctx.release.may_defer;
     let mut defer = |saved: &mut Value, needs_newer_code| {
         ctx.release.deferred = Some(Box::new(NewerState { saved: saved.take(), release, needs_newer_code }));
         Ok(None)

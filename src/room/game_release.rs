@@ -9,8 +9,8 @@ pub(crate) struct GameRelease {
     pub(crate) own: Option<u64>,
     /// Set by a `restore` hook that has not restored the room, because a newer server should run it.
     pub(crate) deferred: Option<Box<NewerState>>,
-    /// Set when no newer server has taken the room, so that `restore` does not defer again.
-    pub(crate) must_run_here: bool,
+    /// Whether `restore` may set `deferred`. Cleared when no newer server has taken the room.
+    pub(crate) may_defer: bool,
     pub(crate) carried: Option<Box<CarriedFields>>,
 }
 

@@ -165,6 +165,13 @@ pub trait RoomHooks: Send + 'static {
         Ok(Vec::new())
     }
 
+    /// Whether `restore` may hand its state back and be called again. Hooks that wrap a `game::Room` cannot: they may
+    /// have added to its saved state.
+    #[doc(hidden)]
+    fn roomraft_can_defer_restore(&self, _: Sealed) -> bool {
+        false
+    }
+
     /// A timer has fired. Only a [`game::Room`](crate::game::Room) saves its timers.
     #[doc(hidden)]
     fn fire_timer(&mut self, ctx: &mut RoomContext, name: &str, data: Value) -> Result<(), RoomError> {

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::{FormerOwner, Hook, RoomActor, hook::BEGIN_LIMIT, is_loss, wait_for_stop};
 use crate::{
-    adapter::AdapterResult,
+    adapter::{AdapterResult, Sealed},
     model::{RoomSnapshot, RoomState, RoomUpdate, SavedLogins},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
     room::{
@@ -151,10 +151,11 @@ impl RoomActor {
 
     /// Restores the room here, unless a server of a newer release takes it.
     async fn restore(&mut self, state: Value) -> Result<(), Ended> {
+        self.context.release.may_defer = self.room.roomraft_can_defer_restore(Sealed);
         self.run_first_hook(Hook::Restore(state)).await?;
         let Some(newer) = self.context.release.deferred.take() else { return Ok(()) };
         Box::pin(self.pass_on(&newer)).await?;
-        self.context.release.must_run_here = true;
+        self.context.release.may_defer = false;
         self.run_first_hook(Hook::Restore(newer.saved)).await
     }
 
