@@ -61,7 +61,7 @@ async fn each_expired_room_is_named_on_raft() {
     let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1"]);
     cluster.nodes[0].serve_by("expiry::serve");
     cluster.start().await;
-    assert_sleeping_rooms_are_reported(&cluster.nodes[0]).await;
+    Box::pin(assert_sleeping_rooms_are_reported(&cluster.nodes[0])).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -72,7 +72,7 @@ async fn downtime_on_redis_expires_and_names_only_rooms_that_never_sleep() {
     node.serve_by("expiry::serve");
     node.start();
     node.ready().await;
-    assert_sleeping_rooms_are_reported(&node).await;
+    Box::pin(assert_sleeping_rooms_are_reported(&node)).await;
     let (_first, chess) = Client::join(&node.gateway, "chess").await.expect("a seat");
     let (_second, blitz) = Client::join(&node.gateway, "blitz").await.expect("a seat");
     node.signal(Signal::SIGTERM);

@@ -169,7 +169,7 @@ impl Supervisor {
     async fn visit_town(&mut self) {
         until("a seat in the town", async || {
             self.restart_dead();
-            join(self.cluster.any(), "town", "quiet").await
+            Box::pin(join(self.cluster.any(), "town", "quiet")).await
         })
         .await;
     }

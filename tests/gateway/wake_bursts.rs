@@ -189,10 +189,10 @@ async fn waiting_messages_are_limited_in_size() {
     // The type counts too, and is quicker to measure than data.
     let (large, manager) = (&"x".repeat(1_000_000), &manager);
     let send = |number| async move { manager.send_to_remote_room(&guild(number), large, Value::Null, None).await };
-    let (sent, ()) = tokio::join!(join_all((0..70).map(send)), async {
+    let (outcomes, ()) = tokio::join!(join_all((0..70).map(send)), async {
         sleep(Duration::from_secs(20)).await;
         tables[0].dispose("over");
     });
-    let errors: Vec<_> = sent.into_iter().filter_map(Result::err).collect();
+    let errors: Vec<_> = outcomes.into_iter().filter_map(Result::err).collect();
     assert!(errors.len() == 3 && matches!(errors[0], AdapterError::Unavailable(_)), "{errors:?}");
 }

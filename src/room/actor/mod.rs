@@ -485,7 +485,7 @@ impl RoomActor {
             RoomCommand::Save { reply } => _ = reply.send(self.save_now().await),
             #[cfg(feature = "gateway")]
             RoomCommand::Inspect { reply } => {
-                _ = reply.send(self.state().and_then(|state| saving::snapshot(self.core(), state)))
+                _ = reply.send(self.state().and_then(|state| saving::snapshot(self.core(), state)));
             }
             // Boxed to keep the room's future small.
             RoomCommand::MoveOut(order) => Box::pin(self.move_out(*order)).await,

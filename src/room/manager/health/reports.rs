@@ -63,17 +63,17 @@ fn is_valid((arrived_at, report): &(Instant, Report)) -> bool {
 
 /// Publishes this server's problems periodically, and one empty report when they are over. Never returns.
 pub(crate) async fn publish_problems(local: Arc<LocalServer>) {
-    let mut had_problems = false;
+    let mut was_degraded = false;
     loop {
         let period = local.adapter.remote_registry().map_or(PERIOD, |remote| remote.comparison_interval().max(PERIOD));
         let report = Report { findings: own(&local), valid_ms: millis(2 * period + MARGIN) };
         let has_problems = !report.findings.is_empty();
-        if (has_problems || had_problems)
+        if (has_problems || was_degraded)
             && let Err(error) = local.publish(REPORT, EventPayload::Json(json!(report))).await
         {
             tracing::debug!(%error, "cannot tell the other servers about this server's health");
         }
-        had_problems = has_problems;
+        was_degraded = has_problems;
         sleep(period).await;
     }
 }
