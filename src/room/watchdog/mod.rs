@@ -107,7 +107,34 @@ impl WatchedRoom {
 /// Runs one call or poll of a hook under the hook's name.
 pub(super) fn in_hook<T>(hook: &'static str, call: impl FnOnce() -> T) -> T {
     let guard = HookGuard::enter(hook);
-    if guard.is_isolated { block_in_place(call) } else { call() }
+    if !guard.is_isolated {
+        return call();
+    }
+    // Hide the handover between threads from the sampler. Under load it is slow, and would prolong the isolation.
+    let hidden = RoomSwap::new(None);
+    let room = hidden.0.clone();
+    block_in_place(|| {
+        let _shown = RoomSwap::new(room);
+        call()
+    })
+}
+
+/// Replaces the room that this thread publishes, until dropped.
+struct RoomSwap(Option<Arc<WatchedRoom>>);
+
+impl RoomSwap {
+    fn new(room: Option<Arc<WatchedRoom>>) -> Self {
+        let previous = with_activity(|activity| std::mem::replace(&mut activity.room, room)).flatten();
+        sampler::resume();
+        Self(previous)
+    }
+}
+
+impl Drop for RoomSwap {
+    fn drop(&mut self) {
+        with_activity(|activity| activity.room = self.0.take());
+        sampler::resume();
+    }
 }
 
 /// The room that this thread is polling.

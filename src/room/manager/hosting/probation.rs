@@ -74,7 +74,8 @@ async fn park(
     let (room, run) = (&record.room_id, record.room_epoch());
     let reason = if verdict.is_proven {
         format!(
-            "a server crashed in the code of room {room}: look for endless recursion, an abort or a huge allocation"
+            "a server probably crashed in the code of room {room}: look for endless recursion, an abort or a huge \
+             allocation"
         )
     } else {
         format!("servers crashed repeatedly soon after they started room {room}, and left no crash markers")
