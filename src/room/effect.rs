@@ -4,13 +4,13 @@ use std::{collections::BTreeSet, fmt, sync::Arc};
 
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::{mpsc::UnboundedSender, oneshot};
 
 use super::{
     HookWork, RoomError,
     requests::{OpenRequest, RemoteAnswer},
 };
-use crate::model::{PlayerId, RoomId, RoomUpdate};
+use crate::model::{PlayerId, RoomId, RoomSnapshot, RoomUpdate};
 
 /// Maximum number of reported problems kept for deduplication. A limit is needed because a [`Problem`] may contain a
 /// message type chosen by a player.
@@ -41,6 +41,9 @@ pub(crate) enum Effect {
     Report(Problem, RoomError),
     /// Save again, because the backend has lost the last snapshot.
     SaveAgain,
+    /// Reply with the current state. Unlike a command, this reaches a room that is paused for a save.
+    #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only operators read a running state"))]
+    Inspect(oneshot::Sender<Result<RoomSnapshot, RoomError>>),
 }
 
 impl Effect {

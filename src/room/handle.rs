@@ -126,7 +126,11 @@ impl RoomHandle {
     #[cfg(feature = "gateway")]
     pub(crate) async fn inspect(&self) -> Result<crate::model::RoomSnapshot, RoomError> {
         let (reply, answer) = oneshot::channel();
-        self.command(RoomCommand::Inspect { reply }).await?;
+        if self.core().save_failure().is_some() {
+            self.core().ask(super::Effect::Inspect(reply));
+        } else {
+            self.command(RoomCommand::Inspect { reply }).await?;
+        }
         answer.await.unwrap_or(Err(RoomError::Ended))
     }
 

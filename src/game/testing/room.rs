@@ -441,7 +441,7 @@ impl<R: Room> TestRoom<R> {
                     }
                 }
                 // Nothing to do: updates are already applied to the context, and a test has no other room to send to.
-                Effect::Update(_) | Effect::SendToRoom(_) | Effect::SaveAgain => {}
+                Effect::Update(_) | Effect::SendToRoom(_) | Effect::Inspect(_) | Effect::SaveAgain => {}
             }
         }
         if self.do_work() {

@@ -521,6 +521,9 @@ impl RoomActor {
             Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
             Effect::Report(_, error) => self.check(Err(error)).await,
             Effect::SaveAgain => self.save_again().await,
+            Effect::Inspect(reply) => {
+                _ = reply.send(self.state().and_then(|state| saving::snapshot(self.core(), state)));
+            }
             output => self.gate.add(output),
         }
     }
