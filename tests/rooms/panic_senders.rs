@@ -214,6 +214,17 @@ async fn refused_group_shows_in_the_status() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn disposal_ends_a_refusal() {
+    let mut setup = Setup::new().await;
+    let manager = setup.cluster.manager(0);
+    setup.restarts_after(async |_, round| drop(manager.request::<Value>("guild", "bug", &round, SECOND).await)).await;
+    assert!(!manager.health().await.is_empty());
+    manager.room(setup.ann.room_id()).expect("it runs").dispose("by an operator");
+    sleep(SECOND * 5).await;
+    assert!(manager.health().await.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
 async fn panicking_timer_parks_the_room() {
     let mut setup = Setup::new().await;
     setup.ann.say("bugInTimer", ()).await;

@@ -49,6 +49,9 @@ impl RoomActor {
             self.queue_output();
         }
         let is_removed = unregister(&self.services, self.core(), reason).await;
+        if is_removed {
+            self.services.restarts.forget(&self.core().room_id);
+        }
         self.return_messages_if_unused(reason);
         if is_removed && (!self.gate.is_holding() || self.is_still_owner().await) {
             while self.gate.is_holding() {

@@ -1,8 +1,9 @@
 //! Attributes each hook to a sender, and charges that sender for a panic.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use serde_json::json;
+use tokio::time::{sleep, timeout};
 
 use super::{Hook, RoomActor};
 use crate::{
@@ -89,8 +90,14 @@ impl RoomActor {
             room_id: Some(self.core().room_id.clone()),
             message: format!("the room refuses inputs of {group} for ten minutes: fix the panic that the log shows"),
         });
+        let (services, room_id) = (Arc::downgrade(&self.services), self.core().room_id.clone());
         spawn(async move {
-            tokio::time::sleep(PERIOD).await;
+            let forgotten = async {
+                while services.upgrade().is_some_and(|services| services.restarts.history(&room_id).is_some()) {
+                    sleep(Duration::from_secs(1)).await;
+                }
+            };
+            _ = timeout(PERIOD, forgotten).await;
             drop(problem);
         });
     }

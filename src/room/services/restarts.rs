@@ -44,6 +44,13 @@ impl Restarts {
         self.0.lock().admitted.remove(room_id)
     }
 
+    /// Forgets the panics of a removed room, so that a new room with its id does not inherit them.
+    pub(crate) fn forget(&self, room_id: &RoomId) {
+        let mut recent = self.0.lock();
+        recent.by_room.remove(room_id);
+        recent.admitted.remove(room_id);
+    }
+
     pub(crate) fn history(&self, room_id: &RoomId) -> Option<Box<PanicHistory>> {
         let mut recent = self.0.lock();
         recent.forget_until(Instant::now());
