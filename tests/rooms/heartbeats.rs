@@ -1,7 +1,10 @@
 //! Lease renewal while hooks block all worker threads.
 
 use std::{
-    sync::{Arc, Condvar, Mutex, PoisonError},
+    sync::{
+        Arc, Condvar, Mutex, PoisonError,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::Duration,
 };
 
@@ -72,6 +75,7 @@ impl RoomHooks for Stubborn {
 struct Busy {
     backend: Arc<dyn DistributedAdapter>,
     server: DistributedRoomManager,
+    types: [RoomType; THREADS],
     rooms: Vec<RoomId>,
     gate: Arc<Gate>,
     runtime: Option<Runtime>,
@@ -86,13 +90,14 @@ impl Busy {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(THREADS).enable_all().build();
         let runtime = runtime.expect("threads");
         let (gate, begun) = (Arc::new(Gate::default()), Arc::new(Semaphore::new(0)));
-        let server = stubborn(&backend, "busy", &gate, &begun);
-        let started = server.clone();
+        let types = [(); THREADS].map(|()| unique_type());
+        let server = stubborn(&backend, "busy", &types, &gate, &begun);
+        let (started, to_create) = (server.clone(), types.clone());
         let rooms = runtime.spawn(async move {
             started.start().await.expect("connected");
             let mut rooms = Vec::new();
-            for _ in 0..THREADS {
-                let room = started.create(&room_type(), Value::Null).await.expect("capacity");
+            for room_type in &to_create {
+                let room = started.create(room_type, Value::Null).await.expect("capacity");
                 room.save().await.expect("a snapshot");
                 rooms.push(room.id().clone());
             }
@@ -104,7 +109,7 @@ impl Busy {
         }
         let all = u32::try_from(THREADS).expect("few");
         drop(begun.acquire_many(all).await.expect("every thread is busy"));
-        Self { backend, server, rooms, gate, runtime: Some(runtime) }
+        Self { backend, server, types, rooms, gate, runtime: Some(runtime) }
     }
 
     async fn registration(&self) -> Option<ServerRegistration> {
@@ -122,20 +127,25 @@ impl Drop for Busy {
     }
 }
 
-fn room_type() -> RoomType {
-    RoomType::new("stubborn").expect("a valid type")
+/// Returns a type that no other room has. A hook that was slow before would not block a worker.
+fn unique_type() -> RoomType {
+    static NEXT: AtomicUsize = AtomicUsize::new(0);
+    RoomType::new(format!("stubborn{}", NEXT.fetch_add(1, Ordering::Relaxed))).expect("a valid type")
 }
 
 fn stubborn(
     backend: &Arc<dyn DistributedAdapter>,
     name: &str,
+    types: &[RoomType],
     gate: &Arc<Gate>,
     begun: &Arc<Semaphore>,
 ) -> DistributedRoomManager {
     let server = bare(backend, name, |_| {});
     let (gate, begun) = (Arc::clone(gate), Arc::clone(begun));
     let room = move || Stubborn { gate: Arc::clone(&gate), begun: Arc::clone(&begun) };
-    server.define("stubborn", RoomConfig::default(), room).expect("a valid type");
+    for room_type in types {
+        server.define(room_type.as_str(), RoomConfig::default(), room.clone()).expect("a valid type");
+    }
     server
 }
 
@@ -157,7 +167,7 @@ async fn rooms_whose_hooks_never_return_move_to_another_server() {
     let busy = Busy::new().await;
     let free = Arc::new(Gate::default());
     free.open();
-    let heir = stubborn(&busy.backend, "heir", &free, &Arc::new(Semaphore::new(0)));
+    let heir = stubborn(&busy.backend, "heir", &busy.types, &free, &Arc::new(Semaphore::new(0)));
     heir.start().await.expect("connected");
     for room in &busy.rooms {
         eventually("it has a new owner", async || {

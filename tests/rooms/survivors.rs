@@ -85,7 +85,7 @@ async fn orphaned_room_waits_for_free_capacity() {
 
     full.leave(&bob.id, "makes place").await;
     eventually("the room, where there is capacity now", async || full.room(&room_id).is_some()).await;
-    assert_eq!(script.count(r#"restore {"written":"ann"} with 1 players"#), 1);
+    eventually("its restore", async || script.count(r#"restore {"written":"ann"} with 1 players"#) == 1).await;
 }
 
 #[tokio::test(start_paused = true)]
