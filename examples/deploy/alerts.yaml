@@ -61,7 +61,7 @@ groups:
           summary: "{{ $labels.instance }}: a room's state cannot be saved, so a crash or a move loses its progress"
           action: "The log names the room and the field or limit. Do not stop this server: see 'A room cannot be saved' in the manual's emergencies"
       - alert: RoomraftLargeSnapshot
-        expr: increase(roomraft_large_snapshots_total[1h]) > 0
+        expr: increase(roomraft_large_snapshots_total[60m]) > 0
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }}: a room's snapshot takes more than three quarters of the size limit"
