@@ -127,7 +127,7 @@ impl RoomHandle {
     pub(crate) async fn inspect(&self) -> Result<crate::model::RoomSnapshot, RoomError> {
         let (reply, answer) = oneshot::channel();
         if self.core().save_failure().is_some() {
-            self.core().ask(super::Effect::Inspect(reply));
+            self.core().ask(Effect::Inspect(reply));
         } else {
             self.command(RoomCommand::Inspect { reply }).await?;
         }

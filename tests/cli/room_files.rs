@@ -45,6 +45,7 @@ enum Input {
     Deposit(u64),
     Write(usize),
     Ask(String),
+    Buy(u64),
 }
 
 impl Room for Guild {
@@ -61,6 +62,10 @@ impl Room for Guild {
     fn on_input(&mut self, ctx: &mut RoomContext, player: &Player, input: Input) -> Result<(), RoomError> {
         match input {
             Input::Deposit(gold) => self.gold += gold,
+            Input::Buy(price) => {
+                self.gold -= price;
+                ctx.save();
+            }
             Input::Write(count) => self.chronicle = "\u{72d0}".repeat(count),
             Input::Ask(room) => ctx.request(room, "never", &(), |_: &mut Self, _, _: Result<Value, _>| {}),
         }
@@ -289,6 +294,22 @@ macro_rules! on_every_backend {
     )+ };
 }
 on_every_backend!(outgrown_room_is_repaired, failed_room_is_repaired);
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn room_is_exported_while_redis_refuses_its_save() {
+    let redis = RedisServer::start(&[]);
+    let operator = Operator::start(1, &["--adapter", "redis", "--redis-url", &redis.url()]).await;
+    let mut member = operator.member(5).await;
+    redis.cli(&["config", "set", "maxmemory", "1"]);
+    member.say("buy", json!(2)).await.expect("sent");
+    until("an unsaved room", async || {
+        let problems = operator.node().status().await?["problems"].to_string();
+        if problems.contains("unsaved_room") { Ok(()) } else { Err(problems) }
+    })
+    .await;
+    assert_eq!(operator.state(ROOM)["gold"], 3);
+}
 
 #[tokio::test]
 async fn mistakes_are_named_and_change_nothing() {
