@@ -175,7 +175,8 @@ impl HookGuard {
         let isolation = with_activity(|activity| {
             activity.begin(hook);
             let room = activity.room.as_ref().filter(|room| room.is_multi_threaded())?;
-            activity.is_isolated = room.slow_hooks.take_isolation(hook);
+            // Copies to the standby are paced by the time of `save`, which must not include a handover between threads.
+            activity.is_isolated = hook != "save" && room.slow_hooks.take_isolation(hook);
             Some(activity.is_isolated)
         });
         let isolation = isolation.flatten();
