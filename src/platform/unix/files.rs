@@ -60,3 +60,13 @@ pub(crate) fn is_standard_output(path: &Path) -> bool {
     let same_device = named.dev() == output.dev() || is_stream_name(path);
     same_device && named.ino() == output.ino() && !named.file_type().is_char_device()
 }
+
+/// Returns how many more bytes an unprivileged process can write to the file system of `path`.
+pub(crate) fn free_bytes(path: &Path) -> io::Result<u64> {
+    let disk = rustix::fs::statvfs(path)?;
+    // Some file systems, such as ramfs, report no size at all.
+    if disk.f_blocks == 0 {
+        return Err(io::ErrorKind::Unsupported.into());
+    }
+    Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
+}

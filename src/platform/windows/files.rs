@@ -42,3 +42,8 @@ pub(crate) fn is_stream_name(path: &Path) -> bool {
 pub(crate) fn is_standard_output(_: &Path) -> bool {
     false
 }
+
+/// Always fails. Only the Raft backend asks, and it does not run on Windows.
+pub(crate) fn free_bytes(_: &Path) -> io::Result<u64> {
+    Err(io::ErrorKind::Unsupported.into())
+}

@@ -12,6 +12,7 @@
 //! ```
 
 pub(in crate::raft) mod binding;
+pub(in crate::raft) mod disk;
 pub(in crate::raft) mod error;
 pub(in crate::raft) mod files;
 pub(in crate::raft) mod identity;
