@@ -14,6 +14,7 @@ use super::{
     Format, Registry, Rejection, Reply,
     effects::{Effects, Outcome, Refusal},
     limits,
+    offers::MOVE_GRACE_MS,
     records::{Room, RoomNumber, Server},
     retries::{GIVEN_UP_PAUSES_MS, RESTORE_PAUSES_MS},
 };
@@ -101,17 +102,19 @@ impl Registry {
         });
     }
 
-    /// Restarts the reconnect grace period when a failed room runs again.
-    pub(super) fn restart_grace_after_failure(&mut self, effects: &mut Effects, number: RoomNumber) {
+    /// Restarts the reconnect grace period when a room that had no owner runs again.
+    pub(super) fn restart_grace(&mut self, effects: &mut Effects, number: RoomNumber) {
         let failure = self.rooms.get(&number).and_then(|room| room.registration.failure.as_ref());
         if self.format >= Format::Fifth && failure.is_some_and(RoomFailure::has_reason) {
             self.give_time_to_return(effects, number, REPAIRED_GRACE_MS);
+        } else if self.format >= Format::Eighth && failure.is_some() {
+            self.give_time_to_return(effects, number, MOVE_GRACE_MS);
         }
     }
 
     /// Restarts the reconnect timeout of disconnected players, using the longer of the room's grace period and
     /// `at_least_ms`.
-    fn give_time_to_return(&mut self, effects: &mut Effects, number: RoomNumber, at_least_ms: u64) {
+    pub(super) fn give_time_to_return(&mut self, effects: &mut Effects, number: RoomNumber, at_least_ms: u64) {
         let Some(room) = self.rooms.get(&number) else { return };
         let deadline_ms = effects.now_ms.saturating_add(room.grace_ms.max(at_least_ms));
         for seat in room.seats.clone().values().filter(|seat| seat.state == SeatState::Away) {

@@ -68,7 +68,7 @@ impl Registry {
             None => self.make_room(effects, &server, &new_room)?,
         };
         let (epoch, now_ms) = (Epoch(effects.index), effects.now_ms);
-        self.settle_seats(effects, number, PARKED_GRACE_MS);
+        self.keep_seats_for_next_owner(effects, number, PARKED_GRACE_MS);
         // No TTL: the room waits for a free place for as long as that takes.
         self.store_snapshot(effects, number, SnapshotMeta::new(effects, epoch, version, bytes, 0), bytes);
         self.change_room(effects, number, |room| {

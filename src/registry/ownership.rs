@@ -20,6 +20,9 @@ use crate::model::{
 /// lets the other servers claim their shares first.
 pub(crate) const SHARE_MS: u64 = 1000;
 
+/// Minimum time that seats are kept while their room waits for its next owner and its restore, in milliseconds.
+pub(crate) const OWNERLESS_SEATS_MS: u64 = 600_000;
+
 /// Maximum number of rooms to scan in each list of ownerless rooms, when looking for one that a server may restore.
 pub(crate) const PASSED_OVER_MAX: usize = 1000;
 
@@ -141,7 +144,7 @@ impl Registry {
     pub(super) fn orphan_room(&mut self, effects: &mut Effects, number: RoomNumber) {
         // Keep the seats, so that players can reconnect once another server owns the room.
         let at_least_ms = if self.format >= Format::Fourth { MOVE_GRACE_MS } else { 0 };
-        self.settle_seats(effects, number, at_least_ms);
+        self.keep_seats_for_next_owner(effects, number, at_least_ms);
         let now_ms = effects.now_ms;
         self.change_room(effects, number, |room| room.leave_owner(RoomState::Orphaned, now_ms));
         self.record_lost_owner(effects, number);
@@ -155,6 +158,19 @@ impl Registry {
             let room_id = &room.registration.room_id;
             effects.room_event(EventKind::RoomUpdated, None, room_id, EventPayload::None);
         }
+    }
+
+    /// Keeps the seats of a room that loses its owner. Their grace period starts when the room runs again. Before format
+    /// 8 it starts now, and lasts for at least `legacy_ms`.
+    pub(super) fn keep_seats_for_next_owner(&mut self, effects: &mut Effects, number: RoomNumber, legacy_ms: u64) {
+        if self.format < Format::Eighth {
+            return self.settle_seats(effects, number, legacy_ms);
+        }
+        // Owners that never run the room must not keep the seats for ever.
+        if self.rooms.get(&number).is_some_and(|room| room.registration.failure.is_none()) {
+            self.give_time_to_return(effects, number, OWNERLESS_SEATS_MS);
+        }
+        self.settle_seats(effects, number, OWNERLESS_SEATS_MS);
     }
 
     /// Marks joined players as away when a room loses its owner. Seats are kept for the room's grace period or

@@ -19,8 +19,8 @@ use crate::model::{
 
 /// Maximum bytes of the room type in a generated id. Leaves space for a dash and 13 digits.
 const TYPE_IN_NAME_BYTES_MAX: usize = 100;
-/// Minimum time that seats are kept after an owner parks its room, in milliseconds. Matches how long clients retry.
-pub(crate) const PARKED_GRACE_MS: u64 = 60_000;
+/// Minimum time that seats are kept after an owner parks its room, in milliseconds, in formats 5 to 7.
+pub(super) const PARKED_GRACE_MS: u64 = 60_000;
 
 impl Registry {
     pub(super) fn register_room(&mut self, effects: &mut Effects, server: &ServerEpoch, room: &NewRoom) -> Outcome {
@@ -53,9 +53,9 @@ impl Registry {
         self.check_room_update(number, update)?;
         if update.state == Some(RoomState::Parked) {
             let at_least_ms = if self.format >= Format::Fifth { PARKED_GRACE_MS } else { 0 };
-            self.settle_seats(effects, number, at_least_ms);
+            self.keep_seats_for_next_owner(effects, number, at_least_ms);
         } else if update.state == Some(RoomState::Live) {
-            self.restart_grace_after_failure(effects, number);
+            self.restart_grace(effects, number);
         }
         let Some(before) = self.rooms.get(&number).map(|room| room.registration.clone()) else {
             return Err(Rejection::RoomUnknown(room.room_id.clone()).into());

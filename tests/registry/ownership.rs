@@ -103,9 +103,32 @@ fn parked_room_expires_when_its_snapshot_ttl_ends() {
 }
 
 #[test]
-fn parked_room_keeps_seats_for_at_least_a_minute() {
+fn seats_wait_for_their_room_and_then_get_their_grace() {
+    let mut world = World::default();
+    let server = world.server("a", 10);
+    let room = world.room(&server);
+    world.save(&room, 1);
+    world.join(&server, any_room(&[]));
+    let deadline = |world: &World| world.registry.seats(&room.room_id)[0].deadline_ms;
+    world.expire(&server);
+    world.wait(100_000);
+    let heir = world.server("b", 10);
+    claim(&mut world, &heir);
+    world.expire(&heir);
+    assert_eq!(deadline(&world), 600_000, "an owner that never ran the room adds no time");
+    let heir = world.server("c", 10);
+    let claimed = claim(&mut world, &heir).remove(0);
+    world.wait(20_000);
+    world.set_state(&claimed, RoomState::Live);
+    assert_eq!(deadline(&world), 135_000);
+    world.set_state(&claimed, RoomState::Parked);
+    assert_eq!(deadline(&world), 720_000, "a player who is already away cannot return either");
+}
+
+#[test]
+fn parked_room_keeps_seats_for_at_least_a_minute_before_format_8() {
     for (grace_ms, kept_ms) in [(0, 60_000), (90_000, 90_000)] {
-        let mut world = World::default();
+        let mut world = World::with_format(Format::Seventh);
         let server = world.server("a", 10);
         let room = world.room_with(&server, |room| room.spec.reconnect_grace_ms = grace_ms);
         world.save(&room, 1);
@@ -119,9 +142,9 @@ fn parked_room_keeps_seats_for_at_least_a_minute() {
 }
 
 #[test]
-fn orphan_keeps_seats_for_at_least_15_seconds() {
+fn orphan_keeps_seats_for_at_least_15_seconds_before_format_8() {
     for (grace_ms, kept_ms) in [(0, 15_000), (60_000, 60_000)] {
-        let mut world = World::default();
+        let mut world = World::with_format(Format::Seventh);
         let server = world.server("a", 10);
         let room = world.room_with(&server, |room| room.spec.reconnect_grace_ms = grace_ms);
         world.join(&server, any_room(&[]));

@@ -1,7 +1,7 @@
 //! Rooms take `max_players` and the reconnect grace from each new owner.
 
 use roomraft::{
-    model::{NewRoom, RoomClaim, RoomRegistration, SeatTarget, ServerEpoch},
+    model::{NewRoom, RoomClaim, RoomRegistration, RoomState, SeatRelease, SeatTarget, ServerEpoch},
     registry::{Format, Operation, Registry, Reply},
 };
 
@@ -48,8 +48,10 @@ fn seats_get_the_new_grace_unless_the_room_has_its_own() {
     for (registered_ms, expected_ms) in [(0, 60_000), (20_000, 20_000)] {
         let mut world = World::default();
         let (owner, room) = fail_over(&mut world, |room| room.spec.reconnect_grace_ms = registered_ms);
-        world.join(&owner, SeatTarget::Room(room.room_id.clone()));
-        world.expire(&owner);
+        let seat_id = world.join(&owner, SeatTarget::Room(room.room_id.clone())).seat.seat_id;
+        let releases = vec![SeatRelease { room_id: room.room_id.clone(), seat_id, away_ms: 1 }];
+        world.apply(Operation::ReleaseSeats { server: owner, releases });
+        world.set_state(&room, RoomState::Live);
         assert_eq!(world.registry.seats(&room.room_id)[0].deadline_ms, expected_ms);
     }
 }

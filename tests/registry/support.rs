@@ -3,7 +3,7 @@
 use roomraft::{
     model::{
         Metadata, NewRoom, NewServer, NodeId, PlayerId, RoomId, RoomRegistration, RoomState, RoomType, RoomTypeSpec,
-        SeatGrant, SeatId, SeatRequest, SeatTarget, ServerEpoch, ServerId, TokenHash,
+        RoomUpdate, SeatGrant, SeatId, SeatRequest, SeatTarget, ServerEpoch, ServerId, TokenHash,
     },
     registry::{Applied, Command, Format, Operation, Registry, Rejection, Reply},
 };
@@ -109,6 +109,11 @@ impl World {
     pub fn expire(&mut self, server: &ServerEpoch) {
         let reason = "its lease ended".to_owned();
         assert_eq!(self.apply(Operation::ExpireServer { server: server.clone(), reason }), Reply::Done);
+    }
+
+    pub fn set_state(&mut self, room: &RoomRegistration, state: RoomState) {
+        let update = RoomUpdate { state: Some(state), ..RoomUpdate::default() };
+        assert_eq!(self.apply(Operation::UpdateRoom { room: room.room_epoch(), update }), Reply::Done);
     }
 
     pub fn present(&self, room: &RoomRegistration) -> RoomRegistration {

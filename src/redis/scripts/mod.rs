@@ -26,7 +26,7 @@ const LIMITS: &[(&str, u64)] = &[
     ("NUMBER_LENGTH_MIN", *NUMBER_LENGTH.start() as u64),
     ("OFFLINE_MS", registry::OFFLINE_MS),
     ("ORPHAN_MS", registry::ORPHAN_MS),
-    ("PARKED_GRACE_MS", registry::PARKED_GRACE_MS),
+    ("OWNERLESS_SEATS_MS", registry::OWNERLESS_SEATS_MS),
     ("PASSED_OVER_MAX", registry::PASSED_OVER_MAX as u64),
     ("PAUSE_GROWTH", registry::PAUSE_GROWTH),
     ("PAUSE_RESET_MS", registry::PAUSE_RESET_MS),

@@ -32,7 +32,7 @@ local function leave_owner(room, state, changes)
 end
 
 local function orphan(room)
-  settle_seats(room, MOVE_GRACE_MS)
+  keep_seats_for_next_owner(room)
   leave_owner(room, after_lost_owner(room))
 end
 

@@ -46,12 +46,14 @@ local function update()
     changes.own_max, changes.shrinks_to = '1', false
   end
   if call.state == 'parked' then
-    settle_seats(room, PARKED_GRACE_MS)
+    keep_seats_for_next_owner(room)
     leave_owner(room, 'parked', changes)
   else
     if call.state == 'live' then
       if room.f_reason and room.f_reason ~= '' then
         give_time_to_return(room, REPAIRED_GRACE_MS)
+      elseif room.f_count then
+        give_time_to_return(room, MOVE_GRACE_MS)
       end
       changes.state, changes.options, changes.lived = 'live', '', '1'
       no_migration(changes)
@@ -191,7 +193,7 @@ local function import()
   end
   redis.call('SET', base .. 'snap:' .. call.id, ARGV[2])
   room = room or make_room(call.caller, server, call)
-  settle_seats(room, PARKED_GRACE_MS)
+  keep_seats_for_next_owner(room)
   leave_owner(room, 'parked', no_failure({
     epoch = text(stamp()), lived = '1', options = '', locked = call.locked, meta = call.meta,
     -- The evidence 1 is `Innocent`.

@@ -148,6 +148,15 @@ local function give_time_to_return(room, at_least_ms)
   end
 end
 
+-- Keeps the seats of a room that loses its owner. Their grace time starts when the room runs again.
+local function keep_seats_for_next_owner(room)
+  -- Owners that never run the room must not keep the seats for ever.
+  if not room.f_count then
+    give_time_to_return(room, OWNERLESS_SEATS_MS)
+  end
+  settle_seats(room, OWNERLESS_SEATS_MS)
+end
+
 -- The reply to a request for a seat: the seat with its room.
 local function grant(room, seat_id, created)
   return { 'OK', created and '1' or '0', seat_id, pack_seat(read_seat(room.id, seat_id)), record(room) }
