@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     AdapterError, AdapterResult, ClockRequest, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub,
-    EventStream, HeldLock, InternalRegistry, Lease, Sealed, Support, Totals, outcome, pending_import, pending_logins,
-    take_recipient,
+    EventStream, HeldLock, InternalRegistry, Lease, RawSnapshot, Sealed, Support, Totals, outcome, pending_import,
+    pending_logins, take_recipient,
 };
 use crate::{
     clock::{Clock, millis},
@@ -25,8 +25,7 @@ use crate::{
         ServerEpoch, ServerId, ServerRegistration, ServerStatus, ServerUpdate, Sleep,
         encoding::address_hash::presents_reservation,
     },
-    protocol::check_readable,
-    registry::{Format, InternalOperation, Operation, Registry, Rejection, Reply, SNAPSHOT_BYTES_MAX},
+    registry::{Format, InternalOperation, Operation, Registry, Rejection, Reply},
     util::{log_limit::log_limited, task::join_all},
 };
 
@@ -146,30 +145,9 @@ impl Default for SnapshotTerms {
     }
 }
 
-/// Encodes a snapshot as JSON. Player logins are added in an extra field as far as `bytes_max` allows; older releases
-/// ignore that field.
-///
-/// # Errors
-/// [`AdapterError::TooLarge`] if the JSON is longer than `bytes_max`; [`Rejection::Invalid`] if decoding it would fail.
+/// Encodes a snapshot as JSON: see [`RawSnapshot::encode`].
 pub(crate) fn encode_snapshot(snapshot: &RoomSnapshot, logins: &SavedLogins, bytes_max: usize) -> AdapterResult<Bytes> {
-    let unwritable =
-        |error: serde_json::Error| Rejection::Invalid(format!("the snapshot cannot be written as JSON: {error}"));
-    let mut bytes = serde_json::to_vec(snapshot).map_err(unwritable)?;
-    if bytes.len() > bytes_max {
-        let what = format!("the snapshot of room {}", snapshot.room_id);
-        return Err(AdapterError::TooLarge { what, bytes: bytes.len(), limit: bytes_max });
-    }
-    check_readable(&bytes)
-        .map_err(|problem| Rejection::Invalid(format!("the room's state cannot be saved: {problem}")))?;
-    let field = br#","logins":"#;
-    let logins = logins.clone().within(bytes_max.min(SNAPSHOT_BYTES_MAX).saturating_sub(bytes.len() + field.len()));
-    if !logins.is_empty() {
-        let closing_brace = bytes.pop();
-        bytes.extend_from_slice(field);
-        serde_json::to_writer(&mut bytes, &logins).map_err(unwritable)?;
-        bytes.extend(closing_brace);
-    }
-    Ok(Bytes::from(bytes))
+    RawSnapshot::of(snapshot)?.encode(logins, bytes_max)
 }
 
 /// Decodes a snapshot, if there is one, and its logins.
@@ -464,14 +442,7 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     }
 
     async fn save_with_logins(&self, epoch: Epoch, snapshot: &RoomSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
-        let terms = self.snapshot_terms();
-        let operation = Operation::SaveSnapshot {
-            room: RoomEpoch { room_id: snapshot.room_id.clone(), epoch },
-            version: snapshot.version,
-            bytes: encode_snapshot(snapshot, logins, terms.bytes_max)?,
-            ttl_ms: millis(snapshot.ttl(terms.ttl)),
-        };
-        outcome::done(self.propose(operation).await?)
+        self.save_raw(epoch, &RawSnapshot::of(snapshot)?, logins).await
     }
 
     async fn load_snapshot(&self, room_id: &RoomId) -> AdapterResult<Option<RoomSnapshot>> {

@@ -4,19 +4,23 @@
 use std::{path::Path, time::Duration};
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    AdapterResult, Consistency, DistributedAdapter, RegistryBackend, Sealed, backend::encode_snapshot, outcome,
-    wrapping::innermost,
+    AdapterResult, Consistency, DistributedAdapter, RawSnapshot, RegistryBackend, Sealed, backend::encode_snapshot,
+    outcome, wrapping::innermost,
 };
 use crate::{
-    clock::{Clock, ClockReading},
+    clock::{Clock, ClockReading, millis},
     model::{
-        NewRoom, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, ServerEpoch,
+        Epoch, NewRoom, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins,
+        ServerEpoch,
     },
-    registry::{Evidence, InternalOperation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey, SleepRule},
+    registry::{
+        Evidence, InternalOperation, Operation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey, SleepRule,
+    },
 };
 
 /// A request for another machine's time. Yields `None` if that machine does not answer.
@@ -63,6 +67,10 @@ pub trait InternalRegistry: Send + Sync {
 
     /// Parks a new or an existing room with this snapshot. Only for `save_snapshot`: see `adapter::import`.
     async fn import_room(&self, import: RoomImport, snapshot: &RoomSnapshot) -> AdapterResult<()>;
+    /// Saves a snapshot without parsing it. Works on every format and backend, but bypasses wrappers.
+    async fn save_raw(&self, epoch: Epoch, snapshot: &RawSnapshot, logins: &SavedLogins) -> AdapterResult<()>;
+    /// Loads a room's last snapshot as it is stored. Bypasses wrappers.
+    async fn load_encoded(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>>;
     /// The size limit of an encoded snapshot.
     fn snapshot_bytes_max(&self) -> usize;
     /// Registers a room that only a join needs so far: see [`RoomDetails::is_unused`].
@@ -154,6 +162,21 @@ impl<B: RegistryBackend> InternalRegistry for B {
 
     async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>> {
         self.look(consistency, |registry| registry.room_details(room_id).cloned()).await
+    }
+
+    async fn save_raw(&self, epoch: Epoch, snapshot: &RawSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
+        let terms = self.snapshot_terms();
+        let operation = Operation::SaveSnapshot {
+            room: RoomEpoch { room_id: snapshot.room_id.clone(), epoch },
+            version: snapshot.version,
+            bytes: snapshot.encode(logins, terms.bytes_max)?,
+            ttl_ms: millis(snapshot.ttl(terms.ttl)),
+        };
+        outcome::done(self.propose(operation).await?)
+    }
+
+    async fn load_encoded(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
+        self.snapshot_bytes(room_id).await
     }
 
     fn snapshot_bytes_max(&self) -> usize {

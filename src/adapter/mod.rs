@@ -18,6 +18,7 @@ mod internal;
 mod leases;
 mod memory;
 mod outcome;
+mod raw_snapshot;
 mod remote;
 mod support;
 mod wrapping;
@@ -71,6 +72,7 @@ pub use internal::{InternalRegistry, internal_registry};
 #[cfg(not(feature = "internals"))]
 pub(crate) use internal::{InternalRegistry, internal_registry};
 pub use memory::{MemoryAdapter, MemoryOptions};
+pub(crate) use raw_snapshot::{RawSnapshot, SnapshotContent};
 #[cfg(feature = "redis")]
 pub(crate) use remote::own_events_filter;
 pub(crate) use remote::{

@@ -60,6 +60,25 @@ impl<R: Room> Hosted<R> {
     pub(super) fn tick(&mut self, ctx: &mut RoomContext, dt: f32) {
         if R::STEPS { stepping::tick(&mut self.room, ctx, dt) } else { self.room.on_tick(ctx, dt) }
     }
+
+    /// Continues as `room`, with the timers, steps and requests of its saved `state`.
+    fn resume(&mut self, ctx: &mut RoomContext, room: R, mut state: Value) -> Result<(), RoomError> {
+        let (requests, disposal) = (saved::take_requests(&mut state), saved::take_disposal(&mut state));
+        ctx.timers = saved::take_timers(&mut state)?;
+        if R::STEPS {
+            stepping::restore(ctx, saved::take_steps(&mut state)?.unwrap_or_default());
+        }
+        self.room = room;
+        drop(state);
+        if let Some(requests) = requests {
+            ctx.restore_requests(requests)?;
+        }
+        self.room.on_restore(ctx)?;
+        if let Some(reason) = disposal {
+            ctx.dispose(&reason);
+        }
+        Ok(())
+    }
 }
 
 #[async_trait]
@@ -159,6 +178,13 @@ impl<R: Room> RoomHooks for Hosted<R> {
         Ok(Some(saved.value))
     }
 
+    fn roomraft_save_text(&self, _: Sealed, ctx: &RoomContext) -> Result<Option<String>, RoomError> {
+        match saved::write_directly(&self.room, ctx) {
+            None => Ok(self.try_save(ctx)?.as_ref().map(Value::to_string)),
+            text => Ok(text),
+        }
+    }
+
     fn write_copy(&self, ctx: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
         saved::write_with_pending(&self.room, ctx, bytes)
     }
@@ -169,21 +195,15 @@ impl<R: Room> RoomHooks for Hosted<R> {
 
     async fn restore(&mut self, ctx: &mut RoomContext, mut state: Value) -> Result<(), RoomError> {
         let Some(room) = other_release::restore(ctx, &mut state)? else { return Ok(()) };
-        let (requests, disposal) = (saved::take_requests(&mut state), saved::take_disposal(&mut state));
-        ctx.timers = saved::take_timers(&mut state)?;
-        if R::STEPS {
-            stepping::restore(ctx, saved::take_steps(&mut state)?.unwrap_or_default());
+        self.resume(ctx, room, state)
+    }
+
+    async fn roomraft_restore_text(&mut self, _: Sealed, ctx: &mut RoomContext, text: &str) -> Result<(), RoomError> {
+        if let Some((room, rest)) = saved::read_directly(text) {
+            return self.resume(ctx, room, rest);
         }
-        self.room = room;
-        drop(state);
-        if let Some(requests) = requests {
-            ctx.restore_requests(requests)?;
-        }
-        self.room.on_restore(ctx)?;
-        if let Some(reason) = disposal {
-            ctx.dispose(&reason);
-        }
-        Ok(())
+        let state = serde_json::from_str(text)?;
+        self.restore(ctx, state).await
     }
 
     fn roomraft_can_defer_restore(&self, _: Sealed) -> bool {

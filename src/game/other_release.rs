@@ -23,14 +23,15 @@ use crate::{
 /// Maximum number of fields that a log line names.
 const LOGGED_MAX: usize = 8;
 
-/// Deserializes a room from its saved state. Returns `None` if the restore is deferred, and then moves `saved` to `ctx`.
+/// Deserializes a room from its saved state. Returns `None` if the restore is deferred, and then copies `saved` to `ctx`.
 pub(super) fn restore<R: Room>(ctx: &mut RoomContext, saved: &mut Value) -> Result<Option<R>, RoomError> {
     let Some(own) = ctx.release.own else { return saved::read(saved).map(Some) };
     let origin = Origin::of(saved)?;
     let release = origin.release.unwrap_or(0).max(own);
     let may_defer = release > own && ctx.release.may_defer;
-    let mut defer = |saved: &mut Value, needs_newer_code| {
-        ctx.release.deferred = Some(Box::new(NewerState { saved: saved.take(), release, needs_newer_code }));
+    let mut defer = |saved: &Value, needs_newer_code| {
+        ctx.release.deferred =
+            Some(Box::new(NewerState { saved: saved.to_string().into(), release, needs_newer_code }));
         Ok(None)
     };
     if may_defer && R::CONFIG.state_version < origin.readable_by {

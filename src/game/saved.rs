@@ -1,15 +1,19 @@
 //! The versioned format of a room's saved state.
+//!
+//! A room is normally written to JSON text and read from it directly. Upgrades, unknown fields, NaN and all errors take
+//! the slower way through a `Value`.
 
-use std::fmt::Display;
+use std::{collections::BTreeMap, fmt::Display};
 
 use serde::{Deserialize, Serialize, de::IgnoredAny};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, value::RawValue};
 
-use super::Room;
+use super::{Room, unknown_fields::UnknownFields};
 use crate::{
     registry::Rejection,
-    room::{RoomConfig, RoomContext, RoomError, SavedTimers, Steps, requests::Requests, write_json},
+    room::{RoomConfig, RoomContext, RoomError, SavedTimers, Steps, requests::Requests},
     state::Tape,
+    util::json_text::{sort_keys, write_json},
 };
 
 /// The `state` field of a room's snapshot.
@@ -120,6 +124,17 @@ pub(super) fn with_pending<R: Room>(room: &R, ctx: &RoomContext) -> Result<Resto
     Pending::of(ctx, |pending| restorable(room, pending))
 }
 
+/// Returns the result of [`with_pending`] as JSON text; `None` if that takes a `Value`.
+pub(super) fn write_directly<R: Room>(room: &R, ctx: &RoomContext) -> Option<String> {
+    let mut bytes = Vec::new();
+    let written = Pending::of(ctx, |pending| write_json(&versioned(room, pending), &mut bytes)).ok()?;
+    if written.differs_from_value || (written.has_null && !non_finite(room).is_empty()) {
+        return None;
+    }
+    sort_keys(&mut bytes);
+    String::from_utf8(bytes).ok().filter(|text| serde_json::from_str::<Saved<'_, R>>(text).is_ok())
+}
+
 /// Whether the room can be saved and restored with these additional fields.
 pub(super) fn can_carry<R: Room>(room: &R, fields: &Map<String, Value>) -> bool {
     restorable(room, Pending { carried: Some(fields), ..Pending::default() }).is_ok()
@@ -153,7 +168,7 @@ pub(super) fn write_with_pending<R: Room>(room: &R, ctx: &RoomContext, bytes: &m
 
 fn write<R: Room>(room: &R, pending: Pending<'_>, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
     let start = bytes.len();
-    let has_null = write_json(&versioned(room, pending), bytes)?;
+    let has_null = write_json(&versioned(room, pending), bytes)?.has_null;
     if has_null && !non_finite(room).is_empty() {
         bytes.truncate(start);
         write_json(&restorable(room, pending)?.value, bytes)?;
@@ -213,6 +228,24 @@ pub(super) fn take_steps(saved: &mut Value) -> Result<Option<Box<Steps>>, RoomEr
 
 pub(super) fn take_disposal(saved: &mut Value) -> Option<String> {
     serde_json::from_value(saved.as_object_mut()?.remove("disposal")?).ok()
+}
+
+/// Deserializes a room from JSON text, and returns it with the rest of its saved state; `None` if that takes a `Value`.
+pub(super) fn read_directly<R: Room>(text: &str) -> Option<(R, Value)> {
+    let (fields, rest) = split(text)?;
+    let Origin { state_version, readable_by, .. } = Origin::of(&rest).ok()?;
+    if !(readable_by..=state_version).contains(&R::CONFIG.state_version) {
+        return None;
+    }
+    let room: R = serde_json::from_str(fields).ok()?;
+    UnknownFields::are_ruled_out(&room, fields).then_some((room, rest))
+}
+
+/// Returns the text of the room's own fields, and the saved state with null in their place.
+fn split(text: &str) -> Option<(&str, Value)> {
+    let mut parts: BTreeMap<&str, Option<&RawValue>> = serde_json::from_str(text).ok()?;
+    let fields = parts.get_mut("state")?.take()?;
+    Some((fields.get(), serde_json::to_value(parts).ok()?))
 }
 
 /// Deserializes a room from its saved state, upgrading older versions.

@@ -6,13 +6,13 @@
 
 use std::{
     collections::BTreeMap,
-    hash::{DefaultHasher, Hash, Hasher},
-    io::{self, Write},
     panic::{AssertUnwindSafe, catch_unwind},
 };
 
 use serde::{Serialize, de::DeserializeOwned};
-use serde_json::{Map, Value, json, ser::Formatter};
+use serde_json::{Map, Value, json};
+
+use crate::util::json_text::{have_same_keys, write_json};
 
 /// Maximum probes in each of three searches: top-level fields, nested ones, and their parents.
 const PROBES_MAX: usize = 64;
@@ -29,10 +29,18 @@ pub(super) struct UnknownFields {
 impl UnknownFields {
     /// Compares `room` with the `state` that it was read from. `state` is unchanged afterwards.
     pub(super) fn find<R: Serialize + DeserializeOwned>(room: &R, state: &mut Value) -> Self {
-        let rewritten =
-            unless_panicked(|| (key_checksum(room) != key_checksum(state)).then(|| serde_json::to_value(room).ok())?);
-        let Some(rewritten) = rewritten else { return Self::default() };
+        if Self::are_ruled_out(room, &state.to_string()) {
+            return Self::default();
+        }
+        let Some(rewritten) = unless_panicked(|| serde_json::to_value(room).ok()) else { return Self::default() };
         Self::among_suspects(state, &rewritten, |state| serde_json::to_string(&R::deserialize(state).ok()?).ok())
+    }
+
+    /// Whether `room` writes the same keys as the JSON `text` that it was read from. Most restores need no more.
+    pub(super) fn are_ruled_out(room: &impl Serialize, text: &str) -> bool {
+        let mut rewritten = Vec::with_capacity(text.len());
+        unless_panicked(|| write_json(room, &mut rewritten).ok()).is_some()
+            && have_same_keys(&rewritten, text.as_bytes())
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -158,60 +166,5 @@ impl<'a> Suspects<'a> {
     fn add(&mut self, key: &'a str) {
         let top_level = if let Some(&Step::Key(key)) = self.path.first() { key } else { "" };
         self.pointers.entry((top_level, self.path.len(), key)).or_insert_with(|| pointer(&self.path));
-    }
-}
-
-/// Sums the hashes of the paths of all keys, so their order does not matter. This spares most restores a second copy of
-/// the state.
-fn key_checksum(value: &impl Serialize) -> Option<u64> {
-    let mut checksum = KeyChecksum::default();
-    value.serialize(&mut serde_json::Serializer::with_formatter(io::sink(), &mut checksum)).ok()?;
-    Some(checksum.sum)
-}
-
-#[derive(Default)]
-struct KeyChecksum {
-    sum: u64,
-    /// The hashes of the enclosing keys.
-    path: Vec<u64>,
-    key: Vec<u8>,
-    is_in_key: bool,
-}
-
-/// Adds the text of a key to the checksum. A room writes the integer keys of its maps as numbers.
-macro_rules! key_writers {
-    ($($name:ident: $type:ty),*) => { $(
-        fn $name<W: ?Sized + Write>(&mut self, _: &mut W, value: $type) -> io::Result<()> {
-            if self.is_in_key { write!(self.key, "{value}") } else { Ok(()) }
-        }
-    )* };
-}
-
-impl Formatter for &mut KeyChecksum {
-    key_writers! {
-        write_string_fragment: &str, write_f32: f32, write_f64: f64,
-        write_u8: u8, write_u16: u16, write_u32: u32, write_u64: u64,
-        write_i8: i8, write_i16: i16, write_i32: i32, write_i64: i64
-    }
-
-    fn begin_object_key<W: ?Sized + Write>(&mut self, _: &mut W, _: bool) -> io::Result<()> {
-        self.key.clear();
-        self.is_in_key = true;
-        Ok(())
-    }
-
-    fn end_object_key<W: ?Sized + Write>(&mut self, _: &mut W) -> io::Result<()> {
-        let mut hasher = DefaultHasher::new();
-        self.path.last().unwrap_or(&0).hash(&mut hasher);
-        hasher.write(&self.key);
-        let hash = hasher.finish();
-        self.path.push(hash);
-        (self.sum, self.is_in_key) = (self.sum.wrapping_add(hash), false);
-        Ok(())
-    }
-
-    fn end_object_value<W: ?Sized + Write>(&mut self, _: &mut W) -> io::Result<()> {
-        self.path.pop();
-        Ok(())
     }
 }

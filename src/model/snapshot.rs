@@ -1,7 +1,5 @@
 //! A room's saved state.
 
-use std::time::Duration;
-
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -41,11 +39,4 @@ pub struct RoomSnapshot {
     pub version: u64,
     /// When the snapshot was taken, in milliseconds since 1970. Informational; never used for ordering.
     pub timestamp: u64,
-}
-
-impl RoomSnapshot {
-    /// How long the snapshot of a parked room is kept, given the backend's setting. Zero means forever.
-    pub(crate) fn ttl(&self, configured: Duration) -> Duration {
-        if self.room_type.kind().has_fixed_id() { Duration::ZERO } else { configured }
-    }
 }

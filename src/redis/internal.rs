@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 
 use super::{
     core::Core,
@@ -16,11 +17,11 @@ use super::{
 };
 use crate::{
     adapter::{
-        AdapterError, AdapterResult, ClaimDetails, ClockRequest, Consistency, Creator, InternalRegistry,
+        AdapterError, AdapterResult, ClaimDetails, ClockRequest, Consistency, Creator, InternalRegistry, RawSnapshot,
         encode_snapshot,
     },
     clock::{Clock, ClockReading},
-    model::{NewRoom, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, ServerEpoch},
+    model::{Epoch, NewRoom, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, ServerEpoch},
     registry::{Evidence, Rejection, RoomDetails, RoomImport, RoomSurvey, SleepRule, limits},
 };
 
@@ -107,6 +108,16 @@ impl InternalRegistry for Core {
             Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => Ok(None),
             answer => records::details(&answer?.fields()?).map(Some),
         }
+    }
+
+    async fn save_raw(&self, epoch: Epoch, snapshot: &RawSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
+        let bytes = snapshot.encode(logins, self.options.snapshots.bytes_max)?;
+        let room = RoomEpoch { room_id: snapshot.room_id.clone(), epoch };
+        self.save_snapshot(&room, snapshot.version, &bytes, snapshot.ttl(self.options.snapshots.ttl)).await
+    }
+
+    async fn load_encoded(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
+        Ok(self.snapshot_bytes(room_id).await?.map(Bytes::from))
     }
 
     fn snapshot_bytes_max(&self) -> usize {

@@ -65,9 +65,8 @@ pub(crate) use self::{
 use crate::{
     adapter::{
         AdapterError, AdapterResult, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub, EventStream,
-        Freshness, HeldLock, InternalRegistry, Lease, RemoteRegistry, Sealed, ServerList, Support, Totals,
-        decode_snapshot, decode_with_logins, encode_snapshot, own_events_filter, pending_import, pending_logins,
-        take_recipient,
+        Freshness, HeldLock, InternalRegistry, Lease, RawSnapshot, RemoteRegistry, Sealed, ServerList, Support, Totals,
+        decode_snapshot, decode_with_logins, own_events_filter, pending_import, pending_logins, take_recipient,
     },
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
@@ -365,9 +364,7 @@ impl DistributedAdapter for RedisAdapter {
     }
 
     async fn save_with_logins(&self, epoch: Epoch, snapshot: &RoomSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
-        let bytes = encode_snapshot(snapshot, logins, self.core.options.snapshots.bytes_max)?;
-        let room = RoomEpoch { room_id: snapshot.room_id.clone(), epoch };
-        self.core.save_snapshot(&room, snapshot.version, &bytes, snapshot.ttl(self.core.options.snapshots.ttl)).await
+        self.core.save_raw(epoch, &RawSnapshot::of(snapshot)?, logins).await
     }
 
     async fn load_snapshot(&self, room_id: &RoomId) -> AdapterResult<Option<RoomSnapshot>> {

@@ -4,16 +4,19 @@ use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::{
+    Value, json,
+    value::{RawValue, to_raw_value},
+};
 
 use super::{
     Player, RoomContext, RoomError, RoomHooks, SaveConfig,
     output::packets::{room_message, short_name, state_message},
 };
 use crate::{
+    adapter::Sealed,
     model::PlayerId,
     protocol::message::{ERROR, STATE},
-    util::gather::Gather,
 };
 
 /// Size limit of the state's JSON text, in bytes.
@@ -32,7 +35,8 @@ const OWN: char = '$';
 /// begins with `$` is reserved for the server, and also causes `$error`. Snapshots save the state.
 #[derive(Debug, Default)]
 pub struct RelayRoom {
-    state: BTreeMap<String, Value>,
+    /// The values stay JSON text, which takes far less memory. The room never looks into them.
+    state: BTreeMap<String, Box<RawValue>>,
     /// Size of the state's key-value pairs as JSON, in bytes.
     bytes: usize,
     saving: SaveConfig,
@@ -60,8 +64,9 @@ impl RelayRoom {
 
     fn set(&mut self, setting: Setting) -> Result<Value, String> {
         let Setting { key, value } = setting;
+        let text = to_raw_value(&value).map_err(|error| error.to_string())?;
         let freed = self.state.get(&key).map_or(0, |present| pair_bytes(&key, present));
-        let added = if value.is_null() { 0 } else { pair_bytes(&key, &value) };
+        let added = if value.is_null() { 0 } else { pair_bytes(&key, &text) };
         let bytes = self.bytes - freed + added;
         // Add 2 bytes for the braces. A change that shrinks the state is always allowed.
         if bytes + 2 > STATE_BYTES_MAX && added > freed {
@@ -71,23 +76,18 @@ impl RelayRoom {
             ));
         }
         self.bytes = bytes;
-        let change = json!({ key.as_str(): value });
         if value.is_null() {
             self.state.remove(&key);
         } else {
-            self.state.insert(key, value);
+            self.state.insert(key.clone(), text);
         }
-        Ok(change)
-    }
-
-    fn whole(&self) -> Value {
-        Value::Object(self.state.iter().map(|(key, value)| (key.clone(), value.clone())).gather())
+        Ok(Value::from_iter([(key, value)]))
     }
 }
 
 /// Returns the size of a key-value pair as JSON text, including the colon and comma.
-fn pair_bytes(key: &str, value: &Value) -> usize {
-    Value::from(key).to_string().len() + value.to_string().len() + 2
+fn pair_bytes(key: &str, value: &RawValue) -> usize {
+    Value::from(key).to_string().len() + value.get().len() + 2
 }
 
 #[async_trait]
@@ -133,7 +133,11 @@ impl RoomHooks for RelayRoom {
     }
 
     fn save(&self) -> Option<Value> {
-        Some(self.whole())
+        serde_json::to_value(&self.state).ok()
+    }
+
+    fn roomraft_save_text(&self, _: Sealed, _ctx: &RoomContext) -> Result<Option<String>, RoomError> {
+        Ok(Some(serde_json::to_string(&self.state)?))
     }
 
     fn write_copy(&self, _ctx: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
@@ -144,8 +148,12 @@ impl RoomHooks for RelayRoom {
         self.saving
     }
 
-    async fn restore(&mut self, _ctx: &mut RoomContext, state: Value) -> Result<(), RoomError> {
-        self.state = serde_json::from_value(state)?;
+    async fn restore(&mut self, ctx: &mut RoomContext, state: Value) -> Result<(), RoomError> {
+        self.roomraft_restore_text(Sealed, ctx, &state.to_string()).await
+    }
+
+    async fn roomraft_restore_text(&mut self, _: Sealed, _ctx: &mut RoomContext, text: &str) -> Result<(), RoomError> {
+        self.state = serde_json::from_str(text)?;
         self.bytes = self.state.iter().map(|(key, value)| pair_bytes(key, value)).sum();
         Ok(())
     }
@@ -168,8 +176,8 @@ mod tests {
         assert!(refused.contains("65536"), "{refused}");
         assert_eq!(set(&mut room, "a", Value::Null), Ok(json!({ "a": null })));
         assert!(set(&mut room, "b", json!(half)).is_ok());
-        assert!(room.whole().to_string().len() <= STATE_BYTES_MAX);
-        assert_eq!(room.bytes, pair_bytes("b", &json!(half)));
+        assert!(room.save().unwrap().to_string().len() <= STATE_BYTES_MAX);
+        assert_eq!(room.bytes, pair_bytes("b", &to_raw_value(&half).unwrap()));
     }
 
     #[test]
@@ -178,6 +186,6 @@ mod tests {
         for round in 0..1_000 {
             assert!(set(&mut room, "tick", json!(round)).is_ok());
         }
-        assert_eq!(room.whole(), json!({ "tick": 999 }));
+        assert_eq!(room.save().unwrap(), json!({ "tick": 999 }));
     }
 }

@@ -320,8 +320,8 @@ impl RoomContext {
     /// [`RoomError::NothingToSave`], [`RoomError::Save`].
     pub fn save_now<R: RoomHooks>(&mut self, room: &R) -> impl Future<Output = Result<u64, RoomError>> + Send {
         // The state is taken before the first await, so that a room need not be `Sync`.
-        let state = room.save();
-        self.save_state(state)
+        let state = room.save().map(|state| serde_json::to_string(&state)).transpose();
+        async move { self.save_state(state?).await }
     }
 
     /// Sends the same message to several connections.

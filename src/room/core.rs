@@ -58,6 +58,8 @@ pub(crate) struct RoomCore {
     pub(crate) save_health: Mutex<SaveHealth>,
     /// Cancelled once the room is created or restored, and live in the registry.
     pub(crate) begun: CancellationToken,
+    /// Notified when a caller waits for the room, which then moves ahead in the restore queue.
+    pub(crate) awaited: Notify,
     /// Why the room ended; unset while it runs.
     pub(crate) ended: OnceLock<Ended>,
     /// Whether the room was removed because nobody had used it.
@@ -180,6 +182,7 @@ impl RoomCore {
             saved_version: AtomicU64::new(record.snapshot_version.unwrap_or(0)),
             save_health: Mutex::default(),
             begun: CancellationToken::new(),
+            awaited: Notify::new(),
             ended: OnceLock::new(),
             ended_unused: AtomicBool::new(false),
             gone: CancellationToken::new(),

@@ -1,5 +1,7 @@
 //! What a room knows about the releases of its game. `game::other_release` and `actor::pass_on` share it.
 
+use std::sync::Arc;
+
 use serde_json::{Map, Value};
 
 /// The release that runs a room, and what a newer release has left in the room's state.
@@ -17,7 +19,8 @@ pub(crate) struct GameRelease {
 /// A saved state with fields that only a newer release knows.
 #[derive(Debug)]
 pub(crate) struct NewerState {
-    pub(crate) saved: Value,
+    /// JSON text.
+    pub(crate) saved: Arc<str>,
     /// The release that saved the state.
     pub(crate) release: u64,
     /// Whether this release would drop nested fields of the state, or refuse its version.

@@ -103,6 +103,7 @@ impl RoomHandle {
 
     /// Waits until the room has started. Returns an error if the room ends first.
     pub(crate) async fn begun(&self) -> Result<(), Ended> {
+        self.core.awaited.notify_one();
         tokio::select! {
             biased;
             () = self.core.begun.cancelled() => Ok(()),
@@ -149,6 +150,7 @@ impl RoomHandle {
 
     /// Sends a command to the room; waits while the mailbox is full.
     pub(crate) async fn command(&self, command: RoomCommand) -> Result<(), RoomError> {
+        self.core.awaited.notify_one();
         self.mailbox.send(command).await.map_err(|_| RoomError::Ended)
     }
 

@@ -5,11 +5,11 @@ use std::any::Any;
 use async_trait::async_trait;
 use serde_json::Value;
 
-use super::{Player, RoomContext, RoomError, SaveConfig, write_json};
+use super::{Player, RoomContext, RoomError, SaveConfig};
 use crate::{
     adapter::Sealed,
     model::{Login, PlayerId},
-    util::log_limit::log_limited,
+    util::{json_text::write_json, log_limit::log_limited},
 };
 
 /// The hooks of a room. Every one has a default: implement only those that the room needs.
@@ -157,6 +157,19 @@ pub trait RoomHooks: Send + 'static {
     fn write_copy(&self, ctx: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
         write_json(&self.try_save(ctx)?.ok_or(RoomError::NothingToSave)?, bytes)?;
         Ok(())
+    }
+
+    /// Like `try_save`, but returns JSON text.
+    #[doc(hidden)]
+    fn roomraft_save_text(&self, _: Sealed, ctx: &RoomContext) -> Result<Option<String>, RoomError> {
+        Ok(self.try_save(ctx)?.as_ref().map(serde_json::to_string).transpose()?)
+    }
+
+    /// Like `restore`, but takes JSON text.
+    #[doc(hidden)]
+    async fn roomraft_restore_text(&mut self, _: Sealed, ctx: &mut RoomContext, text: &str) -> Result<(), RoomError> {
+        let state = serde_json::from_str(text)?;
+        self.restore(ctx, state).await
     }
 
     /// Checks an imported state, and adapts it to its new room. Returns the paths of the fields that a restore ignores.

@@ -19,7 +19,7 @@
 //! | hooks that block | `watchdog`, `manager::hosting::blocked_room` |
 //! | the work of `wait_for` | `work`, `actor::running_work`, `actor::ended_room` |
 //! | hooks that end the process | `crash_markers` |
-//! | what all rooms of a server share: the lease, the standby, save throttling | `services` |
+//! | what all rooms of a server share: the lease, the standby, throttling of saves and restores | `services` |
 
 mod actor;
 mod blame;
@@ -102,7 +102,7 @@ pub use saves::config::SaveConfig;
 #[cfg(feature = "cli")]
 pub(crate) use services::health::{Health, HealthProblem};
 pub(crate) use services::shared_values::SharedValues;
-pub(crate) use services::standby::{NewCopy, SnapshotId, Standby, write_json};
+pub(crate) use services::standby::{NewCopy, SnapshotId, Standby};
 pub(crate) use stage::{Stage, connect};
 pub use steps::Step;
 pub(crate) use steps::Steps;

@@ -35,6 +35,7 @@ mod snapshots;
 mod standby;
 mod steps;
 mod survivors;
+mod takeovers;
 mod test_kit;
 mod ticks;
 mod timers;

@@ -1,11 +1,10 @@
 //! Fetches the copies of rooms that this server takes over. Pending fetches are batched into one request per server.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::{
-    sync::{Mutex, oneshot},
-    task::yield_now,
+    sync::oneshot,
     time::{Instant, timeout},
 };
 
@@ -21,11 +20,6 @@ use crate::{
 const ROOMS_MAX: usize = 1_024;
 /// How long connections stay open after a fetch, so that later fetches of the same takeover can reuse them.
 const CONNECTIONS_KEPT: Duration = Duration::from_secs(10);
-/// Bytes of copies to deliver before yielding to other tasks. Restoring thousands of rooms at once would keep this
-/// server from answering other servers' fetches for seconds.
-const TURN_BYTES: usize = 256 * 1024;
-/// Each room counts as at least this many bytes towards `TURN_BYTES`.
-const ROOM_BYTES_MIN: usize = 16 * 1024;
 
 /// A room's request for its copy. `reply` is dropped if no copy exists.
 #[derive(Debug)]
@@ -37,7 +31,7 @@ pub(super) struct Request {
 
 impl Partners {
     pub(super) async fn keep_fetching(self, Requests(mut waiting): Requests) {
-        let (mut requests, mut holders, turn) = (Vec::new(), Vec::new(), Arc::default());
+        let (mut requests, mut holders) = (Vec::new(), Vec::new());
         loop {
             let next = waiting.recv_many(&mut requests, ROOMS_MAX);
             let received = if holders.is_empty() { Ok(next.await) } else { timeout(CONNECTIONS_KEPT, next).await };
@@ -45,26 +39,20 @@ impl Partners {
                 Ok(0) => return,
                 Ok(_) => {
                     holders = self.of_ended_servers(&holders).await;
-                    self.spawn(self.clone().fetch(holders.clone(), std::mem::take(&mut requests), Arc::clone(&turn)));
+                    self.spawn(self.clone().fetch(holders.clone(), std::mem::take(&mut requests)));
                 }
                 Err(_) => holders.clear(),
             }
         }
     }
 
-    /// Fetches and delivers a batch of copies. The `turn` lock serializes delivery across batches.
-    async fn fetch(self, holders: Vec<Partner>, requests: Vec<Request>, turn: Arc<Mutex<()>>) {
+    /// Fetches and delivers a batch of copies.
+    async fn fetch(self, holders: Vec<Partner>, requests: Vec<Request>) {
         let wanted: Wanted = requests.iter().map(|request| (request.room_id.clone(), request.snapshot)).collect();
         let copies = self.newest_copies(&holders, &wanted).await;
-        let (_turn, mut bytes) = (turn.lock().await, 0);
         for (request, copy) in requests.into_iter().zip(copies) {
-            bytes += copy.as_ref().map_or(0, Bytes::len).max(ROOM_BYTES_MIN);
             // The room may have been stopped meanwhile.
             let _ = copy.map(|content| request.reply.send(content));
-            if bytes >= TURN_BYTES {
-                bytes = 0;
-                yield_now().await;
-            }
         }
     }
 

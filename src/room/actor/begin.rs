@@ -2,18 +2,22 @@
 
 use std::{pin::pin, time::Duration};
 
+use bytes::Bytes;
 use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{FormerOwner, Hook, RoomActor, hook::BEGIN_LIMIT, is_loss, wait_for_stop};
 use crate::{
-    adapter::{AdapterResult, Sealed},
-    model::{RoomSnapshot, RoomState, RoomUpdate, SavedLogins},
+    adapter::{AdapterResult, RawSnapshot, Sealed, SnapshotContent},
+    model::{PlayerSnapshot, RoomState, RoomUpdate, SavedLogins},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
     room::{
         RoomError,
         core::Ended,
-        services::health::{HealthProblem, ProblemKind},
+        services::{
+            health::{HealthProblem, ProblemKind},
+            restore_queue::Turn,
+        },
     },
     util::crash_point::crash_point,
 };
@@ -38,7 +42,7 @@ pub(crate) enum Start {
     /// Restores the room from its last snapshot.
     Restore {
         /// The snapshot and its logins, if they are already loaded.
-        snapshot: Option<Box<(RoomSnapshot, SavedLogins)>>,
+        snapshot: Option<Box<(RawSnapshot, SavedLogins)>>,
         /// The server that hands the room over; `None` unless this is a migration.
         former_owner: Option<FormerOwner>,
         /// Whether the registry has recorded an earlier failure to restore the room.
@@ -65,6 +69,7 @@ impl RoomActor {
     async fn become_live(&mut self, start: Start) -> Result<(), Ended> {
         self.wait_for_lease().await?;
         self.gate.close();
+        let has_failed = matches!(start, Start::Restore { has_failed: true, .. });
         let is_waking = matches!(start, Start::Restore { is_waking: true, .. });
         let mut stop = self.receivers.stop.clone();
         let made = tokio::select! {
@@ -90,6 +95,7 @@ impl RoomActor {
             self.expect_first_use();
         }
         if self.transfer.is_restoring {
+            self.start_grace(has_failed);
             self.linger();
         }
         (self.transfer.former_owner, self.transfer.is_restoring) = (None, false);
@@ -108,9 +114,9 @@ impl RoomActor {
                 self.keep_while_empty(keeps_empty);
                 self.run_first_hook(Hook::Create(options)).await
             }
-            Start::Restore { snapshot, former_owner, has_failed, is_first_attempt, is_waking, keeps_empty } => {
+            Start::Restore { snapshot, former_owner, is_first_attempt, is_waking, keeps_empty, .. } => {
                 (self.transfer.former_owner, self.transfer.is_restoring) = (former_owner, true);
-                let (mut snapshot, mut logins) = match snapshot {
+                let (snapshot, logins) = match snapshot {
                     Some(snapshot) => *snapshot,
                     None => self.load().await?,
                 };
@@ -128,35 +134,41 @@ impl RoomActor {
                 }
                 let former_owner = self.transfer.former_owner.as_ref();
                 let may_have_lost_changes = former_owner.is_none_or(|owner| !owner.has_run) && !is_waking;
-                if is_first_attempt && may_have_lost_changes && former_owner.is_none() {
-                    self.take_copy(&mut snapshot, &mut logins).await;
-                }
-                self.wait_for_lease().await?;
-                let was_joined = snapshot.was_joined || !snapshot.players.is_empty();
-                if was_joined {
-                    self.core().set_joined();
-                }
+                let may_use_copy = is_first_attempt && may_have_lost_changes && former_owner.is_none();
+                let copy = if may_use_copy { self.fetch_copy(&snapshot).await } else { None };
+                let _turn = self.wait_for_turn(copy.as_ref().map_or(snapshot.content.bytes(), Bytes::len)).await?;
+                let (content, logins) =
+                    copy.and_then(|copy| self.accept_copy(&copy)).unwrap_or((snapshot.content, logins));
+                self.expect_players(&content, &logins)?;
                 // A locked room does not wait for a first player, since nobody could join it.
-                self.keep_while_empty(keeps_empty && !was_joined && !self.core().is_locked());
-                self.expect_players(&snapshot, &logins, has_failed);
+                self.keep_while_empty(keeps_empty && !self.core().was_joined() && !self.core().is_locked());
                 if may_have_lost_changes {
                     self.note_rollback();
                 }
                 self.context.blame.history = self.services.restarts.history(&self.core().room_id);
                 self.context.is_after_panic = self.services.restarts.take_admission(&self.core().room_id);
-                self.restore(snapshot.state).await
+                self.restore(&content.state).await
             }
         }
     }
 
+    async fn wait_for_turn(&mut self, bytes: usize) -> Result<Turn, Ended> {
+        self.wait_for_lease().await?;
+        let awaited = &self.handle.core().awaited;
+        if self.transfer.former_owner.is_some() {
+            awaited.notify_one();
+        }
+        Ok(self.services.restore_queue.turn(bytes, awaited.notified()).await)
+    }
+
     /// Restores the room here, unless a server of a newer release takes it.
-    async fn restore(&mut self, state: Value) -> Result<(), Ended> {
+    async fn restore(&mut self, state: &str) -> Result<(), Ended> {
         self.context.release.may_defer = self.room.roomraft_can_defer_restore(Sealed);
         self.run_first_hook(Hook::Restore(state)).await?;
         let Some(newer) = self.context.release.deferred.take() else { return Ok(()) };
         Box::pin(self.pass_on(&newer)).await?;
         self.context.release.may_defer = false;
-        self.run_first_hook(Hook::Restore(newer.saved)).await
+        self.run_first_hook(Hook::Restore(&newer.saved)).await
     }
 
     async fn run_first_hook(&mut self, hook: Hook<'_>) -> Result<(), Ended> {
@@ -173,10 +185,10 @@ impl RoomActor {
         Err(Ended::Failed(reason))
     }
 
-    async fn load(&mut self) -> Result<(RoomSnapshot, SavedLogins), Ended> {
+    async fn load(&mut self) -> Result<(RawSnapshot, SavedLogins), Ended> {
         let adapter = std::sync::Arc::clone(&self.services.adapter);
         let room_id = self.core().room_id.clone();
-        match retried(|| adapter.load_with_logins(&room_id)).await {
+        match retried(|| RawSnapshot::load(&*adapter, &room_id)).await {
             Ok(Some(snapshot)) => Ok(snapshot),
             Ok(None) => Err(Ended::Failed("it has no snapshot to restore it from".to_owned())),
             Err(error) if error.is_temporary() => Err(Ended::Lost(error.to_string())),
@@ -184,21 +196,34 @@ impl RoomActor {
         }
     }
 
-    /// Adds the snapshot's players and marks them as away. The players must reconnect within the grace period or 15 s,
-    /// whichever is longer. After a failed restore the players get more time, because their clients are no longer
-    /// retrying continuously.
-    fn expect_players(&mut self, snapshot: &RoomSnapshot, logins: &SavedLogins, has_failed: bool) {
+    /// Adds the saved players and marks them as away.
+    fn expect_players(&self, content: &SnapshotContent, logins: &SavedLogins) -> Result<(), Ended> {
+        let players: Vec<PlayerSnapshot> = serde_json::from_str(&content.players)
+            .map_err(|error| Ended::Failed(format!("its saved players cannot be read: {error}")))?;
         let core = self.handle.core();
-        let (grace, wait) = if has_failed { (REPAIRED_WAIT, REPAIRED_WAIT) } else { (MOVE_GRACE, RESTORED_WAIT) };
-        // Allow time to reconnect even if the room has no grace period, since the server caused the disconnect.
-        let due = Instant::now() + core.config.reconnect_grace.max(grace);
-        for kept in &snapshot.players {
-            let player = core.new_player(kept.id.clone(), kept.seat_id, kept.data.clone());
-            player.set_login(logins.on_seat(kept.seat_id));
+        if content.was_joined || !players.is_empty() {
+            core.set_joined();
+        }
+        for PlayerSnapshot { id, seat_id, data } in players {
+            let player = core.new_player(id, seat_id, data);
+            player.set_login(logins.on_seat(seat_id));
             player.await_return();
             core.insert(player);
-            self.absent.away.insert(kept.seat_id, due);
         }
+        Ok(())
+    }
+
+    /// Gives the restored players the grace period or 15 s to reconnect, whichever is longer. After a failed restore
+    /// the players get more time, because their clients are no longer retrying continuously.
+    fn start_grace(&mut self, has_failed: bool) {
+        let (grace, wait) = if has_failed { (REPAIRED_WAIT, REPAIRED_WAIT) } else { (MOVE_GRACE, RESTORED_WAIT) };
+        // Allow time to reconnect even if the room has no grace period, since the server caused the disconnect.
+        let due = Instant::now() + self.core().config.reconnect_grace.max(grace);
+        for player in self.core().players() {
+            self.absent.away.insert(player.seat_id(), due);
+        }
+        // A kick in the restore hook has scheduled the check too early.
+        self.timers.vacancy = None;
         self.keep_empty.until = Some(Instant::now() + wait);
     }
 

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::{
@@ -9,7 +10,8 @@ use super::{
     guard::{HookOf, guard_call},
 };
 use crate::{
-    model::{RoomSnapshot, SavedLogins},
+    adapter::{RawSnapshot, SnapshotContent},
+    model::SavedLogins,
     registry::limits::SNAPSHOT_BYTES_MAX,
     room::{
         NewCopy, RoomError, SaveConfig, SnapshotId, Standby,
@@ -150,16 +152,21 @@ impl RoomActor {
         self.copying = None;
     }
 
-    /// Replaces the snapshot's content by a newer copy, if a standby has one.
-    pub(super) async fn take_copy(&mut self, snapshot: &mut RoomSnapshot, logins: &mut SavedLogins) {
-        let Some(copying) = &mut self.copying else { return };
-        let Some(content) = copying.standby.fetch(&snapshot.room_id, SnapshotId::of(snapshot)).await else { return };
-        if let Err(error) = read_copy(&content, snapshot) {
-            return log_limited!(warn, room = %snapshot.room_id, %error, "a room's copy cannot be read: it goes on from its snapshot");
-        }
-        *logins = CopiedPlayer::logins(&content);
-        metrics::counter!("roomraft_rooms_restored_from_copy_total").increment(1);
-        copying.is_on_trial = true;
+    /// Fetches a copy that is newer than the snapshot, if a standby has one.
+    pub(super) async fn fetch_copy(&mut self, snapshot: &RawSnapshot) -> Option<Bytes> {
+        self.copying.as_ref()?.standby.fetch(&snapshot.room_id, SnapshotId::of(snapshot)).await
+    }
+
+    /// Reads a fetched copy, and puts it on trial.
+    pub(super) fn accept_copy(&mut self, copy: &[u8]) -> Option<(SnapshotContent, SavedLogins)> {
+        let copying = self.copying.as_mut()?;
+        let read = read_copy(copy).inspect_err(|error| {
+            log_limited!(warn, room = %copying.core.room_id, %error, "a room's copy cannot be read: it goes on from its snapshot");
+        });
+        read.ok().inspect(|_| {
+            metrics::counter!("roomraft_rooms_restored_from_copy_total").increment(1);
+            (copying.is_on_trial, copying.bytes) = (true, copy.len());
+        })
     }
 
     /// Starts the `COPY_TRIAL` period. Call once the room is live.

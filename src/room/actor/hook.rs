@@ -10,6 +10,7 @@ use super::{
     guard::{HookOf, guard},
 };
 use crate::{
+    adapter::Sealed,
     model::PlayerId,
     room::{Player, RoomError},
 };
@@ -24,7 +25,7 @@ const END_LIMIT: Duration = Duration::from_secs(5);
 /// A hook with its arguments.
 pub(super) enum Hook<'a> {
     Create(Value),
-    Restore(Value),
+    Restore(&'a str),
     Join(&'a Player),
     Disconnected(&'a Player),
     Reconnected(&'a Player),
@@ -59,7 +60,7 @@ impl RoomActor {
         let (room, ctx) = (&mut self.room, &mut self.context);
         let (name, running) = match hook {
             Hook::Create(options) => ("on_create", room.on_create(ctx, options)),
-            Hook::Restore(state) => ("restore", room.restore(ctx, state)),
+            Hook::Restore(state) => ("restore", room.roomraft_restore_text(Sealed, ctx, state)),
             Hook::Join(player) => ("on_join", room.on_join(ctx, player)),
             Hook::Disconnected(player) => ("on_player_disconnected", room.on_player_disconnected(ctx, player)),
             Hook::Reconnected(player) => ("on_player_reconnected", room.on_player_reconnected(ctx, player)),

@@ -484,9 +484,7 @@ impl RoomActor {
             RoomCommand::Settle { done } => self.gate.settle(done),
             RoomCommand::Save { reply } => _ = reply.send(self.save_now().await),
             #[cfg(feature = "gateway")]
-            RoomCommand::Inspect { reply } => {
-                _ = reply.send(self.state().and_then(|state| saving::snapshot(self.core(), state)));
-            }
+            RoomCommand::Inspect { reply } => _ = reply.send(self.inspect()),
             // Boxed to keep the room's future small.
             RoomCommand::MoveOut(order) => Box::pin(self.move_out(*order)).await,
         }
@@ -521,9 +519,7 @@ impl RoomActor {
             Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
             Effect::Report(_, error) => self.check(Err(error)).await,
             Effect::SaveAgain => self.save_again().await,
-            Effect::Inspect(reply) => {
-                _ = reply.send(self.state().and_then(|state| saving::snapshot(self.core(), state)));
-            }
+            Effect::Inspect(reply) => _ = reply.send(self.inspect()),
             output => self.gate.add(output),
         }
     }

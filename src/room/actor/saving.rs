@@ -2,7 +2,6 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
 use super::{
@@ -14,7 +13,7 @@ use super::{
     wait_for_abandon,
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter},
+    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, RawSnapshot, Sealed, SnapshotContent},
     model::{RoomSnapshot, SavedLogins},
     registry::Rejection,
     room::{
@@ -72,10 +71,28 @@ impl RoomActor {
         }
     }
 
-    /// Calls the room's `save` hook and returns the state.
-    pub(super) fn state(&self) -> Result<Option<Value>, RoomError> {
+    /// Returns the snapshot that a save would write, even if no backend would accept it.
+    pub(super) fn inspect(&self) -> Result<RoomSnapshot, RoomError> {
         let core = self.core();
-        guard_call(HookOf(self.handle.room_type(), "save"), || self.room.try_save(&self.context))
+        Ok(RoomSnapshot {
+            room_id: core.room_id.clone(),
+            room_type: core.saved_type.clone(),
+            state: self.call_save(|| self.room.try_save(&self.context))?.ok_or(RoomError::NothingToSave)?,
+            players: core.players().iter().map(Player::snapshot).collect(),
+            was_joined: core.was_joined(),
+            version: 0,
+            timestamp: core.clock.wall_ms(),
+        })
+    }
+
+    /// Calls the room's `save` hook and returns the state as JSON text.
+    fn state(&self) -> Result<Option<String>, RoomError> {
+        self.call_save(|| self.room.roomraft_save_text(Sealed, &self.context))
+    }
+
+    fn call_save<T>(&self, save: impl FnOnce() -> Result<T, RoomError>) -> Result<T, RoomError> {
+        let core = self.core();
+        guard_call(HookOf(self.handle.room_type(), "save"), save)
             .and_then(|state| state.inspect_err(|error| report_unsavable(core, error)))
             .inspect_err(|_| {
                 core.save_health.lock().failed(&core.room_id, self.context.saves.version(), SaveFailure::State);
@@ -85,11 +102,11 @@ impl RoomActor {
     fn write_in_background(&self, reason: Reason, unsaved: Box<Unsaved>) {
         let (services, core) = (Arc::clone(&self.services), Arc::clone(self.handle.core_arc()));
         let logins = Player::logins(&core.players());
-        core.stats.lock().state_bytes = Some(unsaved.content.len());
+        core.stats.lock().state_bytes = Some(unsaved.snapshot.content.bytes());
         let task = async move {
             // Players wait for a requested save, so it does not queue behind other rooms' periodic saves.
             let _turn = match reason {
-                Reason::Periodic => Some(services.turns.snapshot(unsaved.content.len()).await),
+                Reason::Periodic => Some(services.turns.snapshot(unsaved.snapshot.content.bytes()).await),
                 Reason::Requested => None,
             };
             loop {
@@ -122,11 +139,8 @@ impl RoomActor {
     /// Stores the last snapshot again after a rollback. The new write invalidates all standby copies of the discarded
     /// state. A delete request to the standby would not be enough, because the request may be lost.
     pub(super) async fn void_copies(&mut self) -> Result<(), Ended> {
-        let (room_id, room_type) = (self.core().room_id.clone(), self.core().saved_type.clone());
-        let timestamp = self.core().clock.wall_ms();
-        let (state, players) = (Value::Null, Vec::new());
-        let empty = RoomSnapshot { room_id, room_type, state, players, was_joined: false, version: 0, timestamp };
-        let Some(snapshot) = self.context.saves.stored_again(empty) else { return Ok(()) };
+        let Some((version, content)) = self.context.saves.stored_again() else { return Ok(()) };
+        let snapshot = snapshot_with(self.core(), content, version);
         let (adapter, core) = (&*self.services.adapter, self.handle.core());
         let logins = Player::logins(&core.players());
         let stored = async {
@@ -152,8 +166,8 @@ impl RoomActor {
 }
 
 impl RoomContext {
-    /// Saves `state` and waits for the result. Defined on the context so that hooks can call it.
-    pub(in crate::room) async fn save_state(&mut self, state: Option<Value>) -> Result<u64, RoomError> {
+    /// Saves the JSON text `state` and waits for the result. Defined on the context so that hooks can call it.
+    pub(in crate::room) async fn save_state(&mut self, state: Option<String>) -> Result<u64, RoomError> {
         let Self { core, adapter, saves, .. } = self;
         let save = async {
             let logins = Player::logins(&core.players());
@@ -186,16 +200,16 @@ impl RoomContext {
 }
 
 /// Builds a snapshot of the room. The version is assigned later.
-pub(super) fn snapshot(core: &RoomCore, state: Option<Value>) -> Result<RoomSnapshot, RoomError> {
-    Ok(RoomSnapshot {
-        room_id: core.room_id.clone(),
-        room_type: core.saved_type.clone(),
-        state: state.ok_or(RoomError::NothingToSave)?,
-        players: core.players().iter().map(Player::snapshot).collect(),
-        was_joined: core.was_joined(),
-        version: 0,
-        timestamp: core.clock.wall_ms(),
-    })
+fn snapshot(core: &RoomCore, state: Option<String>) -> Result<RawSnapshot, RoomError> {
+    let state = state.ok_or(RoomError::NothingToSave)?.into();
+    let players: Vec<_> = core.players().iter().map(Player::snapshot).collect();
+    let players = serde_json::to_string(&players)?.into();
+    Ok(snapshot_with(core, SnapshotContent { state, players, was_joined: core.was_joined() }, 0))
+}
+
+fn snapshot_with(core: &RoomCore, content: SnapshotContent, version: u64) -> RawSnapshot {
+    let (room_id, room_type) = (core.room_id.clone(), core.saved_type.clone());
+    RawSnapshot { room_id, room_type, content, version, timestamp: core.clock.wall_ms() }
 }
 
 /// Writes a new state, and records the outcome for operators.
@@ -210,7 +224,7 @@ async fn write_new(
     match written.as_ref().map_err(SaveFailure::of) {
         Ok(()) => {
             health.saved(unsaved.snapshot.version);
-            health.check_size(&core.room_id, unsaved.content.len());
+            health.check_size(&core.room_id, unsaved.snapshot.content.bytes());
         }
         Err(Some(failure)) => health.failed(&core.room_id, unsaved.snapshot.version, failure),
         Err(None) => {}
@@ -221,11 +235,11 @@ async fn write_new(
 async fn write(
     adapter: &dyn DistributedAdapter,
     core: &RoomCore,
-    snapshot: &RoomSnapshot,
+    snapshot: &RawSnapshot,
     logins: &SavedLogins,
 ) -> AdapterResult<()> {
     let began = Instant::now();
-    let saved = adapter.save_with_logins(core.epoch(), snapshot, logins).await;
+    let saved = snapshot.save(adapter, core.epoch(), logins).await;
     metrics::histogram!("roomraft_room_save_seconds").record(began.elapsed());
     if let Err(error @ (AdapterError::TooLarge { .. } | AdapterError::Rejected(Rejection::Invalid(_)))) = &saved {
         report_unsavable(core, error);

@@ -20,10 +20,9 @@ use std::{collections::VecDeque, time::Duration};
 
 use tokio::time::Instant;
 
-use super::{RoomError, SnapshotId, error::is_loss, services::standby::read_copy};
+use super::{RoomError, SnapshotId, error::is_loss};
 use crate::{
-    adapter::{AdapterError, AdapterResult},
-    model::RoomSnapshot,
+    adapter::{AdapterError, AdapterResult, RawSnapshot, SnapshotContent},
     registry::Rejection,
 };
 
@@ -42,7 +41,7 @@ pub(super) struct Saves {
     /// The newest snapshot version that was submitted to the backend.
     version: u64,
     /// The newest snapshot that the backend has stored: its version and its content.
-    stored: Option<(u64, Vec<u8>)>,
+    stored: Option<(u64, SnapshotContent)>,
     /// The stored snapshot and all snapshots submitted after it.
     possibly_stored: Vec<SnapshotId>,
     /// The newest snapshot version that a standby's copy may be based on. A failover prefers the copy to that snapshot.
@@ -70,9 +69,7 @@ pub(super) enum Reason {
 /// A snapshot that the backend has not stored yet.
 #[derive(Debug)]
 pub(super) struct Unsaved {
-    pub(super) snapshot: RoomSnapshot,
-    /// The serialized content, used to detect changes.
-    pub(super) content: Vec<u8>,
+    pub(super) snapshot: RawSnapshot,
     is_retry: bool,
 }
 
@@ -117,9 +114,9 @@ impl Saves {
     }
 
     /// Records the snapshot that the room was restored from as the stored snapshot.
-    pub(super) fn restored(&mut self, snapshot: &RoomSnapshot) {
+    pub(super) fn restored(&mut self, snapshot: &RawSnapshot) {
         self.version = self.version.max(snapshot.version);
-        self.stored = content(snapshot).ok().map(|content| (snapshot.version, content));
+        self.stored = Some((snapshot.version, snapshot.content.clone()));
         self.possibly_stored = vec![SnapshotId::of(snapshot)];
     }
 
@@ -134,14 +131,12 @@ impl Saves {
         self.copied_after = Some(self.version);
     }
 
-    /// Fills `snapshot` with the last stored content under a new version number. After a rollback, the caller writes
-    /// the result to invalidate the standby's copies. Returns `None` if the room has no stored snapshot or was never
-    /// copied.
-    pub(super) fn stored_again(&mut self, mut snapshot: RoomSnapshot) -> Option<RoomSnapshot> {
+    /// Returns a new version number and the last stored content. After a rollback, the caller writes them to invalidate
+    /// the standby's copies. Returns `None` if the room has no stored snapshot or was never copied.
+    pub(super) fn stored_again(&mut self) -> Option<(u64, SnapshotContent)> {
         let (_, content) = self.stored.as_ref().filter(|_| self.copied_after.is_some())?;
-        read_copy(content, &mut snapshot).ok()?;
         self.version += 1;
-        Some(RoomSnapshot { version: self.version, ..snapshot })
+        Some((self.version, content.clone()))
     }
 
     /// The newest snapshot version that was submitted to the backend.
@@ -156,7 +151,7 @@ impl Saves {
 
     /// Whether the room's last stored snapshot is small enough for early saves. `true` if none is stored.
     pub(super) fn is_small(&self) -> bool {
-        self.stored.as_ref().is_none_or(|(_, content)| content.len() <= SMALL_BYTES)
+        self.stored.as_ref().is_none_or(|(_, content)| content.bytes() <= SMALL_BYTES)
     }
 
     pub(super) fn is_writing(&self) -> bool {
@@ -226,7 +221,7 @@ impl Saves {
     pub(super) fn taken(
         &mut self,
         reason: Reason,
-        snapshot: Result<RoomSnapshot, RoomError>,
+        snapshot: Result<RawSnapshot, RoomError>,
         now: Instant,
     ) -> Vec<Step> {
         let unsaved = snapshot.and_then(|snapshot| self.unsaved(snapshot));
@@ -276,7 +271,7 @@ impl Saves {
     }
 
     /// Begins a save that the room waits for.
-    pub(super) fn save_now(&mut self, snapshot: RoomSnapshot) -> Result<Awaited, RoomError> {
+    pub(super) fn save_now(&mut self, snapshot: RawSnapshot) -> Result<Awaited, RoomError> {
         let unsaved = self.unsaved(snapshot)?;
         let is_changed = self.is_copied() || self.stored_as(&unsaved).is_none();
         Ok(if is_changed { Awaited::Write(self.numbered(unsaved)) } else { Awaited::Verify(unsaved) })
@@ -306,18 +301,18 @@ impl Saves {
         }
     }
 
-    fn unsaved(&self, snapshot: RoomSnapshot) -> Result<Box<Unsaved>, RoomError> {
+    fn unsaved(&self, snapshot: RawSnapshot) -> Result<Box<Unsaved>, RoomError> {
         if self.is_over {
             return Err(RoomError::Ended);
         }
-        Ok(Box::new(Unsaved { content: content(&snapshot)?, snapshot, is_retry: false }))
+        Ok(Box::new(Unsaved { snapshot, is_retry: false }))
     }
 
     /// Returns the stored snapshot's version if its content equals `unsaved`, or `None` if a write is needed.
     fn stored_as(&self, unsaved: &Unsaved) -> Option<u64> {
         // Also compare versions: a snapshot submitted later may have replaced the stored one.
         let (version, stored) = self.stored.as_ref()?;
-        (*version == self.version && *stored == unsaved.content).then_some(*version)
+        (*version == self.version && *stored == unsaved.snapshot.content).then_some(*version)
     }
 
     fn is_copied(&self) -> bool {
@@ -339,7 +334,7 @@ impl Saves {
     fn store(&mut self, unsaved: Unsaved) -> u64 {
         let version = unsaved.snapshot.version;
         if self.stored_version() < Some(version) {
-            self.stored = Some((version, unsaved.content));
+            self.stored = Some((version, unsaved.snapshot.content));
             self.possibly_stored.retain(|snapshot| snapshot.version >= version);
         }
         version
@@ -357,8 +352,4 @@ impl Saves {
         self.held.clear();
         Step::Discard { error, with_last_hook }
     }
-}
-
-fn content(snapshot: &RoomSnapshot) -> serde_json::Result<Vec<u8>> {
-    serde_json::to_vec(&(&snapshot.state, &snapshot.players, snapshot.was_joined))
 }

@@ -1,16 +1,13 @@
 use proptest::prelude::*;
-use serde_json::json;
 
 use super::*;
 use crate::model::{RoomId, RoomType};
 
-fn snapshot(state: u64) -> RoomSnapshot {
-    RoomSnapshot {
+fn snapshot(state: u64) -> RawSnapshot {
+    RawSnapshot {
         room_id: room_id(),
         room_type: RoomType::new("shop").expect("a name"),
-        state: json!(state),
-        players: Vec::new(),
-        was_joined: true,
+        content: SnapshotContent { state: state.to_string().into(), players: "[]".into(), was_joined: true },
         version: 0,
         timestamp: 0,
     }
@@ -81,11 +78,11 @@ impl Room {
         self.perform(self.saves.interval_passed());
     }
 
-    fn store(&mut self, snapshot: &RoomSnapshot) -> AdapterResult<()> {
+    fn store(&mut self, snapshot: &RawSnapshot) -> AdapterResult<()> {
         if snapshot.version <= self.backend.0 {
             return Err(outdated(self.backend.0, snapshot.version));
         }
-        self.backend = (snapshot.version, snapshot.state.as_u64().expect("a number"));
+        self.backend = (snapshot.version, snapshot.content.state.parse().expect("a number"));
         Ok(())
     }
 

@@ -6,6 +6,7 @@ pub(super) mod health;
 pub(super) mod lease_deadline;
 pub(super) mod releases;
 pub(super) mod restarts;
+pub(super) mod restore_queue;
 pub(super) mod rollout;
 pub(super) mod seated;
 pub(super) mod shared_values;
@@ -21,7 +22,8 @@ use std::{
 
 use self::{
     dev_mode::DevMode, health::Health, lease_deadline::LeaseDeadline, releases::Releases, restarts::Restarts,
-    rollout::Rollout, seated::Sessions, shared_values::SharedValues, standby::Standby, tally::RoomTally, turns::Turns,
+    restore_queue::RestoreQueue, rollout::Rollout, seated::Sessions, shared_values::SharedValues, standby::Standby,
+    tally::RoomTally, turns::Turns,
 };
 use super::{crash_markers::CrashMarkers, requests::Dispatcher, waker::Waker, work::ServerWork};
 use crate::{adapter::DistributedAdapter, clock::Clock, model::ServerEpoch};
@@ -45,6 +47,7 @@ pub(crate) struct Services {
     pub(crate) dispatcher: Dispatcher,
     pub(crate) waker: Arc<Waker>,
     pub(crate) turns: Turns,
+    pub(crate) restore_queue: RestoreQueue,
     pub(crate) restarts: Restarts,
     pub(crate) work: ServerWork,
     pub(crate) rollout: Rollout,

@@ -6,12 +6,13 @@ use std::{fmt, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use serde::{Deserialize, Serialize, de::IgnoredAny};
-use serde_json::{Value, ser::Formatter};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use tokio::time::Instant;
 
 use crate::{
-    model::{KeptLogin, PlayerSnapshot, RoomEpoch, RoomId, RoomSnapshot, SavedLogins},
+    adapter::{RawSnapshot, SnapshotContent},
+    model::{KeptLogin, PlayerSnapshot, RoomEpoch, RoomId, SavedLogins},
     room::Player,
 };
 
@@ -52,7 +53,7 @@ pub(crate) struct SnapshotId {
 }
 
 impl SnapshotId {
-    pub(crate) fn of(snapshot: &RoomSnapshot) -> Self {
+    pub(crate) fn of(snapshot: &RawSnapshot) -> Self {
         Self { version: snapshot.version, timestamp: snapshot.timestamp }
     }
 }
@@ -74,42 +75,12 @@ impl CopiedPlayer {
             .map(|player| Self { player: player.snapshot(), login: logins.on_seat(player.seat_id()) })
             .collect()
     }
-
-    /// Extracts the players' logins from a copy. Returns no logins if the copy cannot be parsed.
-    pub(crate) fn logins(content: &[u8]) -> SavedLogins {
-        let read = serde_json::from_slice::<(IgnoredAny, Vec<Self>, IgnoredAny)>(content);
-        let players = read.map(|(_, players, _)| players).unwrap_or_default();
-        SavedLogins::new(players.into_iter().map(|copied| (copied.player.seat_id, copied.login)))
-    }
 }
 
-/// Replaces a snapshot's content with a copy's. Leaves the snapshot unchanged on error.
-pub(crate) fn read_copy(content: &[u8], snapshot: &mut RoomSnapshot) -> serde_json::Result<()> {
-    let read: (Value, Vec<PlayerSnapshot>, bool) = serde_json::from_slice(content)?;
-    (snapshot.state, snapshot.players, snapshot.was_joined) = read;
-    Ok(())
-}
-
-/// Appends the same JSON as `serde_json::to_value` would produce, without building a `Value`. Returns whether the JSON
-/// contains a null.
-pub(crate) fn write_json(value: &impl Serialize, bytes: &mut Vec<u8>) -> serde_json::Result<bool> {
-    let mut has_null = false;
-    value.serialize(&mut serde_json::Serializer::with_formatter(bytes, AsValue { has_null: &mut has_null }))?;
-    Ok(has_null)
-}
-
-struct AsValue<'a> {
-    has_null: &'a mut bool,
-}
-
-impl Formatter for AsValue<'_> {
-    fn write_null<W: ?Sized + std::io::Write>(&mut self, writer: &mut W) -> std::io::Result<()> {
-        *self.has_null = true;
-        writer.write_all(b"null")
-    }
-
-    /// Writes an `f32` as an `f64`. The reader parses `f64`, so the shorter `f32` text would yield a different value.
-    fn write_f32<W: ?Sized + std::io::Write>(&mut self, writer: &mut W, value: f32) -> std::io::Result<()> {
-        self.write_f64(writer, value.into())
-    }
+/// Splits a copy into its content and its players' logins. Unreadable logins count as unknown.
+pub(crate) fn read_copy(copy: &[u8]) -> serde_json::Result<(SnapshotContent, SavedLogins)> {
+    let (state, players, was_joined): (&RawValue, &RawValue, bool) = serde_json::from_slice(copy)?;
+    let copied: Vec<CopiedPlayer> = serde_json::from_str(players.get()).unwrap_or_default();
+    let logins = SavedLogins::new(copied.into_iter().map(|copied| (copied.player.seat_id, copied.login)));
+    Ok((SnapshotContent { state: state.get().into(), players: players.get().into(), was_joined }, logins))
 }

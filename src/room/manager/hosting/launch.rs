@@ -14,10 +14,8 @@ use super::{
     table::{Admission, ExitGuard},
 };
 use crate::{
-    adapter::{ClaimDetails, InternalRegistry, internal_registry},
-    model::{
-        MigrationStage, RoomFailure, RoomPhase, RoomRegistration, RoomSnapshot, RoomState, SavedLogins, ServerEpoch,
-    },
+    adapter::{ClaimDetails, InternalRegistry, RawSnapshot, internal_registry},
+    model::{MigrationStage, RoomFailure, RoomPhase, RoomRegistration, RoomState, SavedLogins, ServerEpoch},
     room::{
         JoinError, RoomContext, RoomHandle,
         actor::{FormerOwner, MAILBOX_CAPACITY, Mailbox, RoomActor, RoomReceivers, Start, leave_to_others},
@@ -38,7 +36,7 @@ const READ_LIMIT: Duration = Duration::from_secs(30);
 /// What is known about a room before its task starts.
 struct Launch {
     record: RoomRegistration,
-    snapshot: Option<(RoomSnapshot, SavedLogins)>,
+    snapshot: Option<(RawSnapshot, SavedLogins)>,
     has_run: bool,
 }
 
@@ -62,7 +60,7 @@ impl Hosting {
         self: &Arc<Self>,
         server: &ServerEpoch,
         record: &RoomRegistration,
-        snapshot: Option<(RoomSnapshot, SavedLogins)>,
+        snapshot: Option<(RawSnapshot, SavedLogins)>,
     ) -> Result<Option<RoomHandle>, JoinError> {
         let Some(definition) = self.local.types.definition(&record.room_type) else {
             let unknown = format!("room type {} is not served by this server", record.room_type);
@@ -195,7 +193,7 @@ async fn claim_details(services: &Services, record: &RoomRegistration) -> Option
 
 /// Decides whether to create or restore a room. `has_run` is true if the room already ran under this epoch. In that
 /// case the restart counts as a rollback, even if the record still shows the room as waking from sleep.
-fn how_to_start(record: &RoomRegistration, snapshot: Option<(RoomSnapshot, SavedLogins)>, has_run: bool) -> Start {
+fn how_to_start(record: &RoomRegistration, snapshot: Option<(RawSnapshot, SavedLogins)>, has_run: bool) -> Start {
     let keeps_empty = record.seat_count == 0;
     if record.state != RoomState::Creating {
         let has_failed = record.failure.as_ref().is_some_and(RoomFailure::has_reason);

@@ -9,7 +9,7 @@ use tokio::{
 
 use super::Hosting;
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency},
+    adapter::{AdapterError, AdapterResult, Consistency, RawSnapshot},
     model::{MigrationStage, RoomClaim, RoomId, RoomRegistration, ServerEpoch, ServerId},
     registry::Rejection,
     room::{
@@ -84,8 +84,10 @@ impl Hosting {
         }
         let claim = RoomClaim { claimant: server.clone(), room: record.room_epoch() };
         // Claim and load concurrently, since players are waiting. The room is frozen, so its snapshot cannot change.
-        let (claimed, snapshot) =
-            tokio::join!(self.local.adapter.claim_room(claim), self.local.adapter.load_with_logins(&record.room_id));
+        let (claimed, snapshot) = tokio::join!(
+            self.local.adapter.claim_room(claim),
+            RawSnapshot::load(&*self.local.adapter, &record.room_id)
+        );
         match claimed {
             Ok(claimed) => {
                 crash_point("migration::claimed").await;

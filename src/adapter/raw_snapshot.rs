@@ -1,0 +1,139 @@
+//! Snapshots whose state stays JSON text between a room and its backend.
+//!
+//! Only wrappers and other crates' adapters get a [`RoomSnapshot`], because they may read or change its state.
+
+use std::{fmt::Display, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use serde_json::{json, value::RawValue};
+
+use super::{AdapterError, AdapterResult, DistributedAdapter, Sealed};
+use crate::{
+    model::{Epoch, RoomId, RoomSnapshot, RoomType, SavedLogins},
+    protocol::check_readable,
+    registry::{Rejection, SNAPSHOT_BYTES_MAX},
+};
+
+/// A [`RoomSnapshot`] that is not parsed. Not exported.
+#[derive(Debug)]
+pub struct RawSnapshot {
+    pub(crate) room_id: RoomId,
+    pub(crate) room_type: RoomType,
+    pub(crate) content: SnapshotContent,
+    pub(crate) version: u64,
+    pub(crate) timestamp: u64,
+}
+
+/// What a room is restored from. Cheap to clone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct SnapshotContent {
+    /// JSON text.
+    pub(crate) state: Arc<str>,
+    /// A JSON list of [`PlayerSnapshot`](crate::model::PlayerSnapshot)s.
+    pub(crate) players: Arc<str>,
+    pub(crate) was_joined: bool,
+}
+
+impl SnapshotContent {
+    pub(crate) fn bytes(&self) -> usize {
+        self.state.len() + self.players.len()
+    }
+}
+
+/// The fields of a stored snapshot.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Stored<'a> {
+    room_id: RoomId,
+    room_type: RoomType,
+    #[serde(borrow)]
+    state: &'a RawValue,
+    players: &'a RawValue,
+    #[serde(default)]
+    was_joined: bool,
+    version: u64,
+    timestamp: u64,
+    logins: Option<&'a RawValue>,
+}
+
+impl RawSnapshot {
+    pub(crate) fn of(snapshot: &RoomSnapshot) -> AdapterResult<Self> {
+        let RoomSnapshot { was_joined, version, timestamp, .. } = *snapshot;
+        let (room_id, room_type) = (snapshot.room_id.clone(), snapshot.room_type.clone());
+        let (state, players) = (text(&snapshot.state)?.into(), text(&snapshot.players)?.into());
+        Ok(Self { room_id, room_type, content: SnapshotContent { state, players, was_joined }, version, timestamp })
+    }
+
+    /// Loads a room's last snapshot, and its logins.
+    pub(crate) async fn load(
+        adapter: &dyn DistributedAdapter,
+        room_id: &RoomId,
+    ) -> AdapterResult<Option<(Self, SavedLogins)>> {
+        if let Some(backend) = adapter.roomraft_internal_registry(Sealed) {
+            return backend.load_encoded(room_id).await?.map(|bytes| Self::decode(room_id, &bytes)).transpose();
+        }
+        let loaded = adapter.load_with_logins(room_id).await?;
+        loaded.map(|(snapshot, logins)| Ok((Self::of(&snapshot)?, logins))).transpose()
+    }
+
+    pub(crate) async fn save(
+        &self,
+        adapter: &dyn DistributedAdapter,
+        epoch: Epoch,
+        logins: &SavedLogins,
+    ) -> AdapterResult<()> {
+        if let Some(backend) = adapter.roomraft_internal_registry(Sealed) {
+            return backend.save_raw(epoch, self, logins).await;
+        }
+        let parsed = serde_json::from_slice(&self.encode(&SavedLogins::default(), usize::MAX)?).map_err(unsavable)?;
+        adapter.save_with_logins(epoch, &parsed, logins).await
+    }
+
+    /// How long the snapshot of a parked room is kept, given the backend's setting. Zero means forever.
+    pub(crate) fn ttl(&self, configured: Duration) -> Duration {
+        if self.room_type.kind().has_fixed_id() { Duration::ZERO } else { configured }
+    }
+
+    /// Encodes the snapshot as the JSON of a [`RoomSnapshot`]. Logins are added in an extra field as far as `bytes_max`
+    /// allows; older releases ignore that field.
+    ///
+    /// # Errors
+    /// [`AdapterError::TooLarge`] above `bytes_max`; [`Rejection::Invalid`] if decoding the JSON would fail.
+    pub(crate) fn encode(&self, logins: &SavedLogins, bytes_max: usize) -> AdapterResult<Bytes> {
+        let Self { room_id, room_type, content: SnapshotContent { state, players, was_joined }, version, timestamp } =
+            self;
+        let head = format!(r#"{{"roomId":{},"roomType":{},"state":"#, json!(room_id), json!(room_type));
+        let tail =
+            format!(r#","players":{players},"wasJoined":{was_joined},"version":{version},"timestamp":{timestamp}"#);
+        let bytes = head.len() + state.len() + tail.len() + "}".len();
+        if bytes > bytes_max {
+            let what = format!("the snapshot of room {room_id}");
+            return Err(AdapterError::TooLarge { what, bytes, limit: bytes_max });
+        }
+        let field = r#","logins":"#;
+        let logins = logins.clone().within(bytes_max.min(SNAPSHOT_BYTES_MAX).saturating_sub(bytes + field.len()));
+        let logins = if logins.is_empty() { String::new() } else { format!("{field}{}", text(&logins)?) };
+        let encoded = Bytes::from([head.as_str(), state, &tail, &logins, "}"].concat());
+        check_readable(&encoded[..bytes]).map_err(unsavable)?;
+        Ok(encoded)
+    }
+
+    /// Splits an encoded snapshot. Unreadable logins count as unknown.
+    fn decode(room_id: &RoomId, bytes: &[u8]) -> AdapterResult<(Self, SavedLogins)> {
+        let Stored { room_id, room_type, state, players, was_joined, version, timestamp, logins } =
+            serde_json::from_slice(bytes)
+                .map_err(|error| AdapterError::Damaged(format!("the snapshot of room {room_id}: {error}")))?;
+        let content = SnapshotContent { state: state.get().into(), players: players.get().into(), was_joined };
+        let logins = logins.and_then(|logins| serde_json::from_str(logins.get()).ok()).unwrap_or_default();
+        Ok((Self { room_id, room_type, content, version, timestamp }, logins))
+    }
+}
+
+fn text(value: &impl Serialize) -> AdapterResult<String> {
+    serde_json::to_string(value).map_err(unsavable)
+}
+
+fn unsavable(problem: impl Display) -> AdapterError {
+    Rejection::Invalid(format!("the room's state cannot be saved: {problem}")).into()
+}

@@ -1,0 +1,70 @@
+//! Lets a server restore a few rooms at a time, first those that somebody waits for.
+//!
+//! Thousands of restores at once would keep the server from its sockets and its running rooms for seconds.
+//!
+//! ```text
+//! other rooms ─ backlog ─┬─ running ─ restore
+//! awaited rooms ─────────┘
+//! ```
+//!
+//! Both stages admit the same amount of state, in order of arrival. An awaited room therefore never waits for more
+//! than that amount of other rooms, and these still advance.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::{
+    runtime::Handle,
+    sync::{Semaphore, oneshot},
+    task::yield_now,
+    time::timeout,
+};
+
+use crate::util::task::spawn;
+
+/// The state that each thread restores between two looks at its sockets: about 10 ms of work.
+const TURN_BYTES: u32 = 512 * 1024;
+/// Minimum size charged for a room.
+const ROOM_BYTES_MIN: usize = 1024;
+/// A restore that takes longer goes on, but no longer keeps others waiting.
+const TURN_MAX: Duration = Duration::from_millis(20);
+
+#[derive(Debug)]
+pub(crate) struct RestoreQueue {
+    backlog: Arc<Semaphore>,
+    running: Arc<Semaphore>,
+}
+
+/// The permission to restore a room. Drop it afterwards.
+pub(crate) struct Turn {
+    _done: oneshot::Sender<()>,
+}
+
+impl Default for RestoreQueue {
+    fn default() -> Self {
+        let stage = || Arc::new(Semaphore::new(TURN_BYTES as usize));
+        Self { backlog: stage(), running: stage() }
+    }
+}
+
+impl RestoreQueue {
+    /// Waits until a state of this size may be restored. The room skips the backlog once `awaited` completes.
+    pub(crate) async fn turn(&self, bytes: usize, awaited: impl Future<Output = ()>) -> Turn {
+        let threads = Handle::current().metrics().num_workers();
+        let share = bytes.clamp(ROOM_BYTES_MIN, TURN_BYTES as usize / 2).div_ceil(threads);
+        let share = u32::try_from(share).unwrap_or(TURN_BYTES);
+        let backlog = tokio::select! {
+            biased;
+            () = awaited => None,
+            permit = Arc::clone(&self.backlog).acquire_many_owned(share) => permit.ok(),
+        };
+        let running = Arc::clone(&self.running).acquire_many_owned(share).await;
+        let (done, dropped) = oneshot::channel();
+        // Another task holds the permits, because the game's code may block the room's task.
+        spawn(async move {
+            let _ = timeout(TURN_MAX, dropped).await;
+            yield_now().await;
+            drop((running, backlog));
+        });
+        Turn { _done: done }
+    }
+}

@@ -1,0 +1,206 @@
+//! Writes and compares JSON text without building a `Value`, which can take twenty times the memory of its text.
+
+use std::{
+    hash::{DefaultHasher, Hasher},
+    io::{self, Write},
+    ops::Range,
+    sync::LazyLock,
+};
+
+use serde::Serialize;
+use serde_json::{json, ser::Formatter};
+
+/// False if any crate in the program enables `preserve_order`.
+static VALUE_SORTS_KEYS: LazyLock<bool> =
+    LazyLock::new(|| json!({ "b": 0, "a": 0 }).to_string().starts_with(r#"{"a""#));
+
+/// What [`write_json`] has seen.
+#[derive(Debug, Default)]
+pub(crate) struct Written {
+    /// NaN and infinity are written as null too.
+    pub(crate) has_null: bool,
+    /// Whether the text has raw JSON or an integer above 64 bits, which a `Value` would change or refuse.
+    pub(crate) differs_from_value: bool,
+}
+
+/// Appends the same JSON as `serde_json::to_value` would produce, apart from the order of keys.
+pub(crate) fn write_json(value: &impl Serialize, bytes: &mut Vec<u8>) -> serde_json::Result<Written> {
+    let mut written = Written::default();
+    value.serialize(&mut serde_json::Serializer::with_formatter(bytes, &mut written))?;
+    Ok(written)
+}
+
+impl Formatter for &mut Written {
+    fn write_null<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
+        self.has_null = true;
+        writer.write_all(b"null")
+    }
+
+    /// Writes an `f32` as an `f64`. The reader parses `f64`, so the shorter `f32` text would yield a different value.
+    fn write_f32<W: ?Sized + Write>(&mut self, writer: &mut W, value: f32) -> io::Result<()> {
+        self.write_f64(writer, value.into())
+    }
+
+    fn write_i128<W: ?Sized + Write>(&mut self, writer: &mut W, value: i128) -> io::Result<()> {
+        self.differs_from_value |= i64::try_from(value).is_err();
+        write!(writer, "{value}")
+    }
+
+    fn write_u128<W: ?Sized + Write>(&mut self, writer: &mut W, value: u128) -> io::Result<()> {
+        self.differs_from_value |= u64::try_from(value).is_err();
+        write!(writer, "{value}")
+    }
+
+    fn write_raw_fragment<W: ?Sized + Write>(&mut self, writer: &mut W, fragment: &str) -> io::Result<()> {
+        self.differs_from_value = true;
+        writer.write_all(fragment.as_bytes())
+    }
+}
+
+/// Orders the members of each object in compact JSON as a `Value` does, so that equal hash maps give equal text.
+/// Repeated keys keep their order.
+pub(crate) fn sort_keys(text: &mut [u8]) {
+    if !*VALUE_SORTS_KEYS {
+        return;
+    }
+    // The members of all open objects, and the index of each object's first member.
+    let (mut members, mut objects) = (Vec::new(), Vec::new());
+    let (mut at, mut scratch) = (0, Vec::new());
+    while let Some(token) = next_token(text, &mut at) {
+        match token {
+            Token::Open => objects.push(members.len()),
+            Token::Key(key) => members.push(Member { key, end: 0 }),
+            Token::Close => {
+                let first = objects.pop().unwrap_or(members.len());
+                sort_members(&mut text[..at - 1], &mut members[first..], &mut scratch);
+                members.truncate(first);
+            }
+        }
+    }
+}
+
+struct Member {
+    key: Range<usize>,
+    end: usize,
+}
+
+/// Sorts one object, whose last member ends where `text` ends.
+fn sort_members(text: &mut [u8], members: &mut [Member], scratch: &mut Vec<u8>) {
+    // Keys are short, so a loop is faster than a call of `memcmp`.
+    let order = |a: &Member, b: &Member| text[a.key.clone()].iter().cmp(&text[b.key.clone()]);
+    if members.is_sorted_by(|a, b| order(a, b).is_le()) {
+        return;
+    }
+    let mut separator = text.len();
+    for member in members.iter_mut().rev() {
+        // A comma or brace, and a quote, come before each key.
+        (member.end, separator) = (separator, member.key.start - 2);
+    }
+    members.sort_by(order);
+    scratch.clear();
+    for member in members {
+        scratch.push(b',');
+        scratch.extend_from_slice(&text[member.key.start - 1..member.end]);
+    }
+    text[separator + 1..].copy_from_slice(&scratch[1..]);
+}
+
+/// Whether two compact JSON texts have the same keys under the same parents, in any order and with any values.
+pub(crate) fn have_same_keys(one: &[u8], other: &[u8]) -> bool {
+    one == other || key_checksum(one) == key_checksum(other)
+}
+
+/// Sums the hashes of the paths of all keys.
+fn key_checksum(text: &[u8]) -> u64 {
+    let (mut at, mut parents, mut path, mut sum) = (0, Vec::new(), 0, 0_u64);
+    while let Some(token) = next_token(text, &mut at) {
+        match token {
+            Token::Open => parents.push(path),
+            Token::Close => path = parents.pop().unwrap_or(0),
+            Token::Key(key) => {
+                let mut hasher = DefaultHasher::new();
+                hasher.write_u64(parents.last().copied().unwrap_or(0));
+                hasher.write(&text[key]);
+                path = hasher.finish();
+                sum = sum.wrapping_add(path);
+            }
+        }
+    }
+    sum
+}
+
+/// The parts of JSON text that form objects.
+enum Token {
+    Open,
+    /// Without its quotes.
+    Key(Range<usize>),
+    Close,
+}
+
+#[inline]
+fn next_token(text: &[u8], at: &mut usize) -> Option<Token> {
+    loop {
+        let byte = *text.get(*at)?;
+        *at += 1;
+        match byte {
+            b'{' => return Some(Token::Open),
+            b'}' => return Some(Token::Close),
+            b'"' => {
+                let content = *at..closing_quote(text, *at)?;
+                *at = content.end + 1;
+                if text.get(*at) == Some(&b':') {
+                    return Some(Token::Key(content));
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+fn closing_quote(text: &[u8], mut at: usize) -> Option<usize> {
+    loop {
+        at += text.get(at..)?.iter().position(|byte| matches!(byte, b'"' | b'\\'))?;
+        if text[at] == b'"' {
+            return Some(at);
+        }
+        at += 2;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::{collection, prelude::*};
+    use serde_json::Value;
+
+    use super::*;
+
+    /// Compact JSON with unordered keys, and with strings that look like JSON.
+    fn texts() -> impl Strategy<Value = String> {
+        let leaf = prop_oneof![Just("1.5".to_owned()), r#"[{}":,\\é]{0,4}"#.prop_map(|text| json!(text).to_string())];
+        leaf.prop_recursive(4, 64, 5, |inner| {
+            let members = collection::btree_map("[ab !{}:é]{0,2}", inner.clone(), 0..5)
+                .prop_map(|map| map.iter().map(|(key, value)| format!("\"{key}\":{value}")).collect::<Vec<_>>());
+            prop_oneof![
+                collection::vec(inner, 0..4).prop_map(|items| format!("[{}]", items.join(","))),
+                members.prop_shuffle().prop_map(|members| format!("{{{}}}", members.join(","))),
+            ]
+        })
+    }
+
+    proptest! {
+        #[test]
+        fn sorted_text_equals_the_text_of_a_value(text in texts()) {
+            let mut sorted = text.clone().into_bytes();
+            sort_keys(&mut sorted);
+            prop_assert!(have_same_keys(&sorted, text.as_bytes()));
+            prop_assert_eq!(String::from_utf8(sorted)?, serde_json::from_str::<Value>(&text)?.to_string());
+        }
+    }
+
+    #[test]
+    fn keys_are_compared_with_their_parents() {
+        let text = br#"{"a":[{"x":1},{"y":1}],"b":{}}"#;
+        assert!(have_same_keys(text, br#"{"b":{},"a":[{"y":"z"},{"x":2}]}"#));
+        assert!(!have_same_keys(text, br#"{"a":[{"x":1},{}],"b":{"y":1}}"#));
+    }
+}
