@@ -2,9 +2,7 @@
 //!
 //! Three Raft node processes own a thousand rooms in total. Each round saves 16 KiB per room as fast as possible. A
 //! snapshot counts once it is durable on a quorum. Callers reserve and release seats through the adapter, both during
-//! and between rounds. The benchmark then measures disk usage and restarts one node: after a clean stop, and after
-//! `kill -9`, which forces a store rebuild. The restart is complete when a linearizable read returns a room's last
-//! state.
+//! and between rounds. The benchmark `store` measures disk use and restarts.
 //!
 //! ```sh
 //! cargo bench --bench snapshots                        # 120 rounds: an hour's, one each 30 s
@@ -13,7 +11,6 @@
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
-mod folder;
 mod node;
 
 use std::{process::ExitCode, time::Instant};
@@ -21,10 +18,10 @@ use std::{process::ExitCode, time::Instant};
 use bench_support::{
     Options,
     child::{self, Child},
+    disk::allocated,
     figures::{Figure, count, maximum, median},
     raft_node::RaftCluster,
 };
-use folder::Sizes;
 use serde_json::{Value, json};
 
 /// Total number of rooms on all nodes.
@@ -40,15 +37,15 @@ fn main() -> ExitCode {
         node::serve(&role);
         return ExitCode::SUCCESS;
     }
-    bench_support::run("snapshots", &["--rounds", "--callers", "--restarts"], measure)
+    bench_support::run("snapshots", &["--rounds", "--callers"], measure)
 }
 
 fn measure(options: &Options) -> Vec<Figure> {
     let (rounds, callers) = (options.number("--rounds", 10, 120), options.number("--callers", 16, 16));
     let mut cluster = RaftCluster::start(3);
-    let directory = cluster.data_directory(2);
+    let log = cluster.data_directory(2).join("log");
     cluster.ask_all(|number| json!({ "fill": bench_support::share(ROOMS, 3, number) }));
-    let before = Sizes::of(&directory);
+    let before = allocated(&log);
     let mut figures = Vec::new();
     let (mut rates, mut quiet, mut busy) = (Vec::new(), Vec::new(), Vec::new());
     for round in 1..=rounds {
@@ -62,10 +59,9 @@ fn measure(options: &Options) -> Vec<Figure> {
         rates.push(count(ROOMS * STATE_BYTES) / MEBIBYTE / began.elapsed().as_secs_f64());
         busy.extend(answers.into_iter().take(1));
         if round == 1 {
-            let after = Sizes::of(&directory);
             figures.push(Figure::alone(
                 "growth of the log, a byte of state".to_owned(),
-                (after.log - before.log) / count(ROOMS * STATE_BYTES),
+                (allocated(&log) - before) / count(ROOMS * STATE_BYTES),
                 "bytes",
             ));
         }
@@ -79,33 +75,5 @@ fn measure(options: &Options) -> Vec<Figure> {
         let case = format!("a seat while all rooms are saved, beside none, {name}");
         figures.push(Figure { case, ours: of(&busy), peer: Some(of(&quiet)), unit: "ms" });
     }
-    Sizes::of(&directory).report(&mut figures, &format!("after {rounds} rounds"));
-    restarts(&mut cluster, rounds, options.number("--restarts", 2, 5), &mut figures);
-    Sizes::of(&directory).report(&mut figures, "after the restarts");
     figures
-}
-
-/// Restarts the last node repeatedly, alternating clean stops and kills.
-fn restarts(cluster: &mut RaftCluster, version: usize, times: usize, figures: &mut Vec<Figure>) {
-    let (mut clean, mut killed) = (Vec::new(), Vec::new());
-    for _ in 0..times {
-        cluster.nodes[2].ask(json!("stop"));
-        clean.push(restart_last(cluster, version));
-        killed.push(restart_last(cluster, version));
-    }
-    figures.push(Figure::alone(
-        "from its start until a node is back, after an orderly stop".to_owned(),
-        median(&clean),
-        "s",
-    ));
-    figures.push(Figure::alone("from its start until a node is back, after kill -9".to_owned(), median(&killed), "s"));
-}
-
-/// Kills the last node and starts it again. Returns the seconds until it has the snapshots of `version`.
-fn restart_last(cluster: &mut RaftCluster, version: usize) -> f64 {
-    cluster.nodes[2].kill();
-    let began = Instant::now();
-    cluster.restart(2);
-    cluster.nodes[2].ask(json!({ "has": version }));
-    began.elapsed().as_secs_f64()
 }

@@ -15,10 +15,10 @@ use bench_support::{
 };
 use futures_util::{StreamExt, future::join_all, stream};
 use roomraft::{
-    adapter::{Consistency, DistributedAdapter},
+    adapter::DistributedAdapter,
     model::{
-        Metadata, PlayerId, RoomQuery, RoomRegistration, RoomSnapshot, RoomType, SeatId, SeatRelease, SeatRequest,
-        SeatTarget, ServerEpoch, TokenHash,
+        Metadata, PlayerId, RoomRegistration, RoomSnapshot, RoomType, SeatId, SeatRelease, SeatRequest, SeatTarget,
+        ServerEpoch, TokenHash,
     },
 };
 use serde_json::{Value, json};
@@ -29,8 +29,6 @@ use super::STATE_BYTES;
 const AT_ONCE: usize = 32;
 /// Capacity of the lobby that the callers join.
 const SEATS: u32 = 1000;
-/// Poll interval after a restart.
-const PAUSE: Duration = Duration::from_millis(5);
 
 /// Handles commands until the parent exits.
 pub fn serve(role: &Value) {
@@ -40,31 +38,11 @@ pub fn serve(role: &Value) {
             owner = Some(Owner::start(adapter, raft_node::name("server", role), rooms).await);
             return json!(rooms);
         }
-        if let Some(version) = order["has"].as_u64() {
-            has(&*adapter, version).await;
-        }
-        if order == "stop" {
-            adapter.disconnect().await.expect("the node stops");
-        }
         match &owner {
             Some(owner) => owner.work(&order).await,
             None => json!("done"),
         }
     });
-}
-
-/// Waits until a room's snapshot has at least `version`.
-async fn has(adapter: &dyn DistributedAdapter, version: u64) {
-    loop {
-        if let Ok(rooms) = adapter.rooms(&RoomQuery::default(), Consistency::Linearizable).await
-            && let Some(room) = rooms.iter().find(|room| room.room_type.as_str() == "arena")
-            && let Ok(Some(snapshot)) = adapter.load_snapshot(&room.room_id).await
-            && snapshot.version >= version
-        {
-            return;
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
 }
 
 /// A registered server that owns rooms and saves their snapshots.

@@ -117,6 +117,11 @@ pub fn resident(process: &str) -> u64 {
     status(process, "VmRSS:")
 }
 
+/// The highest resident memory so far, in bytes.
+pub fn resident_peak(process: &str) -> u64 {
+    status(process, "VmHWM:")
+}
+
 /// Anonymous resident memory in bytes.
 pub fn anonymous(process: &str) -> u64 {
     status(process, "RssAnon:")

@@ -1,4 +1,4 @@
-//! Three etcd servers with default settings, and a driver program that uses etcd's native client.
+//! Three etcd servers, and a driver program that uses etcd's native client.
 
 use std::{
     net::TcpListener,
@@ -11,6 +11,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 const SERVERS: usize = 3;
+const DRIVER: &str = "target/release/etcd_driver";
 /// Timeout for cluster formation.
 const START_MAX: Duration = Duration::from_secs(30);
 /// Poll interval during cluster formation.
@@ -22,15 +23,22 @@ pub struct Etcd {
     servers: Vec<Option<Child>>,
     peers: Vec<String>,
     clients: Vec<String>,
-    driver: PathBuf,
+    flags: &'static [&'static str],
     folder: TempDir,
 }
 
 impl Etcd {
-    /// Starts the servers and waits for a leader. Prints a notice and returns `None` if etcd or the driver is
-    /// unavailable.
+    /// Starts the servers with default settings and waits for a leader. Prints a notice and returns `None` if etcd or
+    /// the driver is unavailable.
     pub fn start() -> Option<Self> {
-        let driver = driver().inspect_err(|problem| eprintln!("etcd takes no part: {problem}")).ok()?;
+        build_driver().inspect_err(|problem| eprintln!("etcd takes no part: {problem}")).ok()?;
+        let etcd = Self::without_driver(&[])?;
+        etcd.leader();
+        Some(etcd)
+    }
+
+    /// Starts the servers with `flags`, for use over HTTP. Does not wait for a leader.
+    pub fn without_driver(flags: &'static [&'static str]) -> Option<Self> {
         let listeners: Vec<TcpListener> =
             (0..SERVERS * 2).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
         let mut peers: Vec<String> =
@@ -38,19 +46,27 @@ impl Etcd {
         drop(listeners);
         let clients = peers.split_off(SERVERS);
         let folder = tempfile::tempdir().expect("a temporary folder");
-        let mut etcd = Self { servers: Vec::new(), peers, clients, driver, folder };
+        let mut etcd = Self { servers: Vec::new(), peers, clients, flags, folder };
         for number in 0..SERVERS {
             let server = etcd.spawn(number);
             let server = server.inspect_err(|error| eprintln!("etcd takes no part: {error}: install etcd-server"));
             etcd.servers.push(Some(server.ok()?));
         }
-        etcd.leader();
         Some(etcd)
+    }
+
+    /// A server's URL for clients.
+    pub fn url(&self, number: usize) -> &str {
+        &self.clients[number]
+    }
+
+    pub fn data_directory(&self, number: usize) -> PathBuf {
+        self.folder.path().join(number.to_string())
     }
 
     /// Builds a driver command for all servers, with extra arguments.
     pub fn driver(&self, mode: &str, further: &[String]) -> Command {
-        let mut command = Command::new(&self.driver);
+        let mut command = Command::new(driver_file(DRIVER));
         command.args([mode, &self.clients.join(",")]).args(further);
         command
     }
@@ -59,7 +75,7 @@ impl Etcd {
     pub fn driver_beside(&self, left_out: usize, mode: &str) -> Command {
         let mut endpoints = self.clients.clone();
         endpoints.remove(left_out);
-        let mut command = Command::new(&self.driver);
+        let mut command = Command::new(driver_file(DRIVER));
         command.args([mode, &endpoints.join(",")]);
         command
     }
@@ -104,7 +120,8 @@ impl Etcd {
             self.peers.iter().enumerate().map(|(number, peer)| format!("etcd-{number}={peer}")).collect();
         Command::new("etcd")
             .args(["--name", &format!("etcd-{number}"), "--data-dir"])
-            .arg(self.folder.path().join(number.to_string()))
+            .arg(self.data_directory(number))
+            .args(self.flags)
             .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
             .args(["--listen-client-urls", client, "--advertise-client-urls", client])
             .args(["--initial-cluster", &members.join(","), "--initial-cluster-state", "new"])
@@ -128,17 +145,20 @@ pub fn answer(command: &mut Command) -> Result<Value, String> {
     serde_json::from_slice(&output.stdout).map_err(|_| String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
-/// Builds the separate `etcd_driver` package and returns the path of its binary.
-fn driver() -> Result<PathBuf, String> {
-    let package = Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("etcd_driver");
+/// The path of a file in the separate `etcd_driver` package.
+fn driver_file(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("etcd_driver").join(name)
+}
+
+fn build_driver() -> Result<(), String> {
     let built = Command::new(env!("CARGO"))
         .args(["build", "--release", "--quiet", "--locked", "--manifest-path"])
-        .arg(package.join("Cargo.toml"))
+        .arg(driver_file("Cargo.toml"))
         .env_remove("CARGO_TARGET_DIR")
         .status()
         .map_err(|error| format!("cargo cannot be run: {error}"))?;
     if !built.success() {
         return Err("its driver cannot be built: install protobuf-compiler".to_owned());
     }
-    Ok(package.join("target/release/etcd_driver"))
+    Ok(())
 }

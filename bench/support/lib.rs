@@ -11,6 +11,7 @@
 
 pub mod child;
 pub mod conditions;
+pub mod disk;
 pub mod etcd;
 pub mod figures;
 pub mod game_server;

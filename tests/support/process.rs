@@ -30,8 +30,8 @@ pub struct Node {
     pub ops: String,
     /// The node's data directory. An empty path selects the default directory.
     pub data_dir: PathBuf,
-    /// The `roomraft` subcommand to run: `node` or `dev`.
-    command: &'static str,
+    /// The `roomraft` subcommand to run: `node` or `dev`. A game's binary takes none.
+    command: Option<&'static str>,
     arguments: Vec<String>,
     variables: Vec<(String, String)>,
     /// Failpoint configuration in the syntax of the `fail` crate.
@@ -56,7 +56,7 @@ impl Node {
             gateway: address(),
             ops: address(),
             data_dir: folder.join(server_id),
-            command: "node",
+            command: Some("node"),
             arguments: Vec::new(),
             variables: Vec::new(),
             failpoints: String::new(),
@@ -71,8 +71,14 @@ impl Node {
     /// Configures a node that runs `roomraft dev`.
     pub fn dev(folder: &Path) -> Self {
         let mut node = Self::new(folder, "dev");
-        node.command = "dev";
+        node.command = Some("dev");
         node
+    }
+
+    /// Runs a game that uses `Game::from_args` instead of `roomraft node`.
+    pub fn with_game(mut self, program: &Path) -> Self {
+        (self.command, self.program) = (None, Some(program.to_owned()));
+        self
     }
 
     /// Adds command-line arguments.
@@ -121,7 +127,7 @@ impl Node {
     fn flags(&self) -> Vec<String> {
         let data_dir = self.data_dir.display().to_string();
         let mut own = vec!["--gateway", &self.gateway, "--ops", &self.ops];
-        if self.command == "node" {
+        if self.command != Some("dev") {
             own.extend(["--server-id", &self.server_id, "--listen", &self.listen]);
         }
         if !data_dir.is_empty() {
@@ -147,7 +153,7 @@ impl Node {
             }
         };
         match self.stand_in {
-            None => command.arg(self.command).args(arguments),
+            None => command.args(self.command).args(arguments),
             Some(test) => {
                 command.args([test, "--exact", "--ignored", "--nocapture"]).env(ARGUMENTS, arguments.join("\n"))
             }
