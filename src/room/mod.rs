@@ -52,7 +52,6 @@ mod single;
 mod stage;
 mod steps;
 mod takeovers;
-mod wake;
 mod waker;
 mod watchdog;
 mod work;

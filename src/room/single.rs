@@ -3,14 +3,12 @@
 //! A single room's id is its name, so the registry refuses a second one. Servers list their single rooms among their
 //! room types, so any server can find a single room without defining it.
 
-use serde_json::Value;
-
-use super::{services::rollout, wake::send_or_wake};
+use super::services::rollout;
 use crate::{
     adapter::{
         AdapterError, AdapterResult, Consistency, Creator, DistributedAdapter, Freshness, is_served, server_list,
     },
-    model::{NewRoom, PlayerId, RoomId, RoomKind, RoomRegistration, RoomType, ServerRegistration, ServerStatus},
+    model::{NewRoom, RoomId, RoomKind, RoomRegistration, RoomType, ServerRegistration, ServerStatus},
     registry::Rejection,
 };
 
@@ -31,26 +29,6 @@ pub(super) async fn ensure(
         None => return Ok(None),
     };
     Ok((record.room_type == room_type).then_some(record))
-}
-
-/// Sends an internal message to any room. Registers a single room first if it does not exist.
-pub(super) async fn deliver(
-    adapter: &dyn DistributedAdapter,
-    room_id: &RoomId,
-    message_type: &str,
-    data: Value,
-    player_id: Option<&PlayerId>,
-) -> AdapterResult<()> {
-    let exists = |room_type| ensure(adapter, room_id, room_type, Freshness::Cached);
-    match send_or_wake(adapter, room_id, message_type, &data, player_id).await {
-        Err(AdapterError::Rejected(Rejection::RoomUnknown(_)))
-            if exists(RoomType::of_single(room_id)).await?.is_some()
-                || exists(room_id.type_and_key().map(|(room_type, _)| room_type)).await?.is_some() =>
-        {
-            send_or_wake(adapter, room_id, message_type, &data, player_id).await
-        }
-        outcome => outcome,
-    }
 }
 
 /// Registers the room on the server with the fewest rooms, unless another caller registers it first.

@@ -18,7 +18,7 @@ use crate::{
         migration::FORWARDED,
         player_message::{PlayerMessage, Unhandled},
         services::Services,
-        single,
+        waker::{IfMissing, send_internal},
     },
 };
 
@@ -232,6 +232,6 @@ impl Place {
 
 /// Forwards a player's message or leave request to a migrated room; returns `false` on failure.
 pub(crate) async fn forward(adapter: &dyn DistributedAdapter, room_id: &RoomId, item: Forwarded) -> bool {
-    let sent = single::deliver(adapter, room_id, FORWARDED, json!(item), None).await;
+    let sent = send_internal(adapter, room_id, FORWARDED, &json!(item), IfMissing::Fail).await;
     sent.inspect_err(|error| tracing::debug!(room = %room_id, %error, "a message could not be forwarded")).is_ok()
 }

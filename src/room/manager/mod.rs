@@ -349,7 +349,8 @@ impl DistributedRoomManager {
     /// Like `send_to_remote_room`, but allows internal message types and room ids.
     #[cfg(feature = "gateway")]
     pub(crate) async fn send_internal(&self, room_id: &RoomId, message_type: &str, data: Value) -> AdapterResult<()> {
-        super::single::deliver(self.parts.local.adapter.as_ref(), room_id, message_type, data, None).await
+        use super::waker::{IfMissing, send_internal};
+        send_internal(self.parts.local.adapter.as_ref(), room_id, message_type, &data, IfMissing::Create).await
     }
 }
 

@@ -18,7 +18,11 @@ use crate::{
     },
     model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomClaim, RoomId, RoomRegistration, ServerId},
     registry::Rejection,
-    room::{DistributedRoomManager, RoomHandle, requests::ORDER, wake},
+    room::{
+        DistributedRoomManager, RoomHandle,
+        requests::ORDER,
+        waker::{IfMissing, claim_anywhere, send_internal},
+    },
     util::task::spawn,
 };
 
@@ -95,7 +99,7 @@ impl DistributedRoomManager {
             return Ok(self.dispose_ownerless(record, reason).await?);
         }
         let mut events = own_events(adapter.as_ref()).await?;
-        wake::send_or_wake(adapter.as_ref(), room_id, ORDER, &json!(order), None).await?;
+        send_internal(adapter.as_ref(), room_id, ORDER, &json!(order), IfMissing::Fail).await?;
         let deadline = Instant::now() + ORDER_MAX;
         loop {
             let record = adapter.room(room_id, Consistency::Linearizable).await?;
@@ -134,7 +138,7 @@ impl DistributedRoomManager {
                 adapter.retry_room(&record.room_id).await?;
                 adapter.claim_room(claim).await?
             }
-            Err(error) if error.is_server_unfit() => wake::claim_for_any_server(adapter.as_ref(), &record).await?,
+            Err(error) if error.is_server_unfit() => claim_anywhere(adapter.as_ref(), record).await?,
             claimed => claimed?,
         };
         adapter.unregister_room(&claimed.room_epoch(), reason).await

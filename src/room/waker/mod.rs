@@ -8,6 +8,7 @@
 
 mod places;
 mod target;
+mod unqueued;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -19,7 +20,11 @@ use tokio::{
 
 use self::{
     places::{Place, Places, ROUND},
-    target::Target,
+    target::{Target, is_lost_race},
+};
+pub(super) use self::{
+    target::IfMissing,
+    unqueued::{claim_anywhere, send_internal},
 };
 use super::requests::check_message_type;
 use crate::{
@@ -54,6 +59,12 @@ pub(super) enum Cause {
     Request,
     /// A request that must not create its room.
     RequestToExisting,
+}
+
+impl Cause {
+    fn if_missing(self) -> IfMissing {
+        if self == Self::RequestToExisting { IfMissing::Fail } else { IfMissing::Create }
+    }
 }
 
 /// A fair mutex on which rooms wait for a place. The value is the last time that one of them got a place.
@@ -133,7 +144,8 @@ impl Waker {
             match target.assign(&*self.adapter, &place.server).await {
                 Err(error) if lost_time < RETRY_MAX && (error.is_temporary() || error.is_server_unfit()) => drop(place),
                 Err(error) if error.is_server_unfit() => return Err(target.refusal()),
-                assigned => return assigned,
+                Err(error) if !is_lost_race(&error) => return Err(error),
+                _ => return Ok(()),
             }
             sleep(RETRY).await;
             lost_time += began.elapsed();
@@ -156,12 +168,12 @@ impl Waker {
     }
 
     async fn resend(&self, room_id: &RoomId, message: &Message) -> AdapterResult<()> {
-        let (message_type, data, player_id) = message;
+        let (message_type, data, _) = message;
         if check_message_type(message_type).is_ok() && check_target(room_id).is_ok() {
             return self.send(room_id, message).await;
         }
         // An order or receipt must not create a room, and a request must not arrive long after its timeout.
-        super::wake::send_or_wake(&*self.adapter, room_id, message_type, data, player_id.as_ref()).await
+        send_internal(&*self.adapter, room_id, message_type, data, IfMissing::Fail).await
     }
 
     async fn start_and_send(&self, room_id: &RoomId, message: &Message) -> AdapterResult<()> {
@@ -189,7 +201,7 @@ impl Waker {
 
     async fn find(&self, room_id: &RoomId, cause: Cause) -> AdapterResult<Option<Target>> {
         let _turn = self.calls.acquire().await;
-        Target::find(&*self.adapter, room_id, cause).await
+        Target::find(&*self.adapter, room_id, cause.if_missing()).await
     }
 
     /// Returns `None` if the room has got an owner meanwhile.
@@ -203,7 +215,7 @@ impl Waker {
                 return Ok(Some(place));
             }
             let next_round = sleep(ROUND);
-            if matches!(Target::find(&*self.adapter, target.room_id(), cause).await, Ok(None)) {
+            if matches!(Target::find(&*self.adapter, target.room_id(), cause.if_missing()).await, Ok(None)) {
                 return Ok(None);
             }
             next_round.await;

@@ -1,8 +1,7 @@
 //! What a room needs before it can receive a message: a wake, or its creation.
 
-use rand::Rng;
+use rand::{Rng, seq::SliceRandom};
 
-use super::Cause;
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness, is_served, server_list},
     model::{NewRoom, RoomClaim, RoomId, RoomRegistration, RoomType, ServerEpoch, ServerRegistration},
@@ -10,10 +9,17 @@ use crate::{
     room::single,
 };
 
+/// What a send does if its single or named room does not exist.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::room) enum IfMissing {
+    Create,
+    Fail,
+}
+
 /// A room that needs a place on a server.
 #[derive(Debug)]
 pub(super) enum Target {
-    Asleep(Box<RoomRegistration>),
+    Ownerless(Box<RoomRegistration>),
     /// A named room that does not exist.
     Missing(RoomId, RoomType),
 }
@@ -23,13 +29,13 @@ impl Target {
     pub(super) async fn find(
         adapter: &dyn DistributedAdapter,
         room_id: &RoomId,
-        cause: Cause,
+        if_missing: IfMissing,
     ) -> AdapterResult<Option<Self>> {
         match adapter.room(room_id, Consistency::Linearizable).await? {
             Some(record) if record.server_id.is_some() => return Ok(None),
-            Some(record) if record.has_sleep_note() => return Ok(Some(Self::Asleep(Box::new(record)))),
+            Some(record) if record.has_sleep_note() => return Ok(Some(Self::Ownerless(Box::new(record)))),
             Some(_) => return Err(Rejection::RoomOrphaned(room_id.clone()).into()),
-            None if cause == Cause::RequestToExisting => return Err(Rejection::RoomUnknown(room_id.clone()).into()),
+            None if if_missing == IfMissing::Fail => return Err(Rejection::RoomUnknown(room_id.clone()).into()),
             None => {}
         }
         if single::ensure(adapter, room_id, RoomType::of_single(room_id), Freshness::Cached).await?.is_some() {
@@ -45,14 +51,14 @@ impl Target {
 
     pub(super) fn room_id(&self) -> &RoomId {
         match self {
-            Self::Asleep(record) => &record.room_id,
+            Self::Ownerless(record) => &record.room_id,
             Self::Missing(room_id, _) => room_id,
         }
     }
 
     pub(super) fn room_type(&self) -> &RoomType {
         match self {
-            Self::Asleep(record) => &record.room_type,
+            Self::Ownerless(record) => &record.room_type,
             Self::Missing(_, room_type) => room_type,
         }
     }
@@ -69,7 +75,7 @@ impl Target {
     pub(super) fn rank(&self, server: &ServerRegistration, rooms: usize) -> Option<usize> {
         self.suits(server).then(|| match self {
             // Otherwise all senders would pick the same server for a whole round.
-            Self::Asleep(_) => rand::rng().random::<u32>() as usize,
+            Self::Ownerless(_) => rand::rng().random::<u32>() as usize,
             Self::Missing(..) => rooms,
         })
     }
@@ -78,15 +84,19 @@ impl Target {
     pub(super) fn refusal(&self) -> AdapterError {
         match self {
             // The room failed to wake, and waits for an owner like any other failed room.
-            Self::Asleep(record) if !record.is_asleep() => Rejection::RoomOrphaned(record.room_id.clone()).into(),
+            Self::Ownerless(record) if !record.is_asleep() => Rejection::RoomOrphaned(record.room_id.clone()).into(),
             _ => Rejection::NoCapacity(self.room_type().defined()).into(),
         }
     }
 
     /// Assigns the room to a server, which starts the room on its next message.
-    pub(super) async fn assign(&self, adapter: &dyn DistributedAdapter, server: &ServerEpoch) -> AdapterResult<()> {
-        let assigned = match self {
-            Self::Asleep(record) => {
+    pub(super) async fn assign(
+        &self,
+        adapter: &dyn DistributedAdapter,
+        server: &ServerEpoch,
+    ) -> AdapterResult<RoomRegistration> {
+        match self {
+            Self::Ownerless(record) => {
                 adapter.claim_room(RoomClaim { claimant: server.clone(), room: record.room_epoch() }).await
             }
             Self::Missing(room_id, room_type) => {
@@ -97,21 +107,40 @@ impl Target {
                 let room = NewRoom { room_id: Some(room_id.clone()), ..NewRoom::new(room_type.clone(), spec) };
                 adapter.register_room(server, room).await
             }
-        };
-        match assigned {
-            // Another caller has changed the room meanwhile. The next send shows how.
-            Err(AdapterError::Rejected(
-                Rejection::RoomOwned(_) | Rejection::RoomExists(_) | Rejection::RoomUnknown(_),
-            )) => Ok(()),
-            assigned => assigned.map(drop),
         }
+    }
+
+    /// Assigns the room without waiting for a place. Returns `None` if no server takes it.
+    pub(super) async fn assign_anywhere(
+        &self,
+        adapter: &dyn DistributedAdapter,
+    ) -> AdapterResult<Option<RoomRegistration>> {
+        let servers = server_list(adapter, Freshness::Cached).await?;
+        let mut suited: Vec<&ServerRegistration> = servers.iter().filter(|server| self.suits(server)).collect();
+        // The room counts are cached, so the least loaded server would get a whole burst of rooms.
+        suited.shuffle(&mut rand::rng());
+        for server in suited {
+            match self.assign(adapter, &server.server_epoch()).await {
+                Err(error) if error.is_server_unfit() => {}
+                assigned => return assigned.map(Some),
+            }
+        }
+        Ok(None)
     }
 
     fn suits(&self, server: &ServerRegistration) -> bool {
         let may_run = match self {
-            Self::Asleep(record) => may_restore(server, record),
+            Self::Ownerless(record) => may_restore(server, record),
             Self::Missing(..) => true,
         };
         may_run && server.room_types.contains_key(self.room_type())
     }
+}
+
+/// Whether an assignment has failed because another caller changed the room first. The next send shows how.
+pub(super) fn is_lost_race(error: &AdapterError) -> bool {
+    matches!(
+        error,
+        AdapterError::Rejected(Rejection::RoomOwned(_) | Rejection::RoomExists(_) | Rejection::RoomUnknown(_))
+    )
 }
