@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     AdapterError, AdapterResult, ClockRequest, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub,
-    EventStream, HeldLock, InternalRegistry, Lease, RawSnapshot, Sealed, Support, Totals, outcome, pending_import,
-    pending_logins, take_recipient,
+    EventStream, HeldLock, InternalRegistry, Lease, RawSnapshot, Sealed, Support, Totals, outcome, SaveArguments,
+    save_arguments, take_recipient,
 };
 use crate::{
     clock::{Clock, millis},
@@ -435,9 +435,9 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     }
 
     async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()> {
-        match pending_import(self, epoch, &snapshot.room_id) {
-            Some(import) => self.import_room(import, snapshot).await,
-            None => self.save_with_logins(epoch, snapshot, &pending_logins(self, epoch, snapshot)).await,
+        match save_arguments(self, epoch, snapshot) {
+            SaveArguments::Import(import) => self.import_room(*import, snapshot).await,
+            SaveArguments::Logins(logins) => self.save_with_logins(epoch, snapshot, &logins).await,
         }
     }
 

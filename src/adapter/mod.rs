@@ -63,7 +63,6 @@ pub(crate) use creator::Creator;
 pub use import::import_room;
 #[cfg(all(feature = "gateway", not(feature = "internals")))]
 pub(crate) use import::import_room;
-pub(crate) use import::pending_import;
 pub(crate) use internal::ClaimDetails;
 pub(crate) use internal::ClockRequest;
 #[cfg(feature = "internals")]
@@ -82,8 +81,8 @@ pub(crate) use remote::{
 #[cfg(feature = "gateway")]
 pub(crate) use remote::{own_events_since, server_record};
 pub(crate) use support::{Sealed, Support, log_missing_features};
-use wrapping::{PendingLogins, innermost, with_recipient};
-pub(crate) use wrapping::{pending_logins, take_recipient};
+use wrapping::{PendingSave, innermost, with_recipient};
+pub(crate) use wrapping::{SaveArguments, save_arguments, take_recipient};
 
 use crate::model::{
     DistributedEvent, Epoch, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId, Revision, RoomClaim, RoomEpoch,
@@ -367,7 +366,8 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     #[doc(hidden)]
     async fn save_with_logins(&self, epoch: Epoch, snapshot: &RoomSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
         let backend = self.forward_defaults_to().map(innermost);
-        let _pending = backend.map(|backend| PendingLogins::new(backend, epoch, snapshot, logins.clone()));
+        let _pending = backend
+            .and_then(|backend| PendingSave::new(backend, epoch, snapshot, SaveArguments::Logins(logins.clone())));
         self.save_snapshot(epoch, snapshot).await
     }
     /// Loads the last saved snapshot of a room, and its logins.

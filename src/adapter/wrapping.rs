@@ -1,21 +1,27 @@
-//! Passes extra arguments (a snapshot's logins, an event's recipient) through a wrapper to its backend.
+//! Passes extra arguments (a snapshot's logins or import, an event's recipient) through a wrapper to its backend.
 //!
 //! Most default methods call the wrapped adapter directly. Snapshots and events must go through the wrapper's
 //! `save_snapshot` and `publish`, because the wrapper may transform them. These methods have no parameters for the
 //! extra arguments, so the backend looks them up here.
 
-use std::{cell::RefCell, collections::BTreeMap};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, btree_map::Entry},
+};
 
 use parking_lot::Mutex;
 
 use super::DistributedAdapter;
-use crate::model::{DistributedEvent, Epoch, EventKind, RoomId, RoomSnapshot, SavedLogins, ServerId};
+use crate::{
+    model::{DistributedEvent, Epoch, EventKind, RoomId, RoomSnapshot, SavedLogins, ServerId},
+    registry::RoomImport,
+};
 
 /// Identifies a save by the backend's address, the room, its epoch and the snapshot's version.
 type SaveKey = (usize, RoomId, Epoch, u64);
 
-/// The logins of the saves in progress. Not task-local, because a wrapper may save from another task.
-static PENDING_LOGINS: Mutex<BTreeMap<SaveKey, SavedLogins>> = Mutex::new(BTreeMap::new());
+/// The arguments of the saves in progress. Not task-local, because a wrapper may save from another task.
+static PENDING_SAVES: Mutex<BTreeMap<SaveKey, SaveArguments>> = Mutex::new(BTreeMap::new());
 
 tokio::task_local! {
     /// The recipient of the event that this task is publishing. A wrapping adapter may publish from another task, where
@@ -23,8 +29,15 @@ tokio::task_local! {
     static RECIPIENT: RefCell<Option<Recipient>>;
 }
 
-/// Makes logins available to a backend's `save_snapshot` until dropped.
-pub(super) struct PendingLogins(SaveKey);
+/// What a backend needs to know of a save, besides the parameters of `save_snapshot`.
+#[derive(Clone)]
+pub(crate) enum SaveArguments {
+    Logins(SavedLogins),
+    Import(Box<RoomImport>),
+}
+
+/// Makes arguments available to a backend's `save_snapshot` until dropped.
+pub(super) struct PendingSave(SaveKey);
 
 /// The only server that needs the event being published.
 struct Recipient {
@@ -33,22 +46,24 @@ struct Recipient {
     server_id: ServerId,
 }
 
-impl PendingLogins {
+impl PendingSave {
+    /// Returns `None` if the same save is already in progress.
     pub(super) fn new(
         backend: &dyn DistributedAdapter,
         epoch: Epoch,
         snapshot: &RoomSnapshot,
-        logins: SavedLogins,
-    ) -> Self {
-        let key = save_key(backend, epoch, snapshot);
-        PENDING_LOGINS.lock().insert(key.clone(), logins);
-        Self(key)
+        arguments: SaveArguments,
+    ) -> Option<Self> {
+        match PENDING_SAVES.lock().entry(save_key(backend, epoch, snapshot)) {
+            Entry::Vacant(free) => Some(Self(free.insert_entry(arguments).key().clone())),
+            Entry::Occupied(_) => None,
+        }
     }
 }
 
-impl Drop for PendingLogins {
+impl Drop for PendingSave {
     fn drop(&mut self) {
-        PENDING_LOGINS.lock().remove(&self.0);
+        PENDING_SAVES.lock().remove(&self.0);
     }
 }
 
@@ -57,10 +72,10 @@ pub(super) fn innermost(adapter: &dyn DistributedAdapter) -> &dyn DistributedAda
     adapter.forward_defaults_to().map_or(adapter, innermost)
 }
 
-/// Returns the player logins to store with a snapshot. The result is empty unless the snapshot is being saved through a
-/// wrapping adapter.
-pub(crate) fn pending_logins(backend: &dyn DistributedAdapter, epoch: Epoch, snapshot: &RoomSnapshot) -> SavedLogins {
-    PENDING_LOGINS.lock().get(&save_key(backend, epoch, snapshot)).cloned().unwrap_or_default()
+/// Returns the arguments of a call of `save_snapshot`. A plain call has no logins.
+pub(crate) fn save_arguments(backend: &dyn DistributedAdapter, epoch: Epoch, snapshot: &RoomSnapshot) -> SaveArguments {
+    let pending = PENDING_SAVES.lock().get(&save_key(backend, epoch, snapshot)).cloned();
+    pending.unwrap_or_else(|| SaveArguments::Logins(SavedLogins::default()))
 }
 
 /// Runs the `publish` future. While it runs, `backend` sends the first event of `kind` only to `server_id`.
@@ -84,6 +99,6 @@ fn save_key(backend: &dyn DistributedAdapter, epoch: Epoch, snapshot: &RoomSnaps
 }
 
 /// Returns the adapter's memory address, which identifies it within this process.
-pub(super) fn address(backend: &dyn DistributedAdapter) -> usize {
+fn address(backend: &dyn DistributedAdapter) -> usize {
     std::ptr::from_ref(backend).addr()
 }

@@ -66,7 +66,7 @@ use crate::{
     adapter::{
         AdapterError, AdapterResult, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub, EventStream,
         Freshness, HeldLock, InternalRegistry, Lease, RawSnapshot, RemoteRegistry, Sealed, ServerList, Support, Totals,
-        decode_snapshot, decode_with_logins, own_events_filter, pending_import, pending_logins, take_recipient,
+        decode_snapshot, decode_with_logins, own_events_filter, SaveArguments, save_arguments, take_recipient,
     },
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
@@ -357,9 +357,9 @@ impl DistributedAdapter for RedisAdapter {
     }
 
     async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()> {
-        match pending_import(self, epoch, &snapshot.room_id) {
-            Some(import) => self.core.import_room(import, snapshot).await,
-            None => self.save_with_logins(epoch, snapshot, &pending_logins(self, epoch, snapshot)).await,
+        match save_arguments(self, epoch, snapshot) {
+            SaveArguments::Import(import) => self.core.import_room(*import, snapshot).await,
+            SaveArguments::Logins(logins) => self.save_with_logins(epoch, snapshot, &logins).await,
         }
     }
 
