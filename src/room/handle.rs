@@ -126,13 +126,11 @@ impl RoomHandle {
     /// Returns the snapshot that a save would write now, whatever its size.
     #[cfg(feature = "gateway")]
     pub(crate) async fn inspect(&self) -> Result<crate::model::RoomSnapshot, RoomError> {
+        // A room that is starting applies effects too, but may still fail or move on.
+        self.begun().await.map_err(|_| RoomError::Ended)?;
         let (reply, answer) = oneshot::channel();
-        if self.core().save_failure().is_some() {
-            self.core().ask(Effect::Inspect(reply));
-        } else {
-            self.command(RoomCommand::Inspect { reply }).await?;
-        }
-        answer.await.unwrap_or(Err(RoomError::Ended))
+        self.core().ask(Effect::Inspect(reply));
+        self.reply(answer).await.unwrap_or(Err(RoomError::Ended))
     }
 
     /// Ends the room permanently, notifies its players and deletes its snapshot.

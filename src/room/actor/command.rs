@@ -39,9 +39,6 @@ pub(crate) enum RoomCommand {
     Settle { done: oneshot::Sender<()> },
     /// Save the state now.
     Save { reply: oneshot::Sender<Result<u64, RoomError>> },
-    /// Reply with the snapshot that a save would write now.
-    #[cfg(feature = "gateway")]
-    Inspect { reply: oneshot::Sender<Result<crate::model::RoomSnapshot, RoomError>> },
     /// Move to another server.
     MoveOut(Box<MoveOrder>),
 }

@@ -483,8 +483,6 @@ impl RoomActor {
             }
             RoomCommand::Settle { done } => self.gate.settle(done),
             RoomCommand::Save { reply } => _ = reply.send(self.save_now().await),
-            #[cfg(feature = "gateway")]
-            RoomCommand::Inspect { reply } => _ = reply.send(self.inspect()),
             // Boxed to keep the room's future small.
             RoomCommand::MoveOut(order) => Box::pin(self.move_out(*order)).await,
         }

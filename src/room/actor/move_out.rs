@@ -324,8 +324,6 @@ impl RoomActor {
             | RoomCommand::Settle { .. }
             | RoomCommand::Disconnected { .. }
             | RoomCommand::MoveOut(_) => return,
-            #[cfg(feature = "gateway")]
-            RoomCommand::Inspect { .. } => return,
             RoomCommand::Leave { player_id, reason, .. } => Forwarded::Leave { player_id, reason },
             RoomCommand::Forwarded(item) => item,
         };
