@@ -19,6 +19,8 @@ use tokio::time::Instant;
 
 use crate::model::{PlayerId, RoomId};
 
+/// The input type of a join.
+pub(super) const JOIN: &str = "on_join";
 /// How long a panic is remembered.
 pub(super) const PERIOD: Duration = Duration::from_mins(10);
 /// Delays of the restarts that count against the room; one more parks it. They give a dependency, such as a database,
@@ -65,7 +67,7 @@ pub(super) enum Refusal {
 pub(super) struct Charge {
     until: Instant,
     pub(super) sender: Option<Sender>,
-    pub(super) input: Option<Input>,
+    input: Option<Input>,
     pub(super) refusal: Refusal,
     is_against_room: bool,
     /// The delay before the room restarts.
@@ -109,6 +111,16 @@ impl PanicHistory {
         })
     }
 
+    /// Returns the latest group of senders whose refusal can hit innocent ones.
+    pub(super) fn refused_group(&self) -> Option<&Sender> {
+        let is_wide = |charge: &&Charge| {
+            let is_join = charge.input.is_some_and(|input| input.kind == hash(JOIN));
+            charge.refusal >= if is_join { Refusal::SameInput } else { Refusal::SameType }
+        };
+        let mut senders = self.charges.iter().filter(is_wide).filter_map(|charge| charge.sender.as_ref());
+        senders.rfind(|sender| matches!(sender, Sender::Newcomers | Sender::Programs | Sender::Unknown))
+    }
+
     fn charges_of(&self, sender: &Sender) -> impl Iterator<Item = &Charge> {
         self.charges.iter().filter(move |charge| charge.sender.as_ref() == Some(sender))
     }
@@ -117,10 +129,6 @@ impl PanicHistory {
 impl Input {
     pub(super) fn new(kind: &str, data: impl Hash) -> Self {
         Self { kind: hash(kind), data: hash(data) }
-    }
-
-    pub(super) fn is_of_kind(self, kind: &str) -> bool {
-        self.kind == hash(kind)
     }
 }
 

@@ -1,9 +1,8 @@
 //! Attributes each hook to a sender, and charges that sender for a panic.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use serde_json::json;
-use tokio::time::{sleep, timeout};
 
 use super::{Hook, RoomActor};
 use crate::{
@@ -11,14 +10,11 @@ use crate::{
     room::{
         Player, RoomError,
         blame::Origin,
-        panic_history::{Charge, Input, PERIOD, Refusal, Sender},
+        panic_history::{Charge, Input, JOIN, Refusal, Sender},
         requests::REMOTE_REQUEST,
-        services::health::{HealthProblem, ProblemKind},
     },
-    util::{log_limit::log_limited, task::spawn},
+    util::log_limit::log_limited,
 };
-
-const JOIN: &str = "on_join";
 
 impl RoomActor {
     /// Records the hook's cause. If the hook must not run, returns the result that replaces it.
@@ -60,15 +56,10 @@ impl RoomActor {
     /// Charges the panic to its cause. Returns the delay of the restart, or `None` if the room must be parked.
     pub(super) fn charge_panic(&self) -> Option<Duration> {
         let room = &self.core().room_id;
-        let Charge { sender, input, refusal, pause, .. } =
+        let Charge { sender, refusal, pause, .. } =
             self.services.restarts.admit(room, &self.core().players(), &self.context.blame)?;
         if let Some(sender) = sender {
             log_limited!(warn, %room, %sender, refused = ?refusal, "a panic is charged to its sender");
-            let is_join = input.is_some_and(|input| input.is_of_kind(JOIN));
-            let is_group = matches!(sender, Sender::Newcomers | Sender::Programs | Sender::Unknown);
-            if is_group && refusal >= if is_join { Refusal::SameInput } else { Refusal::SameType } {
-                self.report_refused_group(&sender);
-            }
         }
         Some(pause)
     }
@@ -81,24 +72,5 @@ impl RoomActor {
             log_limited!(warn, room = %self.core().room_id, player = %player.id(), hook, "a hook is skipped: it has panicked for this player");
         }
         is_refused
-    }
-
-    /// Lists a refusal that can hit innocent senders as a health problem, for as long as it lasts.
-    fn report_refused_group(&self, group: &Sender) {
-        let problem = self.services.health.report(HealthProblem {
-            kind: ProblemKind::RefusedSenders,
-            room_id: Some(self.core().room_id.clone()),
-            message: format!("the room refuses inputs of {group} for ten minutes: fix the panic that the log shows"),
-        });
-        let (services, room_id) = (Arc::downgrade(&self.services), self.core().room_id.clone());
-        spawn(async move {
-            let forgotten = async {
-                while services.upgrade().is_some_and(|services| services.restarts.history(&room_id).is_some()) {
-                    sleep(Duration::from_secs(1)).await;
-                }
-            };
-            _ = timeout(PERIOD, forgotten).await;
-            drop(problem);
-        });
     }
 }

@@ -1,10 +1,11 @@
 //! Keeps the recent panics of rooms across their restarts.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::health::{HealthProblem, ProblemKind};
 use crate::{
     model::RoomId,
     room::{
@@ -21,7 +22,7 @@ pub(crate) struct Restarts(Mutex<Recent>);
 #[derive(Debug, Default)]
 struct Recent {
     in_order: VecDeque<(Instant, RoomId)>,
-    by_room: HashMap<RoomId, PanicHistory>,
+    by_room: BTreeMap<RoomId, PanicHistory>,
     /// Rooms whose restart is allowed but has not happened yet.
     admitted: HashSet<RoomId>,
 }
@@ -49,6 +50,19 @@ impl Restarts {
         let mut recent = self.0.lock();
         recent.by_room.remove(room_id);
         recent.admitted.remove(room_id);
+    }
+
+    /// Lists the rooms that refuse a whole group of senders.
+    pub(crate) fn problems(&self) -> Vec<HealthProblem> {
+        let mut recent = self.0.lock();
+        recent.forget_until(Instant::now());
+        let refusing = recent.by_room.iter().filter_map(|(room_id, history)| Some((room_id, history.refused_group()?)));
+        let problems = refusing.map(|(room_id, group)| HealthProblem {
+            kind: ProblemKind::RefusedSenders,
+            room_id: Some(room_id.clone()),
+            message: format!("the room refuses inputs of {group} for ten minutes: fix the panic that the log shows"),
+        });
+        problems.collect()
     }
 
     pub(crate) fn history(&self, room_id: &RoomId) -> Option<Box<PanicHistory>> {

@@ -80,7 +80,8 @@ pub(crate) async fn publish_problems(local: Arc<LocalServer>) {
 
 /// Returns this server's own problems.
 pub(super) fn own(local: &LocalServer) -> Vec<HealthFinding> {
-    let findings = local.services.health.problems().into_iter().map(|problem| HealthFinding {
+    let problems = local.services.health.problems().into_iter().chain(local.services.restarts.problems());
+    let findings = problems.map(|problem| HealthFinding {
         rooms: problem.room_id.into_iter().collect(),
         servers: vec![local.options.server_id.clone()],
         ..HealthFinding::new(problem.kind, limits::reason(&problem.message))
