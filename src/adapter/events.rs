@@ -198,6 +198,11 @@ impl EventHub {
         self.end.receiver_count() > 0
     }
 
+    /// Returns a receiver that changes whenever events are published.
+    pub(super) fn publications(&self) -> watch::Receiver<Option<u64>> {
+        self.end.subscribe()
+    }
+
     /// Subscribes to events from now on, or to those after `since`.
     pub fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> EventStream {
         let ring = self.ring.lock();

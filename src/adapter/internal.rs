@@ -6,7 +6,7 @@ use std::{path::Path, time::Duration};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout_at};
 
 use super::{
     AdapterResult, Consistency, DistributedAdapter, RawSnapshot, RegistryBackend, Sealed, backend::encode_snapshot,
@@ -129,10 +129,11 @@ impl<B: RegistryBackend> InternalRegistry for B {
     async fn claim_details(&self, room: &RoomEpoch) -> AdapterResult<Option<ClaimDetails>> {
         // A follower applies the claim shortly after it gets the reply. Waiting for that saves a round trip.
         let is_behind = |registry: &Registry| registry.last_index() < room.epoch.0;
-        let (mut consistency, deadline) = (Consistency::Local, Instant::now() + APPLY_WAIT);
+        let (mut published, deadline) = (self.hub().publications(), Instant::now() + APPLY_WAIT);
+        let mut consistency = Consistency::Local;
         while consistency == Consistency::Local && self.look(consistency, is_behind).await? {
-            sleep(Duration::from_millis(1)).await;
-            if Instant::now() >= deadline {
+            // Each claim publishes an event when it is applied.
+            if !matches!(timeout_at(deadline, published.changed()).await, Ok(Ok(()))) {
                 consistency = Consistency::Linearizable;
             }
         }
