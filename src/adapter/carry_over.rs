@@ -118,12 +118,12 @@ impl<'a> Carrier<'a> {
 
     /// Tells the new backend that a type sleeps, so that its parked rooms outlast the snapshot TTL.
     pub(crate) async fn declare_sleeping(&self, room_type: &RoomType) -> AdapterResult<()> {
-        let Some(registry) = internal_registry(self.to) else { return Ok(()) };
-        match registry.declare_sleep(&self.server, room_type, SleepRule::Keep).await {
-            // The backend cannot store rules.
-            Err(AdapterError::Rejected(Rejection::Invalid(_))) => Ok(()),
-            outcome => outcome,
+        if let Some(registry) = internal_registry(self.to)
+            && registry.takes_writes().await?
+        {
+            registry.declare_sleep(&self.server, room_type, SleepRule::Keep).await?;
         }
+        Ok(())
     }
 
     /// Copies a room; `false` if it had been copied before.

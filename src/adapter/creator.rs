@@ -1,10 +1,7 @@
 //! Registers a room together with the reason for its creation.
 
-use super::{AdapterError, AdapterResult, DistributedAdapter, Sealed};
-use crate::{
-    model::{NewRoom, RoomRegistration, ServerEpoch},
-    registry::Rejection,
-};
+use super::{AdapterResult, DistributedAdapter, Sealed};
+use crate::model::{NewRoom, RoomRegistration, ServerEpoch};
 
 /// Who creates a room.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,12 +22,9 @@ impl Creator {
         // Do not look behind a wrapper: its `register_room` must see every new room.
         if self == Self::Join
             && let Some(registry) = adapter.roomraft_internal_registry(Sealed)
+            && registry.takes_writes().await?
         {
-            match registry.register_unused_room(server, room.clone()).await {
-                // The data format may be too old.
-                Err(AdapterError::Rejected(Rejection::Invalid(_))) => {}
-                registered => return registered,
-            }
+            return registry.register_unused_room(server, room).await;
         }
         adapter.register_room(server, room).await
     }

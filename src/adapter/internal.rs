@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    AdapterResult, Consistency, DistributedAdapter, RawSnapshot, RegistryBackend, Sealed, backend::encode_snapshot,
+    AdapterResult, Consistency, DistributedAdapter, RawSnapshot, RegistryBackend, Sealed, Support, backend::encode_snapshot,
     outcome, wrapping::innermost,
 };
 use crate::{
@@ -34,9 +34,11 @@ pub(crate) type ClaimDetails = (Option<RoomFailure>, RoomDetails);
 
 /// The internal calls of a backend.
 ///
-/// Writes fail with `Rejected(Invalid)` on Raft before data format 8, and on another crate's [`RegistryBackend`].
+/// Writes fail with `Rejected(Invalid)` unless the backend [takes them](Self::takes_writes).
 #[async_trait]
 pub trait InternalRegistry: Send + Sync {
+    /// False on Raft before data format 8, and on another crate's [`RegistryBackend`]. A local read.
+    async fn takes_writes(&self) -> AdapterResult<bool>;
     /// Summarizes the rooms without an owner, by a local read. On Redis it fails whenever Redis refuses writes.
     async fn survey(&self) -> AdapterResult<Vec<RoomSurvey>>;
 
@@ -92,6 +94,11 @@ async fn propose(backend: &impl RegistryBackend, operation: InternalOperation) -
 
 #[async_trait]
 impl<B: RegistryBackend> InternalRegistry for B {
+    async fn takes_writes(&self) -> AdapterResult<bool> {
+        let has_format = self.look(Consistency::Local, Registry::check_internal_operations).await?.is_ok();
+        Ok(has_format && self.roomraft_backend_support(Sealed) == Support::BuiltIn)
+    }
+
     async fn import_room(&self, import: RoomImport, snapshot: &RoomSnapshot) -> AdapterResult<()> {
         let bytes = encode_snapshot(snapshot, &SavedLogins::default(), self.snapshot_terms().bytes_max)?;
         outcome::done(propose(self, InternalOperation::ImportRoom { import, version: snapshot.version, bytes }).await?)

@@ -34,6 +34,10 @@ impl Core {
 
 #[async_trait]
 impl InternalRegistry for Core {
+    async fn takes_writes(&self) -> AdapterResult<bool> {
+        Ok(true)
+    }
+
     async fn import_room(&self, import: RoomImport, snapshot: &RoomSnapshot) -> AdapterResult<()> {
         let bytes = encode_snapshot(snapshot, &SavedLogins::default(), self.options.snapshots.bytes_max)?;
         self.store_import(&import, snapshot.version, &bytes).await

@@ -120,12 +120,10 @@ impl DistributedRoomManager {
     /// Disposes of an ownerless room without running it.
     async fn dispose_ownerless(&self, record: RoomRegistration, reason: &str) -> AdapterResult<()> {
         let adapter = self.adapter();
-        if let Some(registry) = internal_registry(adapter.as_ref()) {
-            match registry.dispose_ownerless(&record.room_epoch(), reason).await {
-                // The backend or its data format lacks this call, so claim the room and then remove it.
-                Err(AdapterError::Rejected(Rejection::Invalid(_))) => {}
-                outcome => return outcome,
-            }
+        if let Some(registry) = internal_registry(adapter.as_ref())
+            && registry.takes_writes().await?
+        {
+            return registry.dispose_ownerless(&record.room_epoch(), reason).await;
         }
         let claimant = self
             .server_epoch()
