@@ -196,6 +196,10 @@ impl<B: RegistryBackend> InternalRegistry for B {
     }
 
     async fn set_room_used(&self, room: &RoomEpoch) -> AdapterResult<()> {
+        if !self.takes_writes().await? {
+            // A lagging node may not know the format yet, and a refusal would leave a used room to be removed.
+            self.view(Consistency::Linearizable).await?;
+        }
         outcome::done(propose(self, InternalOperation::SetRoomUsed(room.clone())).await?)
     }
 }

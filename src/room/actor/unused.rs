@@ -102,9 +102,7 @@ async fn read_unused(adapter: &dyn DistributedAdapter, room_id: &RoomId) -> Adap
 /// Records a room's use; retries until the registry answers.
 async fn set_used(adapter: &dyn DistributedAdapter, room: &RoomEpoch) {
     let Some(registry) = internal_registry(adapter) else { return };
-    while read_unused(adapter, &room.room_id).await.unwrap_or(true)
-        && registry.set_room_used(room).await.is_err_and(|error| !is_final(&error))
-    {
+    while registry.set_room_used(room).await.is_err_and(|error| !is_final(&error)) {
         sleep(RETRY).await;
     }
 }
