@@ -64,9 +64,13 @@ impl Copying {
         self.standby.next_moment(&self.core.room_id, self.period, self.not_before.max(Instant::now()))
     }
 
-    fn note_cost(&mut self, began: Instant) {
+    /// Writes a copy, and sets the earliest time of the next one.
+    fn measure<T>(&mut self, write: impl FnOnce() -> T) -> T {
+        let began = Instant::now();
+        let written = write();
         self.costs = [began.elapsed(), self.costs[0], self.costs[1]];
         self.not_before = began + self.costs.into_iter().min().unwrap_or_default() * PAUSE_FACTOR;
+        written
     }
 }
 
@@ -110,19 +114,20 @@ impl RoomActor {
         }
         let follows = self.context.saves.possibly_stored().to_vec();
         let Some(changed_at) = copying.changed_at.take().filter(|_| !follows.is_empty()) else { return };
-        let (began, mut content) = (Instant::now(), Vec::with_capacity(copying.bytes + copying.bytes / 8));
-        let written = guard_call(HookOf(self.handle.room_type(), "save"), || -> Result<(), RoomError> {
-            let players = CopiedPlayer::all(&copying.core.players());
+        let (core, mut content) = (Arc::clone(&copying.core), Vec::with_capacity(copying.bytes + copying.bytes / 8));
+        let write = || -> Result<(), RoomError> {
+            let players = CopiedPlayer::all(&core.players());
             content.push(b'[');
             self.room.write_copy(&self.context, &mut content)?;
             content.push(b',');
             serde_json::to_writer(&mut content, &players)?;
-            content.extend_from_slice(if copying.core.was_joined() { b",true]" } else { b",false]" });
+            content.extend_from_slice(if core.was_joined() { b",true]" } else { b",false]" });
             Ok(())
-        });
+        };
+        // Measure inside the guard, whose handover between threads is no cost of the copy.
+        let written = guard_call(HookOf(self.handle.room_type(), "save"), || copying.measure(write));
         copying.bytes = content.len();
         copying.core.stats.lock().state_bytes = Some(content.len());
-        copying.note_cost(began);
         match written {
             Ok(Ok(())) if content.len() <= SNAPSHOT_BYTES_MAX => {
                 let copy = NewCopy { follows, content: content.into(), changed_at };

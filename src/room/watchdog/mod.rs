@@ -175,8 +175,7 @@ impl HookGuard {
         let isolation = with_activity(|activity| {
             activity.begin(hook);
             let room = activity.room.as_ref().filter(|room| room.is_multi_threaded())?;
-            // Copies to the standby are paced by the time of `save`, which must not include a handover between threads.
-            activity.is_isolated = hook != "save" && room.slow_hooks.take_isolation(hook);
+            activity.is_isolated = room.slow_hooks.take_isolation(hook);
             Some(activity.is_isolated)
         });
         let isolation = isolation.flatten();
