@@ -146,6 +146,20 @@ async fn retries_outlive_a_panic_and_a_drain() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn drain_waits_for_the_work_of_all_rooms_at_once() {
+    let (cluster, ann, _database) = playing("write").await;
+    let manager = cluster.manager(ann.server());
+    for _ in 0..56 {
+        let room = manager.create(&"match".parse().expect("a type"), Value::Null).await.expect("a place");
+        manager.send_to_remote_room(room.id(), "write", Value::Null, None).await.expect("sent");
+    }
+    sleep(Duration::from_secs(1)).await;
+    let report = manager.drain().await;
+    assert_eq!(report.parked(), 57);
+    assert!(report.took < Duration::from_secs(20), "{:?}", report.took);
+}
+
+#[tokio::test(start_paused = true)]
 async fn stopping_server_waits_for_the_last_work() {
     let (cluster, ann, database) = playing("write").await;
     database.start();

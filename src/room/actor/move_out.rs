@@ -10,6 +10,7 @@ use tokio::{
     sync::{futures::Notified, oneshot},
     time::{Instant, timeout, timeout_at},
 };
+use tokio_util::sync::CancellationToken;
 
 use super::{Leaver, RoomActor, RoomCommand, is_loss, wait_for_abandon};
 use crate::{
@@ -48,6 +49,8 @@ pub(crate) struct MoveOrder {
     pub(crate) deadline: Instant,
     /// When to freeze the room even if background work is still running. Set when the migration is postponed.
     pub(crate) forced_at: Option<Instant>,
+    /// Cancelled when the migration has to wait for background work.
+    pub(crate) awaits_work: CancellationToken,
     pub(crate) reply: oneshot::Sender<Result<Duration, MigrationError>>,
 }
 
@@ -85,6 +88,9 @@ impl RoomActor {
             order.forced_at = Some(frozen + (order.deadline - frozen) / 2);
             self.transfer.postponed = Some(order);
             return;
+        }
+        if !self.work.of_hooks.is_empty() {
+            order.awaits_work.cancel();
         }
         let is_forced = order.is_forced();
         self.core().set_moving(true);

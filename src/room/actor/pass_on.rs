@@ -11,6 +11,7 @@ use tokio::{
     sync::oneshot,
     time::{Instant, sleep},
 };
+use tokio_util::sync::CancellationToken;
 
 use super::{MoveOrder, RoomActor};
 use crate::{
@@ -87,7 +88,8 @@ impl RoomActor {
     /// Offers the stored snapshot to `target`. Returns `Ok` if this server still owns the room.
     async fn offer_unstarted(&mut self, own: &ServerEpoch, target: &ServerId) -> Result<(), Ended> {
         let (deadline, (reply, _)) = (Instant::now() + OFFER_MAX, oneshot::channel());
-        let order = MoveOrder { server: own.clone(), target: target.clone(), deadline, forced_at: None, reply };
+        let (server, awaits_work) = (own.clone(), CancellationToken::new());
+        let order = MoveOrder { server, target: target.clone(), deadline, forced_at: None, awaits_work, reply };
         self.core().set_moving(true);
         let outcome = self.offer_saved(&order, self.context.saves.version()).await;
         self.core().set_moving(false);

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
+    pin::pin,
     sync::Arc,
     time::Duration,
 };
@@ -11,13 +12,14 @@ use tokio::{
     sync::{Mutex, Semaphore},
     time::{Instant, sleep, timeout},
 };
+use tokio_util::sync::CancellationToken;
 
 use super::Hosting;
 use crate::{
     adapter::Consistency,
     model::{RoomId, ServerId},
     room::{
-        DistributedRoomManager, DrainReport, DrainedRoom, MigrationError, RoomError, RoomFate, RoomHandle,
+        DistributedRoomManager, DrainReport, DrainedRoom, MigrationError, RoomError, RoomFate, RoomHandle, RoomMoved,
         actor::Stop,
         core::Ended,
         manager::local_server::{LocalServer, Phase},
@@ -33,8 +35,10 @@ const PARALLEL: (usize, usize) = (2, 8);
 /// time.
 const ROOMS_FOR_ONE_MORE: usize = 64;
 /// How long a room waits for a migration permit before it moves without one. The rooms that hold the permits may be
-/// stuck on background work or on an unresponsive server.
+/// stuck on a hook or on an unresponsive server.
 const TURN_MAX: Duration = Duration::from_secs(1);
+/// Limit of unfinished migrations, including those that wait for background work.
+const STARTED_MAX: usize = 1_024;
 /// Maximum number of servers that a room is offered to before it is parked.
 const ROUNDS: usize = 3;
 /// Delay before retrying a save that the backend did not take.
@@ -65,6 +69,13 @@ impl DistributedRoomManager {
 enum UnsavedRooms {
     Stay,
     End,
+}
+
+/// The permits of concurrent migrations.
+struct Turns {
+    required: Semaphore,
+    /// Awaited for `TURN_MAX` at most.
+    preferred: Semaphore,
 }
 
 pub(crate) struct Drain {
@@ -126,14 +137,13 @@ impl Drain {
                 return;
             }
             let parallel = (plan.len() / ROOMS_FOR_ONE_MORE).clamp(PARALLEL.0, PARALLEL.1);
-            let turns = &Semaphore::new(parallel);
+            let turns = &Turns { required: Semaphore::new(PARALLEL.1), preferred: Semaphore::new(parallel) };
             let mut outcomes = stream::iter(plan)
                 .map(|(room, target)| async move {
-                    let _turn = timeout(TURN_MAX, turns.acquire()).await;
-                    let outcome = self.hosting.move_room(&room, &target).await;
+                    let outcome = self.move_in_turn(&room, &target, turns).await;
                     (room, target, outcome)
                 })
-                .buffer_unordered(PARALLEL.1);
+                .buffer_unordered(STARTED_MAX);
             while let Some((room, target, outcome)) = outcomes.next().await {
                 match outcome {
                     Ok(moved) => {
@@ -152,6 +162,23 @@ impl Drain {
                 }
             }
         }
+    }
+
+    /// Moves a room. One that waits for its background work leaves its turn to the next room.
+    async fn move_in_turn(
+        &self,
+        room: &RoomHandle,
+        target: &ServerId,
+        turns: &Turns,
+    ) -> Result<RoomMoved, MigrationError> {
+        let turn = (turns.required.acquire().await, timeout(TURN_MAX, turns.preferred.acquire()).await);
+        let awaits_work = CancellationToken::new();
+        let mut moving = pin!(self.hosting.order_move(room, target, awaits_work.clone()));
+        if let Some(outcome) = awaits_work.run_until_cancelled(&mut moving).await {
+            return outcome;
+        }
+        drop(turn);
+        moving.await
     }
 
     /// Saves and parks rooms, and records each outcome.

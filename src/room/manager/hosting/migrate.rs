@@ -6,6 +6,7 @@ use tokio::{
     sync::oneshot,
     time::{Instant, timeout_at},
 };
+use tokio_util::sync::CancellationToken;
 
 use super::Hosting;
 use crate::{
@@ -39,13 +40,24 @@ impl DistributedRoomManager {
 
 impl Hosting {
     pub(crate) async fn move_room(&self, room: &RoomHandle, target: &ServerId) -> Result<RoomMoved, MigrationError> {
+        self.order_move(room, target, CancellationToken::new()).await
+    }
+
+    /// Moves a room. Cancels `awaits_work` if the room must first wait for its background work.
+    pub(super) async fn order_move(
+        &self,
+        room: &RoomHandle,
+        target: &ServerId,
+        awaits_work: CancellationToken,
+    ) -> Result<RoomMoved, MigrationError> {
         let server = self.local.registration().filter(|_| self.local.is_active()).ok_or(MigrationError::NotServing)?;
         let not_here = || MigrationError::NotHere(room.id().clone());
         let too_late = || MigrationError::TimedOut(room.id().clone());
         let deadline = Instant::now() + self.local.options.migration_timeout;
         let players = room.player_count();
         let (reply, answer) = oneshot::channel();
-        let order = Box::new(MoveOrder { server, target: target.clone(), deadline, forced_at: None, reply });
+        let order =
+            Box::new(MoveOrder { server, target: target.clone(), deadline, forced_at: None, awaits_work, reply });
         let ordered = timeout_at(deadline, room.command(RoomCommand::MoveOut(order))).await;
         ordered.map_err(|_| too_late())?.map_err(|_| not_here())?;
         let answer = timeout_at(deadline + MARGIN, answer).await.map_err(|_| too_late())?;
