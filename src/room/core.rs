@@ -45,6 +45,8 @@ pub(crate) struct RoomCore {
     pub(crate) claimed_at: u64,
     /// True while the room is frozen for a migration. The manager then leaves ownership checks to the room's task.
     moving: AtomicBool,
+    /// Whether the start of the room has had to wait for a server of a newer release.
+    pub(crate) awaits_release: AtomicBool,
     /// Notified when the room's record may have changed.
     pub(crate) record_changed: Notify,
     pub(crate) config: RoomConfig,
@@ -172,6 +174,7 @@ impl RoomCore {
             epoch: AtomicU64::new(record.epoch.0),
             claimed_at: record.updated_at,
             moving: AtomicBool::new(false),
+            awaits_release: AtomicBool::new(false),
             record_changed: Notify::new(),
             config,
             clock,

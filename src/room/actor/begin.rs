@@ -1,6 +1,6 @@
 //! Starts a room: creates it, or restores it from its snapshot.
 
-use std::{pin::pin, time::Duration};
+use std::{pin::pin, sync::atomic::Ordering, time::Duration};
 
 use bytes::Bytes;
 use serde_json::Value;
@@ -59,9 +59,18 @@ pub(crate) enum Start {
 impl RoomActor {
     /// Starts the room. A slow start is a health problem, because players wait for it.
     pub(super) async fn begin(&mut self, start: Start) -> Result<(), Ended> {
-        let (health, room_id) = (self.services.health.clone(), Some(self.core().room_id.clone()));
-        let message = "a room has not started after 10 s: check what its on_create or on_restore waits for";
-        let problem = || HealthProblem { kind: ProblemKind::SlowStart, room_id, message: message.to_owned() };
+        let (health, core) = (self.services.health.clone(), self.handle.core_arc().clone());
+        let problem = || {
+            let (kind, message) = if core.awaits_release.load(Ordering::Relaxed) {
+                (ProblemKind::WaitingRoom, "a room waits for a server of the newer release that saved it: start one")
+            } else {
+                (
+                    ProblemKind::SlowStart,
+                    "a room has not started after 10 s: check what its on_create or on_restore waits for",
+                )
+            };
+            HealthProblem { kind, room_id: Some(core.room_id.clone()), message: message.to_owned() }
+        };
         health.report_if_slow(SLOW_START, problem, pin!(self.become_live(start))).await
     }
 

@@ -4,7 +4,10 @@
 //! modification time, which differs between copies of one build. Passing a room on is an ordinary migration, so it uses
 //! no further restore attempt, and waiting joins and messages follow the room.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use rand::seq::IteratorRandom;
 use tokio::{
@@ -28,7 +31,7 @@ const TARGETS_MAX: usize = 3;
 const PAUSE: Duration = Duration::from_millis(500);
 
 impl RoomActor {
-    /// Returns `Ok` if the room has to run here, and otherwise how it has ended here.
+    /// Returns `Ok` if the room has to run here, and otherwise how it has ended here. A stop cancels the wait.
     pub(super) async fn pass_on(&mut self, state: &NewerState) -> Result<(), Ended> {
         let may_wait = state.needs_newer_code && self.core().player_count() == 0;
         let began = Instant::now();
@@ -44,6 +47,7 @@ impl RoomActor {
                 return Err(needs_release(state));
             }
             log_limited!(info, room = %self.core().room_id, release = state.release, "a room waits for a server of its release");
+            self.core().awaits_release.store(true, Ordering::Relaxed);
             sleep(PAUSE).await;
         }
     }

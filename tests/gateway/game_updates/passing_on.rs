@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
-use roomraft::prelude::*;
+use roomraft::{prelude::*, room::ProblemKind};
 use test_support::wait::until;
 use tokio::time::{Instant, sleep};
 
@@ -67,6 +67,25 @@ async fn only_nested_fields_wait_for_a_server_that_never_returns() {
     tell(&old, &guild(1), "message").await;
     assert_eq!(saved_after(&old, &guild(1), "message").await["gems"], 100);
     assert!((30..35).contains(&began.elapsed().as_secs()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn wait_for_a_newer_server_is_named_and_delays_no_stop() {
+    for is_graceful in [true, false] {
+        let memory = MemoryAdapter::default();
+        let new = manager::<Guild<New>>(&memory, options("new", 2)).await;
+        found(&new, &guild(0), purchases()).await;
+        let old = manager::<Guild<Old>>(&memory, options("old", 1)).await;
+        new.stop(true).await.unwrap();
+        tell(&old, &guild(0), "message").await;
+        sleep(Duration::from_secs(12)).await;
+        let kinds: Vec<_> = old.health().await.iter().map(|finding| finding.kind).collect();
+        assert_eq!(kinds, [ProblemKind::WaitingRoom]);
+        let _other = manager::<Guild<Old>>(&memory, passive("other", 1)).await;
+        let began = Instant::now();
+        old.stop(is_graceful).await.unwrap();
+        assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
+    }
 }
 
 #[tokio::test(start_paused = true)]
