@@ -7,7 +7,7 @@ use std::{
 
 use roomraft::{
     adapter::{Consistency, DistributedAdapter, InternalRegistry, internal_registry},
-    model::{RoomId, RoomRegistration, RoomState},
+    model::{RoomClaim, RoomId, RoomRegistration, RoomState},
     registry::{Evidence, Probation},
     room::{DistributedRoomManager, RoomConfig, RoomOrder},
 };
@@ -15,7 +15,7 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use crate::fixtures::{
-    cluster::{Guest, eventually, record, say, serving},
+    cluster::{Guest, bare, define, eventually, record, say, serving},
     lab::Lab,
     probe::Script,
 };
@@ -90,6 +90,25 @@ async fn crashing_room_is_parked_and_disposed_without_running() {
     assert!(case.record().await.failure.expect("a reason").reason.contains(case.room_id.as_str()));
     case.manager.order(&case.room_id, &RoomOrder::Dispose { reason: "a bug".to_owned() }).await.expect("it is gone");
     assert_eq!(case.script.journal(), journal);
+}
+
+#[tokio::test(start_paused = true)]
+async fn message_to_a_room_that_fails_before_its_first_hook_is_resent() {
+    let mut case = Case::new().await;
+    case.crash(Evidence::Unknown, RoomState::Live).await;
+    case.registry().report_run(&case.record().await.room_epoch(), Evidence::Conclusive).await.expect("connected");
+    case.lab.crash(case.manager.adapter()).await;
+    let manager = bare(&case.lab.handle(), "s1", |options| options.enable_failover = false);
+    define(&manager, RoomConfig::new().auto_dispose(false), &case.script);
+    manager.start().await.expect("connected");
+    let claim =
+        RoomClaim { claimant: manager.server_epoch().expect("registered"), room: case.record().await.room_epoch() };
+    case.backend.claim_room(claim).await.expect("an orphan");
+    manager.send_to_remote_room(&case.room_id, "coin", Value::Null, None).await.expect("an owner");
+    case.reaches(RoomState::Parked).await;
+    case.backend.retry_room(&case.room_id).await.expect("connected");
+    manager.restore_from_snapshot(&case.room_id).await.expect("it runs");
+    eventually("the message arrives", async || format!("{:?}", case.script.journal()).contains("coin")).await;
 }
 
 #[tokio::test(start_paused = true)]

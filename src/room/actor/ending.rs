@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{EndedRoom, RoomActor, RoomCommand, leave_to_others, unregister};
+use super::{EndedRoom, RoomActor, leave_to_others, unregister};
 use crate::{
     adapter::AdapterError,
     model::{RoomState, RoomUpdate},
@@ -78,26 +78,9 @@ impl RoomActor {
             }
         }
         self.dismiss_spectators(&ended);
-        self.return_messages().await;
+        self.receivers.mailbox.return_messages(&self.services, self.handle.core()).await;
         self.forget_players();
         self.into_ended(&ended)
-    }
-
-    /// Drains the mailbox and hands unhandled messages back for resending.
-    async fn return_messages(&mut self) {
-        self.receivers.mailbox.close();
-        let mut late = Vec::new();
-        // `recv` also waits for sends that are in progress.
-        while let Some(command) = self.receivers.mailbox.recv().await {
-            match command {
-                RoomCommand::Message { message, .. } => _ = message.give_back(),
-                RoomCommand::Remote { message_type, data, player_id } => late.push((message_type, data, player_id)),
-                _ => {}
-            }
-        }
-        if self.core().returns_messages() && !late.is_empty() {
-            self.services.waker.send_again(&self.core().room_id, late);
-        }
     }
 
     /// Saves the room and releases ownership.

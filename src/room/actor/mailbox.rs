@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc::{Receiver, error::TryRecvError};
 
 use super::RoomCommand;
+use crate::room::{core::RoomCore, services::Services, waker::log_dropped};
 
 pub(crate) struct Mailbox(Arc<Mutex<Receiver<RoomCommand>>>);
 
@@ -48,17 +49,29 @@ impl Mailbox {
     pub(super) fn is_closed(&self) -> bool {
         self.0.lock().is_closed()
     }
+
+    /// Closes the mailbox of a room that has ended here, and hands unhandled messages back for resending.
+    pub(crate) async fn return_messages(&self, services: &Services, core: &RoomCore) {
+        self.close();
+        let mut late = Vec::new();
+        // `recv` also waits for sends that are in progress.
+        while let Some(command) = self.recv().await {
+            match command {
+                RoomCommand::Message { message, .. } => _ = message.give_back(),
+                RoomCommand::Remote { message_type, data, player_id } => late.push((message_type, data, player_id)),
+                _ => {}
+            }
+        }
+        if core.returns_messages() && !late.is_empty() {
+            services.waker.send_again(&core.room_id, late);
+        } else {
+            log_dropped(&core.room_id, &late);
+        }
+    }
 }
 
 impl WeakMailbox {
-    /// Releases all senders that wait for the room, and hands players' messages back to their gateways.
-    pub(crate) async fn close_and_clear(self) {
-        let Some(mailbox) = self.0.upgrade().map(Mailbox) else { return };
-        mailbox.close();
-        while let Some(command) = mailbox.recv().await {
-            if let RoomCommand::Message { message, .. } = command {
-                message.give_back();
-            }
-        }
+    pub(crate) fn upgrade(&self) -> Option<Mailbox> {
+        self.0.upgrade().map(Mailbox)
     }
 }

@@ -10,7 +10,12 @@ use super::{hosting::Hosting, operators::carry_out};
 use crate::{
     adapter::{AdapterResult, Consistency},
     model::{DistributedEvent, EventPayload, PlayerId, RoomId},
-    room::{actor::MAILBOX_CAPACITY, migration::FORWARDED, requests::ORDER, waker::Message},
+    room::{
+        actor::MAILBOX_CAPACITY,
+        migration::FORWARDED,
+        requests::ORDER,
+        waker::{Message, log_dropped},
+    },
     util::{log_limit::log_limited, task::spawn},
 };
 
@@ -77,6 +82,8 @@ impl RoomMessages {
         drop(waiting);
         if !messages.is_empty() && self.hosting.table.returns_messages(room_id) {
             self.hosting.local.services.waker.send_again(room_id, messages);
+        } else {
+            log_dropped(room_id, &messages);
         }
     }
 

@@ -90,6 +90,14 @@ pub(super) fn check_target(room_id: &RoomId) -> AdapterResult<()> {
     room_id.check_names().map_err(|_| Rejection::RoomUnknown(room_id.clone()).into())
 }
 
+/// Logs the game's messages that have not reached their room. The senders of internal ones notice that themselves.
+pub(super) fn log_dropped(room_id: &RoomId, messages: &[Message]) {
+    let count = messages.iter().filter(|(message_type, ..)| check_message_type(message_type).is_ok()).count();
+    if count > 0 && check_target(room_id).is_ok() {
+        log_limited!(warn, room = %room_id, count, "remote messages were dropped: their room does not run here");
+    }
+}
+
 impl Waker {
     pub(super) fn new(adapter: Arc<dyn DistributedAdapter>) -> Self {
         Self {

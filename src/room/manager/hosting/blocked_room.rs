@@ -67,7 +67,9 @@ impl Supervisor for RoomSupervisor {
             let (services, core) = (&hosting.local.services, &exit.core);
             tracing::error!(room = %core.room_id, hook, %ended, "a room is ended although its hook is still running");
             update_registry(services, core, &ended).await;
-            mailbox.close_and_clear().await;
+            if let Some(mailbox) = mailbox.upgrade() {
+                mailbox.return_messages(services, core).await;
+            }
             dismiss_players(services, core, &ended);
             drop(exit);
             hosting.compare_soon();

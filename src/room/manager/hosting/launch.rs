@@ -121,6 +121,7 @@ impl Hosting {
                 Ok(start) => start,
                 Err(ended) => {
                     let _ = exit.core.ended.set(ended);
+                    receivers.mailbox.return_messages(&services, &exit.core).await;
                     return hosting.upgrade().map_or((), |hosting| hosting.compare_soon());
                 }
             };
@@ -134,6 +135,7 @@ impl Hosting {
                 };
                 let is_kept = !matches!(ended, Ended::Failed(_));
                 let _ = exit.core.ended.set(ended);
+                receivers.mailbox.return_messages(&services, &exit.core).await;
                 if is_kept {
                     return;
                 }
