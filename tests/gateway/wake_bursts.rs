@@ -4,9 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use roomraft::{
-    adapter::AdapterError,
+    adapter::{AdapterError, Consistency},
     game::{TestCluster, TestGame, hosted},
-    model::RoomType,
+    model::{RoomClaim, RoomType},
     prelude::*,
     registry::Rejection,
     room::{RequestError, RoomHandle},
@@ -179,6 +179,23 @@ async fn senders_learn_of_a_full_cluster() {
     sleep(Duration::from_secs(2)).await;
     let errors = saved(&manager, SENDER).await["state"]["errors"].take();
     assert!(errors[0].to_string().contains("is not sent") && errors[1].is_null(), "{errors}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_room_that_suits_only_a_full_server_delays_no_other() {
+    let cluster = cluster(2).await;
+    let manager = cluster.manager(0);
+    found(&manager, 2).await;
+    occupy(&cluster.manager(1), 100).await;
+    let adapter = manager.adapter();
+    let room = adapter.room(&guild(0), Consistency::Local).await.unwrap().unwrap().room_epoch();
+    let claimed = adapter.claim_room(RoomClaim { claimant: manager.server_epoch().unwrap(), room }).await.unwrap();
+    adapter.park_failed_room(&claimed.room_epoch(), "no database").await.unwrap();
+    tokio::select! {
+        biased;
+        sent = tell(&manager, 0, Value::Null) => panic!("the failed room came first: {sent:?}"),
+        sent = tell(&manager, 1, Value::Null) => sent.expect("it gets a place"),
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -73,7 +73,8 @@ type Queue = Arc<Mutex<Instant>>;
 #[derive(Debug)]
 pub(crate) struct Waker {
     adapter: Arc<dyn DistributedAdapter>,
-    queues: parking_lot::Mutex<BTreeMap<(RoomType, Cause), Queue>>,
+    /// Failed rooms (`true`) queue apart, because only some servers may take them, and those may be full.
+    queues: parking_lot::Mutex<BTreeMap<(RoomType, Cause, bool), Queue>>,
     places: Mutex<Places>,
     calls: Semaphore,
     waiting_kib: Semaphore,
@@ -214,7 +215,7 @@ impl Waker {
 
     /// Returns `None` if the room has got an owner meanwhile.
     async fn wait_for_place(&self, target: &Target, cause: Cause) -> AdapterResult<Option<Place>> {
-        let (arrived, key) = (Instant::now(), (target.room_type().clone(), cause));
+        let (arrived, key) = (Instant::now(), (target.room_type().clone(), cause, target.has_failed()));
         let queue = Arc::clone(self.queues.lock().entry(key).or_insert_with(|| Arc::new(Mutex::new(arrived))));
         let mut advanced = queue.lock().await;
         while arrived.max(*advanced).elapsed() < STALL_MAX {

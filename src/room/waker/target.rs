@@ -63,6 +63,10 @@ impl Target {
         }
     }
 
+    pub(super) fn has_failed(&self) -> bool {
+        matches!(self, Self::Ownerless(record) if record.failure.is_some())
+    }
+
     /// Fails if none of the servers could run the room, even with a free place.
     pub(super) fn check_servers(&self, servers: &[ServerRegistration]) -> AdapterResult<()> {
         if let Self::Missing(_, room_type) = self {
