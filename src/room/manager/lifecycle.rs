@@ -10,6 +10,7 @@ use super::{
     health::reports::publish_problems,
     hosting::{Hosting, reconcile::Reconciler},
     local_server::{LocalServer, Phase},
+    old_failures::retry_old_failures,
     sleep_rules::keep_declared,
 };
 use crate::{
@@ -65,6 +66,7 @@ impl DistributedRoomManager {
         spawn(Reconciler::new(Arc::clone(hosting)).run());
         local.spawn_until_stopped(clock_check.run());
         local.spawn_until_stopped(keep_declared(Arc::clone(local)));
+        local.spawn_until_stopped(retry_old_failures(Arc::clone(local)));
         spawn(summarise_rooms(Arc::clone(local)));
         Ok(())
     }

@@ -18,6 +18,7 @@
 //! | `groups` | seats for a group, or for the match of a queue |
 //! | `lease` | registers this server and sends its heartbeats |
 //! | `clock_check` | compares this server's clock with the cluster |
+//! | `old_failures` | retries the rooms that failed before the registry stored pauses |
 //! | `sleep_rules` | tells the registry how long the rooms of each type may sleep |
 //! | `room_messages` | passes messages from the cluster to their rooms |
 //! | `room_files` | exports and imports a room |
@@ -38,6 +39,7 @@ mod join;
 mod lease;
 mod lifecycle;
 mod local_server;
+mod old_failures;
 mod operators;
 mod options;
 mod placement;

@@ -1,0 +1,50 @@
+//! Retries the rooms that failed under a release or data format without automatic retries.
+//!
+//! The registry has no pause for such a room. One retry is enough: if the room fails again, it gets a pause.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::time::sleep;
+
+use super::local_server::LocalServer;
+use crate::{
+    adapter::{AdapterResult, Consistency, DistributedAdapter, InternalRegistry, internal_registry},
+    model::{RoomQuery, RoomRegistration},
+};
+
+/// Interval for checking the data format, and for repeating the search after an error.
+const PERIOD: Duration = Duration::from_secs(2);
+
+/// Searches once, as soon as the backend stores pauses.
+pub(super) async fn retry_old_failures(local: Arc<LocalServer>) {
+    let Some(registry) = internal_registry(&*local.adapter) else { return };
+    while !registry.takes_writes().await.unwrap_or(false)
+        || retry_all(&*local.adapter, registry).await.is_err_and(|error| error.is_temporary())
+    {
+        sleep(PERIOD).await;
+    }
+}
+
+async fn retry_all(adapter: &dyn DistributedAdapter, registry: &dyn InternalRegistry) -> AdapterResult<()> {
+    let mut surveys = registry.survey().await?;
+    surveys.retain(|survey| survey.failed.count > 0);
+    surveys.dedup_by(|one, other| one.room_type == other.room_type);
+    for survey in surveys {
+        // For a listed type, this leaves out the sleeping rooms.
+        let is_private = Some(survey.room_type.kind().is_unlisted());
+        let query = RoomQuery { room_type: Some(survey.room_type), is_private, ..RoomQuery::default() };
+        let mut rooms = adapter.rooms(&query, Consistency::Local).await?;
+        rooms.retain(has_failed);
+        for room in rooms {
+            let details = registry.room_details(&room.room_id, Consistency::Linearizable).await?;
+            if details.is_some_and(|details| details.backoff.pause_ms == 0 && details.probation.is_none()) {
+                adapter.retry_room(&room.room_id).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn has_failed(room: &RoomRegistration) -> bool {
+    room.server_id.is_none() && room.failure.as_ref().is_some_and(|failure| failure.attempts > 0)
+}
