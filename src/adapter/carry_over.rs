@@ -16,7 +16,7 @@ use crate::{
         NewRoom, NewServer, RoomClaim, RoomId, RoomPhase, RoomQuery, RoomRegistration, RoomSnapshot, RoomState,
         RoomType, RoomTypeSpec, RoomUpdate, ServerEpoch, ServerId, ServerRegistration,
     },
-    registry::{Rejection, RoomDetails, SleepRule},
+    registry::{CarriedDetails, Rejection, RoomDetails, SleepRule},
     util::{crash_point::crash_point, gather::Gather},
 };
 
@@ -139,7 +139,7 @@ impl<'a> Carrier<'a> {
             _ => {}
         }
         let creator = if details.is_some_and(|details| details.is_unused) { Creator::Join } else { Creator::Game };
-        let copy = creator.register(self.to, &self.server, self.new_room(room)).await?.room_epoch();
+        let copy = creator.register(self.to, &self.server, self.new_room(room, details)).await?.room_epoch();
         crash_point("carry_over::registered").await;
         // Lock the room before saving the snapshot. A retry after a crash skips every room that has a snapshot, so the
         // opposite order could leave the room unlocked.
@@ -148,6 +148,12 @@ impl<'a> Carrier<'a> {
         let update = RoomUpdate { is_locked: room.is_locked.then_some(true), max_players, ..RoomUpdate::default() };
         if update != RoomUpdate::default() {
             self.to.update_room(&copy, update).await?;
+        }
+        if let Some(carried) = details.map(RoomDetails::carried).filter(|carried| *carried != CarriedDetails::default())
+            && let Some(registry) = internal_registry(self.to)
+            && registry.takes_writes().await?
+        {
+            registry.carry_details(&copy, carried).await?;
         }
         self.to.save_snapshot(copy.epoch, snapshot).await?;
         crash_point("carry_over::saved").await;
@@ -171,12 +177,15 @@ impl<'a> Carrier<'a> {
         }
     }
 
-    fn new_room(&self, room: &RoomRegistration) -> NewRoom {
-        let spec = RoomTypeSpec {
+    fn new_room(&self, room: &RoomRegistration, details: Option<&RoomDetails>) -> NewRoom {
+        let mut spec = RoomTypeSpec {
             max_players: room.max_players,
             metadata: room.metadata.clone(),
             ..self.specs.get(&room.room_type).cloned().unwrap_or_default()
         };
+        if let Some(grace_ms) = details.and_then(|details| details.settings.own_grace_ms) {
+            spec.reconnect_grace_ms = grace_ms;
+        }
         NewRoom {
             room_id: Some(room.room_id.clone()),
             state: RoomState::Live,

@@ -19,7 +19,7 @@ use crate::{
         ServerEpoch,
     },
     registry::{
-        Evidence, InternalOperation, Operation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey, SleepRule,
+        CarriedDetails, Evidence, InternalOperation, Operation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey, SleepRule,
     },
 };
 
@@ -62,6 +62,8 @@ pub trait InternalRegistry: Send + Sync {
     async fn end_probation(&self, room: &RoomEpoch) -> AdapterResult<()>;
     /// Parks a room that the caller owns and that crashes servers, for at least `pause_ms`.
     async fn park_crashing_room(&self, room: &RoomEpoch, reason: &str, pause_ms: u64) -> AdapterResult<()>;
+    /// Completes the record of a room that the caller has copied from another backend.
+    async fn carry_details(&self, room: &RoomEpoch, carried: CarriedDetails) -> AdapterResult<()>;
     /// Disposes of a room without claiming it. Fails with `RoomOwned` if it has an owner or another epoch.
     async fn dispose_ownerless(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()>;
     /// Reads a room's private record; `None` if there is no such room.
@@ -162,6 +164,10 @@ impl<B: RegistryBackend> InternalRegistry for B {
     async fn park_crashing_room(&self, room: &RoomEpoch, reason: &str, pause_ms: u64) -> AdapterResult<()> {
         let operation = InternalOperation::ParkCrashingRoom { room: room.clone(), reason: reason.to_owned(), pause_ms };
         outcome::done(propose(self, operation).await?)
+    }
+
+    async fn carry_details(&self, room: &RoomEpoch, carried: CarriedDetails) -> AdapterResult<()> {
+        outcome::done(propose(self, InternalOperation::CarryDetails(room.clone(), carried)).await?)
     }
 
     async fn dispose_ownerless(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {

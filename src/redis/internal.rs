@@ -22,7 +22,7 @@ use crate::{
     },
     clock::{Clock, ClockReading},
     model::{Epoch, NewRoom, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, ServerEpoch},
-    registry::{Evidence, Rejection, RoomDetails, RoomImport, RoomSurvey, SleepRule, limits},
+    registry::{CarriedDetails, Evidence, Rejection, RoomDetails, RoomImport, RoomSurvey, SleepRule, limits},
 };
 
 impl Core {
@@ -98,6 +98,11 @@ impl InternalRegistry for Core {
         let reason = limits::reason(reason);
         let more = arguments!({ "once": call_name(), "final": true, "reason": reason, "crash_pause": pause_ms });
         self.change_room("park_failed", room, more).await
+    }
+
+    async fn carry_details(&self, room: &RoomEpoch, carried: CarriedDetails) -> AdapterResult<()> {
+        let more = arguments!({ "own_grace": carried.has_own_grace, "pause": carried.verdict_pause_ms });
+        self.change_room("carry_details", room, more).await
     }
 
     async fn dispose_ownerless(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {

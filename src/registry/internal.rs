@@ -5,7 +5,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Applied, CommandId, Evidence, Format, Operation, Registry, Rejection, RoomImport, SleepRule,
+    Applied, CarriedDetails, CommandId, Evidence, Format, Operation, Registry, Rejection, RoomImport, SleepRule,
     effects::{Effects, Outcome},
 };
 use crate::model::{NewRoom, RoomEpoch, RoomType, ServerEpoch};
@@ -37,6 +37,8 @@ pub enum InternalOperation {
         /// The minimum pause before the next try, in milliseconds.
         pause_ms: u64,
     },
+    /// Completes the record of a room that was copied from another backend, for its owner.
+    CarryDetails(RoomEpoch, CarriedDetails),
     /// Disposes of a room that has no owner, with a reason.
     DisposeOwnerless(RoomEpoch, String),
     /// Like [`Operation::RegisterRoom`], for a room that only a join needs so far.
@@ -96,6 +98,7 @@ impl Registry {
             InternalOperation::ParkCrashingRoom { room, reason, pause_ms } => {
                 self.park_crashing_room(effects, room, reason, *pause_ms)
             }
+            InternalOperation::CarryDetails(room, carried) => self.carry_details(effects, room, *carried),
             InternalOperation::DisposeOwnerless(room, reason) => self.dispose_ownerless(effects, room, reason),
             InternalOperation::RegisterUnusedRoom(server, room) => self.register_unused_room(effects, server, room),
             InternalOperation::SetRoomUsed(room) => self.set_room_used(effects, room),

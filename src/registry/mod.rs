@@ -92,7 +92,7 @@ use crate::model::{RoomId, RoomType, SeatId, ServerId, Sleep};
 #[cfg(feature = "internals")]
 #[doc(hidden)]
 pub use self::{
-    details::RoomDetails,
+    details::{CarriedDetails, RoomDetails},
     import::RoomImport,
     internal::{AnyCommand, AnyOperation, InternalOperation},
     probation::{Evidence, Probation, Verdict},
@@ -101,7 +101,7 @@ pub use self::{
 };
 #[cfg(not(feature = "internals"))]
 pub(crate) use self::{
-    details::RoomDetails,
+    details::{CarriedDetails, RoomDetails},
     import::RoomImport,
     internal::{AnyCommand, AnyOperation, InternalOperation},
     probation::{Evidence, Probation, Verdict},

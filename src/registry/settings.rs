@@ -15,8 +15,8 @@ use crate::model::NewRoom;
 pub(crate) struct RoomSettings {
     /// Whether `max_players` was set for this room.
     pub(crate) has_own_max_players: bool,
-    /// Whether the reconnect grace was set for this room.
-    pub(crate) has_own_grace: bool,
+    /// The reconnect grace in milliseconds, if it was set for this room.
+    pub(crate) own_grace_ms: Option<u64>,
     /// The type's `max_players`, while more seats than that are taken. The room's limit falls with each freed seat.
     pub(crate) shrinks_to: Option<u32>,
 }
@@ -28,7 +28,7 @@ impl RoomSettings {
         let is_match = room.spec.metadata.queue().is_some();
         Self {
             has_own_max_players: is_match || room.spec.max_players != usual.max_players,
-            has_own_grace: room.spec.reconnect_grace_ms != usual.reconnect_grace_ms,
+            own_grace_ms: Some(room.spec.reconnect_grace_ms).filter(|grace_ms| *grace_ms != usual.reconnect_grace_ms),
             shrinks_to: None,
         }
     }
@@ -41,7 +41,7 @@ impl RoomSettings {
 impl Room {
     pub(super) fn take_settings_of(&mut self, owner: &Server) {
         let Some(spec) = owner.registration.room_types.get(&self.registration.room_type) else { return };
-        if !self.details.settings.has_own_grace {
+        if self.details.settings.own_grace_ms.is_none() {
             self.grace_ms = spec.reconnect_grace_ms;
         }
         if !self.details.settings.has_own_max_players {

@@ -79,7 +79,7 @@ pub(in crate::redis) fn spec(spec: &RoomTypeSpec) -> AdapterResult<Arguments> {
 fn settings(fields: &Fields) -> AdapterResult<RoomSettings> {
     Ok(RoomSettings {
         has_own_max_players: fields.contains_key("own_max"),
-        has_own_grace: fields.contains_key("own_grace"),
+        own_grace_ms: optional(fields, "grace")?.filter(|_| fields.contains_key("own_grace")),
         shrinks_to: optional(fields, "shrinks_to")?,
     })
 }

@@ -143,6 +143,15 @@ local function end_probation()
   return { 'OK' }
 end
 
+local function carry_details()
+  local changes = no_probation({ own_grace = call.own_grace and '1' or false })
+  if type(call.pause) == 'number' then
+    changes.p_lost, changes.p_judged, changes.p_pause, changes.p_runs = text(now), call.epoch, text(call.pause), ''
+  end
+  change_room(owned_room(call.room, call.epoch), changes)
+  return { 'OK' }
+end
+
 local function dispose_ownerless()
   local room = read_room(call.room)
   if room and (room.owner or room.epoch ~= call.epoch) then
@@ -243,7 +252,7 @@ local operations = {
   register = register, unregister = unregister, withdraw = withdraw, update = update, message = message,
   park_failed = park_failed, retry = retry, sleep = sleep, details = details,
   save_snapshot = save_snapshot, delete_snapshot = delete_snapshot, load_snapshot = load_snapshot, import = import,
-  set_used = set_used,
+  set_used = set_used, carry_details = carry_details,
 }
 
 return answer(function()

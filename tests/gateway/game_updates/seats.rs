@@ -1,7 +1,11 @@
 //! Existing rooms take the `max_players` of the running game.
 
 use futures_util::future::join_all;
-use roomraft::{adapter::carry_over, model::RoomUpdate, prelude::*};
+use roomraft::{
+    adapter::{Consistency, carry_over, internal_registry},
+    model::{NewRoom, NewServer, RoomClaim, RoomSnapshot, RoomState, RoomType, RoomTypeSpec, RoomUpdate, ServerEpoch},
+    prelude::*,
+};
 use test_support::wait::until;
 
 use super::fixture::{Adapter, Guild, Old, connect, found, guild, join, options, record, server};
@@ -51,3 +55,29 @@ async fn own_limit_stays_even_on_another_backend(adapters: [Adapter; 2]) {
     assert_eq!(large.manager().room(&id).expect("it runs here").max_players(), 9);
 }
 on_every_backend!(own_limit_stays_even_on_another_backend);
+
+async fn own_grace_and_probation_stay_on_another_backend(adapters: [Adapter; 2]) {
+    connect(&adapters).await;
+    let (old, room_type) = (MemoryAdapter::default(), RoomType::new("table").expect("a valid type"));
+    old.connect().await.expect("memory");
+    let register = async || {
+        let mut server = NewServer::new("old".parse().expect("an id"), "old", 1);
+        server.room_types.insert(room_type.clone(), RoomTypeSpec::default());
+        ServerEpoch { server_id: server.server_id.clone(), epoch: old.register_server(server).await.expect("memory") }
+    };
+    let spec = RoomTypeSpec { reconnect_grace_ms: 77_777, ..RoomTypeSpec::default() };
+    let room = NewRoom { state: RoomState::Live, ..NewRoom::new(room_type.clone(), spec) };
+    let room = old.register_room(&register().await, room).await.expect("a place").room_epoch();
+    let (room_id, room_type, state, players) = (room.room_id.clone(), room_type.clone(), Value::Null, Vec::new());
+    let snapshot = RoomSnapshot { room_id, room_type, state, players, was_joined: true, version: 1, timestamp: 0 };
+    old.save_snapshot(room.epoch, &snapshot).await.expect("its owner");
+    let room = old.claim_room(RoomClaim { claimant: register().await, room }).await.expect("an orphan").room_epoch();
+    internal_registry(&old).expect("built in").park_crashing_room(&room, "a crash", 60_000).await.expect("its owner");
+
+    carry_over(&old, &*adapters[0]).await.expect("both answer");
+    let new = internal_registry(&*adapters[1]).expect("built in");
+    let details = new.room_details(&room.room_id, Consistency::Linearizable).await.expect("a backend").expect("a copy");
+    assert!(format!("{details:?}").contains("own_grace_ms: Some(77777)"), "{details:?}");
+    assert_eq!(details.probation.map(|probation| probation.pause_ms), Some(60_000));
+}
+on_every_backend!(own_grace_and_probation_stay_on_another_backend);

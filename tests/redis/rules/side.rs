@@ -10,6 +10,7 @@ use roomraft::{
         SeatId, SeatRelease, SeatRequest, SeatTarget, ServerEpoch, ServerId, ServerStatus, ServerUpdate, Sleep,
         TokenHash,
     },
+    registry::CarriedDetails,
     registry::RoomImport,
 };
 use serde_json::json;
@@ -179,6 +180,9 @@ impl Side {
         let registry = internal_registry(self.handles[0].as_ref()).unwrap();
         let outcome = match call {
             ProbationCall::Report(evidence) => registry.report_run(room, evidence).await,
+            ProbationCall::Carry(has_own_grace, verdict_pause_ms) => {
+                registry.carry_details(room, CarriedDetails { has_own_grace, verdict_pause_ms }).await
+            }
             ProbationCall::End => registry.end_probation(room).await,
             ProbationCall::Park => registry.park_crashing_room(room, "it crashes", 60_000).await,
             ProbationCall::Dispose => registry.dispose_ownerless(room, "an operator").await,

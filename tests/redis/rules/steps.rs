@@ -310,6 +310,7 @@ fn of_sleep() -> impl Strategy<Value = Step> {
 #[derive(Debug, Clone, Copy)]
 pub enum ProbationCall {
     Report(Evidence),
+    Carry(bool, Option<u64>),
     End,
     Park,
     Dispose,
@@ -321,6 +322,7 @@ pub fn sequence_of_crashes() -> impl Strategy<Value = Vec<Step>> {
     let call = prop_oneof![
         8 => evidence.prop_map(ProbationCall::Report), 4 => Just(ProbationCall::Park), 1 => Just(ProbationCall::End),
         1 => Just(ProbationCall::Dispose),
+        2 => (any::<bool>(), prop::option::of(0..2_u64)).prop_map(|(grace, pause)| ProbationCall::Carry(grace, pause)),
     ];
     let wait = prop_oneof![4 => 1..4_000_u64, 2 => Just(95_000)].prop_map(|ms| Step::Wait { ms, alive: u8::MAX });
     let steps = prop_oneof![
