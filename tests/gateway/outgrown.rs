@@ -17,13 +17,17 @@ struct Chronicle {
 #[derive(Deserialize)]
 enum Edit {
     Resize(usize),
+    Save,
 }
 
 impl Room for Chronicle {
     type Input = ();
 
-    fn on_remote_request(&mut self, _: &mut RoomContext, request: RoomRequest) -> Result<Value, RoomError> {
-        let Edit::Resize(bytes) = request.read()?;
+    fn on_remote_request(&mut self, ctx: &mut RoomContext, request: RoomRequest) -> Result<Value, RoomError> {
+        let Edit::Resize(bytes) = request.read()? else {
+            ctx.save();
+            return Ok(Value::Null);
+        };
         Ok(json!(std::mem::replace(&mut self.text, "x".repeat(bytes)).len()))
     }
 }
@@ -44,6 +48,14 @@ async fn drain_leaves_a_room_running_until_it_is_saved([first, second]: [Arc<dyn
     assert_eq!(manager.drain().await.parked(), 1);
 }
 on_every_backend!(drain_leaves_a_room_running_until_it_is_saved);
+
+#[tokio::test(start_paused = true)]
+async fn request_that_cannot_be_saved_learns_the_cause() {
+    let cluster = TestGame::new().single::<Chronicle>("chronicle").start(1).await;
+    resize(&cluster.manager(0), TOO_LONG).await;
+    let error = cluster.manager(0).request::<Value>("chronicle", "save", &(), DEADLINE).await.unwrap_err();
+    assert!(error.to_string().contains("cannot be saved: its snapshot has"), "{error}");
+}
 
 #[tokio::test(start_paused = true)]
 async fn stop_ends_an_unsaved_room_at_once() {

@@ -203,7 +203,10 @@ impl RoomContext {
             Admission::Handle => return self.call_hook(arrival.key, hook),
             Admission::Wait | Admission::Postpone => return,
             Admission::Repeat(outcome) => outcome,
-            Admission::Forgotten => Err(RequestError::TimedOut("the room no longer has its answer".to_owned())),
+            Admission::Forgotten => Err(RequestError::TimedOut(match self.core.save_failure() {
+                Some(failure) => format!("the room cannot be saved: {failure}"),
+                None => "the room no longer has its answer".to_owned(),
+            })),
             Admission::TooManySenders => {
                 let problem = format!("room {} has recent requests of {REMOTE_SENDERS_MAX} other senders", self.id());
                 self.effects().report(Problem::RequestSenders, || format!("requests are refused: {problem}"));
