@@ -1,6 +1,11 @@
 //! One room as a JSON file that operators export, edit and import.
 
-use serde::{Deserialize, Serialize};
+use std::{collections::BTreeSet, fmt};
+
+use serde::{
+    Deserialize, Deserializer, Serialize,
+    de::{Error, MapAccess, SeqAccess, Visitor},
+};
 use serde_json::Value;
 
 use super::{InvalidId, Metadata, PlayerSnapshot, RoomId, RoomKind, RoomRegistration, RoomSnapshot, RoomType};
@@ -47,9 +52,11 @@ impl RoomFile {
 
     /// Parses a file. The error names the field and the line.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let mut json = serde_json::Deserializer::from_str(text.trim_start_matches('\u{feff}'));
+        let text = text.trim_start_matches('\u{feff}');
+        let mut json = serde_json::Deserializer::from_str(text);
         let file: Self = serde_path_to_error::deserialize(&mut json).map_err(|error| error.to_string())?;
         json.end().map_err(|error| error.to_string())?;
+        serde_json::from_str::<UniqueKeys>(text).map_err(|error| error.to_string())?;
         if file.key.is_some() && file.room_id.is_some() {
             return Err("a room has a `key` or a `roomId`: remove one of them".to_owned());
         }
@@ -73,5 +80,62 @@ impl RoomFile {
     pub(crate) fn ordinary_type(&self, name: &RoomType) -> Option<RoomType> {
         self.room_id.as_ref()?;
         if self.is_private { name.private() } else { Some(name.clone()) }
+    }
+}
+
+/// Any JSON in which no object repeats a key. [`Value`] would silently keep the last one.
+struct UniqueKeys;
+
+impl<'de> Deserialize<'de> for UniqueKeys {
+    fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
+        json.deserialize_any(Self)
+    }
+}
+
+impl<'de> Visitor<'de> for UniqueKeys {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("JSON")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Self, A::Error> {
+        let mut keys = BTreeSet::new();
+        while let Some(key) = object.next_key::<String>()? {
+            if let Some(key) = keys.replace(key) {
+                return Err(Error::custom(format!("duplicate key {key:?}")));
+            }
+            object.next_value::<Self>()?;
+        }
+        Ok(self)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self, A::Error> {
+        while list.next_element::<Self>()?.is_some() {}
+        Ok(self)
+    }
+
+    fn visit_unit<E>(self) -> Result<Self, E> {
+        Ok(self)
+    }
+
+    fn visit_bool<E>(self, _: bool) -> Result<Self, E> {
+        Ok(self)
+    }
+
+    fn visit_i64<E>(self, _: i64) -> Result<Self, E> {
+        Ok(self)
+    }
+
+    fn visit_u64<E>(self, _: u64) -> Result<Self, E> {
+        Ok(self)
+    }
+
+    fn visit_f64<E>(self, _: f64) -> Result<Self, E> {
+        Ok(self)
+    }
+
+    fn visit_str<E>(self, _: &str) -> Result<Self, E> {
+        Ok(self)
     }
 }
