@@ -8,8 +8,8 @@ use roomraft::{
         SeatRequest, SeatTarget, ServerEpoch, ServerId, ServerStatus, ServerUpdate, TokenHash,
     },
     registry::{
-        AnyCommand, AnyOperation, CommandId, Format, InternalOperation, Operation, ProposerId, Registry, RoomImport,
-        SleepRule,
+        AnyCommand, AnyOperation, CarriedDetails, CommandId, Evidence, Format, InternalOperation, Operation,
+        ProposerId, Registry, RoomImport, SleepRule,
     },
 };
 
@@ -19,6 +19,8 @@ use crate::sleep::to_sleep;
 const IMPORT: u8 = 100;
 /// The kind of a step that declares a server's sleep rule.
 const DECLARE_SLEEP: u8 = 101;
+/// The kind of a step that changes a room's private record.
+const DETAILS: u8 = 110;
 
 /// A template for a command. Its ids and epochs are looked up in the registry when it runs.
 #[derive(Debug, Clone)]
@@ -72,6 +74,7 @@ fn step() -> impl Strategy<Value = Step> {
         6 => Just(10_u8),
         4 => 0..19_u8,
         4 => Just(IMPORT),
+        8 => Just(DETAILS),
         10 => Just(DECLARE_SLEEP),
     ];
     (elapsed, prop::option::weighted(0.6, id), kind, any::<[u8; 6]>(), prop::bool::weighted(0.05))
@@ -106,6 +109,7 @@ impl Step {
     pub fn command(&self, registry: &Registry, time_ms: u64) -> AnyCommand {
         let id = self.id.map(|id| id.id(registry));
         let operation = match self.kind {
+            DETAILS => AnyOperation::Internal(self.details(registry)),
             IMPORT => AnyOperation::Internal(self.import(registry)),
             DECLARE_SLEEP => AnyOperation::Internal(self.declare_sleep(registry)),
             _ => AnyOperation::Public(self.operation(registry)),
@@ -122,6 +126,25 @@ impl Step {
             _ => SleepRule::ExpireAfter(500),
         };
         InternalOperation::DeclareSleep(self.server(registry, server), room_type(of_type), rule)
+    }
+
+    fn details(&self, registry: &Registry) -> InternalOperation {
+        let [kind, server, pick, settings, named, _] = self.picks;
+        let room = self.room(registry, pick);
+        match kind % 10 {
+            0..3 => InternalOperation::RegisterUnusedRoom(
+                self.server(registry, server),
+                Box::new(new_room(pick, settings, named)),
+            ),
+            3 | 4 => InternalOperation::SetRoomUsed(room),
+            5 => InternalOperation::ReportRun(room, Evidence::Running),
+            6 => InternalOperation::EndProbation(room),
+            7 => InternalOperation::ParkCrashingRoom { room, reason: "a crash".to_owned(), pause_ms: 500 },
+            8 => InternalOperation::DisposeOwnerless(room, "an operator".to_owned()),
+            _ => {
+                InternalOperation::CarryDetails(room, CarriedDetails { has_own_grace: true, verdict_pause_ms: Some(0) })
+            }
+        }
     }
 
     fn import(&self, registry: &Registry) -> InternalOperation {
