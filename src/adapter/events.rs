@@ -134,6 +134,7 @@ pub struct EventHub {
     ring: Arc<Mutex<Ring>>,
     /// Wakes subscribers with the sequence number of the next entry; `None` once the hub is closed.
     end: watch::Sender<Option<u64>>,
+    published: watch::Sender<()>,
 }
 
 impl Default for EventHub {
@@ -147,7 +148,7 @@ impl EventHub {
     pub fn with_capacity(capacity: usize) -> Self {
         let (entries, forgotten, capacity) = (VecDeque::new(), Revision::default(), capacity.max(1));
         let ring = Ring { first: 0, entries, forgotten, capacity, bytes: 0 };
-        Self { ring: Arc::new(Mutex::new(ring)), end: watch::Sender::new(Some(0)) }
+        Self { ring: Arc::new(Mutex::new(ring)), end: watch::Sender::new(Some(0)), published: watch::Sender::new(()) }
     }
 
     /// Sends events to the subscribers, in this order.
@@ -160,6 +161,8 @@ impl EventHub {
         if ring.end() != before {
             self.announce(&ring);
         }
+        // An error only means that nobody waits.
+        let _ = self.published.send(());
     }
 
     /// Tells every subscriber that events were missed, for example because a node has installed a Raft snapshot at
@@ -198,9 +201,9 @@ impl EventHub {
         self.end.receiver_count() > 0
     }
 
-    /// Returns a receiver that changes whenever events are published.
-    pub(super) fn publications(&self) -> watch::Receiver<Option<u64>> {
-        self.end.subscribe()
+    /// Returns a receiver that changes at each [`publish`](Self::publish), even of no events.
+    pub(super) fn publications(&self) -> watch::Receiver<()> {
+        self.published.subscribe()
     }
 
     /// Subscribes to events from now on, or to those after `since`.

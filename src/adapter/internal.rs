@@ -141,7 +141,7 @@ impl<B: RegistryBackend> InternalRegistry for B {
         let (mut published, deadline) = (self.hub().publications(), Instant::now() + APPLY_WAIT);
         let mut consistency = Consistency::Local;
         while consistency == Consistency::Local && self.look(consistency, is_behind).await? {
-            // Each claim publishes an event when it is applied.
+            // A node calls `publish` after each entry that it applies.
             if !matches!(timeout_at(deadline, published.changed()).await, Ok(Ok(()))) {
                 consistency = Consistency::Linearizable;
             }
