@@ -1,10 +1,10 @@
 //! Passes messages from elsewhere in the cluster to this server's rooms, and starts a room for them if need be.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use serde_json::Value;
-use tokio::sync::Semaphore;
+use tokio::{sync::Semaphore, time::timeout};
 
 use super::{hosting::Hosting, operators::carry_out};
 use crate::{
@@ -12,6 +12,7 @@ use crate::{
     model::{DistributedEvent, EventPayload, PlayerId, RoomId},
     room::{
         actor::MAILBOX_CAPACITY,
+        crash_markers::reports::persistently,
         migration::FORWARDED,
         requests::ORDER,
         waker::{Message, log_dropped},
@@ -21,6 +22,8 @@ use crate::{
 
 /// Maximum number of rooms that incoming messages may start concurrently. At the limit, all event handling waits.
 const STARTS_MAX: usize = 256;
+/// How long such a start is retried while the backend is unavailable.
+const START_LIMIT: Duration = Duration::from_secs(10);
 
 pub(super) struct RoomMessages {
     hosting: Arc<Hosting>,
@@ -52,7 +55,7 @@ impl RoomMessages {
         self.waiting.lock().insert(room_id.clone(), vec![message()]);
         let (messages, room_id) = (Arc::clone(self), room_id.clone());
         spawn(async move {
-            if let Err(error) = messages.start(&room_id).await {
+            if let Ok(Err(error)) = timeout(START_LIMIT, persistently(|| messages.start(&room_id))).await {
                 tracing::debug!(room = %room_id, %error, "cannot start the target room of a message");
             }
             messages.hand_over_waiting(&room_id);
