@@ -353,7 +353,7 @@ async fn files_from_windows_are_imported() {
     }
     refused(&import(text.chars().map(|letter| u8::try_from(letter).expect("Latin-1")).collect()), "UTF-8");
     refused(&import(text.replacen(',', "", 1).into_bytes()), "line 3");
-    refused(&import(text.replace(r#""rank":"#, r#""rank": 9, "rank":"#).into_bytes()), r#"key "rank" at line"#);
+    refused(&import(text.replace(r#""gold":"#, r#""gold": 9, "gold":"#).into_bytes()), r#"key "gold" at line"#);
 }
 
 #[tokio::test]

@@ -237,7 +237,12 @@ fn indexes_agree_with_a_scan(registry: &Registry) {
         assert_eq!(registry.room(&room.room_id), Some(room));
         assert_eq!(room.server_id.is_none(), matches!(room.state, RoomState::Orphaned | RoomState::Parked));
         migration_makes_sense(registry, room);
-        assert!(room.state != RoomState::Parked || room.snapshot_version.is_some(), "only what is saved is parked");
+        // A room that crashed before it was created is parked to block its id.
+        let has_crashed = room.failure.as_ref().is_some_and(|failure| failure.reason == "a crash");
+        assert!(
+            room.state != RoomState::Parked || room.snapshot_version.is_some() || has_crashed,
+            "only what is saved is parked"
+        );
     }
 }
 
