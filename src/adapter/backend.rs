@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     AdapterError, AdapterResult, ClockRequest, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub,
-    EventStream, HeldLock, InternalRegistry, Lease, RawSnapshot, Sealed, Support, Totals, outcome, SaveArguments,
+    EventStream, HeldLock, InternalRegistry, Lease, RawSnapshot, SaveArguments, Sealed, Support, Totals, outcome,
     save_arguments, take_recipient,
 };
 use crate::{

@@ -9,8 +9,8 @@ use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    AdapterResult, Consistency, DistributedAdapter, RawSnapshot, RegistryBackend, Sealed, Support, backend::encode_snapshot,
-    outcome, wrapping::innermost,
+    AdapterResult, Consistency, DistributedAdapter, RawSnapshot, RegistryBackend, Sealed, Support,
+    backend::encode_snapshot, outcome, wrapping::innermost,
 };
 use crate::{
     clock::{Clock, ClockReading, millis},
@@ -19,7 +19,8 @@ use crate::{
         ServerEpoch,
     },
     registry::{
-        CarriedDetails, Evidence, InternalOperation, Operation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey, SleepRule,
+        CarriedDetails, Evidence, InternalOperation, Operation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey,
+        SleepRule,
     },
 };
 

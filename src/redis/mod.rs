@@ -65,8 +65,8 @@ pub(crate) use self::{
 use crate::{
     adapter::{
         AdapterError, AdapterResult, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub, EventStream,
-        Freshness, HeldLock, InternalRegistry, Lease, RawSnapshot, RemoteRegistry, Sealed, ServerList, Support, Totals,
-        decode_snapshot, decode_with_logins, own_events_filter, SaveArguments, save_arguments, take_recipient,
+        Freshness, HeldLock, InternalRegistry, Lease, RawSnapshot, RemoteRegistry, SaveArguments, Sealed, ServerList,
+        Support, Totals, decode_snapshot, decode_with_logins, own_events_filter, save_arguments, take_recipient,
     },
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
