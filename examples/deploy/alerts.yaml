@@ -48,12 +48,32 @@ groups:
           action: "roomraft status has the rooms and the reason. After a bad release: take it back, then roomraft retry --all"
       - alert: RoomraftDegraded
         # Every node reports the problems of the whole cluster.
-        expr: max by (kind) (roomraft_problems{kind!="failed_room"}) > 0
+        expr: max by (kind) (roomraft_problems{kind!~"failed_room|filling_store|small_disk|faulty_storage"}) > 0
         for: 1m
         labels: { severity: page }
         annotations:
           summary: "Players cannot join, or rooms cannot be saved or restored: {{ $labels.kind }} ({{ $value }})"
           action: "roomraft status names the rooms, the servers and the remedy"
+      - alert: RoomraftStoreFillsUp
+        expr: max by (kind) (roomraft_problems{kind=~"filling_store|small_disk"}) > 0
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The store has reached 80% of its quota, or of what a node's disk can hold: {{ $labels.kind }}"
+          action: "Add disk space, delete rooms, or raise --store-quota-bytes. From 90%, new rooms that can sleep are refused"
+      - alert: RoomraftFaultyStorage
+        expr: max(roomraft_problems{kind="faulty_storage"}) > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "The Raft storage of {{ $value }} nodes has a fault"
+          action: "roomraft status names the nodes, the fault and the remedy"
+      - alert: RoomraftRepairedRooms
+        expr: increase(roomraft_store_repaired_rooms_total[60m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has repaired damaged rooms"
+          action: "Check that node's disk and memory"
       - alert: RoomraftUnsavableState
         expr: increase(roomraft_unsavable_states_total[10m]) > 0
         labels: { severity: page }

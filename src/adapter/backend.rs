@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     AdapterError, AdapterResult, ClockRequest, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub,
-    EventStream, HeldLock, InternalRegistry, Lease, RawSnapshot, SaveArguments, Sealed, Support, Totals, outcome,
-    save_arguments, take_recipient,
+    EventStream, HeldLock, InternalRegistry, Lease, RawSnapshot, SaveArguments, Sealed, StoreStatus, Support, Totals,
+    outcome, save_arguments, take_recipient,
 };
 use crate::{
     clock::{Clock, millis},
@@ -50,6 +50,11 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     /// The data directory of a built-in backend that stores its registry on disk.
     #[doc(hidden)]
     fn roomraft_data_dir(&self, _: Sealed) -> Option<&Path> {
+        None
+    }
+    /// The state of such a backend's store.
+    #[doc(hidden)]
+    fn roomraft_store_status(&self, _: Sealed) -> Option<StoreStatus> {
         None
     }
     /// The lease length and renewal interval configured for this adapter.

@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    AdapterResult, Consistency, DistributedAdapter, RawSnapshot, RegistryBackend, Sealed, Support,
+    AdapterResult, Consistency, DistributedAdapter, RawSnapshot, RegistryBackend, Sealed, StoreStatus, Support,
     backend::encode_snapshot, outcome, wrapping::innermost,
 };
 use crate::{
@@ -55,6 +55,10 @@ pub trait InternalRegistry: Send + Sync {
     fn outlives_process(&self) -> bool;
     /// The backend's local data directory, if it has one.
     fn data_dir(&self) -> Option<&Path>;
+    /// The state of the store in that directory.
+    fn store_status(&self) -> Option<StoreStatus> {
+        None
+    }
     /// Reads what the reply to a claim lacks; `None` if the room no longer has this epoch.
     async fn claim_details(&self, room: &RoomEpoch) -> AdapterResult<Option<ClaimDetails>>;
     /// Records how a run of a room on probation has ended. Any server may report it, and may do so repeatedly.
@@ -134,6 +138,10 @@ impl<B: RegistryBackend> InternalRegistry for B {
 
     fn data_dir(&self) -> Option<&Path> {
         self.roomraft_data_dir(Sealed)
+    }
+
+    fn store_status(&self) -> Option<StoreStatus> {
+        self.roomraft_store_status(Sealed)
     }
 
     async fn claim_details(&self, room: &RoomEpoch) -> AdapterResult<Option<ClaimDetails>> {

@@ -20,6 +20,7 @@ mod memory;
 mod outcome;
 mod raw_snapshot;
 mod remote;
+mod store_status;
 mod support;
 mod wrapping;
 
@@ -56,6 +57,7 @@ pub use former_paths::{RaftAdapter, RaftOptions};
 pub use former_paths::{RedisAdapter, RedisOptions, RedisTls};
 #[cfg(feature = "raft")]
 pub(crate) use leases::LeaseTable;
+pub(crate) use store_status::StoreStatus;
 // Exported only for tests; these items may change with any release.
 pub(crate) use creator::Creator;
 #[cfg(feature = "internals")]

@@ -70,6 +70,9 @@ fn print_counts(status: &Value) {
         let (total, local) = (&status[count]["total"], &status[count]["local"]);
         output::line(&format!("{count}: {total} in all, {local} on this server"));
     }
+    if let (Some(bytes), Some(quota)) = (status["store"]["bytes"].as_u64(), status["store"]["quota_bytes"].as_u64()) {
+        output::line(&format!("store: {} of {} MB", bytes / 1_000_000, quota / 1_000_000));
+    }
     if let Some(relayed) = status["players"]["relayed"].as_u64().filter(|relayed| *relayed > 0) {
         output::line(&format!("{relayed} players are connected here and relayed to other servers"));
     }

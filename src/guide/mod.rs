@@ -3,7 +3,7 @@
 //! - **Write a game:** [`first_game`], [`development`], [`lifecycle`], [`rooms`], [`timers`], [`steps`], [`requests`], [`single_rooms`], [`named_rooms`], [`sleep`], [`room_lists`], [`matchmaking`], [`logins`], [`faulty_hooks`], [`testing`], [`game_updates`]
 //! - **Connect players:** [`browser`], [`csharp`], [`protocol`](crate::protocol)
 //! - **Use the library:** [`embedding`], [`esengine`], [`own_adapter`]
-//! - **Plan a cluster:** [`guarantees`], [`fast_failover`], [`backends`], [`sizing`], [`routing`], [`limits`]
+//! - **Plan a cluster:** [`guarantees`], [`fast_failover`], [`backends`], [`sizing`], [`quota`], [`routing`], [`limits`]
 //! - **Set it up:** [`settings`], [`deployment`], [`certificates`], [`redis_setup`], [`production`]
 //! - **Run it:** [`operation`], [`health`], [`monitoring`], [`emergencies`], [`failed_rooms`], [`upgrades`]
 //! - **Read the source:** [`architecture`]
@@ -29,7 +29,7 @@ macro_rules! pages {
 pages! {
     architecture backends browser certificates csharp deployment development embedding emergencies esengine failed_rooms
     fast_failover faulty_hooks first_game game_updates guarantees health lifecycle limits logins matchmaking monitoring
-    named_rooms operation own_adapter production redis_setup requests room_lists rooms routing settings single_rooms
+    named_rooms operation own_adapter production quota redis_setup requests room_lists rooms routing settings single_rooms
     sizing sleep steps testing timers upgrades
 }
 

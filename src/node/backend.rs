@@ -28,7 +28,8 @@ impl NodeBackend {
         Ok(match &node.backend {
             Backend::Memory(options) => Self::Memory(Arc::new(MemoryAdapter::new(options.clone()))),
             Backend::Raft(config, fixed) => {
-                let adapter = RaftAdapter::new(RaftOptions::new(RaftConfig::clone(config)));
+                let adapter = RaftAdapter::new(RaftOptions::new(RaftConfig::clone(config)))
+                    .with_store_quota(node.store_quota_bytes);
                 Self::Raft(Arc::new(adapter.with_fixed_timeouts(*fixed).with_format_max(node.format_max)))
             }
             Backend::Redis(options, folder) => {

@@ -27,7 +27,7 @@ const SECONDS: [f64; 13] = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 
 const WAIT_SECONDS: [f64; 10] = [0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 60.0, 120.0, 300.0];
 
 /// Counters without labels. They are initialised to 0, or Prometheus would miss the first increment.
-const COUNTERS: [(&str, &str); 23] = [
+const COUNTERS: [(&str, &str); 25] = [
     ("roomraft_gateway_joins_total", "Players that got a seat, or came back to theirs"),
     ("roomraft_gateway_redirects_total", "Players that were sent to another server"),
     ("roomraft_gateway_list_reads_total", "Reads of the registry for watched lists of rooms"),
@@ -42,6 +42,8 @@ const COUNTERS: [(&str, &str); 23] = [
     ("roomraft_standby_refusals_total", "Copies of this server's rooms that its standby did not take"),
     ("roomraft_large_snapshots_total", "Snapshots that took more than three quarters of the size limit"),
     ("roomraft_unsavable_states_total", "Snapshots that failed because of the room's state"),
+    ("roomraft_store_refusals_total", "New rooms and saves that were refused because the store is full"),
+    ("roomraft_store_repaired_rooms_total", "Damaged room snapshots that this node has repaired"),
     ("roomraft_room_panics_total", "Panics in the game's code; each room goes on from its last snapshot"),
     ("roomraft_inputs_refused_total", "Inputs that rooms refused because their senders had caused panics"),
     ("roomraft_work_abandoned_total", "Background work of rooms that was given up"),
@@ -66,7 +68,7 @@ const OTHER_COUNTERS: [(&str, &str); 6] = [
     ("roomraft_slow_hooks_total", "Hooks of rooms that took too long"),
 ];
 
-const GAUGES: [(&str, &str); 21] = [
+const GAUGES: [(&str, &str); 24] = [
     ("roomraft_servers", "Servers online, as this node knows them"),
     ("roomraft_rooms", "Rooms, in the cluster and on this server"),
     ("roomraft_failed_rooms", "Rooms whose last restore failed"),
@@ -87,6 +89,9 @@ const GAUGES: [(&str, &str); 21] = [
     ("roomraft_raft_members", "Members of the cluster"),
     ("roomraft_raft_spare_voters", "How many more voters may be lost before nothing can be changed"),
     ("roomraft_raft_busy_seconds", "How long the thread of consensus has worked: its rate is 1 at most"),
+    ("roomraft_store_bytes", "What counts against the store's quota"),
+    ("roomraft_store_quota_bytes", "The store's quota"),
+    ("roomraft_store_disk_free_bytes", "Free space on this node's disk"),
     ("roomraft_queue_players", "Players who wait in a queue that this server owns"),
 ];
 
@@ -139,6 +144,7 @@ fn describe_metrics() {
 
 pub(super) async fn metrics(State(state): State<OpsState>) -> impl IntoResponse {
     tokio::join!(refresh_node(&state), refresh_counts(&state), refresh_sleeping(&state));
+    refresh_store(&state);
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], rendered())
 }
 
@@ -169,6 +175,16 @@ async fn refresh_node(state: &OpsState) {
         set("roomraft_raft_spare_voters", cluster.spare_voters().unwrap_or(0) as u64);
         gauge!("roomraft_raft_busy_seconds").set(cluster.busy.as_secs_f64());
     }
+}
+
+fn refresh_store(state: &OpsState) {
+    let Some(store) = state.manager.store_status() else { return };
+    set("roomraft_store_bytes", store.bytes);
+    gauge!("roomraft_store_quota_bytes").set(store.quota_bytes.map_or(f64::INFINITY, float));
+    if let Some(bytes) = store.disk_free_bytes {
+        set("roomraft_store_disk_free_bytes", bytes);
+    }
+    counter!("roomraft_store_repaired_rooms_total").absolute(store.repaired_rooms);
 }
 
 async fn refresh_sleeping(state: &OpsState) {

@@ -42,6 +42,7 @@ pub(super) fn refusal(error: &AdapterError) -> (StatusCode, String) {
             format!("the snapshot has {bytes} bytes: reduce it to {limit}, or raise --room-snapshot-bytes-max"),
         ),
         AdapterError::Rejected(Rejection::RoomUnknown(_)) => (StatusCode::NOT_FOUND, error.to_string()),
+        AdapterError::Rejected(Rejection::StoreFull) => (StatusCode::INSUFFICIENT_STORAGE, error.to_string()),
         AdapterError::Rejected(_) => (StatusCode::UNPROCESSABLE_ENTITY, error.to_string()),
         _ => (StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
     }

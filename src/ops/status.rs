@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::OpsState;
 use crate::{
-    adapter::{Consistency, Totals},
+    adapter::{Consistency, StoreStatus, Totals},
     model::{ServerId, ServerRegistration},
     registry::Format,
     room::{HealthFinding, ProblemKind},
@@ -119,6 +119,9 @@ struct Status {
     /// The health problems of all servers.
     problems: Vec<HealthFinding>,
     players: Players,
+    /// Set on the Raft backend.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    store: Option<StoreStatus>,
     /// Set if the registry could not be read. The server list and the counts are then empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     registry_error: Option<String>,
@@ -157,6 +160,7 @@ pub(super) async fn status(State(state): State<OpsState>) -> Response {
         failed_rooms: failed_rooms(&totals, &problems),
         problems,
         players: Players { count: players, relayed: state.node.relayed_players() },
+        store: state.manager.store_status(),
         registry_error,
     })
     .into_response()

@@ -3,12 +3,12 @@
 //! Each adapter runs one node of the cluster. Connecting starts the node and waits until it is a member; disconnecting
 //! stops it cleanly. Any adapter accepts any call, whether or not its node is the leader.
 
-use std::{collections::BTreeMap, io, path::Path, time::Duration};
+use std::{collections::BTreeMap, io, path::Path, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::FutureExt;
-use metrics::histogram;
+use metrics::{counter, histogram};
 use parking_lot::RwLock;
 use tokio::{
     sync::{Mutex, mpsc, watch},
@@ -20,13 +20,14 @@ use super::{
     calls::{CallTimeouts, RaftCalls, leases::Renewal, wall_clocks},
     config::RaftConfig,
     member::{RaftNode, parts::RaftNodeError, status::RaftStatus},
+    quota::meter::SpaceMeter,
     recovery,
     timing::FixedTimeouts,
 };
 use crate::{
     adapter::{
         AdapterError, AdapterResult, ClockRequest, Consistency, DeathReport, EventHub, Lease, RegistryBackend, Sealed,
-        SnapshotTerms, Support,
+        SnapshotTerms, StoreStatus, Support,
     },
     clock::Clock,
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
@@ -63,6 +64,7 @@ pub struct RaftAdapter {
     options: RaftOptions,
     fixed: FixedTimeouts,
     format_max: Format,
+    store_quota: Option<u64>,
     hub: EventHub,
     calls: RwLock<Option<RaftCalls>>,
     /// The running node; `None` before it starts and after it stops.
@@ -80,7 +82,17 @@ impl RaftAdapter {
         let (calls, starting) = (RwLock::new(None), RwLock::new(None));
         let (node, changing) = (watch::Sender::new(None), Mutex::new(()));
         let (fixed, format_max) = (FixedTimeouts::default(), Format::NEWEST);
-        Self { options, fixed, format_max, hub: EventHub::default(), calls, node, changing, starting }
+        Self {
+            options,
+            fixed,
+            format_max,
+            store_quota: None,
+            hub: EventHub::default(),
+            calls,
+            node,
+            changing,
+            starting,
+        }
     }
 
     /// Keeps this node from raising the cluster's data format above `format_max`. Set on every node, it allows a rollback
@@ -88,6 +100,13 @@ impl RaftAdapter {
     #[must_use]
     pub fn with_format_max(self, format_max: Format) -> Self {
         Self { format_max, ..self }
+    }
+
+    /// States the [store's quota](crate::guide::quota) in bytes. The highest value of any member applies to the cluster. By
+    /// default, or with 0, this node states none, and the quota is derived from the disks.
+    #[must_use]
+    pub fn with_store_quota(self, bytes: u64) -> Self {
+        Self { store_quota: (bytes > 0).then_some(bytes), ..self }
     }
 
     /// Marks timeouts as explicitly configured. They do not adapt to network latency, even if they equal the defaults.
@@ -174,7 +193,8 @@ impl RaftAdapter {
         let node = RaftNode::start_with(config, self.fixed, self.hub.clone()).await;
         let node = node.map_err(|error| start_error(&error))?;
         self.node.send_replace(Some(node.clone()));
-        let calls = RaftCalls::start(node.clone(), self.hub.clone(), clock, times, self.format_max).await;
+        let meter = Arc::new(SpaceMeter::new(&self.options.node, self.store_quota, node.registry().clone()).await);
+        let calls = RaftCalls::start(node.clone(), self.hub.clone(), clock, times, self.format_max, meter).await;
         let joined = cancel.run_until_cancelled(node.joined()).await;
         let Some(joined) = joined else {
             drop(calls);
@@ -205,7 +225,9 @@ impl RaftAdapter {
             let reason = timeout(self.options.call_max, calls.node().fatal()).await;
             return Err(broken(&reason.unwrap_or_else(|_| cause.to_string())));
         }
-        if outcome.is_ok() {
+        if matches!(outcome, Ok(Reply::Rejected(Rejection::StoreFull))) {
+            counter!("roomraft_store_refusals_total").increment(1);
+        } else if outcome.is_ok() {
             histogram!("roomraft_commit_seconds").record(began.elapsed());
         }
         outcome
@@ -266,6 +288,10 @@ impl RegistryBackend for RaftAdapter {
 
     fn roomraft_data_dir(&self, _: Sealed) -> Option<&Path> {
         Some(&self.options.node.data_dir)
+    }
+
+    fn roomraft_store_status(&self, _: Sealed) -> Option<StoreStatus> {
+        self.calls().ok().map(|calls| calls.store_status())
     }
 
     fn lease_terms(&self) -> Lease {

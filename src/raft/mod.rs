@@ -13,6 +13,7 @@
 //! | who belongs to the cluster: forming it, joining, voters and learners, leaving | `membership` |
 //! | how members talk: connections, messages, replication | `peers` |
 //! | what is on disk: log, state, snapshots | `storage` |
+//! | how much the cluster may store | `quota` |
 //! | backups, and how a lost cluster comes back | `recovery` |
 //! | what an entry of the log holds | `batch` |
 //! | the parts that are replaced in cluster simulations | `machine` |
@@ -32,6 +33,7 @@ mod machine;
 mod member;
 mod membership;
 mod peers;
+mod quota;
 mod recovery;
 mod storage;
 mod timing;

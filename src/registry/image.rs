@@ -11,7 +11,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
-    Change, Format, LockRecord, ProposerId, Registry, RoomDetails, SnapshotMeta,
+    Change, Format, LockRecord, ProposerId, Registry, RoomDetails, SnapshotMeta, StoreQuota,
     effects::Effects,
     proposers::Proposer,
     records::{Leaving, Room, RoomNumber, Server},
@@ -105,6 +105,7 @@ struct HeaderImage3 {
 struct HeaderImage8 {
     third: HeaderImage3,
     sleeping_types: OrdMap<RoomType, SleepingType>,
+    quota: Option<StoreQuota>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -172,7 +173,10 @@ impl Registry {
             Format::First => encode(&third.second.first),
             Format::Second => encode_as(SECOND, &third.second),
             format if format < Format::Eighth => encode_as(THIRD, &third),
-            _ => encode_as(EIGHTH, &HeaderImage8 { third, sleeping_types: self.sleeping_types.clone() }),
+            _ => encode_as(
+                EIGHTH,
+                &HeaderImage8 { third, sleeping_types: self.sleeping_types.clone(), quota: self.quota },
+            ),
         };
         Record { kind: RecordKind::Header, key: Vec::new(), value }
     }
@@ -227,6 +231,7 @@ impl Registry {
         }
         let header = header.ok_or(ImageError::HeaderMissing)?;
         registry.sleeping_types = header.sleeping_types;
+        registry.quota = header.quota;
         rooms.iter().try_for_each(|record| registry.restore_room(&mut effects, record))?;
         seats.iter().try_for_each(|record| registry.restore_seat(&mut effects, record))?;
         let HeaderImage3 { second: HeaderImage2 { first, format }, lease_max_ms } = header.third;
@@ -425,7 +430,7 @@ fn decode_as<T: DeserializeOwned>(version: u8, record: &Record) -> Result<T, Ima
 fn decode_header(record: &Record) -> Result<HeaderImage8, ImageError> {
     match version(record) {
         Some(EIGHTH) => decode_as(EIGHTH, record),
-        _ => Ok(HeaderImage8 { third: decode_older_header(record)?, sleeping_types: OrdMap::new() }),
+        _ => Ok(HeaderImage8 { third: decode_older_header(record)?, sleeping_types: OrdMap::new(), quota: None }),
     }
 }
 

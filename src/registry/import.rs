@@ -63,6 +63,9 @@ impl Registry {
         limits::room(&new_room)?;
         limits::snapshot(bytes.len())?;
         let server = Arc::clone(self.registered_server(&import.server)?);
+        if let Some(quota) = self.quota {
+            quota.admit_import(self, import, bytes.len())?;
+        }
         let number = match self.room_record(&import.room_id) {
             Some(room) => import.check_replacement(room, version).map(|()| room.number)?,
             None => self.make_room(effects, &server, &new_room)?,

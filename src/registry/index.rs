@@ -161,6 +161,7 @@ impl Registry {
 
     /// Adds a room to the indexes that depend on its owner and state.
     fn add_to_indexes(&mut self, room: &Room) {
+        self.count_room(room, u64::saturating_add);
         let registration = &room.registration;
         let mut owner_online = false;
         if let Some(owner) = registration.server_id.as_ref().and_then(|owner| self.servers.get_mut(owner)) {
@@ -183,6 +184,7 @@ impl Registry {
 
     /// Reverses [`add_to_indexes`](Self::add_to_indexes).
     fn remove_from_indexes(&mut self, room: &Room) {
+        self.count_room(room, u64::saturating_sub);
         let registration = &room.registration;
         let mut owner_online = false;
         if let Some(owner) = registration.server_id.as_ref().and_then(|owner| self.servers.get_mut(owner)) {

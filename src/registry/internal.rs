@@ -5,7 +5,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Applied, CarriedDetails, CommandId, Evidence, Format, Operation, Registry, Rejection, RoomImport, SleepRule,
+    Applied, CarriedDetails, CommandId, Evidence, Format, Operation, Registry, Rejection, Reply, RoomImport, SleepRule,
+    StoreQuota,
     effects::{Effects, Outcome},
 };
 use crate::model::{NewRoom, RoomEpoch, RoomType, ServerEpoch};
@@ -45,6 +46,8 @@ pub enum InternalOperation {
     RegisterUnusedRoom(ServerEpoch, Box<NewRoom>),
     /// Records the first use of a room that a join has created.
     SetRoomUsed(RoomEpoch),
+    /// Sets or removes the store's quota. Deletes nothing.
+    SetQuota(Option<StoreQuota>),
 }
 
 /// A public or an internal operation.
@@ -102,6 +105,10 @@ impl Registry {
             InternalOperation::DisposeOwnerless(room, reason) => self.dispose_ownerless(effects, room, reason),
             InternalOperation::RegisterUnusedRoom(server, room) => self.register_unused_room(effects, server, room),
             InternalOperation::SetRoomUsed(room) => self.set_room_used(effects, room),
+            InternalOperation::SetQuota(quota) => {
+                self.quota = *quota;
+                Ok(Reply::Done)
+            }
         }
     }
 }

@@ -34,6 +34,7 @@ mod placement;
 mod probation;
 mod proposers;
 mod query;
+mod quota;
 mod records;
 mod rejection;
 mod reply;
@@ -62,6 +63,7 @@ pub use limits::{
     RELEASES_MAX, SNAPSHOT_BYTES_MAX,
 };
 pub(crate) use offers::MOVE_GRACE_MS;
+pub(crate) use quota::StoreLevel;
 pub use records::{LockRecord, SnapshotMeta};
 pub use rejection::Rejection;
 pub use reply::{Applied, Change, Reply};
@@ -71,7 +73,7 @@ use self::{
     attributes::AttributeIndex,
     effects::{Effects, Outcome, Refusal},
     proposers::Proposer,
-    records::{Due, Room, RoomNumber, RoomsOfType, Server},
+    records::{Due, Room, RoomNumber, RoomSizes, RoomsOfType, Server},
     sleep_rules::SleepingType,
 };
 #[cfg(feature = "redis")]
@@ -96,6 +98,7 @@ pub use self::{
     import::RoomImport,
     internal::{AnyCommand, AnyOperation, InternalOperation},
     probation::{Evidence, Probation, Verdict},
+    quota::StoreQuota,
     retries::RetryBackoff,
     sleep_rules::SleepRule,
 };
@@ -105,6 +108,7 @@ pub(crate) use self::{
     import::RoomImport,
     internal::{AnyCommand, AnyOperation, InternalOperation},
     probation::{Evidence, Probation, Verdict},
+    quota::StoreQuota,
     retries::RetryBackoff,
     sleep_rules::SleepRule,
 };
@@ -126,8 +130,11 @@ pub struct Registry {
     proposers: OrdMap<u64, Arc<Proposer>>,
     /// Stored in the header.
     sleeping_types: OrdMap<RoomType, SleepingType>,
+    /// Stored in the header. Only a Raft leader sets it.
+    quota: Option<StoreQuota>,
     // The fields below are derived from the fields above, and are not written to disk.
     players: u64,
+    sizes: RoomSizes,
     /// Index of rooms whose id does not end in their room number.
     named: OrdMap<RoomId, RoomNumber>,
     types: OrdMap<RoomType, RoomsOfType>,

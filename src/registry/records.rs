@@ -155,6 +155,7 @@ impl Room {
 #[derive(Debug, Clone, Default)]
 pub(super) struct RoomsOfType {
     pub(super) all: OrdSet<RoomNumber>,
+    pub(super) sizes: RoomSizes,
     /// Rooms that are not asleep.
     pub(super) awake: OrdSet<RoomNumber>,
     /// Sleeping rooms, sorted by the time of their next timer.
@@ -168,6 +169,13 @@ pub(super) struct RoomsOfType {
     pub(super) parked: OrdSet<(u64, RoomNumber)>,
     /// Rooms with no restore attempts left, sorted by the game release that failed.
     pub(super) failed: OrdSet<(u64, RoomNumber)>,
+}
+
+/// The size of some rooms, in bytes.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct RoomSizes {
+    pub(super) snapshots: u64,
+    pub(super) records: u64,
 }
 
 /// A lock that is held.

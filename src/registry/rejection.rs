@@ -97,4 +97,7 @@ pub enum Rejection {
     /// The client's IP address has too many unused reservations.
     #[error("too many reservations from this network address: use them first, or try again shortly")]
     TooManyReservations,
+    /// The Raft backend's store has no space for a new room or a larger snapshot. The refusal ends when space is freed.
+    #[error("the store is full: delete rooms, or raise its quota")]
+    StoreFull,
 }

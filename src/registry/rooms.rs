@@ -99,6 +99,9 @@ impl Registry {
         owner: &Arc<Server>,
         room: &NewRoom,
     ) -> Result<RoomNumber, Rejection> {
+        if let Some(quota) = self.quota {
+            quota.admit_room(self, &room.room_type)?;
+        }
         let number = effects.index;
         let room_id = match &room.room_id {
             Some(room_id) => room_id.clone(),

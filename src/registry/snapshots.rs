@@ -27,6 +27,9 @@ impl Registry {
             let (room_id, kept) = (room.room_id.clone(), kept.version);
             return Err(Rejection::SnapshotOutdated { room_id, offered: version, kept }.into());
         }
+        if let (Some(quota), Some(record)) = (self.quota, self.rooms.get(&number)) {
+            quota.admit_save(self, record, bytes.len())?;
+        }
         self.store_snapshot(effects, number, SnapshotMeta::new(effects, room.epoch, version, bytes, ttl_ms), bytes);
         Ok(Reply::Done)
     }

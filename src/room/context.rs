@@ -410,7 +410,9 @@ fn report_unsent(effects: &Effects, to: &RoomId, message_type: &str, error: &Ada
         AdapterError::TooLarge { .. } | AdapterError::Rejected(Rejection::Invalid(_)) => {
             Problem::RemoteMessage(name.clone())
         }
-        AdapterError::Unavailable(_) | AdapterError::Rejected(Rejection::NoCapacity(_)) => Problem::RemoteOverload,
+        AdapterError::Unavailable(_) | AdapterError::Rejected(Rejection::NoCapacity(_) | Rejection::StoreFull) => {
+            Problem::RemoteOverload
+        }
         _ => return,
     };
     effects.report(problem, || format!("message {name:?} to room {to} is not sent: {error}"));

@@ -29,7 +29,7 @@ async fn in_a_large_room(node: &Node) -> (Player, Place) {
 }
 
 /// Total size of the files under `path`, in bytes. Tolerates concurrent deletion.
-fn size(path: &Path) -> u64 {
+pub(crate) fn size(path: &Path) -> u64 {
     match fs::read_dir(path) {
         Ok(entries) => entries.flatten().map(|entry| size(&entry.path())).sum(),
         Err(_) => fs::metadata(path).map_or(0, |metadata| metadata.len()),

@@ -22,6 +22,7 @@ mod open_files;
 mod partition;
 mod purchase;
 mod queues;
+mod quota;
 mod recovery;
 mod regions;
 mod relay;

@@ -9,6 +9,7 @@ use roomraft::{
 };
 
 use crate::{
+    quota::set_quota,
     sleep_rules::declare,
     support::{World, new_server},
 };
@@ -53,6 +54,7 @@ fn one_of_each(format: Format) -> Registry {
         let on_probation = world.room(&lost);
         world.save(&on_probation, 1);
         world.expire(&lost);
+        set_quota(&mut world, 9);
     }
     world.registry
 }

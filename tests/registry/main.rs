@@ -12,6 +12,7 @@ mod offers;
 mod ownership;
 mod probation;
 mod properties;
+mod quota;
 mod servers;
 mod settings;
 mod sleep;

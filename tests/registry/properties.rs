@@ -146,6 +146,7 @@ proptest! {
             turn += 1;
             if let Some(restored) = &mut restored {
                 assert_eq!(image(restored), image(registry));
+                assert_eq!(restored.quota_usage(), registry.quota_usage());
                 assert_eq!(restored.next_deadline(), registry.next_deadline());
                 assert_eq!(next(restored, command), next(&mut registry.clone(), command));
             }

@@ -9,7 +9,7 @@ use roomraft::{
     },
     registry::{
         AnyCommand, AnyOperation, CarriedDetails, CommandId, Evidence, Format, InternalOperation, Operation,
-        ProposerId, Registry, RoomImport, SleepRule,
+        ProposerId, Registry, RoomImport, SleepRule, StoreQuota,
     },
 };
 
@@ -19,6 +19,8 @@ use crate::sleep::to_sleep;
 const IMPORT: u8 = 100;
 /// The kind of a step that declares a server's sleep rule.
 const DECLARE_SLEEP: u8 = 101;
+/// The kind of a step that sets the store's quota.
+const SET_QUOTA: u8 = 102;
 /// The kind of a step that changes a room's private record.
 const DETAILS: u8 = 110;
 
@@ -76,6 +78,7 @@ fn step() -> impl Strategy<Value = Step> {
         4 => Just(IMPORT),
         8 => Just(DETAILS),
         10 => Just(DECLARE_SLEEP),
+        2 => Just(SET_QUOTA),
     ];
     (elapsed, prop::option::weighted(0.6, id), kind, any::<[u8; 6]>(), prop::bool::weighted(0.05))
         .prop_map(|(elapsed_ms, id, kind, picks, stale)| Step { elapsed_ms, id, kind, picks, stale })
@@ -112,6 +115,10 @@ impl Step {
             DETAILS => AnyOperation::Internal(self.details(registry)),
             IMPORT => AnyOperation::Internal(self.import(registry)),
             DECLARE_SLEEP => AnyOperation::Internal(self.declare_sleep(registry)),
+            SET_QUOTA => {
+                let quota = StoreQuota { bytes: 50 * u64::from(self.picks[0]), is_stated: false };
+                AnyOperation::Internal(InternalOperation::SetQuota(Some(quota)))
+            }
             _ => AnyOperation::Public(self.operation(registry)),
         };
         AnyCommand { time_ms, id, operation }

@@ -263,6 +263,9 @@ pub(crate) struct NodeArguments {
     /// Maximum size of a room snapshot [default: 1048576]
     #[arg(long, env = "ROOMRAFT_ROOM_SNAPSHOT_BYTES_MAX", value_name = "BYTES", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) room_snapshot_bytes_max: Option<i64>,
+    /// Size limit of all stored rooms on raft; 0 = derived from the disks [default: 0]
+    #[arg(long, env = "ROOMRAFT_STORE_QUOTA_BYTES", value_name = "BYTES", value_parser = whole_number, allow_negative_numbers = true)]
+    pub(crate) store_quota_bytes: Option<i64>,
     /// Heartbeat interval of this server [default: 5000; derived from the lease on raft]
     #[arg(long, env = "ROOMRAFT_HEARTBEAT_INTERVAL_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) heartbeat_interval_ms: Option<i64>,

@@ -78,6 +78,8 @@ pub(crate) struct NodeConfig {
     pub(crate) backend: Backend,
     /// The newest data format to which a Raft node may upgrade its cluster.
     pub(crate) format_max: Format,
+    /// The quota that a Raft node states; 0 if it states none.
+    pub(crate) store_quota_bytes: u64,
     pub(crate) log_format: LogFormat,
     /// The explicitly configured operators' token. If `None`, the token is derived from the cluster secret.
     pub(crate) ops_token: Option<String>,
@@ -226,6 +228,7 @@ impl NodeConfig {
                 &[("text", LogFormat::Text), ("json", LogFormat::Json)],
             )?,
             format_max: Format::up_to(number("format-max", given.format_max, Format::NEWEST.number(), 5..=99)?),
+            store_quota_bytes: store_quota(given.store_quota_bytes)?,
             ops_token: ops_token(),
             backend_key: secret::backend_key(),
             secret_file,
@@ -391,6 +394,11 @@ fn raft(given: &NodeArguments, server_id: &ServerId) -> Result<RaftConfig, Confi
     // `RaftConfig` checks the limits that depend on several settings.
     config.validate().map_err(|error| ConfigError::new(&error))?;
     Ok(config)
+}
+
+/// Refuses a tiny quota, which was probably meant in another unit.
+fn store_quota(given: Option<i64>) -> Result<u64, ConfigError> {
+    number("store-quota-bytes", given.filter(|bytes| *bytes != 0), 0, 1_000_000..=1 << 50)
 }
 
 fn fixed_timeouts(given: &NodeArguments) -> FixedTimeouts {

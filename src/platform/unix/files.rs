@@ -70,3 +70,8 @@ pub(crate) fn free_bytes(path: &Path) -> io::Result<u64> {
     }
     Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
+
+/// Returns an id of the file system of `path` that no other machine has. Linux only.
+pub(crate) fn disk_id(path: &Path) -> Option<String> {
+    Some(format!("{}/{}", super::machine_name()?, fs::metadata(path).ok()?.dev()))
+}

@@ -47,3 +47,7 @@ pub(crate) fn is_standard_output(_: &Path) -> bool {
 pub(crate) fn free_bytes(_: &Path) -> io::Result<u64> {
     Err(io::ErrorKind::Unsupported.into())
 }
+
+pub(crate) fn disk_id(_: &Path) -> Option<String> {
+    None
+}

@@ -49,14 +49,15 @@ use super::{
     heartbeats::Urgency,
     member::{RaftNode, service::PeerHandler},
     peers::messages::{ApplicationRefusal, ApplicationRequest, ApplicationResponse, ReadIndex},
+    quota::{keeper::QuotaKeeper, meter::SpaceMeter},
     storage::{RaftHandle, state::shared_registry::SharedRegistry},
     types::NodeNumber,
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, EventHub},
+    adapter::{AdapterError, AdapterResult, EventHub, StoreStatus},
     clock::{Clock, millis},
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
-    registry::{AnyOperation, Format, Registry, Reply},
+    registry::{AnyOperation, Format, Registry, Rejection, Reply},
     util::{
         gather::Gather,
         open_files::shortage,
@@ -102,6 +103,7 @@ struct Shared {
     proposer: Proposer,
     reads: Reads,
     leases: Arc<Leases>,
+    meter: Arc<SpaceMeter>,
     queues: EventQueues,
     stopping: CancellationToken,
 }
@@ -129,18 +131,26 @@ impl RaftCalls {
         clock: Clock,
         times: CallTimeouts,
         format_max: Format,
+        meter: Arc<SpaceMeter>,
     ) -> AdapterResult<Self> {
         let (sender, started) = oneshot::channel();
         let runtime = node.runtime().clone();
         // The background tasks must be spawned on the Raft runtime.
         runtime.spawn(boxed(async move {
-            let calls = Self::start_here(node, hub, &clock, times, format_max);
+            let calls = Self::start_here(node, hub, &clock, times, format_max, meter);
             let _ = sender.send(calls);
         }));
         started.await.map_err(|_| AdapterError::Unavailable("the node has stopped".to_owned()))
     }
 
-    fn start_here(node: RaftNode, hub: EventHub, clock: &Clock, times: CallTimeouts, format_max: Format) -> Self {
+    fn start_here(
+        node: RaftNode,
+        hub: EventHub,
+        clock: &Clock,
+        times: CallTimeouts,
+        format_max: Format,
+        meter: Arc<SpaceMeter>,
+    ) -> Self {
         let (raft, registry) = (node.raft().clone(), node.registry().clone());
         let leader = Arc::new(Leader::new(raft.clone(), registry.clone(), clock.clone(), node.heartbeats().clone()));
         let leases =
@@ -150,11 +160,13 @@ impl RaftCalls {
             raft,
             leader: Arc::clone(&leader),
             leases: Arc::clone(&leases),
+            meter: Arc::clone(&meter),
             hub: hub.clone(),
             clock: clock.clone(),
         };
         node.serve(Arc::new(handler));
         let formats = formats::keep_newest(node.clone(), Arc::clone(&leader), format_max);
+        let quota = QuotaKeeper { node: node.clone(), leader: Arc::clone(&leader), meter: Arc::clone(&meter) };
         let route = Arc::new(Route { node: node.clone(), leader, answer_max: times.answer_max });
         let proposer = Proposer::start(node.proposer(), Arc::clone(&route));
         let reads = Reads::start(Arc::clone(&route));
@@ -162,7 +174,9 @@ impl RaftCalls {
         let stopping = CancellationToken::new();
         spawn(stopping.clone().run_until_cancelled_owned(Arc::clone(&leases).run()));
         spawn(stopping.clone().run_until_cancelled_owned(formats));
-        Self { shared: Arc::new(Shared { node, hub, times, route, proposer, reads, leases, queues, stopping }) }
+        spawn(stopping.clone().run_until_cancelled_owned(quota.run()));
+        spawn(stopping.clone().run_until_cancelled_owned(Arc::clone(&meter).run()));
+        Self { shared: Arc::new(Shared { node, hub, times, route, proposer, reads, leases, meter, queues, stopping }) }
     }
 
     pub(in crate::raft) fn node(&self) -> &RaftNode {
@@ -180,6 +194,10 @@ impl RaftCalls {
     /// Returns this node's copy of the registry, which reflects the log entries applied so far.
     pub(in crate::raft) fn registry(&self) -> &SharedRegistry {
         self.shared.node.registry()
+    }
+
+    pub(in crate::raft) fn store_status(&self) -> StoreStatus {
+        self.shared.meter.status()
     }
 
     /// Converts cluster time to wall-clock time.
@@ -230,6 +248,13 @@ impl RaftCalls {
     /// # Errors
     /// `Unavailable` if the operation reached no leader in time; `Timeout` if it may have reached one.
     pub(in crate::raft) async fn propose(&self, operation: AnyOperation) -> AdapterResult<Reply> {
+        // Refuse here, or the refused bytes would fill the log. Check twice, since the local registry may be stale.
+        if self.shared.meter.refuses(&operation) {
+            Box::pin(self.catch_up()).await?;
+            if self.shared.meter.refuses(&operation) {
+                return Ok(Reply::Rejected(Rejection::StoreFull));
+            }
+        }
         self.shared.proposer.propose(operation, self.shared.times.call_max).await
     }
 
@@ -391,8 +416,7 @@ fn renewal_of(response: ApplicationResponse) -> Result<Renewal, ApplicationRespo
 }
 
 fn encode_limited(event: &DistributedEvent) -> AdapterResult<Vec<u8>> {
-    let encoded = encode_event(event)
-        .map_err(|error| AdapterError::Rejected(crate::registry::Rejection::Invalid(error.to_string())))?;
+    let encoded = encode_event(event).map_err(|error| AdapterError::Rejected(Rejection::Invalid(error.to_string())))?;
     if encoded.len() > EVENT_BYTES_MAX {
         let what = format!("the event {}", event.kind.name());
         return Err(AdapterError::TooLarge { what, bytes: encoded.len(), limit: EVENT_BYTES_MAX });
@@ -406,6 +430,7 @@ struct RequestHandler {
     raft: RaftHandle,
     leader: Arc<Leader>,
     leases: Arc<Leases>,
+    meter: Arc<SpaceMeter>,
     hub: EventHub,
     clock: Clock,
 }
@@ -438,6 +463,7 @@ impl PeerHandler for RequestHandler {
             ApplicationRequest::ReportDeath(server) => ApplicationResponse::ReportReceipt(
                 death_reports::receive(&self.raft, &self.leases, &server, from).await,
             ),
+            ApplicationRequest::Space => ApplicationResponse::Space(self.meter.report()),
             ApplicationRequest::WallClock => ApplicationResponse::WallClock(self.clock.reading()),
             ApplicationRequest::Publish(events) => {
                 self.hub.publish(events.iter().filter_map(|event| decode_event(event)));

@@ -33,6 +33,7 @@ use self::{
 use super::{
     config::RaftConfig,
     heartbeats::Heartbeats,
+    membership::Membership,
     peers::{
         gate::Gate,
         messages::{ApplicationRequest, ApplicationResponse, PeerRequest, PeerResponse},
@@ -199,6 +200,10 @@ impl RaftNode {
 
     pub(in crate::raft) fn timing(&self) -> &Timing {
         &self.shared.parts.timing
+    }
+
+    pub(in crate::raft) fn membership(&self) -> &Membership {
+        &self.shared.parts.departure.membership
     }
 
     pub(in crate::raft) fn heartbeats(&self) -> &Heartbeats {

@@ -72,6 +72,7 @@ mod tests {
             node,
             server_id: format!("s{node}"),
             voter: true,
+            has_space: true,
             lag: Some(0),
             silent: Duration::from_secs(*silent),
         };

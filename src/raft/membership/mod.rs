@@ -50,6 +50,8 @@ pub(in crate::raft) struct Membership {
     /// Lock that allows only one membership change at a time.
     changing: Arc<tokio::sync::Mutex<()>>,
     first_seen: Arc<Mutex<FirstSeen>>,
+    /// The members that have enough disk space to vote; `None` while the disks are not compared.
+    promotable: Arc<Mutex<Option<Vec<NodeNumber>>>>,
 }
 
 /// The time at which this leader first saw each member. Used as the last contact of a member that has never responded.
@@ -63,7 +65,12 @@ type Changes = ChangeMembers<NodeNumber, Member>;
 
 impl Membership {
     pub(in crate::raft) fn new(raft: RaftHandle, settings: VoterSettings) -> Self {
-        Self { raft, settings, changing: Arc::default(), first_seen: Arc::default() }
+        Self { raft, settings, changing: Arc::default(), first_seen: Arc::default(), promotable: Arc::default() }
+    }
+
+    /// Keeps all other learners from becoming voters.
+    pub(in crate::raft) fn promote_only(&self, nodes: Vec<NodeNumber>) {
+        *self.promotable.lock() = Some(nodes);
     }
 
     /// Checks the membership while this node leads, and changes it where needed. Never returns.
@@ -192,6 +199,7 @@ impl Membership {
                 node: *node,
                 server_id: member.server_id.clone(),
                 voter: voters.contains(node),
+                has_space: self.promotable.lock().as_ref().is_none_or(|nodes| nodes.contains(node)),
                 lag: if own { Some(0) } else { matching.map(|id| last_index.saturating_sub(id.index)) },
                 silent: if own { Duration::ZERO } else { silent },
             }

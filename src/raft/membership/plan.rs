@@ -22,6 +22,8 @@ pub(in crate::raft) struct MemberView {
     pub(in crate::raft) node: NodeNumber,
     pub(in crate::raft) server_id: String,
     pub(in crate::raft) voter: bool,
+    /// Whether the member's disk is large enough for a voter.
+    pub(in crate::raft) has_space: bool,
     /// Replication lag in entries; `None` if unknown.
     pub(in crate::raft) lag: Option<u64>,
     /// Time since the member's last response.
@@ -40,7 +42,7 @@ impl MemberView {
     }
 
     fn is_fit(&self) -> bool {
-        self.lives() && self.lag.is_some_and(|lag| lag <= CAUGHT_UP_ENTRIES)
+        self.has_space && self.lives() && self.lag.is_some_and(|lag| lag <= CAUGHT_UP_ENTRIES)
     }
 }
 
@@ -170,7 +172,7 @@ mod tests {
 
     fn member(node: NodeNumber, voter: bool, lag: u64, silent_secs: u64) -> MemberView {
         let silent = Duration::from_secs(silent_secs);
-        MemberView { node, server_id: format!("s{node}"), voter, lag: Some(lag), silent }
+        MemberView { node, server_id: format!("s{node}"), voter, has_space: true, lag: Some(lag), silent }
     }
 
     fn named(server_id: &str, mut member: MemberView) -> MemberView {
@@ -200,6 +202,12 @@ mod tests {
     #[test]
     fn lagging_or_dead_learners_are_not_promoted() {
         let members = [voters(1), vec![member(2, false, 5_000_000, 0), member(3, false, 0, 9)]].concat();
+        assert_eq!(next_change(None, &members, settings(5)), None);
+    }
+
+    #[test]
+    fn learner_without_space_is_not_promoted() {
+        let members = [voters(2), vec![MemberView { has_space: false, ..member(3, false, 0, 0) }]].concat();
         assert_eq!(next_change(None, &members, settings(5)), None);
     }
 
@@ -287,7 +295,7 @@ mod tests {
     prop_compose! {
         fn any_member()(voter: bool, name in 0_u64..7, lag in prop::option::of(0_u64..2_000), silent in 0_u64..60)
             -> MemberView {
-            MemberView { node: 0, server_id: format!("s{name}"), voter, lag, silent: Duration::from_secs(silent) }
+            MemberView { node: 0, server_id: format!("s{name}"), voter, has_space: true, lag, silent: Duration::from_secs(silent) }
         }
     }
 

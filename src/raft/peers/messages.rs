@@ -12,6 +12,7 @@ use crate::{
     quic::ClusterId,
     raft::{
         batch::Batch,
+        quota::report::SpaceReport,
         storage::binding::Binding,
         types::{LogId, Member, NodeNumber},
     },
@@ -123,6 +124,8 @@ pub enum ApplicationRequest {
     ReportDeath(ServerEpoch),
     /// Read the node's wall clock. Answered by `WallClock`. Sent only since data format 8.
     WallClock,
+    /// Query the node's disk space and stated quota. Answered by `Space`. Sent only since data format 8.
+    Space,
 }
 
 /// The answer to an [`ApplicationRequest`].
@@ -144,6 +147,8 @@ pub enum ApplicationResponse {
     ReportReceipt(ReportReceipt),
     /// The node's wall-clock time; `None` if it has a test's clock.
     WallClock(Option<ClockReading>),
+    /// The node's disk space and stated quota.
+    Space(SpaceReport),
 }
 
 /// A voter's response to a witness's report that a server has died.

@@ -243,6 +243,8 @@ async fn write(
     metrics::histogram!("roomraft_room_save_seconds").record(began.elapsed());
     if let Err(error @ (AdapterError::TooLarge { .. } | AdapterError::Rejected(Rejection::Invalid(_)))) = &saved {
         report_unsavable(core, error);
+    } else if let Err(error @ AdapterError::Rejected(Rejection::StoreFull)) = &saved {
+        log_limited!(error, room = %core.room_id, %error, "a room cannot be saved: a crash may lose its progress");
     }
     saved.inspect(|()| core.set_saved(snapshot.version))
 }

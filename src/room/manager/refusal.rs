@@ -19,6 +19,7 @@ pub(super) fn refusal(error: AdapterError) -> JoinError {
             | Rejection::ServerDraining(_)
             | Rejection::ServerUnknown(_)
             | Rejection::RoomFailed { .. }
+            | Rejection::StoreFull
             | Rejection::TooManyReservations => JoinError::Unavailable(text),
             Rejection::Invalid(_) => JoinError::Invalid(text),
             _ => JoinError::Internal(text),

@@ -20,6 +20,8 @@ pub(crate) enum SaveFailure {
     TooLarge { bytes: usize, limit: usize },
     #[error("its state cannot be written as JSON and read again (the log names the field)")]
     State,
+    #[error("the store is full")]
+    StoreFull,
     #[error("the backend is full, or does not answer")]
     Backend,
 }
@@ -32,6 +34,7 @@ impl SaveFailure {
             _ if super::is_loss(error) => None,
             AdapterError::TooLarge { bytes, limit, .. } => Some(Self::TooLarge { bytes, limit }),
             AdapterError::Rejected(Rejection::Invalid(_)) => Some(Self::State),
+            AdapterError::Rejected(Rejection::StoreFull) => Some(Self::StoreFull),
             _ => Some(Self::Backend),
         }
     }

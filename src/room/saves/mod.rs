@@ -255,7 +255,8 @@ impl Saves {
             // A newer snapshot is already stored.
             (Reason::Periodic, Err(AdapterError::Rejected(Rejection::SnapshotOutdated { .. }))) => None,
             (Reason::Periodic, Err(error)) => Some(match error {
-                AdapterError::TooLarge { .. } | AdapterError::Rejected(Rejection::Invalid(_)) => {
+                AdapterError::TooLarge { .. }
+                | AdapterError::Rejected(Rejection::Invalid(_) | Rejection::StoreFull) => {
                     Step::Report(Err(RoomError::Save(error)))
                 }
                 _ => Step::Warn(error),

@@ -25,6 +25,10 @@ pub enum ProblemKind {
     WaitingRoom,
     /// A sleeping room was not woken for its timer.
     OverdueTimer,
+    /// The store has reached 80% of its quota.
+    FillingStore,
+    /// The store has reached 90% of its quota, and refuses growth.
+    FullStore,
     /// A room takes too long to be created or restored.
     SlowStart,
     /// A hook has not returned, and blocks a thread.
@@ -37,6 +41,10 @@ pub enum ProblemKind {
     WrongClock,
     /// This server has no keys to verify logins.
     NoLoginKeys,
+    /// This node's disk is too small for the store, or will be soon.
+    SmallDisk,
+    /// This node's Raft storage has a fault that does not stop the node.
+    FaultyStorage,
     /// A problem that a server with a newer version of this crate has reported.
     #[serde(other)]
     Other,
@@ -51,12 +59,16 @@ impl ProblemKind {
         Self::FailedRoom,
         Self::WaitingRoom,
         Self::OverdueTimer,
+        Self::FillingStore,
+        Self::FullStore,
         Self::SlowStart,
         Self::BlockedHook,
         Self::RefusedSenders,
         Self::UnsavedRoom,
         Self::WrongClock,
         Self::NoLoginKeys,
+        Self::SmallDisk,
+        Self::FaultyStorage,
         Self::Other,
     ];
 }

@@ -113,6 +113,18 @@ impl SharedRegistry {
         self.core.read().applied.last_applied
     }
 
+    /// Describes the faults of this node's files, each with its remedy. Called every second, so it must not block.
+    #[expect(clippy::unused_self, reason = "every fault of the storage stops the node")]
+    pub(in crate::raft) fn storage_problems(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns how many damaged room snapshots this node has repaired since its start.
+    #[expect(clippy::unused_self, reason = "every fault of the storage stops the node")]
+    pub(in crate::raft) fn repaired_rooms(&self) -> u64 {
+        0
+    }
+
     /// Returns the store's write failure, if any.
     pub(in crate::raft) fn failure(&self) -> Option<String> {
         self.core.read().failure.clone()

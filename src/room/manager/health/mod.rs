@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use self::finding::{HealthFinding, merge};
 use super::DistributedRoomManager;
 use crate::{
-    adapter::{AdapterResult, Freshness, internal_registry, server_list},
+    adapter::{AdapterResult, Freshness, StoreStatus, internal_registry, server_list},
     room::services::health::ProblemKind,
 };
 
@@ -39,9 +39,15 @@ impl DistributedRoomManager {
             Ok(Err(error)) => unusable(error.to_string()),
             Err(_) => unusable(format!("the backend did not answer within {} s", limit.as_secs())),
         };
+        findings.extend(self.store_status().as_ref().and_then(symptoms::of_store));
         findings.extend(reports::own(&self.parts.local));
         findings.extend(self.parts.events.health_reports.current());
         merge(findings)
+    }
+
+    /// The state of the Raft backend's store; `None` on other backends.
+    pub(crate) fn store_status(&self) -> Option<StoreStatus> {
+        internal_registry(self.adapter().as_ref())?.store_status()
     }
 
     /// The problems that this server itself has found.

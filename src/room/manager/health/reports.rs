@@ -12,10 +12,14 @@ use tokio::time::{Instant, sleep};
 
 use super::finding::{HealthFinding, merge};
 use crate::{
+    adapter::{InternalRegistry, StoreStatus, internal_registry},
     clock::millis,
     model::{DistributedEvent, EventKind, EventPayload, ServerId},
     registry::limits,
-    room::manager::local_server::LocalServer,
+    room::{
+        manager::local_server::LocalServer,
+        services::health::{HealthProblem, ProblemKind},
+    },
 };
 
 /// Kind of the event that carries a [`Report`].
@@ -81,10 +85,18 @@ pub(crate) async fn publish_problems(local: Arc<LocalServer>) {
 /// Returns this server's own problems.
 pub(super) fn own(local: &LocalServer) -> Vec<HealthFinding> {
     let problems = local.services.health.problems().into_iter().chain(local.services.restarts.problems());
+    let store = internal_registry(&*local.adapter).and_then(InternalRegistry::store_status);
+    let problems = problems.chain(store.iter().flat_map(storage_problems));
     let findings = problems.map(|problem| HealthFinding {
         rooms: problem.room_id.into_iter().collect(),
         servers: vec![local.options.server_id.clone()],
         ..HealthFinding::new(problem.kind, limits::reason(&problem.message))
     });
     merge(findings.collect())
+}
+
+fn storage_problems(store: &StoreStatus) -> impl Iterator<Item = HealthProblem> {
+    let faults = (!store.problems.is_empty()).then(|| store.problems.join("; "));
+    let messages = [(ProblemKind::SmallDisk, store.disk_warning()), (ProblemKind::FaultyStorage, faults)];
+    messages.into_iter().filter_map(|(kind, message)| Some(HealthProblem { kind, room_id: None, message: message? }))
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use super::finding::HealthFinding;
 use crate::{
-    adapter::Totals,
+    adapter::{StoreStatus, Totals},
     model::{RoomKind, RoomType, ServerRegistration},
-    registry::{RoomGroup, RoomSurvey},
+    registry::{RoomGroup, RoomSurvey, StoreLevel},
     room::{manager::hosting::orphans::is_reserved, services::health::ProblemKind},
     util::gather::Gather,
 };
@@ -74,6 +74,12 @@ pub(super) fn of_servers(servers: &[ServerRegistration]) -> Option<HealthFinding
     let message =
         format!("no server has a place for a room of type {}: add servers, or raise --capacity", full.join(", "));
     (!full.is_empty()).then(|| HealthFinding::new(ProblemKind::NoCapacity, message))
+}
+
+/// Finds a store that is near or above its quota.
+pub(super) fn of_store(store: &StoreStatus) -> Option<HealthFinding> {
+    let kind = if store.level() == StoreLevel::Full { ProblemKind::FullStore } else { ProblemKind::FillingStore };
+    store.quota_warning().map(|message| HealthFinding::new(kind, message))
 }
 
 fn failure_message(reason: &str) -> String {

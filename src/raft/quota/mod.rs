@@ -1,0 +1,18 @@
+//! Chooses the store's quota. The registry enforces it, and never asks a disk.
+//!
+//! ```text
+//! each member: meter ─ SpaceReport ─▶ leader: keeper ─ plan ─┬─ SetQuota, in the log
+//!                                                            └─ the learners that may become voters
+//! ```
+//!
+//! Before data format 8 the log cannot hold a quota. Each node then checks its own proposals against its own report.
+
+pub(in crate::raft) mod keeper;
+pub(in crate::raft) mod meter;
+mod plan;
+pub(in crate::raft) mod report;
+
+use std::time::Duration;
+
+/// Interval between measurements, and between the leader's requests for them.
+const PERIOD: Duration = Duration::from_secs(2);

@@ -1,0 +1,51 @@
+//! What a member tells the leader about its space, and how large a store fits into it.
+
+use serde::{Deserialize, Serialize};
+
+use crate::registry::Format;
+
+const MIB: u64 = 1024 * 1024;
+/// Space for two log files, sled's overhead and the ballast file.
+const FIXED_BYTES: u64 = (2 * 16 + 32 + 8) * MIB;
+/// Since data format 8, a Raft snapshot follows at most this much log.
+const LOG_BYTES_MAX: u64 = 32 * MIB;
+
+/// A member's input to the choice of the quota.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SpaceReport {
+    /// The member's `--store-quota-bytes`.
+    pub(super) stated_bytes: Option<u64>,
+    /// `None` if the disk is simulated, or reports no size.
+    pub(super) disk: Option<DiskSpace>,
+}
+
+/// One measurement of a member's disk.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct DiskSpace {
+    /// The same for all members that share the disk; `None` if unknown.
+    pub(super) id: Option<String>,
+    pub(super) free_bytes: u64,
+    /// The size of the member's own files.
+    pub(super) own_bytes: u64,
+    /// The member's `--snapshot-log-bytes`.
+    pub(super) log_bytes: u64,
+}
+
+impl DiskSpace {
+    /// Returns the quota that this disk allows. Those of the `others` that are on the same disk get equal shares.
+    pub(super) fn quota_bytes<'a>(&self, format: Format, others: impl IntoIterator<Item = &'a Self>) -> u64 {
+        let (mut total, mut members) = (self.free_bytes.saturating_add(self.own_bytes), 1);
+        for other in others.into_iter().filter(|other| self.id.is_some() && other.id == self.id) {
+            (total, members) = (total.saturating_add(other.own_bytes), members + 1);
+        }
+        let space = total / members;
+        // Rooms take up to 1.6 times their size on disk, or 4 times in older formats. They may exceed the quota by a tenth.
+        let (log_bytes, tenths) = if format >= Format::Eighth {
+            (3 * self.log_bytes.min(LOG_BYTES_MAX), 18)
+        } else {
+            (self.log_bytes.saturating_mul(2), 44)
+        };
+        // A disk that is smaller than the reserve still serves a game that writes little.
+        space.saturating_sub(log_bytes).saturating_sub(FIXED_BYTES).max(space / 8) / tenths * 10
+    }
+}
