@@ -11,6 +11,7 @@
 //! | the task that was woken last | an empty task takes its place, before hooks that are not [`FREQUENT`] |
 //! | all of these, and the thread itself | `block_in_place`, once the hook is known to be slow (`slow_hooks`) |
 
+mod own_time;
 mod sampler;
 mod slow_hooks;
 
@@ -23,7 +24,7 @@ use tokio::{
     task::{JoinHandle, block_in_place},
 };
 
-use self::slow_hooks::SlowHooks;
+use self::{own_time::ThreadStat, slow_hooks::SlowHooks};
 use super::{
     core::RoomCore,
     output::write_batch::{self, Batch},
@@ -69,6 +70,7 @@ pub(crate) struct WatchedRoom {
 struct Worker {
     activity: Mutex<Activity>,
     writes: Arc<Batch>,
+    stat: ThreadStat,
 }
 
 /// What a worker runs now. The counters tell one long poll or call from many short ones.
@@ -196,7 +198,11 @@ impl Drop for HookGuard {
 
 impl Worker {
     fn register() -> Arc<Self> {
-        let worker = Arc::new(Self { activity: Mutex::default(), writes: write_batch::of_this_thread() });
+        let worker = Arc::new(Self {
+            activity: Mutex::default(),
+            writes: write_batch::of_this_thread(),
+            stat: ThreadStat::of_this_thread(),
+        });
         sampler::watch(&worker);
         worker
     }

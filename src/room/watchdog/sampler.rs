@@ -12,7 +12,7 @@ use std::{
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
-use super::{Activity, SLOW, WORK, WatchedRoom, Worker};
+use super::{Activity, SLOW, WORK, WatchedRoom, Worker, own_time::OwnTime};
 use crate::{
     room::services::health::{HealthProblem, ProblemGuard, ProblemKind},
     util::task::spawn,
@@ -83,6 +83,7 @@ struct Observer {
     polls: u64,
     calls: u64,
     blocked_for: Duration,
+    own_time: OwnTime,
     nudge: Option<JoinHandle<()>>,
     problem: Option<ProblemGuard>,
 }
@@ -93,7 +94,7 @@ impl Observer {
         let is_same_poll = std::mem::replace(&mut self.polls, activity.polls) == activity.polls;
         let is_same_call = std::mem::replace(&mut self.calls, activity.calls) == activity.calls;
         if !is_same_call || activity.room.is_none() {
-            (self.blocked_for, self.problem) = (Duration::ZERO, None);
+            (self.blocked_for, self.own_time, self.problem) = (Duration::ZERO, OwnTime::default(), None);
         }
         let Some(room) = &activity.room else { return !is_same_poll };
         let _runtime = room.runtime.enter();
@@ -110,9 +111,11 @@ impl Observer {
     fn escalate(&mut self, worker: &Worker, room: &WatchedRoom, activity: &Activity, passed: Duration) {
         let was_slow = self.blocked_for >= SLOW;
         self.blocked_for += passed;
-        if self.blocked_for >= SLOW && room.is_multi_threaded() {
-            room.slow_hooks.mark(activity.hook);
-            if !was_slow && !activity.is_isolated {
+        if room.is_multi_threaded() {
+            if self.own_time.add(passed, worker.stat.read()) >= SLOW {
+                room.slow_hooks.mark(activity.hook);
+            }
+            if self.blocked_for >= SLOW && !was_slow && !activity.is_isolated {
                 room.supervisor.wake_rooms();
             }
         }

@@ -4,8 +4,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::model::RoomType;
 
-/// How many calls after a slow one run in `block_in_place`. They cost about 22 ms together, less than the slow call,
-/// so a false alarm on an overloaded machine does little harm.
+/// How many calls after a slow one run in `block_in_place`. They cost about 22 ms together, less than the slow call.
 const ISOLATED_CALLS: u32 = 1_000;
 
 /// The remaining isolated calls, by a hash of room type and hook. A collision only isolates calls of a fast hook.
