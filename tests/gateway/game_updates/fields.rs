@@ -69,8 +69,8 @@ async fn reads_of_a_state_do_not_grow_with_its_items() {
     fn count() -> usize {
         READS.fetch_add(1, Ordering::Relaxed)
     }
-    // The restore and the save read once each. An unknown field adds one probe.
-    for (member, reads) in [(json!({ "items": [] }), 2), (json!({ "items": [], "rank": 1 }), 3)] {
+    // The restore and the save read once each. An unknown field adds a read from a `Value`, and one probe.
+    for (member, reads) in [(json!({ "items": [] }), 2), (json!({ "items": [], "rank": 1 }), 4)] {
         let members: BTreeMap<u32, &Value> = (0..1000).map(|number| (number, &member)).collect();
         after_releases::<Guild<Counted>>(json!({ "members": members }), &[20]).await;
         assert_eq!(READS.swap(0, Ordering::Relaxed), reads);

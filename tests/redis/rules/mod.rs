@@ -23,8 +23,8 @@ use self::{
     both::Both,
     lossy::LossyProxy,
     steps::{
-        Step, claim_of_given_up_rooms, sequence, sequence_of_crashes, sequence_of_expiry, sequence_of_failures,
-        sequence_of_sleep,
+        Step, claim_of_given_up_rooms, late_takeover, sequence, sequence_of_crashes, sequence_of_expiry,
+        sequence_of_failures, sequence_of_sleep,
     },
 };
 
@@ -85,6 +85,13 @@ fn redis_treats_failed_rooms_as_the_registry_does() {
 fn server_with_a_newer_game_version_claims_all_failed_rooms_on_redis() {
     let server = RedisServer::start(&[]);
     compare(1, Just(claim_of_given_up_rooms()), async || Both::start(&server.url(), None).await);
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn seats_wait_for_their_room_on_redis_as_in_the_registry() {
+    let server = RedisServer::start(&[]);
+    compare(1, Just(late_takeover()), async || Both::start(&server.url(), None).await);
 }
 
 /// A script is resent after a lost reply. The retry must return the same result and change nothing.

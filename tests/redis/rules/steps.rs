@@ -445,6 +445,27 @@ pub fn claim_of_given_up_rooms() -> Vec<Step> {
     three_saved_rooms().chain(failures).chain([register(0, 4, 3), claim_orphans(0, 3)]).collect()
 }
 
+/// Builds a sequence in which two rooms with a player lose their servers. Only the first runs again, after 100 s.
+pub fn late_takeover() -> Vec<Step> {
+    let joins = (0..2).map(|number| Step::Join {
+        server: number,
+        stale: false,
+        room_type: 0,
+        room: Some(number),
+        seat: number,
+        stranger: false,
+        address_hash: 0,
+        attributes: 0,
+        candidates: Vec::new(),
+        near: false,
+    });
+    let wait = |ms| Step::Wait { ms, alive: 0b100 };
+    let claim = Step::Claim { server: 2, stale: false, room: 0, old: false };
+    let live = Step::UpdateRoom { room: 0, stale: false, locked: None, attributes: None, max: None, state: Some(true) };
+    let waits = [14_000, 2_000, 450_000, 100_000].map(wait);
+    three_saved_rooms().chain(joins).chain([wait(100_000), claim, live]).chain(waits).collect()
+}
+
 fn three_saved_rooms() -> impl Iterator<Item = Step> {
     servers_with_rooms(4, 3).chain((0..3).map(|room| Step::Save { room, stale: false, version: 1 }))
 }
