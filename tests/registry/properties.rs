@@ -38,6 +38,17 @@ fn run(sequence: &Sequence, mut each: impl FnMut(&Registry, &AnyCommand)) -> Reg
     registry
 }
 
+/// A stored reply lacks the rooms' failures, so the reply to a repeated command loses them in a restore.
+fn as_stored(mut applied: Applied) -> Applied {
+    match &mut applied.reply {
+        Reply::Room(room) => room.failure = None,
+        Reply::Seat(grant) => grant.room.failure = None,
+        Reply::Rooms(rooms) => rooms.iter_mut().for_each(|room| room.failure = None),
+        _ => {}
+    }
+    applied
+}
+
 fn image(registry: &Registry) -> Vec<Record> {
     registry.records().collect()
 }
@@ -148,7 +159,7 @@ proptest! {
                 assert_eq!(image(restored), image(registry));
                 assert_eq!(restored.quota_usage(), registry.quota_usage());
                 assert_eq!(restored.next_deadline(), registry.next_deadline());
-                assert_eq!(next(restored, command), next(&mut registry.clone(), command));
+                assert_eq!(as_stored(next(restored, command)), as_stored(next(&mut registry.clone(), command)));
             }
         });
     }
