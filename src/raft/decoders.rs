@@ -15,7 +15,7 @@ use super::{
     storage::{
         binding::NodeRecord,
         identity::Identity,
-        snapshots::{SnapshotWriter, read_items},
+        snapshots::format::{SnapshotWriter, read_items},
         state::clean_mark,
     },
 };

@@ -66,11 +66,8 @@ pub mod internals {
             RaftHandle, Storage,
             error::StorageError,
             log::LogStore,
-            snapshots::{
-                Snapshot,
-                snapshot_file::{IncomingSnapshot, SnapshotFile},
-            },
-            state::StateMachine,
+            snapshots::{Snapshot, incoming::IncomingSnapshot, outgoing::OutgoingSnapshot},
+            state::{StateMachine, view::StateView},
         },
         types::{Entry, EntryPayload, LogId, SnapshotMeta, TypeConfig, Vote},
     };

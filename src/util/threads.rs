@@ -41,6 +41,12 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
     tokio::task::spawn_blocking(work).await.map(super::task::restore)
 }
 
+/// Drops a large value on the blocking thread pool. Freeing a million rooms takes longer than an election timeout.
+#[cfg(feature = "raft")]
+pub(crate) async fn drop_elsewhere(value: impl Send + 'static) {
+    let _ = blocking(move || drop(value)).await;
+}
+
 /// A thread with a runtime of its own.
 #[cfg_attr(not(feature = "raft"), allow(dead_code, reason = "only a Raft node waits for the end of its thread"))]
 #[derive(Debug)]

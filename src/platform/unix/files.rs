@@ -31,11 +31,6 @@ pub(crate) fn make_private(path: &Path) -> io::Result<()> {
     if mode == owners { Ok(()) } else { fs::set_permissions(path, Permissions::from_mode(owners)) }
 }
 
-/// Reads at `offset`, whatever the file's position is.
-pub(crate) fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-    file.read_at(buffer, offset)
-}
-
 /// Writes all bytes at `offset`, whatever the file's position is.
 pub(crate) fn write_at(file: &File, bytes: &[u8], offset: u64) -> io::Result<()> {
     file.write_all_at(bytes, offset)

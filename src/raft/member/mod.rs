@@ -6,8 +6,10 @@
 mod admission;
 mod duplicates;
 pub(in crate::raft) mod elections;
+mod log_limits;
 pub(in crate::raft) mod parts;
 pub(in crate::raft) mod purge_marks;
+mod repair;
 pub(in crate::raft) mod run;
 pub(in crate::raft) mod service;
 pub(in crate::raft) mod settings;

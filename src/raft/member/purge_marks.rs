@@ -1,51 +1,63 @@
-//! Finds the purge index that retains a given number of log bytes.
+//! Converts sizes and ages of the log to indexes.
 //!
-//! openraft retains a fixed number of entries for lagging peers, regardless of their size. To limit the size, this
-//! module periodically records a *mark*: the last index and the total bytes written. The error is a small fraction of
-//! the retained size.
+//! openraft knows only indexes. So this module records *marks*: the last index, the total bytes written, and the time.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, time::Duration};
 
-/// Number of samples ([`Mark`]s) taken across the retained part of the log.
-const MARKS: u64 = 64;
+use tokio::time::Instant;
 
-/// A sample of the log's growth: its last index and the total bytes written.
+/// The log growth from which a new mark is recorded; a sixteenth of the smallest limit.
+const STEP_BYTES: u64 = 4096;
+/// The time after which any growth gets a mark.
+const STEP_TIME: Duration = Duration::from_mins(10);
+
 #[derive(Debug, Clone, Copy)]
 struct Mark {
     index: u64,
     written: u64,
+    at: Instant,
 }
 
 /// Samples the log's growth, to find how many entries can be purged.
 #[derive(Debug)]
-pub(in crate::raft) struct PurgeMarks {
-    kept: u64,
+pub(super) struct PurgeMarks {
     marks: VecDeque<Mark>,
+    written: u64,
 }
 
 impl PurgeMarks {
-    /// Starts with no samples. `kept` is the number of log bytes to retain.
-    pub(in crate::raft) fn new(kept: u64) -> Self {
-        Self { kept, marks: VecDeque::new() }
+    /// Starts with the index and the bytes written at the end of each existing log file.
+    pub(super) fn new(file_ends: Vec<(u64, u64)>, at: Instant) -> Self {
+        Self { marks: file_ends.into_iter().map(|(index, written)| Mark { index, written, at }).collect(), written: 0 }
     }
 
-    /// Changes how many bytes the log keeps.
-    pub(in crate::raft) fn keep(&mut self, kept: u64) {
-        self.kept = kept;
-    }
-
-    /// Records the last log index and the total bytes written. Returns an index up to which the log can be purged while
-    /// retaining at least `kept` bytes.
-    pub(in crate::raft) fn note(&mut self, index: u64, written: u64) -> Option<u64> {
-        let due = |last: &Mark| written.saturating_sub(last.written) > self.kept / MARKS;
-        if self.marks.back().is_none_or(due) {
-            self.marks.push_back(Mark { index, written });
+    /// Records the last log index and the total bytes written.
+    pub(super) fn note(&mut self, index: u64, written: u64, at: Instant) {
+        self.written = written;
+        let step = |last: &Mark| if at - last.at < STEP_TIME { STEP_BYTES } else { 1 };
+        if self.marks.back().is_none_or(|last| written >= last.written + step(last)) {
+            self.marks.push_back(Mark { index, written, at });
         }
-        let is_behind = |mark: &Mark| written.saturating_sub(mark.written) >= self.kept;
-        while self.marks.get(1).is_some_and(is_behind) {
+    }
+
+    pub(super) fn forget(&mut self, purged: Option<u64>) {
+        while self.marks.front().is_some_and(|mark| Some(mark.index) < purged) {
             self.marks.pop_front();
         }
-        self.marks.front().filter(|mark| is_behind(mark)).map(|mark| mark.index)
+    }
+
+    /// Returns an index up to which the log can be purged while at least `kept` bytes remain.
+    pub(super) fn leaving(&self, kept: u64) -> Option<u64> {
+        self.last_where(|mark| self.written.saturating_sub(mark.written) >= kept)
+    }
+
+    /// Returns an index up to which all entries have this age.
+    pub(super) fn older_than(&self, age: Duration, now: Instant) -> Option<u64> {
+        self.last_where(|mark| now - mark.at >= age)
+    }
+
+    fn last_where(&self, holds: impl Fn(&Mark) -> bool) -> Option<u64> {
+        self.marks.get(self.marks.partition_point(holds).checked_sub(1)?).map(|mark| mark.index)
     }
 }
 
@@ -54,30 +66,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_purged_below_the_retention_size() {
-        let mut marks = PurgeMarks::new(640);
-        assert_eq!(marks.note(1, 100), None);
-        assert_eq!(marks.note(2, 739), None);
-        assert_eq!(marks.note(3, 740), Some(1));
-    }
-
-    #[test]
     fn retained_size_stays_close_to_the_target() {
-        let mut marks = PurgeMarks::new(640);
+        let mut marks = PurgeMarks::new(Vec::new(), Instant::now());
         for index in 1..=1000 {
-            let gone = marks.note(index, index * 7).unwrap_or_default();
-            let stay = (index - gone) * 7;
-            assert!(index * 7 < 647 || (640..=664).contains(&stay), "{stay} bytes after {index}");
-            assert!(marks.marks.len() <= 66);
+            marks.note(index, index * 700, Instant::now());
+            let gone = marks.leaving(64_000);
+            marks.forget(gone);
+            let stay = (index - gone.unwrap_or_default()) * 700;
+            assert!(stay <= 69_000 && (gone.is_none() || stay >= 64_000), "{stay} bytes after {index}");
+            assert!(marks.marks.len() <= 18);
         }
     }
 
     #[test]
-    fn no_samples_are_added_while_the_log_is_idle() {
-        let mut marks = PurgeMarks::new(640);
-        for _ in 0..1000 {
-            marks.note(5, 1000);
-        }
+    fn files_of_an_earlier_process_can_be_purged_at_once() {
+        let mut marks = PurgeMarks::new(vec![(10, 10_000), (20, 20_000)], Instant::now());
+        marks.note(25, 25_000, Instant::now());
+        assert_eq!([5_000, 5_001, 15_001].map(|kept| marks.leaving(kept)), [Some(20), Some(10), None]);
+    }
+
+    #[test]
+    fn idle_log_gets_no_marks_and_becomes_old() {
+        let (start, hour) = (Instant::now(), Duration::from_hours(1));
+        let mut marks = PurgeMarks::new(Vec::new(), start);
+        (0..100).for_each(|minute| marks.note(5, 1000, start + Duration::from_mins(minute)));
         assert_eq!(marks.marks.len(), 1);
+        assert_eq!([hour / 2, hour].map(|later| marks.older_than(hour, start + later)), [None, Some(5)]);
     }
 }

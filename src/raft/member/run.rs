@@ -21,9 +21,10 @@ use super::{
     duplicates::Duplicates,
     elections::Elections,
     parts::{HandlerCell, Parts, RaftNodeError, Signals},
+    repair::Repair,
     service::Service,
     settings::openraft_settings,
-    snapshot_trigger::trigger_snapshots,
+    snapshot_trigger::SnapshotTrigger,
     voter::Voter,
 };
 use crate::{
@@ -152,7 +153,12 @@ impl Running {
             }
         };
         let links = Links::new(endpoint.clone(), Arc::clone(&record));
-        let factory = NetworkFactory::new(links.clone(), timing.clone(), config.timing.install_snapshot);
+        let factory = NetworkFactory::new(
+            links.clone(),
+            storage.registry().clone(),
+            timing.clone(),
+            config.timing.install_snapshot,
+        );
         let settings = openraft_settings(config).validate();
         let settings = Arc::new(settings.map_err(|error| RaftNodeError::Raft(error.to_string()))?);
         let raft = Raft::new(own.node, settings, factory, storage.log(), storage.state_machine()).await;
@@ -201,7 +207,6 @@ impl Running {
             raft: self.raft.clone(),
             record: Arc::clone(&self.record),
             links: self.links.clone(),
-            snapshots: self.storage.snapshots().clone(),
             membership: self.membership.clone(),
             leadership: self.leadership.clone(),
             voter: self.voter(),
@@ -249,8 +254,9 @@ impl Running {
         tasks.spawn(boxed(self.membership.clone().maintain()));
         tasks.spawn(boxed(self.monitor().watch()));
         tasks.spawn(boxed(self.elections().run()));
-        let (raft, storage, links) = (self.raft.clone(), Arc::clone(&self.storage), self.links.clone());
-        tasks.spawn(boxed(trigger_snapshots(raft, storage, links, config.snapshots.log_bytes)));
+        tasks.spawn(boxed(self.snapshot_trigger(config).run()));
+        tasks.spawn(boxed(self.repair().run()));
+        tasks.spawn(boxed(report_disk_failure(Arc::clone(&self.storage), fatal.clone())));
         tasks.spawn(boxed(report_end(self.raft.clone(), Arc::clone(&self.storage), fatal.clone(), stopping.clone())));
         tasks.spawn(boxed(become_member(self.bootstrapper(config), Arc::clone(&self.storage), joined, fatal.clone())));
         tokio::select! {
@@ -290,6 +296,15 @@ impl Running {
             timing: self.timing.clone(),
             applied: Arc::clone(&self.answered),
         }
+    }
+
+    fn snapshot_trigger(&self, config: &RaftConfig) -> SnapshotTrigger {
+        let (raft, links, registry) = (self.raft.clone(), self.links.clone(), self.storage.registry().clone());
+        SnapshotTrigger { raft, links, registry, log: self.storage.log(), log_bytes: config.snapshots.log_bytes }
+    }
+
+    fn repair(&self) -> Repair {
+        Repair { raft: self.raft.clone(), links: self.links.clone(), registry: self.storage.registry().clone() }
     }
 
     fn elections(&self) -> Elections {
@@ -366,6 +381,10 @@ async fn become_member(
     };
     debug!(reason = ended, "this node cannot become a member");
     fatal.send_replace(Some(ended));
+}
+
+async fn report_disk_failure(storage: Arc<Storage>, fatal: watch::Sender<Option<String>>) {
+    fatal.send_replace(Some(storage.failed().await));
 }
 
 /// Reports a fatal error if Raft stops unexpectedly, for example after a disk failure.

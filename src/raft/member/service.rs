@@ -23,7 +23,7 @@ use tracing::{debug, warn};
 use super::{duplicates::Duplicates, voter::Voter};
 use crate::{
     clock::millis,
-    quic::{FRAME_BYTES_MAX, Hello, StreamHandler, read_frame, read_message, write_message},
+    quic::{Hello, StreamHandler, read_message, write_message},
     raft::{
         membership::{
             Membership,
@@ -40,16 +40,14 @@ use crate::{
                 KnownProcesses, PeerRequest, PeerResponse, PledgeAnswer, PledgeRequest, Presence, Standing, StreamHead,
                 StreamKind, StreamRefusal,
             },
+            snapshot_transfer::receive_snapshot,
             wire::{AppendAnswer, AppendFrame, SnapshotFrame, WireVote},
         },
         storage::{
-            RaftHandle,
-            binding::RecordFile,
-            rejection::Cause,
-            snapshots::{Snapshot, SnapshotFolder, check_snapshot, snapshot_file::SnapshotFile},
+            RaftHandle, binding::RecordFile, rejection::Cause, snapshots::Snapshot,
             state::shared_registry::SharedRegistry,
         },
-        types::{NodeNumber, SnapshotMeta, TypeConfig, Vote},
+        types::{NodeNumber, TypeConfig},
     },
     util::threads,
 };
@@ -67,7 +65,6 @@ pub(in crate::raft) struct Service {
     pub(in crate::raft) raft: RaftHandle,
     pub(in crate::raft) record: Arc<RecordFile>,
     pub(in crate::raft) links: Links,
-    pub(in crate::raft) snapshots: SnapshotFolder,
     pub(in crate::raft) membership: Membership,
     pub(in crate::raft) leadership: Leadership,
     pub(in crate::raft) voter: Voter,
@@ -218,35 +215,19 @@ impl Service {
     async fn install(&self, frame: SnapshotFrame, mut send: SendStream, mut receive: RecvStream) -> Served {
         let length = frame.length;
         let (vote, meta) = frame.into_parts().ok_or("a Raft snapshot with an invalid membership")?;
-        let received = match self.receive(length, &mut receive).await {
-            Ok(received) => check(received, vote, meta.clone()).await,
-            Err(reason) => Err(StreamRefusal::NotReady(reason)),
-        };
-        let answer: Answer<WireVote> = match received {
-            Ok(snapshot) => match self.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await {
-                Ok(response) => Ok(response.vote.into()),
-                Err(fatal) => Err(StreamRefusal::NotReady(text(fatal))),
-            },
+        let answer: Answer<WireVote> = match receive_snapshot(&self.registry, &mut receive, length, vote, &meta).await {
+            Ok(state) => {
+                let installed = self.raft.install_full_snapshot(vote, Snapshot { meta, snapshot: state.clone() }).await;
+                // openraft declines an outdated snapshot, and this is then the last reference.
+                threads::drop_elsewhere(state).await;
+                installed.map(|response| response.vote.into()).map_err(|fatal| StreamRefusal::NotReady(text(fatal)))
+            }
             Err(refusal) => Err(refusal),
         };
         if let Err(refusal) = &answer {
-            warn!(%refusal, "a Raft snapshot from the leader was not installed: it is sent again");
+            warn!(%refusal, "a Raft snapshot from the leader was not installed");
         }
         write_message(&mut send, &answer).await.map_err(text)
-    }
-
-    async fn receive(&self, length: u64, receive: &mut RecvStream) -> Result<SnapshotFile, String> {
-        let folder = self.snapshots.clone();
-        let received = threads::blocking(move || folder.receive(length)).await;
-        let mut incoming = received.map_err(text)?.map_err(text)?;
-        while incoming.received() < length {
-            let chunk = read_frame(receive, FRAME_BYTES_MAX).await.map_err(text)?;
-            let chunk = chunk.ok_or("the sender stopped before the end of a Raft snapshot")?;
-            let written = threads::blocking(move || incoming.write_chunk(&chunk).map(|()| incoming)).await;
-            incoming = written.map_err(text)?.map_err(text)?;
-        }
-        let finished = threads::blocking(move || incoming.finish()).await;
-        finished.map_err(text)?.map_err(text)
     }
 
     async fn answer(&self, from: Hello, request: PeerRequest) -> Answer<PeerResponse> {
@@ -277,6 +258,7 @@ impl Service {
                 incarnation: self.registry.read(|registry| registry.incarnation_of(from.node_id.0)),
             }),
             PeerRequest::Process => PeerResponse::Process(self.process),
+            PeerRequest::RoomSnapshot(index) => PeerResponse::RoomSnapshot(self.registry.copy_of(index).await),
             PeerRequest::Leave(node) => PeerResponse::Membership(self.membership.leave(node).await),
             PeerRequest::Application(request) => PeerResponse::Application(match self.handler.get() {
                 Some(handler) => handler.handle(from.node_id.0, request).await,
@@ -319,18 +301,6 @@ impl Service {
             Ok(Err(error)) => Err(StreamRefusal::NotReady(text(error))),
             Err(error) => Err(StreamRefusal::NotReady(text(error))),
         }
-    }
-}
-
-/// Validates a received Raft snapshot. openraft would treat an invalid one as a local storage failure.
-async fn check(snapshot: SnapshotFile, vote: Vote, meta: SnapshotMeta) -> Answer<SnapshotFile> {
-    if meta.last_log_id.is_some_and(|last| last.leader_id > vote.leader_id) {
-        return Err(StreamRefusal::Damaged("it has entries from after the leader's term".to_owned()));
-    }
-    let checked = threads::blocking(move || check_snapshot(&snapshot, &meta).map(|()| snapshot)).await;
-    match checked {
-        Ok(checked) => checked.map_err(|error| StreamRefusal::Damaged(error.to_string())),
-        Err(error) => Err(StreamRefusal::NotReady(text(error))),
     }
 }
 

@@ -1,68 +1,135 @@
-//! Triggers Raft snapshots by log size instead of entry count, and limits the size of the log.
+//! Writes Raft snapshots when they are due, and purges the log behind them.
 //!
-//! A snapshot is due when log growth since the last snapshot exceeds both a limit and that snapshot's size. This keeps
-//! the cost of snapshots proportional to the write volume. A snapshot is also replaced if it is corrupt on disk, or
-//! much larger than the current state.
-//!
-//! After a snapshot, openraft purges all but a configured number of entries. If these exceed the byte limit, this
-//! module purges the oldest, because large entries could fill the disk.
+//! openraft stops the node if it fails to build a snapshot. So snapshots are written here, and openraft is only told
+//! about finished ones. It then purges all but a configured number of entries. This module also purges by size, because
+//! large entries could fill the disk, and by age, because entries hold the data of deleted rooms.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
+use tokio::time::{Instant, sleep};
+use tracing::warn;
 
-use super::purge_marks::PurgeMarks;
-use crate::raft::{
-    peers::links::Links,
-    storage::{RaftHandle, Storage},
-    types::LogId,
+use super::{log_limits::Sizes, purge_marks::PurgeMarks};
+use crate::{
+    raft::{
+        peers::links::Links,
+        storage::{RaftHandle, log::LogStore, snapshots::CHECKPOINT_FORMAT, state::shared_registry::SharedRegistry},
+        types::LogId,
+    },
+    registry::Registry,
 };
 
-/// Interval between checks of the log.
-const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// Margin in bytes for oversized Raft snapshots. A snapshot is rebuilt if it is larger than
-/// `1.5 * current state size + SPARE_BYTES`.
-const SPARE_BYTES: u64 = 16 * 1024 * 1024;
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// The age at which a checkpoint is replaced for any change, and at which log entries are purged.
+const AGE_MAX: Duration = Duration::from_hours(1);
 
-/// Triggers a Raft snapshot whenever one is due, until the node stops.
-///
-/// `log_bytes` is both the minimum log growth between snapshots and the maximum log size retained behind a snapshot.
-/// For slow followers a leader retains up to twice `log_bytes` or twice the snapshot size, whichever is larger. This
-/// lets a follower catch up from the log after installing a snapshot.
-pub(in crate::raft) async fn trigger_snapshots(raft: RaftHandle, storage: Arc<Storage>, links: Links, log_bytes: u64) {
-    let mut checks = tokio::time::interval(CHECK_EVERY);
-    checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let (log, state) = (storage.log(), storage.state_machine());
-    let (mut covered, mut asked) = (0, None);
-    let (mut marks, mut overdue) = (PurgeMarks::new(log_bytes), PurgeMarks::new(log_bytes * 2));
-    loop {
-        checks.tick().await;
-        let written = log.bytes_written();
-        let grown = is_due(written.saturating_sub(covered), state.snapshot_bytes(), log_bytes);
-        let shrunk = is_oversized(state.snapshot_bytes(), storage.registry().live_bytes());
-        if grown || shrunk || state.snapshot_is_damaged() {
-            covered = written;
-            if raft.trigger().snapshot().await.is_err() {
-                return;
+#[derive(Debug)]
+pub(super) struct SnapshotTrigger {
+    pub(super) raft: RaftHandle,
+    pub(super) registry: SharedRegistry,
+    pub(super) log: LogStore,
+    pub(super) links: Links,
+    pub(super) log_bytes: u64,
+}
+
+/// Log indexes as openraft knows them.
+struct Progress {
+    last: u64,
+    snapshot: Option<u64>,
+    purged: Option<u64>,
+    /// On a leader, the lowest index from which a member could continue with the log.
+    slowest: Option<u64>,
+}
+
+impl SnapshotTrigger {
+    /// Runs until the node stops.
+    pub(super) async fn run(self) {
+        tokio::join!(self.write_snapshots(), self.purge_log());
+    }
+
+    async fn write_snapshots(&self) {
+        let (mut covered, mut made_at) = (0, Instant::now());
+        loop {
+            let (written, status) = (self.log.bytes_written(), self.registry.snapshots.status());
+            let is_wanted = status.is_damaged || status.postponed.is_some();
+            if !is_wanted && !self.is_due(written - covered, made_at.elapsed()) {
+                sleep(CHECK_EVERY).await;
+                continue;
             }
-        }
-        let (last, snapshot, purged) = {
-            let metrics = raft.data_metrics();
-            let metrics = metrics.borrow_watched();
-            let index = |log_id: Option<LogId>| log_id.map(|log_id| log_id.index);
-            (index(metrics.last_log), index(metrics.snapshot), index(metrics.purged))
-        };
-        let Some(last) = last else { continue };
-        overdue.keep(log_bytes.max(state.snapshot_bytes()) * 2);
-        links.require_log(required(asked, overdue.note(last, written), purged));
-        // Only entries covered by a Raft snapshot can be purged.
-        asked = marks.note(last, written).min(snapshot).filter(|upto| Some(*upto) > purged);
-        if let Some(upto) = asked
-            && raft.trigger().purge_log(upto).await.is_err()
-        {
-            return;
+            let began = Instant::now();
+            match self.registry.save(self.registry.state()).await {
+                Ok(()) => (covered, made_at) = (written, began),
+                Err(_) if status.postponed.is_some() => {}
+                Err(error) => warn!(%error, "a Raft snapshot cannot be written now: the log grows until it can"),
+            }
+            // Attempts for the same cause must not keep the disk busy.
+            sleep(if is_wanted { RETRY_AFTER + began.elapsed() * 4 } else { CHECK_EVERY }).await;
         }
     }
+
+    fn is_due(&self, grown: u64, age: Duration) -> bool {
+        let (sizes, packs) = (self.sizes(), self.registry.pack_usage());
+        let is_old = age >= AGE_MAX && grown + packs.obsolete() > 0;
+        let is_due = sizes.is_snapshot_due(grown) || (sizes.has_checkpoints && (is_old || packs.needs_checkpoint()));
+        is_due && self.registry.last_applied().is_some()
+    }
+
+    /// Returns when consensus has stopped.
+    async fn purge_log(&self) -> Option<()> {
+        let (mut marks, mut asked) = (PurgeMarks::new(self.log.file_ends(), Instant::now()), None);
+        loop {
+            sleep(CHECK_EVERY).await;
+            let (sizes, Progress { last, snapshot, purged, slowest }) = (self.sizes(), self.progress());
+            marks.note(last, self.log.bytes_written(), Instant::now());
+            marks.forget(purged);
+            let overdue = marks.leaving(sizes.kept_for_catching_up());
+            self.links.require_log(required(asked, overdue, purged));
+            // The receiver of a snapshot continues with the entries after the one that openraft knows.
+            let is_held = self.links.sends_snapshot() && overdue <= snapshot;
+            let made = self.registry.snapshots.status().current.and_then(|file| index(file.meta.last_log_id));
+            if made > snapshot && !is_held {
+                self.raft.trigger().snapshot().await.ok()?;
+            }
+            let unneeded = marks.leaving(sizes.kept(false)).min(slowest.or(Some(last)));
+            let upto = unneeded.max(marks.leaving(sizes.kept(true))).max(marks.older_than(AGE_MAX, Instant::now()));
+            asked = upto.min(snapshot).filter(|upto| Some(*upto) > purged);
+            if let Some(upto) = asked {
+                self.raft.trigger().purge_log(upto).await.ok()?;
+            }
+        }
+    }
+
+    fn sizes(&self) -> Sizes {
+        let file = self.registry.snapshots.status().current.unwrap_or_default();
+        Sizes {
+            setting: self.log_bytes,
+            has_checkpoints: self.registry.read(Registry::format) >= CHECKPOINT_FORMAT,
+            snapshot: file.bytes,
+            snapshot_rooms: file.room_bytes,
+            rooms: self.registry.room_bytes(),
+            free: self.registry.dir.free_bytes(),
+        }
+    }
+
+    fn progress(&self) -> Progress {
+        let metrics = self.raft.data_metrics();
+        let metrics = metrics.borrow_watched();
+        // A new leader does not know how far a silent member has come.
+        let matched = metrics.replication.iter().flatten().map(|(_, matched)| matched.or(metrics.purged));
+        let reachable = matched.filter(|matched| *matched >= metrics.purged);
+        Progress {
+            last: index(metrics.last_log).unwrap_or_default(),
+            snapshot: index(metrics.snapshot),
+            purged: index(metrics.purged),
+            slowest: reachable.map(|matched| index(matched).unwrap_or_default()).min(),
+        }
+    }
+}
+
+fn index(log_id: Option<LogId>) -> Option<u64> {
+    log_id.map(|log_id| log_id.index)
 }
 
 /// Returns the log index that a follower must have reached to keep replicating from the log, or 0 for no limit. `asked`
@@ -72,25 +139,9 @@ fn required(asked: Option<u64>, overdue: Option<u64>, purged: Option<u64>) -> u6
     asked.min(overdue).filter(|index| Some(*index) > purged).unwrap_or_default()
 }
 
-fn is_due(grown: u64, last_snapshot: u64, limit: u64) -> bool {
-    grown > limit.max(last_snapshot)
-}
-
-fn is_oversized(last_snapshot: u64, live: u64) -> bool {
-    last_snapshot > live + live / 2 + SPARE_BYTES
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn snapshot_is_due_after_enough_log_growth() {
-        assert!(!is_due(100, 0, 100));
-        assert!(is_due(101, 0, 100));
-        assert!(!is_due(101, 200, 100));
-        assert!(is_due(201, 200, 100));
-    }
 
     #[test]
     fn slow_followers_delay_a_log_purge_only_until_the_purge_is_overdue() {

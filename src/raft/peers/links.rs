@@ -47,6 +47,8 @@ struct Shared {
     used: Mutex<BTreeMap<String, Instant>>,
     places: Mutex<Places>,
     log_required: AtomicU64,
+    /// Each transfer of a Raft snapshot holds a clone.
+    transfers: Arc<()>,
 }
 
 #[derive(Debug, Default)]
@@ -114,6 +116,7 @@ impl Links {
                 used: Mutex::default(),
                 places: Mutex::default(),
                 log_required: AtomicU64::default(),
+                transfers: Arc::default(),
             }),
         }
     }
@@ -184,6 +187,15 @@ impl Links {
     /// Returns the log index below which replication to a lagging follower is aborted.
     pub(in crate::raft) fn log_required(&self) -> u64 {
         self.shared.log_required.load(Ordering::Relaxed)
+    }
+
+    /// Records that a Raft snapshot is being sent, until the result is dropped.
+    pub(super) fn begin_snapshot(&self) -> Arc<()> {
+        Arc::clone(&self.shared.transfers)
+    }
+
+    pub(in crate::raft) fn sends_snapshot(&self) -> bool {
+        Arc::strong_count(&self.shared.transfers) > 1
     }
 
     /// Sends a request and waits for its answer.

@@ -3,6 +3,7 @@
 //! Each stream begins with a [`StreamHead`], which names the cluster and the target node. This detects an address that
 //! now belongs to a different node.
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::wire::{SnapshotFrame, TransferAnswer, TransferFrame, VoteAnswer, VoteFrame, WireLogId};
@@ -61,6 +62,8 @@ pub(in crate::raft) enum PeerRequest {
     Introduce(Introduction),
     /// Ask a node for the random id of its process.
     Process,
+    /// Ask for the room snapshot that the command with this index has saved, to repair the sender's copy.
+    RoomSnapshot(u64),
 }
 
 impl PeerRequest {
@@ -85,6 +88,8 @@ pub(in crate::raft) enum PeerResponse {
     MemberReport(Vec<(NodeNumber, u64)>),
     Introduced(KnownProcesses),
     Process(u64),
+    /// `None` if the node has no intact copy of that version.
+    RoomSnapshot(Option<Bytes>),
 }
 
 /// Identifies a restarted process to the other members, so that they can detect a copied or outdated data directory.

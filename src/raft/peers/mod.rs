@@ -10,4 +10,5 @@ mod known_prefix;
 pub(in crate::raft) mod links;
 pub(in crate::raft) mod messages;
 pub(in crate::raft) mod network;
+pub(in crate::raft) mod snapshot_transfer;
 pub(in crate::raft) mod wire;

@@ -1,6 +1,6 @@
 //! Sends openraft's requests to other nodes.
 
-use std::{future::Future, time::Duration};
+use std::{future::Future, io, time::Duration};
 
 use futures_util::{Stream, StreamExt, stream};
 use openraft::{
@@ -14,24 +14,26 @@ use openraft::{
     },
 };
 use tokio::time::{sleep, timeout};
-use tracing::error;
 
 use super::{
     acknowledged::Acknowledged,
     append_stream,
     known_prefix::KnownPrefix,
     links::{LinkError, Links},
-    messages::{Answer, PeerRequest, PeerResponse, StreamKind, StreamRefusal},
-    wire::{AppendAnswer, AppendFrame, SnapshotFrame, WireVote},
+    messages::{Answer, PeerRequest, PeerResponse, StreamKind},
+    snapshot_transfer::SnapshotSender,
+    wire::{AppendAnswer, AppendFrame},
 };
 use crate::{
-    quic::{read_message, write_frame, write_message},
+    quic::{read_message, write_message},
     raft::{
-        storage::snapshots::{Snapshot, read_snapshot, snapshot_file::SnapshotFile},
+        storage::{
+            snapshots::Snapshot,
+            state::{shared_registry::SharedRegistry, view::StateView},
+        },
         timing::Timing,
         types::{Member, NodeNumber, TypeConfig, Vote},
     },
-    util::threads,
 };
 
 /// How long to wait after a stream to a follower could not be opened.
@@ -41,14 +43,20 @@ const REOPEN_PAUSE: Duration = Duration::from_millis(20);
 #[derive(Debug, Clone)]
 pub(in crate::raft) struct NetworkFactory {
     links: Links,
+    registry: SharedRegistry,
     timing: Timing,
     snapshot_time: Duration,
     acknowledged: Acknowledged,
 }
 
 impl NetworkFactory {
-    pub(in crate::raft) fn new(links: Links, timing: Timing, snapshot_time: Duration) -> Self {
-        Self { links, timing, snapshot_time, acknowledged: Acknowledged::default() }
+    pub(in crate::raft) fn new(
+        links: Links,
+        registry: SharedRegistry,
+        timing: Timing,
+        snapshot_time: Duration,
+    ) -> Self {
+        Self { links, registry, timing, snapshot_time, acknowledged: Acknowledged::default() }
     }
 }
 
@@ -59,6 +67,7 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
         let (links, timing, address) = (self.links.clone(), self.timing.clone(), node.addr.clone());
         NodeClient {
             links,
+            registry: self.registry.clone(),
             timing,
             target,
             address,
@@ -78,6 +87,7 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
 #[derive(Debug)]
 pub(in crate::raft) struct NodeClient {
     links: Links,
+    registry: SharedRegistry,
     timing: Timing,
     target: NodeNumber,
     address: String,
@@ -229,7 +239,7 @@ pub(in crate::raft) fn empty_append(vote: Vote) -> AppendEntriesRequest<TypeConf
 }
 
 impl NetSnapshot<TypeConfig> for NodeClient {
-    type SnapshotData = SnapshotFile;
+    type SnapshotData = StateView;
 
     async fn full_snapshot(
         &mut self,
@@ -238,65 +248,14 @@ impl NetSnapshot<TypeConfig> for NodeClient {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        tokio::select! {
-            closed = cancel => Err(closed.into()),
-            sent = self.send_snapshot(vote, snapshot) => sent.map_err(Into::into),
-        }
+        let (links, registry, target) = (&self.links, &self.registry, self.target);
+        let sender = SnapshotSender { links, registry, target, address: self.address(), step_max: self.snapshot_time };
+        let sent = tokio::select! {
+            closed = cancel => return Err(closed.into()),
+            sent = sender.send(vote, snapshot.snapshot) => sent,
+        };
+        let theirs = sent.map_err(|error| Unreachable::new(&io::Error::other(error)))?;
+        self.acknowledged.record(target, vote, snapshot.meta.last_log_id);
+        Ok(SnapshotResponse::new(theirs))
     }
-}
-
-impl NodeClient {
-    /// Applies the timeout to one step of a snapshot transfer. The transfer as a whole has no timeout.
-    async fn in_time<T>(&self, step: impl Future<Output = T>) -> RpcResult<T> {
-        timeout(self.snapshot_time, step).await.map_err(|_| {
-            let problem = format!("{} took no more of a Raft snapshot for {:?}", self.address, self.snapshot_time);
-            RPCError::Network(NetworkError::from_string(problem))
-        })
-    }
-
-    async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> RpcResult<SnapshotResponse<TypeConfig>> {
-        let lost = |error: &dyn std::error::Error| RPCError::Network(NetworkError::from_string(error.to_string()));
-        let file = snapshot.snapshot;
-        let frame = SnapshotFrame::new(vote, &snapshot.meta, file.length());
-        let kind = StreamKind::Snapshot(Box::new(frame));
-        let opened = self.links.open(&self.address(), self.target, kind, self.snapshot_time).await;
-        let (mut send, mut receive) = opened.map_err(|error| rpc_error(&error))?;
-        let mut offset = 0;
-        while offset < file.length() {
-            let reader = file.clone();
-            let read = threads::blocking(move || reader.read_chunk(offset)).await;
-            let chunk = read.map_err(|error| lost(&error))?.map_err(|error| lost(&error))?;
-            offset += chunk.len() as u64;
-            self.in_time(write_frame(&mut send, chunk)).await?.map_err(|error| lost(&error))?;
-        }
-        // If the stream is broken, the read below fails.
-        let _ = send.finish();
-        let answer: Option<Answer<WireVote>> =
-            self.in_time(read_message(&mut receive)).await?.map_err(|error| lost(&error))?;
-        match answer {
-            Some(Ok(theirs)) => {
-                self.acknowledged.record(self.target, vote, snapshot.meta.last_log_id);
-                Ok(SnapshotResponse::new(theirs.into()))
-            }
-            Some(Err(refusal)) => {
-                if matches!(refusal, StreamRefusal::Damaged(_)) {
-                    look_for_damage(file).await;
-                }
-                Err(lost(&refusal))
-            }
-            None => Err(self.wrong_answer()),
-        }
-    }
-}
-
-/// Verifies a Raft snapshot that the receiver rejected. If the local file is corrupt, marks it for replacement.
-async fn look_for_damage(file: SnapshotFile) {
-    let looked = threads::blocking(move || {
-        if let Err(error) = read_snapshot(&file, &mut |_| Ok(())) {
-            error!(file = %file.path().display(), %error, "this node's Raft snapshot is damaged: another is made");
-            file.note_damage();
-        }
-    });
-    // Ignore a panic: the file is verified again the next time a follower rejects it.
-    let _ = looked.await;
 }

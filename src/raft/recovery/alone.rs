@@ -30,7 +30,6 @@ use crate::{
             Storage,
             binding::{Binding, RecordFile},
             error::StorageError,
-            state::view::StateView,
         },
         types::{EntryPayload, LogId, Member, NodeNumber, SnapshotMeta, StoredMembership},
     },
@@ -143,12 +142,11 @@ async fn apply_whole_log(storage: &Storage) -> io::Result<()> {
 /// Replaces the log with a Raft snapshot. If the process crashes once the snapshot is on disk, the next start installs
 /// the snapshot and purges the log.
 async fn replace_log(storage: &Storage, log_id: LogId, last_membership: StoredMembership) -> io::Result<()> {
-    let mut view = StateView::new(storage.registry());
+    let mut view = storage.registry().state();
     view.registry.skip_lost_commands(Clock::system().wall_ms());
     let meta = SnapshotMeta { last_log_id: Some(log_id), last_membership };
-    let (snapshots, covered) = (storage.snapshots().clone(), meta.clone());
-    let file = threads::blocking(move || snapshots.write(&covered, |writer| view.write(writer))).await??;
-    storage.state_machine().install_snapshot(&meta, file).await?;
+    view.applied = meta.clone().into();
+    storage.state_machine().install_snapshot(&meta, view).await?;
     storage.log().purge(log_id).await
 }
 
@@ -212,7 +210,7 @@ mod tests {
 
     use super::*;
     use crate::raft::{
-        storage::snapshots::{SnapshotFolder, SnapshotItem},
+        storage::{snapshots::Snapshots, state::view::StateView},
         types::{Entry, TypeConfig},
     };
 
@@ -242,13 +240,9 @@ mod tests {
         let nodes = both.iter().map(|node| (*node, Member::default())).collect::<BTreeMap<_, _>>();
         let membership = Membership::new(vec![both], nodes).expect("a membership");
         let last_membership = StoredMembership::new(Some(log_id(1)), membership);
-        let snapshots = SnapshotFolder::open(folder.join("snapshots")).expect("opened");
+        let snapshots = Snapshots::open(folder).expect("opened");
         let meta = SnapshotMeta { last_log_id: Some(log_id(500)), last_membership };
-        let registry = Registry::default();
-        let written = snapshots.write(&meta, |writer| {
-            registry.records().try_for_each(|record| writer.push(&SnapshotItem::Record(record)))
-        });
-        written.expect("written");
+        snapshots.write(&StateView { applied: meta.into(), ..StateView::default() }).expect("written");
         node
     }
 

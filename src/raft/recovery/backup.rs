@@ -1,27 +1,30 @@
 //! Copies the state of a running node to a stream, and reads such copies.
 
 use std::{
+    collections::BTreeMap,
     fs::File,
-    io::{self, BufReader, BufWriter, Read, Write},
+    io::{self, Read},
     path::Path,
     time::Duration,
 };
 
 use bytes::Bytes;
-use tokio::{runtime::Handle, sync::mpsc};
+use tokio::sync::mpsc;
 
 use super::{Contents, RecoveryError};
 use crate::{
+    model::RoomId,
     raft::storage::{
-        snapshots::{SnapshotWriter, TakeItem, read_items},
-        state::{restore::Collected, shared_registry::SharedRegistry, view::StateView},
+        snapshots::{
+            format::{SnapshotItem, read_items},
+            outgoing::OutgoingSnapshot,
+        },
+        state::shared_registry::SharedRegistry,
     },
-    registry::Registry,
+    registry::{Record, Registry},
     util::{task::spawn, threads},
 };
 
-/// Chunk size of a backup stream, in bytes.
-const PIECE_BYTES: usize = 256 * 1024;
 /// Maximum number of chunks buffered for a slow reader.
 const PIECES_MAX: usize = 4;
 /// Timeout for the reader to accept a chunk. Without it, a stalled backup would block the deletion of old room
@@ -35,20 +38,30 @@ pub(in crate::raft) fn stream(
     shared: &SharedRegistry,
     wall_ms_of: impl FnOnce(u64) -> u64,
 ) -> mpsc::Receiver<io::Result<Bytes>> {
-    let mut view = StateView::new(shared);
+    let (shared, mut view) = (shared.clone(), shared.state());
     let as_of = wall_ms_of(view.registry.now_ms());
-    pieces_of(move |pieces| {
-        view.registry.set_time(as_of);
-        write(&view, BufWriter::with_capacity(PIECE_BYTES, pieces))
+    pieces_of(|pieces| async move {
+        let shifted = threads::blocking(move || {
+            view.registry.set_time(as_of);
+            view
+        });
+        let mut snapshot = OutgoingSnapshot::new(&shared, shifted.await?).await?;
+        while let Some(piece) = snapshot.next_chunk().await? {
+            pieces.send_timeout(Ok(piece.into()), READ_MAX).await.map_err(|_| io::ErrorKind::BrokenPipe)?;
+        }
+        Ok(())
     })
 }
 
-/// Runs `write` on a blocking thread. Streams its output, followed by its error if it fails.
-fn pieces_of(write: impl FnOnce(Pieces) -> io::Result<()> + Send + 'static) -> mpsc::Receiver<io::Result<Bytes>> {
+/// Runs `write` in a task. Streams its output, followed by its error if it fails.
+fn pieces_of<F>(write: impl FnOnce(mpsc::Sender<io::Result<Bytes>>) -> F) -> mpsc::Receiver<io::Result<Bytes>>
+where
+    F: Future<Output = io::Result<()>> + Send + 'static,
+{
     let (sender, received) = mpsc::channel(PIECES_MAX);
-    let pieces = Pieces { sender: sender.clone(), runtime: Handle::current(), is_over: false };
+    let writing = spawn(write(sender.clone()));
     spawn(async move {
-        if let Err(error) = threads::blocking(move || write(pieces)).await.map_err(io::Error::other).flatten() {
+        if let Err(error) = writing.await.map_err(io::Error::other).flatten() {
             // Wait to deliver the error, or a slow reader would treat the backup as complete.
             let _ = sender.send(Err(error)).await;
         }
@@ -56,59 +69,59 @@ fn pieces_of(write: impl FnOnce(Pieces) -> io::Result<()> + Send + 'static) -> m
     received
 }
 
-fn write(view: &StateView, file: impl Write) -> io::Result<()> {
-    let mut writer = SnapshotWriter::new(file, &view.meta())?;
-    view.write(&mut writer)?;
-    writer.end()?.flush()
-}
-
-/// A writer that sends each write to a channel.
-struct Pieces {
-    sender: mpsc::Sender<io::Result<Bytes>>,
-    runtime: Handle,
-    /// Whether the reader has disconnected or timed out.
-    is_over: bool,
-}
-
-impl Write for Pieces {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let piece = Ok(Bytes::copy_from_slice(bytes));
-        self.is_over = self.is_over || self.runtime.block_on(self.sender.send_timeout(piece, READ_MAX)).is_err();
-        if self.is_over { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(bytes.len()) }
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
 /// Verifies a whole backup and returns a summary of its contents. Changes nothing. Blocks on I/O.
 ///
 /// # Errors
 /// [`RecoveryError::Backup`] if the file is damaged, incomplete or not a backup.
 pub fn check_backup(path: &Path) -> Result<Contents, RecoveryError> {
-    read(path).map(|registry| Contents::of(&registry))
-}
-
-/// Reads the registry from a backup. Verifies the whole file, including room snapshots.
-pub(super) fn read(path: &Path) -> Result<Registry, RecoveryError> {
-    File::open(path).and_then(registry_in).map_err(|source| RecoveryError::Backup { path: path.to_owned(), source })
+    let registry = File::open(path).and_then(registry_in);
+    registry
+        .map(|registry| Contents::of(&registry))
+        .map_err(|source| RecoveryError::Backup { path: path.to_owned(), source })
 }
 
 /// Verifies a whole backup from any reader, and returns the registry that it contains.
-pub(super) fn registry_in(backup: impl Read) -> io::Result<Registry> {
+pub(super) fn registry_in(mut backup: impl Read) -> io::Result<Registry> {
     let mut collected = Collected::default();
-    read_items(&mut BufReader::new(backup), &mut |item| {
+    read_items(&mut backup, &mut |item| {
         collected.take(item);
         Ok(())
     })?;
     collected.into_registry()
 }
 
-/// Passes the items of a backup to `take`, except `Meta` and `End`.
-pub(super) fn items(path: &Path, take: TakeItem<'_>) -> Result<(), RecoveryError> {
-    let read = File::open(path).and_then(|file| read_items(&mut BufReader::new(file), take));
-    read.map(drop).map_err(|source| RecoveryError::Backup { path: path.to_owned(), source })
+/// Collects registry records and the checksums of room snapshots, to rebuild and verify a registry.
+#[derive(Debug, Default)]
+pub(super) struct Collected {
+    records: Vec<Record>,
+    room_bytes: BTreeMap<(RoomId, u64), u32>,
+}
+
+impl Collected {
+    /// Collects one item. For a room snapshot, keeps only the checksum.
+    pub(super) fn take(&mut self, item: SnapshotItem) {
+        match item {
+            SnapshotItem::Record(record) => self.records.push(record),
+            SnapshotItem::RoomBytes { room_id, index, bytes } => self.note_room_bytes(room_id, index, &bytes),
+            SnapshotItem::Meta(_) | SnapshotItem::End { .. } | SnapshotItem::RoomLocation { .. } => {}
+        }
+    }
+
+    fn note_room_bytes(&mut self, room_id: RoomId, index: u64, bytes: &[u8]) {
+        self.room_bytes.insert((room_id, index), crc32fast::hash(bytes));
+    }
+
+    /// Builds the registry from the collected records. Fails if a room's snapshot is missing or damaged.
+    pub(super) fn into_registry(self) -> io::Result<Registry> {
+        let invalid = |problem: String| io::Error::new(io::ErrorKind::InvalidData, problem);
+        let registry = Registry::restore(self.records).map_err(|error| invalid(error.to_string()))?;
+        for (room_id, meta) in registry.snapshots() {
+            if self.room_bytes.get(&(room_id.clone(), meta.index)) != Some(&meta.crc32) {
+                return Err(invalid(format!("the snapshot of room {room_id} is missing or damaged")));
+            }
+        }
+        Ok(registry)
+    }
 }
 
 #[cfg(test)]
@@ -117,11 +130,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn slow_reader_receives_the_final_error() {
-        let mut received = pieces_of(|mut pieces| {
-            (0..PIECES_MAX).try_for_each(|_| pieces.write_all(b"piece"))?;
+        let mut received = pieces_of(|pieces| async move {
+            (0..PIECES_MAX).for_each(|_| pieces.try_send(Ok(Bytes::new())).unwrap());
             Err(io::ErrorKind::InvalidData.into())
         });
-        // Virtual time passes only once the writer's thread has ended.
+        // Virtual time passes only once the writer has ended.
         tokio::time::sleep(Duration::from_secs(1)).await;
         for _ in 0..PIECES_MAX {
             received.recv().await.unwrap().unwrap();

@@ -4,14 +4,12 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs::{self, DirEntry},
     path::Path,
+    sync::Arc,
 };
 
 use openraft::{Membership, vote::leader_id_adv::LeaderId};
 
-use super::{
-    Contents, RecoveryError,
-    backup::{items, read},
-};
+use super::{Contents, RecoveryError, check_backup};
 use crate::{
     quic::ClusterId,
     raft::{
@@ -22,7 +20,8 @@ use crate::{
             identity::Identity,
             lock,
             log::{FILE_BYTES, LogStore},
-            snapshots::{SnapshotFolder, SnapshotItem},
+            snapshots::Snapshots,
+            state::loader::Loader,
         },
         types::{LogId, Member, NodeNumber, SnapshotMeta, StoredMembership},
     },
@@ -36,20 +35,18 @@ use crate::{
 /// [`RecoveryError`]. Only [`RecoveryError::Storage`] can leave files behind; delete the directory in that case.
 pub fn restore_backup(backup: &Path, data_dir: &Path, now_ms: u64) -> Result<Contents, RecoveryError> {
     StorageError::check_platform(data_dir)?;
-    let mut registry = read(backup)?;
+    let contents = check_backup(backup)?;
     if fs::read_dir(data_dir)
         .is_ok_and(|mut files| files.any(|file| !file.is_ok_and(|file| is_of_the_file_system(&file))))
     {
         return Err(RecoveryError::NotEmpty(data_dir.to_owned()));
     }
-    let contents = Contents::of(&registry);
-    registry.resume(now_ms);
 
     let io = |action: &'static str, path: &Path| {
         let path = path.to_owned();
         move |error| StorageError::io(action, &path, &error)
     };
-    let (log_folder, snapshot_folder) = (data_dir.join("log"), data_dir.join("snapshots"));
+    let log_folder = data_dir.join("log");
     create_folder_durably(&log_folder).map_err(io("create", &log_folder))?;
     let _lock = lock(data_dir)?;
     LogStore::open(&log_folder, false, FILE_BYTES)?.close().map_err(io("write", &log_folder))?;
@@ -59,18 +56,11 @@ pub fn restore_backup(backup: &Path, data_dir: &Path, now_ms: u64) -> Result<Con
     let member = Binding::Member { cluster_id: ClusterId::random() };
     let record = RecordFile::open(data_dir, identity.node_id).map_err(io("open", data_dir))?;
     record.update(|_| Some(member)).map_err(io("write", data_dir))?;
-    let snapshots = SnapshotFolder::open(snapshot_folder.clone()).map_err(io("create", &snapshot_folder))?;
-    let written = snapshots.write(&only(identity.node_id), |writer| {
-        for record in registry.records() {
-            writer.push(&SnapshotItem::Record(record))?;
-        }
-        let copied = items(backup, &mut |item| match &item {
-            SnapshotItem::RoomBytes { .. } => writer.push(&item),
-            _ => Ok(()),
-        });
-        copied.map_err(std::io::Error::other)
-    });
-    written.map_err(io("write", &snapshot_folder))?;
+    let snapshots = Snapshots::open(data_dir).map_err(io("create", data_dir))?;
+    let mut state = Loader::load(Arc::clone(&snapshots.packs), backup).map_err(io("write", data_dir))?;
+    state.registry.resume(now_ms);
+    state.applied = only(identity.node_id).into();
+    snapshots.write(&state).map_err(io("write", data_dir))?;
 
     // Write the identity last: the node cannot start without it.
     identity.save(data_dir)?;

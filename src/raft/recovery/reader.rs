@@ -2,19 +2,19 @@
 
 use std::{
     fs::File,
-    io::{self, BufReader, Read, Seek},
+    io::{self, Read, Seek},
 };
 
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::{Contents, backup::registry_in};
+use super::{
+    Contents,
+    backup::{Collected, registry_in},
+};
 use crate::{
     model::{RoomId, RoomRegistration},
-    raft::storage::{
-        snapshots::{SnapshotItem, read_items},
-        state::restore::Collected,
-    },
+    raft::storage::snapshots::format::{SnapshotItem, read_items},
     registry::Registry,
 };
 
@@ -30,9 +30,9 @@ pub(crate) fn backup_registry(mut backup: &File) -> io::Result<Registry> {
 }
 
 /// Verifies a whole backup, and returns the first of these rooms that it has, with its encoded snapshot. Blocks on I/O.
-pub(crate) fn backup_room(backup: impl Read, room_ids: &[RoomId]) -> io::Result<Option<(RoomRegistration, Bytes)>> {
+pub(crate) fn backup_room(mut backup: impl Read, room_ids: &[RoomId]) -> io::Result<Option<(RoomRegistration, Bytes)>> {
     let (mut collected, mut snapshots) = (Collected::default(), Vec::new());
-    read_items(&mut BufReader::new(backup), &mut |item| {
+    read_items(&mut backup, &mut |item| {
         if let SnapshotItem::RoomBytes { room_id, bytes, .. } = &item
             && room_ids.contains(room_id)
         {
@@ -53,5 +53,5 @@ pub(crate) fn send_backup_snapshots(mut backup: &File, to: &mpsc::Sender<(RoomId
         SnapshotItem::RoomBytes { room_id, bytes, .. } => to.blocking_send((room_id, bytes)).map_err(io::Error::other),
         _ => Ok(()),
     };
-    read_items(&mut BufReader::new(backup), &mut send).map(drop)
+    read_items(&mut backup, &mut send).map(drop)
 }

@@ -4,7 +4,9 @@
 //! DATA/lock            locked while a process uses the directory
 //! DATA/identity.json   the node id, its cluster, how often it was started
 //! DATA/log/            the Raft log and the vote: the source of truth
-//! DATA/snapshots/      the newest Raft snapshot: the source of truth for entries purged from the log
+//! DATA/checkpoint      the newest Raft snapshot: with the packs, the source of truth for purged entries
+//! DATA/packs/          the snapshots of rooms
+//! DATA/snapshots/      the newest Raft snapshot below data format 8
 //! DATA/sled/           the state machine's store: rebuilt from snapshot and log if it may be damaged
 //! DATA/sled.clean      marker of a clean shutdown, removed at the next start: the store is complete
 //! DATA/rejected.json   why the cluster has rejected a node of this directory, if it has
@@ -12,12 +14,14 @@
 //! ```
 
 pub(in crate::raft) mod binding;
+mod data_dir;
 pub(in crate::raft) mod disk;
 pub(in crate::raft) mod error;
 pub(in crate::raft) mod files;
 pub(in crate::raft) mod identity;
 #[cfg_attr(not(unix), path = "unsupported_log.rs")]
 pub(in crate::raft) mod log;
+pub(in crate::raft) mod packs;
 pub(in crate::raft) mod rejection;
 pub(in crate::raft) mod snapshots;
 pub(in crate::raft) mod state;
@@ -25,39 +29,36 @@ pub(in crate::raft) mod state;
 use std::{
     fs::{File, TryLockError},
     io,
-    path::{Path, PathBuf},
-    sync::Arc,
+    path::Path,
 };
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
+use tokio::task::JoinHandle;
 
 use self::{
     error::StorageError,
     files::create_folder_durably,
     identity::Identity,
     log::LogStore,
-    snapshots::SnapshotFolder,
     state::{
-        StateMachine,
-        clean_mark::{self, CleanMark},
-        restore::{remove_unclean, restore},
-        shared_registry::{Core, SharedRegistry},
-        store::Store,
-        write_behind,
+        StateMachine, pack_writer,
+        restore::{Restored, Verified},
+        shared_registry::SharedRegistry,
+        write_behind::WriteBehind,
     },
 };
 use super::types::TypeConfig;
 use crate::{
     adapter::EventHub,
     util::{
-        open_files,
         private_files::{open_lock, restrict_to_owner},
+        task::spawn,
         threads,
     },
 };
 
 /// Names of the files and subdirectories that a node creates in its data directory.
-const OWN_FILES: [&str; 13] = [
+const OWN_FILES: [&str; 16] = [
     "lock",
     "identity.json",
     "secret-checked",
@@ -66,6 +67,9 @@ const OWN_FILES: [&str; 13] = [
     "binding.json",
     "binding.json.new",
     "log",
+    "checkpoint",
+    "checkpoint.tmp",
+    "packs",
     "snapshots",
     "sled",
     "sled.clean",
@@ -80,14 +84,13 @@ pub type RaftHandle = openraft::Raft<TypeConfig, StateMachine>;
 /// is lost, and the next start rebuilds the store.
 #[derive(Debug)]
 pub struct Storage {
-    data_dir: PathBuf,
     /// The lock file, which keeps other processes out of the data directory until dropped.
     _lock: File,
     identity: Mutex<Identity>,
     log: LogStore,
-    state_machine: StateMachine,
     registry: SharedRegistry,
-    snapshots: SnapshotFolder,
+    write_behind: WriteBehind,
+    writers: [JoinHandle<()>; 2],
 }
 
 impl Storage {
@@ -125,28 +128,26 @@ impl Storage {
             tracing::warn!(folder = %data_dir.display(), %error, "other users may read this node's data: chmod it");
         }
         let known = Identity::load(data_dir)?;
-        let snapshot_folder = data_dir.join("snapshots");
-        let io = |error| StorageError::io("open", &snapshot_folder, &error);
-        // Remove crash leftovers before writing anything, because they may have filled the disk.
-        let snapshots = SnapshotFolder::open(snapshot_folder.clone()).map_err(io)?;
-        remove_unclean(data_dir).map_err(|error| StorageError::io("remove", &data_dir.join("sled"), &error))?;
-        // A new node creates and syncs its log before it writes the identity file. So if the identity file exists and
-        // the log does not, the log has been lost.
-        let log = LogStore::open(&log_folder, known.is_some(), log_file_bytes)?;
-        let identity = check_identity(data_dir, known, &log)?;
-        identity.save(data_dir)?;
-
-        let newest = snapshots.newest().map_err(io)?;
-        let core = Core::new(restore(data_dir, newest.as_ref())?);
-        if core.applied.last_applied < log.last_purged() {
-            let detail = "no intact snapshot holds the entries that were purged from the log".to_owned();
-            return Err(StorageError::Damaged { path: snapshot_folder, detail });
-        }
-        let core = Arc::new(RwLock::new(core));
-        let registry = SharedRegistry::new(Arc::clone(&core), write_behind::start(core, data_dir), events);
-        let state_machine = StateMachine::new(data_dir, registry.clone(), snapshots.clone(), newest);
-        let (data_dir, identity) = (data_dir.to_owned(), Mutex::new(identity));
-        Ok(Self { data_dir, _lock: lock, identity, log, state_machine, registry, snapshots })
+        let verified = Verified::new(data_dir)?;
+        let open_log = || {
+            // A new node creates and syncs its log before it writes the identity file. So if the identity file exists
+            // and the log does not, the log has been lost.
+            let log = LogStore::open(&log_folder, known.is_some(), log_file_bytes)?;
+            let identity = check_identity(data_dir, known.clone(), &log)?;
+            identity.save(data_dir).map(|()| (log, identity))
+        };
+        let (log, identity) = match open_log() {
+            Err(StorageError::DiskFull { .. }) if verified.is_intact() => {
+                verified.free_space()?;
+                open_log()?
+            }
+            opened => opened?,
+        };
+        let Restored { snapshots, state, store } = verified.restore(log.last_purged())?;
+        let registry = SharedRegistry::new(state, snapshots, events);
+        let write_behind = WriteBehind::new(registry.clone(), store);
+        let writers = [spawn(write_behind.clone().run()), spawn(pack_writer::run(registry.clone()))];
+        Ok(Self { _lock: lock, identity: Mutex::new(identity), log, registry, write_behind, writers })
     }
 
     /// Returns the node's identity.
@@ -164,7 +165,7 @@ impl Storage {
             return Ok(());
         }
         let changed = Identity { cluster_id: Some(cluster_id.to_owned()), ..identity.clone() };
-        changed.save(&self.data_dir)?;
+        changed.save(self.data_dir())?;
         *identity = changed;
         Ok(())
     }
@@ -177,12 +178,12 @@ impl Storage {
         // `used` may be too low, because the local registry may not have applied the duplicate process's commands yet.
         // So always increase the incarnation by at least one.
         identity.incarnation = used.max(identity.incarnation + 1);
-        identity.save(&self.data_dir)
+        identity.save(self.data_dir())
     }
 
     /// Returns the data directory.
     pub fn data_dir(&self) -> &Path {
-        &self.data_dir
+        &self.registry.dir.path
     }
 
     /// Returns a handle to the Raft log.
@@ -192,7 +193,7 @@ impl Storage {
 
     /// Returns a handle to the Raft state machine.
     pub fn state_machine(&self) -> StateMachine {
-        self.state_machine.clone()
+        StateMachine { registry: self.registry.clone() }
     }
 
     /// Returns this node's copy of the registry.
@@ -200,19 +201,15 @@ impl Storage {
         &self.registry
     }
 
-    /// Returns the directory of Raft snapshots.
-    pub fn snapshots(&self) -> &SnapshotFolder {
-        &self.snapshots
-    }
-
     /// Describes a write failure for operators, if one has occurred: the path, the cause and the remedy.
     pub(in crate::raft) fn failure(&self) -> Option<String> {
-        let log = self.log.failure().map(|reason| (self.data_dir.join("log"), reason));
-        let store = || self.registry.failure().map(|reason| (self.data_dir.join("sled"), reason));
-        let snapshots = || self.snapshots.failure().map(|reason| (self.data_dir.join("snapshots"), reason));
-        let (path, reason) = log.or_else(store).or_else(snapshots)?;
-        let advice = open_files::shortage(&reason).map_or("free some space or repair the disk", |_| open_files::ADVICE);
-        Some(format!("{} cannot be written ({reason}): {advice}, and start this node again", path.display()))
+        let dir = &self.registry.dir;
+        self.log.failure().map(|reason| dir.write_problem("log", &reason)).or_else(|| dir.failure())
+    }
+
+    /// Waits for a failure that openraft may not notice, and describes it.
+    pub(in crate::raft) async fn failed(&self) -> String {
+        self.registry.dir.failed().await
     }
 
     /// Closes the directory cleanly, so that the next start need not rebuild the store. Call it after `Raft::shutdown`.
@@ -220,25 +217,33 @@ impl Storage {
     /// # Errors
     /// Disk errors. The directory can still be opened again.
     pub async fn close(self) -> Result<(), StorageError> {
-        let data_dir = self.data_dir.clone();
-        let stopped = self.registry.stop_writer().await;
-        let closed = threads::blocking(move || self.close_blocking(stopped)).await;
+        let data_dir = self.data_dir().to_owned();
+        self.stop_writers();
+        let closed = threads::blocking(move || self.close_blocking()).await;
         closed.unwrap_or_else(|error| Err(StorageError::io("close", &data_dir, &io::Error::other(error))))
     }
 
-    fn close_blocking(self, stopped: io::Result<(Arc<Store>, CleanMark)>) -> Result<(), StorageError> {
-        let io = |error| StorageError::io("close", &self.data_dir, &error);
+    fn close_blocking(self) -> Result<(), StorageError> {
+        self.registry.dir.wait_for_writes();
+        let io = |error| StorageError::io("close", self.data_dir(), &error);
         let mut identity = self.identity.lock().clone();
         if !identity.log_started && !self.log.is_pristine() {
             identity.log_started = true;
-            identity.save(&self.data_dir)?;
+            identity.save(self.data_dir())?;
         }
         self.log.close().map_err(io)?;
-        let (store, mark) = stopped.map_err(io)?;
-        store.close().map_err(io)?;
-        // Do not sync recursively: another thread may be deleting a replaced store.
-        files::sync_folder(&self.data_dir.join("sled")).map_err(io)?;
-        clean_mark::save(&self.data_dir, &mark).map_err(io)
+        self.write_behind.close().map_err(io)
+    }
+
+    fn stop_writers(&self) {
+        self.writers.iter().for_each(JoinHandle::abort);
+        self.registry.dir.close();
+    }
+}
+
+impl Drop for Storage {
+    fn drop(&mut self) {
+        self.stop_writers();
     }
 }
 

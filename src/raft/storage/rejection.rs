@@ -23,7 +23,8 @@ use crate::{quic::ClusterId, raft::types::NodeNumber};
 const FILE: &str = "rejected.json";
 /// The files to move aside when a data directory is outdated. The identity file is moved last. If a crash interrupts
 /// the move, the next start still finds the rejected node's identity, and moves the remaining files.
-const NODE_FILES: [&str; 6] = ["sled.clean", "sled", "log", "snapshots", "binding.json", "identity.json"];
+const NODE_FILES: [&str; 8] =
+    ["sled.clean", "sled", "log", "snapshots", "checkpoint", "packs", "binding.json", "identity.json"];
 
 /// Why a data directory was rejected as outdated or as a copy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]

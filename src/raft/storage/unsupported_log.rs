@@ -42,6 +42,10 @@ impl LogStore {
         match self.0 {}
     }
 
+    pub(in crate::raft) fn file_ends(&self) -> Vec<(u64, u64)> {
+        match self.0 {}
+    }
+
     pub(in crate::raft) fn flush_time(&self) -> Duration {
         match self.0 {}
     }

@@ -118,6 +118,15 @@ impl LogStore {
         self.shared.lock().bytes_written
     }
 
+    /// Returns the last index in each completed log file, with the value of `bytes_written` at its end.
+    pub(in crate::raft) fn file_ends(&self) -> Vec<(u64, u64)> {
+        let group = self.shared.lock();
+        let Ok(stat) = group.log().map(raft_log::RaftLog::stat) else { return Vec::new() };
+        let written_at = |offset: u64| group.bytes_written.saturating_sub(stat.open_chunk.global_end - offset);
+        let files = stat.closed_chunks.iter();
+        files.filter_map(|file| Some((file.log_state.last()?.0.index, written_at(file.global_end)))).collect()
+    }
+
     /// Returns the current flush latency.
     pub(in crate::raft) fn flush_time(&self) -> Duration {
         self.shared.lock().pace.flush_time(Instant::now())
@@ -307,6 +316,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     /// Removes the entries up to `log_id`. raft-log deletes files only after it has flushed the purge record.
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
-        self.shared.lock().purge(&StoredLogId(log_id))
+        let mut group = self.shared.lock();
+        group.purge(&StoredLogId(log_id))?;
+        group.complete_when_durable(IOFlushed::noop())
     }
 }

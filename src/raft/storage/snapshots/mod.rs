@@ -1,361 +1,244 @@
-//! Raft snapshots as plain files under `DATA/snapshots`.
+//! The Raft snapshot on a node's own disk.
 //!
-//! ```text
-//! RRSNAP01 · frame · frame · … · crc32 of everything before it
-//! frame = length in 4 bytes, then one encoded item: meta first, records, room snapshots, end last
-//! ```
-//! A file is written under a temporary name, synced and renamed; then its directory is synced. So a file whose name
-//! ends in `.snapshot` is complete, unless the disk has damaged it; the checksum shows that. Items are streamed: the
-//! whole snapshot is never in memory.
+//! From data format 8 it is a checkpoint, `DATA/checkpoint`, which refers to the packs. Below that it is a full
+//! snapshot, `DATA/snapshots/INDEX.snapshot`, because a rollback to an older release must remain possible.
+//!
+//! The order of writing is: sync the packs and the new file, verify the file, rename it, sync its directory. Only then
+//! are older snapshots and their packs deleted.
 
-pub(in crate::raft) mod snapshot_file;
+pub(in crate::raft) mod format;
+pub(in crate::raft) mod incoming;
+pub(in crate::raft) mod outgoing;
+mod paced_file;
 
 use std::{
+    collections::{BTreeMap, BTreeSet},
     fs::{self, File},
-    io::{self, BufReader, BufWriter, Read, Write},
+    io::{self, Write},
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock},
+    sync::Arc,
 };
 
-use bytes::Bytes;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 
-use self::snapshot_file::{IncomingSnapshot, SnapshotFile};
-use super::files::{create_folder_durably, rename_durably, sync_folder};
+use self::{
+    format::{SnapshotItem, SnapshotWriter, read_items},
+    paced_file::PacedFile,
+};
+use super::{
+    data_dir::{DataDir, RESERVE_BYTES},
+    files::{create_folder_durably, remove_durably, sync_folder},
+    packs::{Pack, Packs},
+    state::view::StateView,
+};
 use crate::{
-    codec,
-    model::RoomId,
-    raft::types::{LogId, SnapshotMeta, TypeConfig},
-    registry::Record,
-    util::{open_files::shortage, private_files::create_file},
+    raft::types::{SnapshotMeta, TypeConfig},
+    registry::{Format, RecordKind},
+    util::open_files::shortage,
 };
 
-const MAGIC: &[u8; 8] = b"RRSNAP01";
-const FRAME_BYTES_MAX: u32 = 64 * 1024 * 1024;
+pub(super) const CHECKPOINT: &str = "checkpoint";
+/// The directory of full snapshots. Older releases delete every other file in it.
+const FOLDER: &str = "snapshots";
 const SUFFIX: &str = "snapshot";
+/// The first data format with checkpoints.
+pub(in crate::raft) const CHECKPOINT_FORMAT: Format = Format::Eighth;
 
-/// A snapshot for openraft: its metadata and its file.
-pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotFile>;
+/// A snapshot for openraft.
+pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, StateView>;
 
-/// One part of a snapshot.
-#[derive(Debug, Serialize, Deserialize)]
-pub(in crate::raft) enum SnapshotItem {
-    /// The snapshot's metadata; always the first item.
-    Meta(SnapshotMeta),
-    /// A record of the registry.
-    Record(Record),
-    /// The snapshot of a room.
-    RoomBytes {
-        room_id: RoomId,
-        /// The index of the command that saved the room's snapshot.
-        index: u64,
-        bytes: Bytes,
-    },
-    /// Marks the end of the snapshot. `items` is the number of preceding items.
-    End { items: u64 },
+/// A summary of a verified snapshot file.
+#[derive(Debug, Clone, Default)]
+pub(in crate::raft) struct SnapshotFile {
+    pub(in crate::raft) path: PathBuf,
+    pub(in crate::raft) meta: SnapshotMeta,
+    pub(in crate::raft) bytes: u64,
+    /// How many of its bytes are room snapshots; 0 in a checkpoint.
+    pub(in crate::raft) room_bytes: u64,
+    rooms: u64,
 }
 
-/// The directory of snapshots. Cheap to clone.
-#[derive(Debug, Clone)]
-pub struct SnapshotFolder {
-    path: PathBuf,
-    /// The first disk error from writing a snapshot, if any.
-    failure: Arc<OnceLock<String>>,
-    /// Serializes the final rename: a received snapshot and a locally built one may complete at the same time.
-    placing: Arc<Mutex<()>>,
-}
+impl SnapshotFile {
+    pub(super) fn record_bytes(&self) -> u64 {
+        self.bytes - self.room_bytes
+    }
 
-impl SnapshotFolder {
-    /// Creates the directory if it is missing, and removes unfinished files that a crash left. Blocks on I/O.
-    pub(in crate::raft) fn open(path: PathBuf) -> io::Result<Self> {
-        create_folder_durably(&path)?;
-        for entry in fs::read_dir(&path)? {
-            let file = entry?.path();
-            if file.extension().is_none_or(|extension| extension != SUFFIX) {
-                fs::remove_file(file)?;
+    /// Verifies a file, and also returns the packs that it refers to. Blocks on I/O.
+    fn verify(path: &Path) -> io::Result<(Self, BTreeSet<u64>)> {
+        let (mut file, mut packs, mut room_bytes, mut rooms) = (File::open(path)?, BTreeSet::new(), 0, 0);
+        let meta = read_items(&mut file, &mut |item| {
+            match item {
+                SnapshotItem::RoomLocation { location, .. } => packs.extend([location.pack]),
+                SnapshotItem::RoomBytes { bytes, .. } => room_bytes += bytes.len() as u64,
+                SnapshotItem::Record(record) if record.kind == RecordKind::Room => rooms += 1,
+                _ => {}
             }
-        }
-        // An earlier process may have died between renaming a snapshot and syncing the directory.
-        sync_folder(&path)?;
-        Ok(Self { path, failure: Arc::default(), placing: Arc::default() })
-    }
-
-    /// Creates a file for a snapshot of `length` bytes that a peer sends. Blocks on the disk.
-    ///
-    /// # Errors
-    /// File system errors.
-    pub fn receive(&self, length: u64) -> io::Result<IncomingSnapshot> {
-        IncomingSnapshot::create(self.temporary(), length)
-    }
-
-    /// Returns the newest intact snapshot. Damaged ones are reported in a warning and skipped. Blocks on I/O.
-    pub(in crate::raft) fn newest(&self) -> io::Result<Option<(SnapshotMeta, SnapshotFile)>> {
-        let mut files = self.files()?;
-        while let Some(path) = files.pop() {
-            let checked = SnapshotFile::open(&path).and_then(|file| {
-                let meta = read_snapshot(&file, &mut |_| Ok(()))?;
-                Ok((meta, file))
-            });
-            match checked {
-                Ok(newest) => return Ok(Some(newest)),
-                Err(error) if shortage(&error.to_string()).is_some() => return Err(error),
-                Err(error) => tracing::warn!(file = %path.display(), %error, "a Raft snapshot is damaged and not used"),
-            }
-        }
-        Ok(None)
-    }
-
-    /// Writes a Raft snapshot. `fill` writes the items between `Meta` and `End`. Blocks on I/O.
-    pub(in crate::raft) fn write(
-        &self,
-        meta: &SnapshotMeta,
-        fill: impl FnOnce(&mut SnapshotWriter) -> io::Result<()>,
-    ) -> io::Result<SnapshotFile> {
-        let temporary = self.temporary();
-        let written = create_file(&temporary).and_then(|file| {
-            let mut writer = SnapshotWriter::new(BufWriter::with_capacity(1024 * 1024, file), meta)?;
-            fill(&mut writer)?;
-            writer.end()?.into_inner().map_err(io::IntoInnerError::into_error)?.sync_all()
-        });
-        match written {
-            Ok(()) => self.keep(&temporary, meta.last_log_id),
-            Err(error) => {
-                // If this fails, the next start removes the file.
-                let _ = fs::remove_file(&temporary);
-                Err(self.note_failure(error))
-            }
-        }
-    }
-
-    /// Returns the first disk error from writing a snapshot, if any. openraft stops the node after such an error.
-    pub(in crate::raft) fn failure(&self) -> Option<String> {
-        self.failure.get().cloned()
-    }
-
-    /// Records a disk error as the reason why the node stops. Ignores `InvalidData`, which is not a disk failure.
-    pub(in crate::raft) fn note_failure(&self, error: io::Error) -> io::Error {
-        if error.kind() != io::ErrorKind::InvalidData {
-            self.failure.get_or_init(|| error.to_string());
-        }
-        error
-    }
-
-    /// Gives a synced file its final name and removes older snapshots. Blocks on I/O.
-    pub(in crate::raft) fn keep(&self, temporary: &Path, last: Option<LogId>) -> io::Result<SnapshotFile> {
-        self.rename(temporary, last).map_err(|error| self.note_failure(error))
-    }
-
-    fn rename(&self, temporary: &Path, last: Option<LogId>) -> io::Result<SnapshotFile> {
-        let _placing = self.placing.lock();
-        let path = self.path.join(format!("{:020}.{SUFFIX}", last.map_or(0, |log_id| log_id.index)));
-        rename_durably(temporary, &path)?;
-        let kept = SnapshotFile::open(&path)?;
-        for older in self.files()?.into_iter().filter(|other| *other < path) {
-            fs::remove_file(older)?;
-        }
-        sync_folder(&self.path)?;
-        Ok(kept)
-    }
-
-    /// Returns the snapshots' files, the newest last.
-    fn files(&self) -> io::Result<Vec<PathBuf>> {
-        let files = fs::read_dir(&self.path)?.map(|entry| entry.map(|entry| entry.path()));
-        let mut files = files.collect::<io::Result<Vec<_>>>()?;
-        files.retain(|path| path.extension().is_some_and(|extension| extension == SUFFIX));
-        files.sort();
-        Ok(files)
-    }
-
-    fn temporary(&self) -> PathBuf {
-        self.path.join(format!("{:016x}.tmp", rand::random::<u64>()))
-    }
-}
-
-/// Writes the items of one snapshot.
-#[derive(Debug)]
-pub(in crate::raft) struct SnapshotWriter<W = BufWriter<File>> {
-    file: W,
-    checksum: crc32fast::Hasher,
-    items: u64,
-}
-
-impl<W: Write> SnapshotWriter<W> {
-    pub(in crate::raft) fn new(file: W, meta: &SnapshotMeta) -> io::Result<Self> {
-        let mut writer = Self { file, checksum: crc32fast::Hasher::new(), items: 0 };
-        writer.write(MAGIC)?;
-        writer.push(&SnapshotItem::Meta(meta.clone()))?;
-        Ok(writer)
-    }
-
-    pub(in crate::raft) fn push(&mut self, item: &SnapshotItem) -> io::Result<()> {
-        let bytes = codec::encode(item).map_err(io::Error::other)?;
-        let length = u32::try_from(bytes.len()).ok().filter(|length| *length <= FRAME_BYTES_MAX);
-        let Some(length) = length else { return Err(invalid("an item of a snapshot is too large")) };
-        self.write(&length.to_be_bytes())?;
-        self.write(&bytes)?;
-        self.items += 1;
-        Ok(())
-    }
-
-    fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.checksum.update(bytes);
-        self.file.write_all(bytes)
-    }
-
-    /// Writes the `End` item and the checksum, and returns the file, which is not synced yet.
-    pub(in crate::raft) fn end(mut self) -> io::Result<W> {
-        self.push(&SnapshotItem::End { items: self.items })?;
-        let checksum = self.checksum.finalize();
-        self.file.write_all(&checksum.to_be_bytes())?;
-        Ok(self.file)
-    }
-}
-
-/// A callback for each item read. Not generic, so that the reader is compiled only once.
-pub(in crate::raft) type TakeItem<'a> = &'a mut dyn FnMut(SnapshotItem) -> io::Result<()>;
-
-/// Reads a snapshot from start to end, passes its records and room snapshots to `take`, and returns its metadata. Use
-/// the items only if this succeeds: the checksum is checked last. Blocks on I/O.
-pub(in crate::raft) fn read_snapshot(file: &SnapshotFile, take: TakeItem<'_>) -> io::Result<SnapshotMeta> {
-    read_items(&mut BufReader::new(file.reader()), take)
-}
-
-/// Like [`read_snapshot`], from any source.
-pub(in crate::raft) fn read_items(file: &mut dyn Read, take: TakeItem<'_>) -> io::Result<SnapshotMeta> {
-    let mut source = Source { file, checksum: crc32fast::Hasher::new() };
-    let mut magic = [0; MAGIC.len()];
-    source.fill(&mut magic)?;
-    if magic != *MAGIC {
-        return Err(invalid("it is not a snapshot of roomraft"));
-    }
-    let SnapshotItem::Meta(meta) = source.item()? else { return Err(invalid("it does not begin with its meta")) };
-    let mut count = 1;
-    loop {
-        match source.item()? {
-            SnapshotItem::Meta(_) => return Err(invalid("it has two metas")),
-            SnapshotItem::End { items } if items == count => break,
-            SnapshotItem::End { .. } => return Err(invalid("items are missing")),
-            item => take(item)?,
-        }
-        count += 1;
-    }
-    let expected = source.checksum.clone().finalize();
-    let mut found = [0; 4];
-    source.fill(&mut found)?;
-    if u32::from_be_bytes(found) != expected {
-        return Err(invalid("its checksum does not match"));
-    }
-    match source.file.read(&mut [0])? {
-        0 => Ok(meta),
-        _ => Err(invalid("bytes follow its end")),
-    }
-}
-
-/// Checks that a snapshot sent by a leader is intact and is the one that was announced. Blocks on I/O.
-pub(in crate::raft) fn check_snapshot(file: &SnapshotFile, announced: &SnapshotMeta) -> io::Result<()> {
-    let found = read_snapshot(file, &mut |_| Ok(()))?;
-    if found == *announced { Ok(()) } else { Err(invalid("it is not the one that was announced")) }
-}
-
-struct Source<'a> {
-    file: &'a mut dyn Read,
-    checksum: crc32fast::Hasher,
-}
-
-impl Source<'_> {
-    fn fill(&mut self, buffer: &mut [u8]) -> io::Result<()> {
-        self.file.read_exact(buffer)?;
-        self.checksum.update(buffer);
-        Ok(())
-    }
-
-    fn item(&mut self) -> io::Result<SnapshotItem> {
-        let mut length = [0; 4];
-        self.fill(&mut length)?;
-        let length = u32::from_be_bytes(length);
-        if length > FRAME_BYTES_MAX {
-            return Err(invalid("an item has an impossible length"));
-        }
-        let mut bytes = Vec::new();
-        Read::take(&mut self.file, u64::from(length)).read_to_end(&mut bytes)?;
-        if bytes.len() < length as usize {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        self.checksum.update(&bytes);
-        codec::decode(&bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
-    }
-}
-
-fn invalid(problem: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("the snapshot cannot be used: {problem}"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn folder() -> (tempfile::TempDir, SnapshotFolder) {
-        let directory = tempfile::tempdir().expect("a folder");
-        let folder = SnapshotFolder::open(directory.path().join("snapshots")).expect("made");
-        (directory, folder)
-    }
-
-    fn meta(index: u64) -> SnapshotMeta {
-        let leader_id = openraft::vote::leader_id_adv::LeaderId { term: 1, node_id: 2 };
-        SnapshotMeta { last_log_id: Some(LogId { leader_id, index }), ..SnapshotMeta::default() }
-    }
-
-    fn write(folder: &SnapshotFolder, index: u64) -> SnapshotFile {
-        let room_id = RoomId::new("arena-1").expect("an id");
-        folder
-            .write(&meta(index), |writer| {
-                writer.push(&SnapshotItem::RoomBytes { room_id, index: 3, bytes: Bytes::from_static(b"state") })
-            })
-            .expect("written")
-    }
-
-    #[test]
-    fn only_the_newest_snapshot_is_kept() {
-        let (_directory, folder) = folder();
-        write(&folder, 9);
-        write(&folder, 10);
-        let (found, file) = folder.newest().expect("readable").expect("there");
-        assert_eq!((found, folder.files().expect("listed").len()), (meta(10), 1));
-        let mut rooms = Vec::new();
-        read_snapshot(&file, &mut |item| {
-            rooms.push(format!("{item:?}"));
             Ok(())
-        })
-        .expect("whole");
-        assert_eq!(rooms.len(), 1);
-        assert!(rooms[0].contains("arena-1") && rooms[0].contains("state"));
+        })?;
+        Ok((Self { path: path.to_owned(), meta, bytes: file.metadata()?.len(), room_bytes, rooms }, packs))
+    }
+}
+
+/// What is known about the snapshot on disk.
+#[derive(Debug, Clone, Default)]
+pub(in crate::raft) struct SnapshotStatus {
+    pub(in crate::raft) current: Option<SnapshotFile>,
+    /// Whether it must be replaced because it, or a room that it refers to, was found damaged.
+    pub(in crate::raft) is_damaged: bool,
+    /// Why the last attempt to write one failed.
+    pub(in crate::raft) postponed: Option<String>,
+}
+
+#[derive(Debug)]
+pub(in crate::raft) struct Snapshots {
+    pub(super) dir: Arc<DataDir>,
+    pub(in crate::raft) packs: Arc<Packs>,
+    /// The packs that a checkpoint on disk may refer to. The lock also serializes writing.
+    pinned: Mutex<BTreeMap<u64, Arc<Pack>>>,
+    status: Mutex<SnapshotStatus>,
+}
+
+impl Snapshots {
+    /// Removes unfinished files that a crash left. Blocks on I/O.
+    pub(in crate::raft) fn open(data_dir: &Path) -> io::Result<Self> {
+        let dir = DataDir::new(data_dir);
+        let packs = Arc::new(Packs::open(Arc::clone(&dir))?);
+        let folder = dir.path.join(FOLDER);
+        create_folder_durably(&folder)?;
+        remove_durably(&dir.path.join(CHECKPOINT).with_extension("tmp"))?;
+        files(&folder, "tmp")?.iter().try_for_each(fs::remove_file)?;
+        // An earlier process may have died between renaming a snapshot and syncing the directory.
+        sync_folder(&folder)?;
+        sync_folder(&dir.path)?;
+        Ok(Self { dir, packs, pinned: Mutex::default(), status: Mutex::default() })
     }
 
-    #[test]
-    fn full_disk_is_recorded_as_a_failure() {
-        let (_directory, folder) = folder();
-        let garbled = folder.write(&meta(9), |_| Err(invalid("a room is missing")));
-        assert!(garbled.is_err() && folder.failure().is_none(), "the disk is not to blame");
-        let full = folder.clone().write(&meta(9), |_| Err(io::ErrorKind::StorageFull.into()));
-        assert_eq!(full.expect_err("full").kind(), io::ErrorKind::StorageFull);
-        assert!(folder.files().expect("listed").is_empty());
-        assert_eq!(fs::read_dir(&folder.path).expect("listed").count(), 0, "the space is free again");
-        assert!(folder.failure().is_some());
+    /// Returns the path of the newest snapshot. Blocks on I/O.
+    pub(super) fn newest(&self) -> io::Result<Option<PathBuf>> {
+        let checkpoint = self.dir.path.join(CHECKPOINT);
+        Ok(if checkpoint.try_exists()? { Some(checkpoint) } else { files(&self.dir.path.join(FOLDER), SUFFIX)?.pop() })
     }
 
-    #[test]
-    fn every_garbled_or_missing_byte_is_noticed() {
-        let (_directory, folder) = folder();
-        let file = write(&folder, 9);
-        let whole = fs::read(file.path()).expect("read");
-        for position in 0..whole.len() {
-            let mut garbled = whole.clone();
-            garbled[position] ^= 0x10;
-            fs::write(file.path(), &garbled).expect("written");
-            assert!(folder.newest().expect("listed").is_none(), "byte {position} garbled");
-            fs::write(file.path(), &whole[..position]).expect("written");
-            assert!(folder.newest().expect("listed").is_none(), "cut to {position} bytes");
+    /// Verifies the snapshot that an earlier process left, and makes it the current one. Blocks on I/O.
+    pub(super) fn adopt(&self, path: &Path) -> io::Result<()> {
+        let (file, packs) = SnapshotFile::verify(path)?;
+        self.pinned.lock().extend(packs.into_iter().map(|number| (number, self.packs.pin(number))));
+        self.status.lock().current = Some(file);
+        Ok(())
+    }
+
+    pub(in crate::raft) fn status(&self) -> SnapshotStatus {
+        self.status.lock().clone()
+    }
+
+    pub(super) fn note_damage(&self) {
+        self.status.lock().is_damaged = true;
+    }
+
+    /// Verifies the current snapshot, and has it replaced if it is damaged. Blocks on I/O.
+    pub(in crate::raft) fn scrub(&self) {
+        let _writing = self.pinned.lock();
+        if let Some(SnapshotFile { path, .. }) = self.status().current
+            && let Err(error) = SnapshotFile::verify(&path)
+            && shortage(&error.to_string()).is_none()
+        {
+            tracing::error!(file = %path.display(), %error, "this node's Raft snapshot is damaged: another is made");
+            self.note_damage();
         }
     }
+
+    /// Makes `view` the snapshot on disk, unless that is newer. After an error the former one is intact. Blocks on I/O.
+    pub(in crate::raft) fn write(&self, view: &StateView) -> io::Result<()> {
+        let (mut pinned, last) = (self.pinned.lock(), view.applied.last_applied);
+        if self.status().current.is_some_and(|current| current.meta.last_log_id > last) {
+            return Ok(());
+        }
+        let index = last.map_or(0, |log_id| log_id.index);
+        let name = if is_full(view) { format!("{FOLDER}/{index:020}.{SUFFIX}") } else { CHECKPOINT.to_owned() };
+        let path = self.dir.path.join(name);
+        self.status.lock().is_damaged = false;
+        let file = self.replace(&path, view, &mut pinned).inspect_err(|error| {
+            // If this fails, the next attempt or start removes the file.
+            let _ = fs::remove_file(path.with_extension("tmp"));
+            self.status.lock().postponed = Some(error.to_string());
+        })?;
+        tracing::info!(index, bytes = file.bytes, "made a Raft snapshot");
+        {
+            let mut status = self.status.lock();
+            (status.current, status.postponed) = (Some(file), None);
+        }
+        self.remove_replaced()
+    }
+
+    fn replace(
+        &self,
+        path: &Path,
+        view: &StateView,
+        pinned: &mut BTreeMap<u64, Arc<Pack>>,
+    ) -> io::Result<SnapshotFile> {
+        let expected = self.expected_bytes(view);
+        self.dir.require_free(expected + RESERVE_BYTES.min(expected))?;
+        let temporary = path.with_extension("tmp");
+        let mut writer = SnapshotWriter::new(PacedFile::create(&temporary, &self.dir)?, &view.meta())?;
+        let needed = self.write_items(view, &mut writer)?;
+        self.packs.sync()?;
+        writer.end()?.into_inner()?.sync()?;
+        let (file, _) = SnapshotFile::verify(&temporary)?;
+        self.dir.check_open()?;
+        // Until the directory is synced, a crash may leave either checkpoint.
+        pinned.extend(needed.clone());
+        fs::rename(&temporary, path)?;
+        self.dir.sync_folder(if is_full(view) { FOLDER } else { "" })?;
+        *pinned = needed;
+        Ok(SnapshotFile { path: path.to_owned(), ..file })
+    }
+
+    /// Estimates the size of the next snapshot from the current one.
+    fn expected_bytes(&self, view: &StateView) -> u64 {
+        let current = self.status().current.unwrap_or_default();
+        let remaining = current.rooms.min(view.registry.room_count() as u64);
+        current.record_bytes() / current.rooms.max(1) * remaining + if is_full(view) { view.rooms.bytes() } else { 0 }
+    }
+
+    /// Returns the packs that the items refer to.
+    fn write_items(
+        &self,
+        view: &StateView,
+        writer: &mut SnapshotWriter<impl Write>,
+    ) -> io::Result<BTreeMap<u64, Arc<Pack>>> {
+        view.registry.records().try_for_each(|record| writer.push(&SnapshotItem::Record(record)))?;
+        let mut needed = BTreeMap::new();
+        for room in view.rooms.iter() {
+            let item = if is_full(view) {
+                room.item(self.packs.read(room)?)
+            } else {
+                let extent = self.packs.write(room)?;
+                needed.insert(extent.location().pack, Arc::clone(&extent.pack));
+                SnapshotItem::RoomLocation { index: room.index, location: extent.location() }
+            };
+            writer.push(&item)?;
+        }
+        Ok(needed)
+    }
+
+    /// Deletes unused packs, and the full snapshots that the current snapshot replaces. Blocks on I/O.
+    pub(super) fn remove_replaced(&self) -> io::Result<()> {
+        self.packs.remove_unused();
+        let Some(current) = self.status().current else { return Ok(()) };
+        let full = files(&self.dir.path.join(FOLDER), SUFFIX)?;
+        full.iter().filter(|path| **path != current.path).try_for_each(|path| remove_durably(path))
+    }
+}
+
+fn is_full(view: &StateView) -> bool {
+    view.registry.format() < CHECKPOINT_FORMAT
+}
+
+/// Returns the files with this extension, sorted by name.
+fn files(folder: &Path, extension: &str) -> io::Result<Vec<PathBuf>> {
+    let files = fs::read_dir(folder)?.map(|entry| entry.map(|entry| entry.path()));
+    let mut files = files.collect::<io::Result<Vec<_>>>()?;
+    files.retain(|path| path.extension().is_some_and(|found| found == extension));
+    files.sort();
+    Ok(files)
 }

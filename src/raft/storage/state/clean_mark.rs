@@ -1,20 +1,20 @@
 //! Marker of a clean shutdown; without it the store is rebuilt.
 //!
 //! The marker is a file next to the store. It is written after the store's files are synced, and removed before the
-//! store is opened again. It holds the last applied log id and a checksum of the registry, to detect lost records. A
+//! store is written again. It holds the last applied log id and a checksum of the registry, to detect lost records. A
 //! store that does not match its marker is rebuilt too.
 
 use std::{fs, io, path::Path};
 
 use serde::{Deserialize, Serialize};
 
+use super::view::StateView;
 use crate::{
     codec,
     raft::{
         storage::files::{remove_durably, replace_durably},
         types::LogId,
     },
-    registry::Registry,
 };
 
 /// The file's name in the data directory.
@@ -25,39 +25,39 @@ const FILE: &str = "sled.clean";
 pub(in crate::raft) struct CleanMark {
     /// The last entry whose changes are in the store.
     pub(in crate::raft) last_applied: Option<LogId>,
-    /// A checksum of all records of the registry, in order.
+    /// A checksum of all records and of the locations of room snapshots, in order.
     records_crc32: u32,
 }
 
 impl CleanMark {
-    /// Computes the clean-shutdown marker for `registry`.
-    pub(in crate::raft) fn of(last_applied: Option<LogId>, registry: &Registry) -> Self {
+    /// Computes the clean-shutdown marker for `state`.
+    pub(in crate::raft) fn of(state: &StateView) -> Self {
         let mut hasher = crc32fast::Hasher::new();
-        for record in registry.records() {
+        for record in state.registry.records() {
             for part in [&record.key, &record.value] {
                 hasher.update(&part.len().to_be_bytes());
                 hasher.update(part);
             }
         }
-        Self { last_applied, records_crc32: hasher.finalize() }
+        for location in state.rooms.iter().filter_map(|room| room.location()) {
+            hasher.update(&location.pack.to_be_bytes());
+            hasher.update(&location.offset.to_be_bytes());
+        }
+        Self { last_applied: state.applied.last_applied, records_crc32: hasher.finalize() }
     }
 }
 
-/// Whether `data_dir` contains a clean-shutdown marker. Blocks on I/O.
-pub(in crate::raft) fn is_present(data_dir: &Path) -> bool {
-    data_dir.join(FILE).exists()
+/// Reads the marker; `None` if it is missing or damaged. Blocks on I/O.
+pub(super) fn read(data_dir: &Path) -> io::Result<Option<CleanMark>> {
+    match fs::read(data_dir.join(FILE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => Ok(parse(&read?)),
+    }
 }
 
-/// Removes the marker and returns its content; `None` if it is missing or damaged. Blocks on I/O.
-pub(in crate::raft) fn take(data_dir: &Path) -> io::Result<Option<CleanMark>> {
-    let path = data_dir.join(FILE);
-    let bytes = match fs::read(&path) {
-        Ok(bytes) => bytes,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error),
-    };
-    remove_durably(&path)?;
-    Ok(parse(&bytes))
+/// Removes the marker durably. Blocks on I/O.
+pub(super) fn remove(data_dir: &Path) -> io::Result<()> {
+    remove_durably(&data_dir.join(FILE))
 }
 
 /// Saves the marker durably. Blocks on I/O.
@@ -83,18 +83,19 @@ pub(in crate::raft) fn parse(bytes: &[u8]) -> Option<CleanMark> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::registry::{Command, Operation, RecordKind};
+    use crate::registry::{Command, Operation, RecordKind, Registry};
 
     #[test]
-    fn shutdown_marker_is_removed_when_read_and_ignored_if_corrupt() {
+    fn shutdown_marker_is_read_unless_removed_or_corrupt() {
         let folder = tempfile::tempdir().expect("a folder");
         let leader_id = openraft::vote::leader_id_adv::LeaderId { term: 1, node_id: 2 };
-        let mark = CleanMark::of(Some(LogId { leader_id, index: 5 }), &Registry::default());
+        let mark = CleanMark { last_applied: Some(LogId { leader_id, index: 5 }), records_crc32: 7 };
         save(folder.path(), &mark).expect("saved");
-        assert_eq!(take(folder.path()).expect("taken"), Some(mark));
-        assert_eq!(take(folder.path()).expect("taken"), None);
+        assert_eq!(read(folder.path()).expect("read"), Some(mark));
+        remove(folder.path()).expect("removed");
+        assert_eq!(read(folder.path()).expect("read"), None);
         fs::write(folder.path().join(FILE), b"garbage").expect("written");
-        assert_eq!(take(folder.path()).expect("taken"), None);
+        assert_eq!(read(folder.path()).expect("read"), None);
     }
 
     #[test]
@@ -104,8 +105,10 @@ mod tests {
         registry.apply(&Command { time_ms: 5, id: None, operation });
         let without = registry.records().filter(|record| record.kind != RecordKind::Lock);
         let without = Registry::restore(without).expect("the rest fits together");
-        assert_ne!(CleanMark::of(None, &registry), CleanMark::of(None, &without));
+        let mark =
+            |registry: &Registry| CleanMark::of(&StateView { registry: registry.clone(), ..StateView::default() });
+        assert_ne!(mark(&registry), mark(&without));
         let whole = Registry::restore(registry.records()).expect("it fits together");
-        assert_eq!(CleanMark::of(None, &registry), CleanMark::of(None, &whole));
+        assert_eq!(mark(&registry), mark(&whole));
     }
 }

@@ -13,7 +13,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use crate::util::private_files::{create_file, create_folder};
@@ -24,8 +23,6 @@ pub(super) const FOLDER: &str = "values";
 /// A directory with one file per value, named by the hash of the value's key. Every method blocks on the disk.
 pub(super) struct LargeValues {
     folder: PathBuf,
-    /// Serializes reads, so that restoring many rooms at once needs only one file descriptor.
-    reading: Mutex<()>,
 }
 
 impl LargeValues {
@@ -33,7 +30,7 @@ impl LargeValues {
     pub(super) fn open(store_folder: &Path) -> io::Result<Self> {
         let folder = store_folder.join(FOLDER);
         create_folder(&folder)?;
-        Ok(Self { folder, reading: Mutex::default() })
+        Ok(Self { folder })
     }
 
     /// Writes the value for `key`, which must not exist yet.
@@ -42,28 +39,14 @@ impl LargeValues {
     }
 
     pub(super) fn read(&self, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
-        let _reading = self.reading.lock();
         match fs::read(self.path(key)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             read => read.map(Some),
         }
     }
 
-    /// Removes a value, and returns its size in bytes.
-    pub(super) fn remove(&self, key: &[u8]) -> io::Result<u64> {
-        let path = self.path(key);
-        let bytes = fs::metadata(&path)?.len();
-        fs::remove_file(path)?;
-        Ok(bytes)
-    }
-
-    /// Hard-links a value into `other`, or copies it if linking fails. Returns its size in bytes.
-    pub(super) fn share(&self, key: &[u8], other: &Self) -> io::Result<u64> {
-        let (from, to) = (self.path(key), other.path(key));
-        match fs::hard_link(&from, &to) {
-            Ok(()) => Ok(fs::metadata(to)?.len()),
-            Err(_) => fs::copy(from, to),
-        }
+    pub(super) fn remove(&self, key: &[u8]) -> io::Result<()> {
+        fs::remove_file(self.path(key))
     }
 
     fn path(&self, key: &[u8]) -> PathBuf {

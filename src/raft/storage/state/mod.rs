@@ -5,34 +5,30 @@
 
 pub(in crate::raft) mod clean_mark;
 mod large_values;
-pub(in crate::raft) mod pending;
-pub(in crate::raft) mod restore;
+pub(in crate::raft) mod loader;
+pub(super) mod pack_writer;
+pub(super) mod restore;
+mod room_reads;
 pub(in crate::raft) mod shared_registry;
-pub(in crate::raft) mod store;
+mod store;
+mod store_folder;
 pub(in crate::raft) mod view;
-pub(in crate::raft) mod write_behind;
+pub(super) mod write_behind;
 
-use std::{
-    fs::File,
-    io,
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::io;
 
 use futures_util::{Stream, StreamExt};
 use openraft::{
     OptionalSend, RaftSnapshotBuilder,
     storage::{EntryResponder, RaftStateMachine},
 };
-use parking_lot::Mutex;
 
 use self::{
-    restore::{fill, new_store},
     shared_registry::{EntryApplied, SharedRegistry},
     store::AppliedState,
     view::StateView,
 };
-use super::snapshots::{Snapshot, SnapshotFolder, snapshot_file::SnapshotFile};
+use super::snapshots::{CHECKPOINT, Snapshot};
 use crate::{
     codec::CodecError,
     raft::types::{EntryPayload, LogId, SnapshotMeta, StoredMembership, TypeConfig},
@@ -43,47 +39,16 @@ use crate::{
 /// The state machine of a node. Cheap to clone: clones share one state.
 #[derive(Debug, Clone)]
 pub struct StateMachine {
-    data_dir: Arc<PathBuf>,
-    registry: SharedRegistry,
-    snapshots: SnapshotFolder,
-    current: CurrentSnapshot,
+    pub(super) registry: SharedRegistry,
 }
-
-/// The newest Raft snapshot.
-pub(in crate::raft) type CurrentSnapshot = Arc<Mutex<Option<(SnapshotMeta, SnapshotFile)>>>;
 
 impl StateMachine {
-    pub(in crate::raft) fn new(
-        data_dir: &Path,
-        registry: SharedRegistry,
-        snapshots: SnapshotFolder,
-        current: Option<(SnapshotMeta, SnapshotFile)>,
-    ) -> Self {
-        let current = Arc::new(Mutex::new(current));
-        Self { data_dir: Arc::new(data_dir.to_owned()), registry, snapshots, current }
+    /// Returns the metadata of the snapshot on disk, with the current state as its data. Keeping the older state for
+    /// peers would keep replaced rooms. A peer that installs a newer state skips the entries that it then receives twice.
+    fn current_snapshot(&self) -> Option<Snapshot> {
+        let meta = self.registry.snapshots.status().current?.meta;
+        Some(Snapshot { meta, snapshot: self.registry.state() })
     }
-
-    /// Returns the size in bytes of the newest Raft snapshot, 0 if there is none.
-    pub(in crate::raft) fn snapshot_bytes(&self) -> u64 {
-        self.current.lock().as_ref().map_or(0, |(_, file)| file.length())
-    }
-
-    /// Whether the newest Raft snapshot is known to be damaged on the disk.
-    pub(in crate::raft) fn snapshot_is_damaged(&self) -> bool {
-        self.current.lock().as_ref().is_some_and(|(_, file)| file.is_damaged())
-    }
-}
-
-/// Makes `file` the current Raft snapshot, unless the current one is newer.
-fn keep_newer(current: &CurrentSnapshot, meta: &SnapshotMeta, file: &SnapshotFile) {
-    let mut current = current.lock();
-    if current.as_ref().is_none_or(|(present, _)| present.last_log_id <= meta.last_log_id) {
-        *current = Some((meta.clone(), file.clone()));
-    }
-}
-
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
-    threads::blocking(work).await.map_err(io::Error::other)?
 }
 
 fn apply_all(registry: &mut Registry, commands: &[AnyCommand]) -> EntryApplied {
@@ -106,7 +71,7 @@ fn unknown_operation(log_id: LogId, error: &CodecError) -> io::Error {
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
-    type SnapshotData = SnapshotFile;
+    type SnapshotData = StateView;
     type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
@@ -124,10 +89,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let replies = match entry.payload {
                 EntryPayload::Normal(batch) => {
                     let commands = batch.commands().map_err(|error| unknown_operation(log_id, &error))?;
-                    self.registry.apply(log_id, |core| apply_all(&mut core.registry, &commands))?
+                    self.registry.apply(log_id, |state| apply_all(&mut state.registry, &commands))?
                 }
-                EntryPayload::Membership(membership) => self.registry.apply(log_id, |core| {
-                    core.applied.membership = StoredMembership::new(Some(log_id), membership);
+                EntryPayload::Membership(membership) => self.registry.apply(log_id, |state| {
+                    state.applied.membership = StoredMembership::new(Some(log_id), membership);
                     EntryApplied::default()
                 })?,
                 EntryPayload::Blank => self.registry.apply(log_id, |_| EntryApplied::default())?,
@@ -135,55 +100,57 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             if let Some(responder) = responder {
                 responder.send(replies);
             }
+            pack_writer::limit_backlog(&self.registry).await?;
         }
         Ok(())
     }
 
-    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        let (snapshots, current) = (self.snapshots.clone(), Arc::clone(&self.current));
-        SnapshotBuilder { view: Arc::new(StateView::new(&self.registry)), snapshots, current }
+    /// Unless forced, only reports the snapshot on disk: openraft would stop the node if writing one failed.
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
+        if force {
+            return Some(self.get_snapshot_builder().await);
+        }
+        self.current_snapshot().map(|snapshot| SnapshotBuilder { snapshot, save_to: None })
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotFile) -> io::Result<()> {
-        let (data_dir, snapshots) = (Arc::clone(&self.data_dir), self.snapshots.clone());
-        let last = meta.last_log_id;
-        let (restored, file) = blocking(move || {
-            let restored = fill(new_store(&data_dir)?, &snapshot)?;
-            if restored.applied.last_applied != last {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "the snapshot is not the one announced"));
-            }
-            File::open(snapshot.path())?.sync_all()?;
-            Ok((restored, snapshots.keep(snapshot.path(), last)?))
-        })
-        .await
-        .map_err(|error| self.snapshots.note_failure(error))?;
-        self.registry.replace(restored);
-        keep_newer(&self.current, meta, &file);
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        let state = self.registry.state();
+        let snapshot = Snapshot { meta: state.meta(), snapshot: state };
+        SnapshotBuilder { snapshot, save_to: Some(self.registry.clone()) }
+    }
+
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, state: StateView) -> io::Result<()> {
+        if state.applied.last_applied != meta.last_log_id {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the snapshot is not the one announced"));
+        }
+        self.registry
+            .save(state.clone())
+            .await
+            .inspect_err(|error| self.registry.dir.fail_writing(CHECKPOINT, error))?;
+        threads::drop_elsewhere(self.registry.replace(state)).await;
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
-        Ok(self.current.lock().clone().map(|(meta, snapshot)| Snapshot { meta, snapshot }))
+        Ok(self.current_snapshot())
     }
 }
 
-/// A copy of the state, from which a Raft snapshot is built while the state machine continues.
+/// Gives openraft a Raft snapshot.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
-    view: Arc<StateView>,
-    snapshots: SnapshotFolder,
-    current: CurrentSnapshot,
+    snapshot: Snapshot,
+    /// `None` if the snapshot is on disk already.
+    save_to: Option<SharedRegistry>,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
-    type SnapshotData = SnapshotFile;
+    type SnapshotData = StateView;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
-        let meta = self.view.meta();
-        let (view, snapshots, covered) = (Arc::clone(&self.view), self.snapshots.clone(), meta.clone());
-        let file = blocking(move || snapshots.write(&covered, |writer| view.write(writer))).await?;
-        keep_newer(&self.current, &meta, &file);
-        tracing::info!(index = ?meta.last_log_id.map(|log_id| log_id.index), bytes = file.length(), "made a Raft snapshot");
-        Ok(Snapshot { meta, snapshot: file })
+        if let Some(registry) = &self.save_to {
+            registry.save(self.snapshot.snapshot.clone()).await?;
+        }
+        Ok(self.snapshot.clone())
     }
 }

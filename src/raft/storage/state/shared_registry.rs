@@ -1,36 +1,44 @@
 //! This node's copy of the registry: the state machine writes it, everything else reads it.
 
-use std::{io, sync::Arc};
-
-use bytes::Bytes;
-use parking_lot::RwLock;
-use tokio::sync::{mpsc, oneshot};
-
-use super::{
-    clean_mark::CleanMark,
-    pending::{Pending, PendingBatch, RoomBytesMap},
-    restore::Restored,
-    store::{AppliedState, Store},
+use std::{
+    collections::BTreeSet,
+    io,
+    sync::{Arc, OnceLock},
 };
+
+use parking_lot::RwLock;
+use tokio::sync::Notify;
+
+use super::{room_reads::CopyRequests, store::AppliedState, view::StateView};
 use crate::{
     adapter::EventHub,
-    model::{DistributedEvent, Revision, RoomId},
-    raft::types::LogId,
-    registry::{Change, Registry, Reply, SnapshotMeta},
-    util::threads,
+    model::{DistributedEvent, Revision},
+    raft::{
+        storage::{
+            data_dir::DataDir,
+            packs::{Packs, SavedRoom, Usage},
+            snapshots::Snapshots,
+        },
+        types::LogId,
+    },
+    registry::{Change, Registry, Reply},
 };
 
-/// The registry in memory, and its changes that are not in the store yet. It is used under a lock.
 #[derive(Debug)]
-pub(in crate::raft) struct Core {
-    pub(in crate::raft) registry: Registry,
-    pub(in crate::raft) applied: AppliedState,
-    pub(in crate::raft) pending: Pending,
-    pub(in crate::raft) store: Arc<Store>,
-    /// The store's write failure, if any. A failure stops the node.
-    pub(in crate::raft) failure: Option<String>,
-    /// Whether the node is stopping: further entries are applied after the next start.
-    closed: bool,
+struct Core {
+    state: StateView,
+    /// `None` if nothing has changed since sled was last written.
+    unwritten: Option<Unwritten>,
+}
+
+/// The keys that have changed since sled was last written. Many changes of one record cost one write.
+#[derive(Debug, Default)]
+pub(super) struct Unwritten {
+    pub(super) records: BTreeSet<Change>,
+    /// Indexes of room snapshots that were moved or dropped.
+    pub(super) locations: Vec<u64>,
+    /// Whether the whole state was replaced.
+    pub(super) is_everything: bool,
 }
 
 /// The outcome of applying one entry.
@@ -42,203 +50,168 @@ pub(in crate::raft) struct EntryApplied {
     pub(in crate::raft) events: Vec<DistributedEvent>,
 }
 
-/// A message to the task that writes the store.
-#[derive(Debug)]
-pub(in crate::raft) enum Order {
-    /// There is something to write.
-    Changed,
-    /// Write all pending changes, report back, and end.
-    Stop(oneshot::Sender<()>),
-}
-
-/// The input for one write to the store: the changed keys, and the registry that holds their new values.
-#[derive(Debug)]
-pub(in crate::raft) struct Unwritten {
-    pub(in crate::raft) batch: PendingBatch,
-    pub(in crate::raft) registry: Registry,
-    pub(in crate::raft) applied: AppliedState,
-    pub(in crate::raft) store: Arc<Store>,
+/// Wakes the background writers.
+#[derive(Debug, Default)]
+pub(super) struct Wakeups {
+    pub(super) store: Notify,
+    pub(super) packs: Notify,
 }
 
 /// The node's registry. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct SharedRegistry {
     core: Arc<RwLock<Core>>,
-    writer: mpsc::UnboundedSender<Order>,
     events: EventHub,
-}
-
-impl Core {
-    pub(in crate::raft) fn new(restored: Restored) -> Self {
-        let Restored { registry, applied, store } = restored;
-        Self { registry, applied, pending: Pending::default(), store: Arc::new(store), failure: None, closed: false }
-    }
-
-    /// Switches to a new store. The old store is deleted when its last reference is dropped, since a Raft snapshot
-    /// build may still be reading it.
-    pub(in crate::raft) fn replace_store(&mut self, store: Store) {
-        store.set_temporary(false);
-        self.store.set_temporary(true);
-        self.store = Arc::new(store);
-    }
-
-    pub(in crate::raft) fn take_unwritten(&mut self) -> Option<Unwritten> {
-        let batch = self.pending.take()?;
-        let (registry, applied) = (self.registry.clone(), self.applied.clone());
-        Some(Unwritten { batch, registry, applied, store: Arc::clone(&self.store) })
-    }
+    pub(in crate::raft) dir: Arc<DataDir>,
+    pub(in crate::raft) packs: Arc<Packs>,
+    pub(in crate::raft) snapshots: Arc<Snapshots>,
+    pub(super) wakeups: Arc<Wakeups>,
+    pub(super) copy_requests: Arc<OnceLock<CopyRequests>>,
 }
 
 impl SharedRegistry {
-    pub(in crate::raft) fn new(
-        core: Arc<RwLock<Core>>,
-        writer: mpsc::UnboundedSender<Order>,
-        events: EventHub,
-    ) -> Self {
-        Self { core, writer, events }
+    pub(in crate::raft) fn new(state: StateView, snapshots: Snapshots, events: EventHub) -> Self {
+        Self {
+            core: Arc::new(RwLock::new(Core { state, unwritten: None })),
+            events,
+            dir: Arc::clone(&snapshots.dir),
+            packs: Arc::clone(&snapshots.packs),
+            snapshots: Arc::new(snapshots),
+            wakeups: Arc::default(),
+            copy_requests: Arc::default(),
+        }
     }
 
     /// Returns a point-in-time copy of the registry, in constant time.
     pub fn view(&self) -> Registry {
-        self.core.read().registry.clone()
+        self.read(Registry::clone)
+    }
+
+    /// Returns a point-in-time copy of the registry and its room snapshots, in constant time.
+    pub fn state(&self) -> StateView {
+        self.read_state(StateView::clone)
     }
 
     /// Reads from the registry without a clone. `read` must be short: no entry is applied meanwhile.
     pub fn read<T>(&self, read: impl FnOnce(&Registry) -> T) -> T {
-        read(&self.core.read().registry)
+        read(&self.core.read().state.registry)
+    }
+
+    pub(super) fn read_state<T>(&self, read: impl FnOnce(&StateView) -> T) -> T {
+        read(&self.core.read().state)
     }
 
     /// Returns the log id of the last applied entry.
     pub fn last_applied(&self) -> Option<LogId> {
-        self.core.read().applied.last_applied
-    }
-
-    /// Describes the faults of this node's files, each with its remedy. Called every second, so it must not block.
-    #[expect(clippy::unused_self, reason = "every fault of the storage stops the node")]
-    pub(in crate::raft) fn storage_problems(&self) -> Vec<String> {
-        Vec::new()
-    }
-
-    /// Returns how many damaged room snapshots this node has repaired since its start.
-    #[expect(clippy::unused_self, reason = "every fault of the storage stops the node")]
-    pub(in crate::raft) fn repaired_rooms(&self) -> u64 {
-        0
-    }
-
-    /// Returns the store's write failure, if any.
-    pub(in crate::raft) fn failure(&self) -> Option<String> {
-        self.core.read().failure.clone()
-    }
-
-    /// Returns the size in bytes of the stored records and room snapshots, which approximates a Raft snapshot's size.
-    pub(in crate::raft) fn live_bytes(&self) -> u64 {
-        self.core.read().store.live_bytes()
-    }
-
-    /// Returns the encoded snapshot of a room, with its metadata.
-    ///
-    /// # Errors
-    /// Disk errors; `InvalidData` if the snapshot is missing or damaged.
-    pub async fn load_snapshot(&self, room_id: &RoomId) -> io::Result<Option<(SnapshotMeta, Bytes)>> {
-        // Retry, because a newer snapshot may replace the one being read.
-        for _ in 0..8 {
-            let (meta, in_memory, store) = {
-                let core = self.core.read();
-                let Some(meta) = core.registry.snapshot_meta(room_id).cloned() else { return Ok(None) };
-                let in_memory = core.pending.room_bytes(&(room_id.clone(), meta.index));
-                (meta, in_memory, Arc::clone(&core.store))
-            };
-            let bytes = match in_memory {
-                Some(bytes) => Some(bytes),
-                None => stored_bytes(store, room_id.clone(), meta.index).await?,
-            };
-            match bytes {
-                Some(bytes) if crc32fast::hash(&bytes) == meta.crc32 => return Ok(Some((meta, bytes))),
-                Some(_) => {
-                    let problem = format!("the snapshot of room {room_id} is damaged");
-                    return Err(io::Error::new(io::ErrorKind::InvalidData, problem));
-                }
-                None => tokio::task::yield_now().await,
-            }
-        }
-        Err(io::Error::new(io::ErrorKind::InvalidData, format!("the snapshot of room {room_id} is missing")))
-    }
-
-    /// Applies one entry atomically: `change` changes the state and returns the outcome.
-    pub(in crate::raft) fn apply(
-        &self,
-        log_id: LogId,
-        change: impl FnOnce(&mut Core) -> EntryApplied,
-    ) -> io::Result<Vec<Reply>> {
-        let (replies, events, wake) = {
-            let mut core = self.core.write();
-            if let Some(failure) = &core.failure {
-                return Err(io::Error::other(failure.clone()));
-            }
-            if core.closed {
-                return Err(io::Error::other("the state machine is closed"));
-            }
-            let EntryApplied { replies, changes, events } = change(&mut core);
-            core.applied.last_applied = Some(log_id);
-            (replies, events, core.pending.note(changes))
-        };
-        self.events.publish(events);
-        if wake {
-            self.wake_writer();
-        }
-        Ok(replies)
+        self.read_state(|state| state.applied.last_applied)
     }
 
     pub(in crate::raft) fn applied(&self) -> AppliedState {
-        self.core.read().applied.clone()
+        self.read_state(|state| state.applied.clone())
     }
 
-    /// Returns the data needed to build a Raft snapshot. Call [`end_build`](Self::end_build) afterwards.
-    pub(in crate::raft) fn begin_build(&self) -> (Registry, AppliedState, [RoomBytesMap; 2], Arc<Store>) {
+    /// Returns the stored size of the current room snapshots.
+    pub(in crate::raft) fn room_bytes(&self) -> u64 {
+        self.read_state(|state| state.rooms.bytes())
+    }
+
+    pub(in crate::raft) fn pack_usage(&self) -> Usage {
+        self.packs.usage(self.snapshots.status().current.map_or(0, |file| file.bytes))
+    }
+
+    /// Describes, for operators, the troubles of the disk that do not stop the node.
+    pub fn storage_problems(&self) -> Vec<String> {
+        let postponed = self.snapshots.status().postponed;
+        let postponed = postponed.map(|cause| format!("no Raft snapshot can be written, so the log grows: {cause}"));
+        self.packs.damage.problem().into_iter().chain(postponed).collect()
+    }
+
+    /// Returns how many room snapshots this process has repaired from other nodes.
+    pub fn repaired_rooms(&self) -> u64 {
+        self.packs.repaired()
+    }
+
+    /// Applies one entry atomically: `change` changes the state and returns the outcome.
+    pub(super) fn apply(
+        &self,
+        log_id: LogId,
+        change: impl FnOnce(&mut StateView) -> EntryApplied,
+    ) -> io::Result<Vec<Reply>> {
+        let (replies, events) = {
+            let Core { state, unwritten } = &mut *self.core.write();
+            self.dir.check_open()?;
+            let EntryApplied { replies, changes, events } = change(state);
+            state.applied.last_applied = Some(log_id);
+            let unwritten = self.touch(unwritten);
+            for change in changes {
+                self.note(change, state, unwritten);
+            }
+            (replies, events)
+        };
+        self.events.publish(events);
+        Ok(replies)
+    }
+
+    fn note(&self, change: Change, state: &mut StateView, unwritten: &mut Unwritten) {
+        match change {
+            Change::SnapshotSaved { room_id, index, bytes } => {
+                // A later command of the same entry may have replaced it.
+                let Some(meta) = state.registry.snapshot_meta(&room_id).filter(|meta| meta.index == index) else {
+                    return;
+                };
+                let room = SavedRoom::in_memory(room_id, index, meta.crc32, bytes);
+                self.packs.enqueue(&room);
+                state.rooms.insert(room);
+                self.wakeups.packs.notify_one();
+            }
+            Change::SnapshotDropped { index, .. } => {
+                state.rooms.remove(index);
+                unwritten.locations.push(index);
+                self.wakeups.packs.notify_one();
+            }
+            record => unwritten.records.extend([record]),
+        }
+    }
+
+    fn touch<'a>(&self, unwritten: &'a mut Option<Unwritten>) -> &'a mut Unwritten {
+        unwritten.get_or_insert_with(|| {
+            self.wakeups.store.notify_one();
+            Unwritten::default()
+        })
+    }
+
+    /// Has the new locations of room snapshots written to sled.
+    pub(super) fn note_moved(&self) {
+        let moved = self.packs.take_moved();
+        if !moved.is_empty() {
+            self.touch(&mut self.core.write().unwritten).locations.extend(moved);
+        }
+    }
+
+    /// Takes the changed keys, with the state that holds their new values.
+    pub(super) fn take_unwritten(&self) -> (Unwritten, StateView) {
         let mut core = self.core.write();
-        let in_memory = core.pending.begin_build();
-        (core.registry.clone(), core.applied.clone(), in_memory, Arc::clone(&core.store))
+        (core.unwritten.take().unwrap_or_default(), core.state.clone())
     }
 
-    pub(in crate::raft) fn end_build(&self) {
-        if self.core.write().pending.end_build() {
-            self.wake_writer();
-        }
+    /// Writes a Raft snapshot of `view` to this node's disk. openraft learns of it when it next builds a snapshot.
+    ///
+    /// # Errors
+    /// File system errors. The former snapshot is intact, and the node can go on.
+    pub async fn save(&self, view: StateView) -> io::Result<()> {
+        let snapshots = Arc::clone(&self.snapshots);
+        self.dir.write(move || snapshots.write(&view)).await.inspect(|()| self.wakeups.packs.notify_one())
     }
 
-    /// Replaces the whole state at once, when a Raft snapshot is installed.
-    pub(in crate::raft) fn replace(&self, restored: Restored) {
-        let revision = Revision { index: restored.registry.last_index(), ordinal: u32::MAX };
-        {
+    /// Replaces the whole state at once, and returns the former one.
+    pub(super) fn replace(&self, state: StateView) -> StateView {
+        let revision = Revision { index: state.registry.last_index(), ordinal: u32::MAX };
+        let former = {
             let mut core = self.core.write();
-            core.registry = restored.registry;
-            core.applied = restored.applied;
-            core.pending.reset();
-            core.replace_store(restored.store);
-        }
+            self.touch(&mut core.unwritten).is_everything = true;
+            std::mem::replace(&mut core.state, state)
+        };
         self.events.lag(revision);
+        former
     }
-
-    /// Writes all pending changes and stops the writer task. Returns the store and its clean-shutdown marker.
-    pub(in crate::raft) async fn stop_writer(&self) -> io::Result<(Arc<Store>, CleanMark)> {
-        let (done, ended) = oneshot::channel();
-        let stopped = || io::Error::other("the store's writer has ended");
-        self.core.write().closed = true;
-        self.writer.send(Order::Stop(done)).map_err(|_| stopped())?;
-        ended.await.map_err(|_| stopped())?;
-        let core = self.core.read();
-        match &core.failure {
-            Some(failure) => Err(io::Error::other(failure.clone())),
-            None => Ok((Arc::clone(&core.store), CleanMark::of(core.applied.last_applied, &core.registry))),
-        }
-    }
-
-    fn wake_writer(&self) {
-        // If the writer has ended, the next apply returns an error.
-        let _ = self.writer.send(Order::Changed);
-    }
-}
-
-async fn stored_bytes(store: Arc<Store>, room_id: RoomId, index: u64) -> io::Result<Option<Bytes>> {
-    threads::blocking(move || store.room_bytes(&room_id, index)).await.map_err(io::Error::other)?
 }

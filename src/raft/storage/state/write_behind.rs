@@ -1,105 +1,140 @@
-//! The task that writes the state machine's changes to the store, some time after they were applied.
+//! Writes the state machine's changes to sled, some time after they were applied.
 //!
-//! Changes are collected for `PAUSE` and written as one batch, together with the last applied entry's log id. Writing
-//! each entry separately would compete with the log for the disk. A crash loses nothing, because the store is then
-//! rebuilt from the newest Raft snapshot and the log.
-//!
-//! The same task replaces a bloated store with a compact copy, so that no write can happen during the copy.
+//! Changes are collected for `PAUSE` and written as one batch. Writing each entry separately would compete with the log
+//! for the disk. A running node reads only from memory. So a database that is bloated, fails or takes the last space on
+//! the disk is deleted, and a new one is filled from memory.
 
-use std::{io, path::Path, sync::Arc, time::Duration};
+use std::{
+    io,
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
+    time::Duration,
+};
 
-use parking_lot::RwLock;
-use tokio::{sync::mpsc, time::timeout};
+use parking_lot::Mutex;
+use tokio::time::sleep;
 
 use super::{
-    restore::new_store,
-    shared_registry::{Core, Order, Unwritten},
-    store::StoreBatch,
+    shared_registry::{SharedRegistry, Unwritten},
+    store::Store,
+    store_folder,
+    view::StateView,
 };
-use crate::util::{open_files::shortage, task::spawn, threads};
+use crate::raft::storage::{data_dir::RESERVE_BYTES, snapshots::CHECKPOINT_FORMAT};
 
 /// How long changes are batched before a write.
 const PAUSE: Duration = Duration::from_millis(250);
+const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(10);
+/// An estimate of the disk space that a room takes in sled.
+const BYTES_PER_ROOM: u64 = 1024;
+/// How many items are filled in between two checks for a stop or a full disk.
+const ITEMS_PER_CHECK: usize = 20_000;
 
-/// Starts the writer on the current runtime; it ends on [`Order::Stop`], or when all senders are dropped.
-pub(in crate::raft) fn start(core: Arc<RwLock<Core>>, data_dir: &Path) -> mpsc::UnboundedSender<Order> {
-    let (orders, inbox) = mpsc::unbounded_channel();
-    spawn(run(core, data_dir.into(), inbox));
-    orders
+/// Keeps sled up to date. Cheap to clone.
+#[derive(Debug, Clone)]
+pub(in crate::raft) struct WriteBehind {
+    shared: SharedRegistry,
+    /// `None` while there is no complete database.
+    store: Arc<Mutex<Option<Store>>>,
 }
 
-async fn run(core: Arc<RwLock<Core>>, data_dir: Arc<Path>, mut inbox: mpsc::UnboundedReceiver<Order>) {
-    while let Some(order) = inbox.recv().await {
-        let stop = match order {
-            Order::Stop(done) => Some(done),
-            Order::Changed => match timeout(PAUSE, inbox.recv()).await {
-                Ok(Some(Order::Stop(done))) => Some(done),
-                Ok(_) | Err(_) => None,
-            },
+impl WriteBehind {
+    pub(in crate::raft) fn new(shared: SharedRegistry, store: Option<Store>) -> Self {
+        Self { shared, store: Arc::new(Mutex::new(store)) }
+    }
+
+    /// Runs until it is aborted.
+    pub(in crate::raft) async fn run(self) {
+        let mut has_failed = false;
+        loop {
+            sleep(if has_failed { PAUSE_AFTER_FAILURE } else { PAUSE }).await;
+            let own = self.clone();
+            let written = self.shared.dir.write(move || own.write().map(drop)).await;
+            match &written {
+                Ok(()) => self.shared.wakeups.store.notified().await,
+                Err(_) if has_failed => {}
+                Err(error) => tracing::warn!(%error, "sled cannot be written: it is deleted, and rebuilt later"),
+            }
+            has_failed = written.is_err();
+        }
+    }
+
+    /// Makes packs and sled durable, and marks the shutdown as clean. No other write may run. Blocks on I/O.
+    pub(in crate::raft) fn close(&self) -> io::Result<()> {
+        let SharedRegistry { dir, packs, .. } = &self.shared;
+        packs.write_queued()?;
+        packs.sync()?;
+        self.shared.note_moved();
+        let written = self.write().inspect_err(|error| tracing::info!(%error, "sled is rebuilt at the next start"));
+        let (Ok(state), Some(store)) = (written, self.store.lock().take()) else { return Ok(()) };
+        if state.registry.format() < CHECKPOINT_FORMAT && !packs.damage.rooms().is_empty() {
+            // Without a marker, the next start copies all rooms from the full Raft snapshot and the log again.
+            return store.close();
+        }
+        store_folder::close(&dir.path, store, &state)
+    }
+
+    /// Returns the state that was written.
+    fn write(&self) -> io::Result<StateView> {
+        let mut store = self.store.lock();
+        let (unwritten, state) = self.shared.take_unwritten();
+        let former = store.take();
+        // sled may panic on a full or broken disk.
+        let written = catch_unwind(AssertUnwindSafe(|| self.update(former, &unwritten, &state)));
+        let written = written.unwrap_or_else(|_| Err(io::Error::other("sled panicked")));
+        *store = Some(written.inspect_err(|_| drop(store_folder::clear(&self.shared.dir.path)))?);
+        Ok(state)
+    }
+
+    fn update(&self, former: Option<Store>, unwritten: &Unwritten, state: &StateView) -> io::Result<Store> {
+        self.shared.dir.require_free(self.reserve())?;
+        if let Some(mut store) = former.filter(|_| !unwritten.is_everything) {
+            write_changes(&mut store, unwritten, state)?;
+            if !store.is_wasteful()? {
+                return Ok(store);
+            }
+            tracing::info!("sled is rewritten, to free disk space");
+        }
+        self.fill(state)
+    }
+
+    /// Returns the free space that sled leaves to the log and the next checkpoint.
+    fn reserve(&self) -> u64 {
+        RESERVE_BYTES + self.shared.snapshots.status().current.map_or(0, |file| file.record_bytes())
+    }
+
+    fn fill(&self, state: &StateView) -> io::Result<Store> {
+        let dir = &self.shared.dir;
+        store_folder::clear(&dir.path)?;
+        dir.require_free(self.reserve() + RESERVE_BYTES + state.registry.room_count() as u64 * BYTES_PER_ROOM)?;
+        let (mut store, mut items) = (store_folder::create(&dir.path)?, 0_usize);
+        let mut check = || {
+            items += 1;
+            if !items.is_multiple_of(ITEMS_PER_CHECK) {
+                return Ok(());
+            }
+            dir.check_open().and_then(|()| dir.require_free(self.reserve()))
         };
-        // sled may panic on a full or broken disk; that must stop the node, not only this task.
-        let (changed, data_dir) = (Arc::clone(&core), Arc::clone(&data_dir));
-        let work = move || {
-            write_pending(&changed)?;
-            // If file descriptors have run out, retry the compaction after the next write.
-            compact(&changed, &data_dir).or_else(|error| shortage(&error.to_string()).map(drop).ok_or(error))
-        };
-        let written = threads::blocking(move || std::panic::catch_unwind(std::panic::AssertUnwindSafe(work)));
-        let written = written.await.map_err(io::Error::other);
-        let written = written.and_then(|written| written.unwrap_or_else(|_| Err(io::Error::other("sled panicked"))));
-        if let Err(error) = &written {
-            tracing::error!(%error, "the state machine's store cannot be written: this node stops");
-            core.write().failure = Some(error.to_string());
+        for room in state.rooms.iter() {
+            check().and_then(|()| store.set_location(room.index, room.location()))?;
         }
-        if let Some(done) = stop {
-            let _ = done.send(());
-            return;
+        for record in state.registry.records() {
+            check().and_then(|()| store.set_record(record.kind, &record.key, Some(&record.value)))?;
         }
+        store.set_applied(&state.applied)?;
+        store.note_filled()?;
+        Ok(store)
     }
 }
 
-fn write_pending(core: &RwLock<Core>) -> io::Result<()> {
-    let Some(unwritten) = core.write().take_unwritten() else { return Ok(()) };
-    write(&unwritten)?;
-    core.write().pending.mark_written();
-    Ok(())
-}
-
-/// Compacts the store by replacing it with a fresh copy, if it wastes too much disk space.
-fn compact(core: &RwLock<Core>, data_dir: &Path) -> io::Result<()> {
-    let store = Arc::clone(&core.read().store);
-    if !store.is_wasteful()? {
-        return Ok(());
+fn write_changes(store: &mut Store, unwritten: &Unwritten, state: &StateView) -> io::Result<()> {
+    let header = state.registry.header();
+    store.set_record(header.kind, &header.key, Some(&header.value))?;
+    for (kind, key, value) in unwritten.records.iter().filter_map(|change| state.registry.record(change)) {
+        store.set_record(kind, &key, value.as_deref())?;
     }
-    let copy = new_store(data_dir)?;
-    store.copy_to(&copy)?;
-    tracing::info!(bytes = copy.live_bytes(), "copied the state machine's store, to free disk space");
-    let mut core = core.write();
-    // Discard the copy if a Raft snapshot install has replaced the store in the meantime.
-    if Arc::ptr_eq(&core.store, &store) {
-        core.replace_store(copy);
+    for index in &unwritten.locations {
+        store.set_location(*index, state.rooms.get(*index).and_then(|room| room.location()))?;
     }
-    Ok(())
-}
-
-fn write(unwritten: &Unwritten) -> io::Result<()> {
-    let Unwritten { batch: pending, registry, applied, store } = unwritten;
-    let mut batch = StoreBatch::default();
-    let header = registry.header();
-    batch.put(header.kind, &header.key, &header.value);
-    for change in &pending.dirty {
-        match registry.record(change) {
-            Some((kind, key, Some(value))) => batch.put(kind, &key, &value),
-            Some((kind, key, None)) => batch.remove(kind, &key),
-            None => {}
-        }
-    }
-    for ((room_id, index), bytes) in &*pending.saved {
-        batch.put_room_bytes(room_id, *index, bytes);
-    }
-    for (room_id, index) in &pending.dropped {
-        batch.remove_room_bytes(room_id, *index);
-    }
-    batch.put_applied(applied)?;
-    store.write(batch)
+    store.set_applied(&state.applied)
 }

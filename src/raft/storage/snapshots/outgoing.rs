@@ -1,0 +1,94 @@
+//! Streams a view of the state as a full snapshot, to a peer or a backup.
+
+use std::{collections::VecDeque, io, sync::Arc};
+
+use super::format::{SnapshotItem, SnapshotWriter};
+use crate::{
+    raft::storage::{
+        data_dir::RESERVE_BYTES,
+        packs::SavedRoom,
+        state::{shared_registry::SharedRegistry, view::StateView},
+    },
+    util::threads,
+};
+
+/// A chunk ends with the item that brings it to this size.
+const CHUNK_BYTES: usize = 256 * 1024;
+
+/// A full snapshot that is being read. It keeps its room snapshots on disk until it has yielded them.
+#[derive(Debug)]
+pub struct OutgoingSnapshot {
+    shared: SharedRegistry,
+    length: u64,
+    /// Chunks of records. They are encoded in advance, since peers are told the length first.
+    records: VecDeque<Vec<u8>>,
+    rooms: VecDeque<Arc<SavedRoom>>,
+    /// `None` after the last chunk.
+    writer: Option<SnapshotWriter<Vec<u8>>>,
+}
+
+impl OutgoingSnapshot {
+    /// Prepares the snapshot of `view`, which was taken from `shared`.
+    ///
+    /// # Errors
+    /// If a room is known to be damaged beyond repair.
+    pub async fn new(shared: &SharedRegistry, view: StateView) -> io::Result<Self> {
+        // Fail now rather than after gigabytes.
+        for room in shared.packs.damage.rooms() {
+            if view.rooms.get(room.index).is_some() {
+                shared.read_rooms(&[room]).await?.pop().transpose()?;
+            }
+        }
+        let shared = shared.clone();
+        threads::blocking(move || {
+            let (mut writer, mut records) = (SnapshotWriter::new(Vec::new(), &view.meta())?, VecDeque::new());
+            for record in view.registry.records() {
+                writer.push(&SnapshotItem::Record(record))?;
+                if writer.output.len() >= CHUNK_BYTES {
+                    records.push_back(writer.output.clone());
+                    writer.output.clear();
+                }
+            }
+            let rooms: VecDeque<_> = view.rooms.iter().cloned().collect();
+            let encoded = records.iter().map(Vec::len).sum::<usize>() + writer.output.len();
+            let length = (encoded + writer.end_bytes(rooms.len())?) as u64 + view.rooms.bytes();
+            Ok(Self { shared, length, records, rooms, writer: Some(writer) })
+        })
+        .await?
+    }
+
+    /// Returns the total size of all chunks in bytes.
+    pub fn length(&self) -> u64 {
+        self.length
+    }
+
+    /// Returns the next chunk; `None` at the end.
+    ///
+    /// # Errors
+    /// If a room is damaged beyond repair, or the disk cannot keep replaced rooms any longer. Do not call it again.
+    pub async fn next_chunk(&mut self) -> io::Result<Option<Vec<u8>>> {
+        self.check_space()?;
+        if let Some(chunk) = self.records.pop_front() {
+            return Ok(Some(chunk));
+        }
+        let Some(mut writer) = self.writer.take() else { return Ok(None) };
+        if self.rooms.is_empty() {
+            return writer.end().map(Some);
+        }
+        let rooms = SavedRoom::batch(&mut std::iter::from_fn(|| self.rooms.pop_front()), CHUNK_BYTES as u64);
+        for (room, bytes) in rooms.iter().zip(self.shared.read_rooms(&rooms).await?) {
+            writer.push(&room.item(bytes?))?;
+        }
+        Ok(Some(std::mem::take(&mut self.writer.insert(writer).output)))
+    }
+
+    /// Fails if the disk is nearly full, and readers keep more replaced room snapshots than there is free space.
+    fn check_space(&self) -> io::Result<()> {
+        let free = self.shared.dir.free_bytes();
+        if free < 4 * RESERVE_BYTES && self.shared.pack_usage().used() > self.shared.room_bytes() + free {
+            let problem = "the disk is too full to keep the rooms that were replaced meanwhile: read faster";
+            return Err(io::Error::new(io::ErrorKind::StorageFull, problem));
+        }
+        Ok(())
+    }
+}

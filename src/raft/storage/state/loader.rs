@@ -1,0 +1,72 @@
+//! Builds a state from the items of a Raft snapshot or of sled.
+
+use std::{collections::BTreeMap, fs::File, io, path::Path, sync::Arc};
+
+use super::{store::AppliedState, view::StateView};
+use crate::{
+    raft::storage::{
+        packs::{Location, Packs, SavedRoom, SavedRooms},
+        snapshots::format::{SnapshotItem, invalid, read_items},
+    },
+    registry::{Record, Registry},
+};
+
+/// Collects items. Room snapshots are written to the packs at once. The methods block on I/O.
+#[derive(Debug)]
+pub(in crate::raft) struct Loader {
+    packs: Arc<Packs>,
+    /// Room snapshots that this node has already, and does not write again.
+    held: SavedRooms,
+    records: Vec<Record>,
+    locations: BTreeMap<u64, Location>,
+    imported: BTreeMap<u64, Arc<SavedRoom>>,
+}
+
+impl Loader {
+    pub(in crate::raft) fn new(packs: Arc<Packs>, held: SavedRooms) -> Self {
+        Self { packs, held, records: Vec::new(), locations: BTreeMap::new(), imported: BTreeMap::new() }
+    }
+
+    /// Loads a verified snapshot file.
+    pub(in crate::raft) fn load(packs: Arc<Packs>, path: &Path) -> io::Result<StateView> {
+        let mut loader = Self::new(packs, SavedRooms::default());
+        let meta = read_items(&mut File::open(path)?, &mut |item| loader.take(item))?;
+        loader.finish(meta.into())
+    }
+
+    /// Adds an item from this node's own disk.
+    pub(super) fn take(&mut self, item: SnapshotItem) -> io::Result<()> {
+        let SnapshotItem::RoomLocation { index, location } = item else { return self.take_full(item) };
+        self.locations.insert(index, location);
+        Ok(())
+    }
+
+    /// Adds an item of a full snapshot.
+    pub(in crate::raft) fn take_full(&mut self, item: SnapshotItem) -> io::Result<()> {
+        match item {
+            SnapshotItem::Record(record) => self.records.push(record),
+            SnapshotItem::RoomBytes { room_id, index, bytes } => {
+                let room = match self.held.get(index) {
+                    Some(held) if self.packs.read(held).is_ok_and(|own| own == bytes) => Arc::clone(held),
+                    _ => self.packs.import(room_id, index, bytes)?,
+                };
+                self.imported.insert(index, room);
+            }
+            _ => return Err(invalid("it refers to another node's files")),
+        }
+        Ok(())
+    }
+
+    /// Fails if the records are inconsistent, or a room's snapshot is missing.
+    pub(in crate::raft) fn finish(mut self, applied: AppliedState) -> io::Result<StateView> {
+        let registry = Registry::restore(self.records).map_err(|error| invalid(&error.to_string()))?;
+        let mut rooms = SavedRooms::default();
+        for (room_id, meta) in registry.snapshots() {
+            let located = self.locations.remove(&meta.index).map(|at| self.packs.existing(room_id, meta, at));
+            let room = located.or_else(|| self.imported.remove(&meta.index));
+            let room = room.filter(|room| room.room_id == *room_id && room.crc32 == meta.crc32);
+            rooms.insert(room.ok_or_else(|| invalid(&format!("room {room_id} is missing or damaged")))?);
+        }
+        Ok(StateView { registry, applied, rooms })
+    }
+}
