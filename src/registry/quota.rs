@@ -21,6 +21,8 @@ const SMALL_RECORD_BYTES: u64 = 128;
 const RECORD_WEIGHT: u64 = 4;
 /// A snapshot grows only if it needs another unit of this size. Otherwise one more digit would keep a room from sleeping.
 const GROWTH_UNIT: u64 = 1024;
+/// The least space for matches under a derived quota, which one voter's full disk can bring close to zero.
+const MARGIN_MIN: u64 = 16 * 1024 * 1024;
 
 /// The limit on the bytes that a registry stores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -151,14 +153,12 @@ impl StoreQuota {
         if excess == 0 || after.div_ceil(GROWTH_UNIT) <= before.div_ceil(GROWTH_UNIT) {
             return Ok(());
         }
-        // The margin lets a server stop without a loss, and lets matches go on however much the sleeping rooms take.
-        let (margin, record) = (self.bytes / 10, &room.registration);
+        // A server can always stop without a loss, and matches go on however much the sleeping rooms take.
+        let (margin, record) = ((self.bytes / 10).max(if self.is_stated { 0 } else { MARGIN_MIN }), &room.registration);
         let owner = record.server_id.as_ref().and_then(|owner| registry.servers.get(owner));
         let is_draining = owner.is_some_and(|owner| owner.registration.status == ServerStatus::Draining);
         let is_short_lived = !registry.type_sleeps(&record.room_type);
-        admit_if(
-            (is_draining && excess <= margin) || (is_short_lived && registry.short_lived_bytes() + growth <= margin),
-        )
+        admit_if(is_draining || (is_short_lived && registry.short_lived_bytes() + growth <= margin))
     }
 
     pub(super) fn admit_import(self, registry: &Registry, import: &RoomImport, bytes: usize) -> Result<(), Rejection> {

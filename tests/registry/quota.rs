@@ -63,8 +63,7 @@ fn only_a_draining_server_saves_beyond_the_quota() {
     assert_eq!(save(&mut world, &room, 1_000_000), FULL);
     let update = ServerUpdate { status: Some(ServerStatus::Draining), ..ServerUpdate::default() };
     world.apply(Operation::UpdateServer { server, update });
-    assert_eq!(save(&mut world, &room, 1_095_000), Reply::Done);
-    assert_eq!(save(&mut world, &room, 1_100_000), FULL);
+    assert_eq!(save(&mut world, &room, 3_000_000), Reply::Done);
 }
 
 #[test]
@@ -86,6 +85,14 @@ fn matches_keep_a_tenth_of_the_quota() {
     assert_eq!(save(&mut world, &second, 60_000), FULL);
     world.apply(Operation::UnregisterRoom { room: first.room_epoch(), reason: String::new() });
     assert_eq!(save(&mut world, &second, 60_000), Reply::Done);
+}
+
+#[test]
+fn matches_save_when_a_full_disk_leaves_no_quota() {
+    let (mut world, server, guild) = holding(1);
+    apply_internal(&mut world, InternalOperation::SetQuota(Some(StoreQuota { bytes: 0, is_stated: false })));
+    let duel = world.room_with(&server, |room| room.room_type = RoomType::new("duel").unwrap());
+    assert_eq!([duel, guild].map(|room| save(&mut world, &room, 900_000)), [Reply::Done, FULL]);
 }
 
 #[test]

@@ -22,7 +22,7 @@ use crate::{
         config::RaftConfig,
         storage::{disk, state::shared_registry::SharedRegistry},
     },
-    registry::{AnyOperation, Format, Registry, StoreLevel, StoreQuota},
+    registry::{AnyOperation, Format, Operation, Registry, StoreLevel, StoreQuota},
     util::threads,
 };
 
@@ -76,7 +76,12 @@ impl SpaceMeter {
 
     /// Whether the quota refuses an operation, according to this node's copy of the registry.
     pub(in crate::raft) fn refuses(&self, operation: &AnyOperation) -> bool {
-        self.registry.read(|registry| self.quota(registry).is_some_and(|quota| quota.refuses(registry, operation)))
+        let is_save = matches!(operation, AnyOperation::Public(Operation::SaveSnapshot { .. }));
+        self.registry.read(|registry| {
+            // An update must not stop the saves of a cluster that works.
+            let applies = |quota: &StoreQuota| quota.is_stated || !is_save || registry.format() >= Format::Eighth;
+            self.quota(registry).filter(applies).is_some_and(|quota| quota.refuses(registry, operation))
+        })
     }
 
     pub(in crate::raft) fn status(&self) -> StoreStatus {

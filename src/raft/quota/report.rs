@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::registry::Format;
 
 const MIB: u64 = 1024 * 1024;
-/// Space for two log files, sled's overhead and the ballast file.
+/// Space for two log files, sled's overhead and an open pack.
 const FIXED_BYTES: u64 = (2 * 16 + 32 + 8) * MIB;
 /// Since data format 8, a Raft snapshot follows at most this much log.
 const LOG_BYTES_MAX: u64 = 32 * MIB;

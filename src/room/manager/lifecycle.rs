@@ -94,6 +94,10 @@ impl DistributedRoomManager {
         if graceful {
             self.parts.hosting.abort_rooms();
         } else {
+            if self.store_status().is_some_and(|store| store.quota_warning().is_some()) {
+                // Only a draining server may save beyond the quota.
+                local.announce_draining().await;
+            }
             self.parts.hosting.dispose_rooms().await;
         }
         local.services.work.finish(local.services.work_patience).await;
