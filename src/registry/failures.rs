@@ -102,12 +102,13 @@ impl Registry {
         });
     }
 
-    /// Restarts the reconnect grace period when a room that had no owner runs again.
+    /// Restarts the reconnect grace period when a room runs again under a new owner.
     pub(super) fn restart_grace(&mut self, effects: &mut Effects, number: RoomNumber) {
-        let failure = self.rooms.get(&number).and_then(|room| room.registration.failure.as_ref());
+        let Some(record) = self.rooms.get(&number).map(|room| &room.registration) else { return };
+        let (failure, has_moved) = (record.failure.as_ref(), record.migration.as_ref().is_some_and(|to| !to.is_open()));
         if self.format >= Format::Fifth && failure.is_some_and(RoomFailure::has_reason) {
             self.give_time_to_return(effects, number, REPAIRED_GRACE_MS);
-        } else if self.format >= Format::Eighth && failure.is_some() {
+        } else if self.format >= Format::Eighth && (failure.is_some() || has_moved) {
             self.give_time_to_return(effects, number, MOVE_GRACE_MS);
         }
     }

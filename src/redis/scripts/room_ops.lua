@@ -52,7 +52,7 @@ local function update()
     if call.state == 'live' then
       if room.f_reason and room.f_reason ~= '' then
         give_time_to_return(room, REPAIRED_GRACE_MS)
-      elseif room.f_count then
+      elseif room.f_count or room.mig_stage == 'claimed' then
         give_time_to_return(room, MOVE_GRACE_MS)
       end
       changes.state, changes.options, changes.lived = 'live', '', '1'
