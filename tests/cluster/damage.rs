@@ -77,11 +77,8 @@ async fn a_garbled_log_stops_the_node_with_a_clear_error() {
     let mut cluster = with_some_rooms().await;
     let victim = cluster.follower().await;
     cluster.nodes[victim].kill();
-    let folder = cluster.nodes[victim].data_dir.clone();
-    let kept = [folder.join("sled"), folder.join("snapshots")];
-    let largest = files(&folder)
+    let largest = files(&cluster.nodes[victim].data_dir.join("log"))
         .into_iter()
-        .filter(|file| !kept.iter().any(|folder| file.starts_with(folder)))
         .max_by_key(|file| fs::metadata(file).map_or(0, |metadata| metadata.len()))
         .expect("a log file");
     let mut bytes = fs::read(&largest).expect("the log");

@@ -1,8 +1,9 @@
-//! Apart from the log, a data directory shrinks when the live data does.
+//! Apart from the log, a data directory shrinks when the live data does. Older releases' directories are migrated.
 
 use std::{fs, path::Path};
 
 use nix::sys::signal::Signal;
+use roomraft::registry::Format;
 use serde_json::json;
 use test_support::{
     player::{Place, Player},
@@ -11,6 +12,8 @@ use test_support::{
     wait::until,
 };
 use tokio::task::JoinSet;
+
+use crate::relay::{comes_back, saved};
 
 const MB: u64 = 1_000_000;
 
@@ -21,10 +24,10 @@ fn alone(options: &str, arguments: &[&str]) -> Cluster {
     Cluster::new(1, &[&common[..], arguments].concat())
 }
 
-/// Joins with 900 KB of player data to get a large snapshot, since a relay room's own state is small.
-async fn in_a_large_room(node: &Node) -> (Player, Place) {
+/// Joins with this much player data to get a large snapshot, since a relay room's own state is small.
+async fn in_a_room_of(node: &Node, bytes: usize) -> (Player, Place) {
     let player = Player::connect(&node.gateway).await.expect("a connection");
-    let input = json!({ "roomType": "world", "playerData": { "inventory": "x".repeat(900_000) } });
+    let input = json!({ "roomType": "world", "playerData": { "inventory": "x".repeat(bytes) } });
     player.join_with(input).await.expect("a seat")
 }
 
@@ -45,18 +48,23 @@ async fn until_size(node: &Node, part: &str, is_right: impl Fn(u64) -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn store_and_raft_snapshot_shrink_after_rooms_end() {
-    // The log grows enough to trigger exactly one Raft snapshot.
-    let mut cluster = alone("reconnect_grace_ms=0", &["--snapshot-log-bytes", "20000000"]);
-    cluster.start().await;
-    let (node, mut players) = (cluster.any(), JoinSet::new());
-    while size(&node.data_dir.join("snapshots")) < 18 * MB {
-        assert!(players.len() < 100, "no Raft snapshot has the rooms");
-        players.spawn(in_a_large_room(node).await.0.undisturbed());
+async fn packs_and_raft_snapshot_shrink_after_rooms_end() {
+    for (format, largest) in [(Format::Seventh, "snapshots"), (Format::NEWEST, "packs")] {
+        // The log grows enough to trigger at most one Raft snapshot.
+        let mut cluster = alone("reconnect_grace_ms=0", &["--snapshot-log-bytes", "20000000"]);
+        cluster.nodes[0].set_variable("ROOMRAFT_FORMAT_MAX", &format.number().to_string());
+        cluster.start().await;
+        let (node, mut players) = (cluster.any(), JoinSet::new());
+        while size(&node.data_dir.join(largest)) < 18 * MB {
+            assert!(players.len() < 100, "the rooms are not in {largest}");
+            players.spawn(in_a_room_of(node, 900_000).await.0.undisturbed());
+        }
+        drop(players);
+        // The open pack stays until the next Raft snapshot.
+        until_size(node, "packs", |bytes| bytes < 10 * MB).await;
+        until_size(node, "snapshots", |bytes| bytes < 17 * MB).await;
+        until_size(node, "sled", |bytes| bytes < 2 * MB).await;
     }
-    drop(players);
-    until_size(node, "sled", |bytes| bytes < 2 * MB).await;
-    until_size(node, "snapshots", |bytes| bytes < 17 * MB).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -65,7 +73,7 @@ async fn store_written_before_the_last_release_shrinks_after_an_upgrade() {
     let mut cluster = alone("reconnect_grace_ms=600000,snapshot_interval_ms=300", &[]);
     cluster.nodes[0].program = Some(Release::BeforeLast.program());
     cluster.start().await;
-    let (mut player, place) = in_a_large_room(cluster.any()).await;
+    let (mut player, place) = in_a_room_of(cluster.any(), 900_000).await;
     let (node, mut moves) = (cluster.any(), 0);
     while size(&node.data_dir.join("sled")) < 40 * MB {
         moves += 1;
@@ -86,8 +94,57 @@ async fn store_written_before_the_last_release_shrinks_after_an_upgrade() {
     cluster.start().await;
     let node = cluster.any();
     until_size(node, "sled", |bytes| bytes < 5 * MB).await;
-    assert!(!node.log().contains("sled is rebuilt"), "the older store is opened as it is");
     let mut again = Player::connect(&node.gateway).await.expect("a connection");
     again.call("ReconnectRoom", json!({ "sessionToken": place.session_token })).await.expect("its seat");
     assert_eq!(again.heard("$state").await.expect("the state")["move"], moves);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the program of the last release"]
+async fn purged_directory_of_the_last_release_migrates_and_rolls_back() {
+    let mut cluster = alone("reconnect_grace_ms=600000,snapshot_interval_ms=50", &["--snapshot-log-bytes", "65536"]);
+    cluster.nodes[0].program = Some(Release::Last.program());
+    cluster.start().await;
+    let mut places = vec![save_a_room_into_a_raft_snapshot(cluster.any(), 0).await];
+    let (old, newest) = (Release::Last.format(), &*Format::NEWEST.number().to_string());
+    let restarts = [
+        (Signal::SIGTERM, None, old),
+        (Signal::SIGTERM, Some(Release::Last), old),
+        (Signal::SIGKILL, None, old),
+        (Signal::SIGKILL, Some(Release::Last), old),
+        (Signal::SIGTERM, None, newest),
+        (Signal::SIGKILL, None, newest),
+    ];
+    for (signal, release, format) in restarts {
+        let node = &mut cluster.nodes[0];
+        node.signal(signal);
+        assert_eq!(node.exit().await.success(), signal == Signal::SIGTERM);
+        node.program = release.map(Release::program);
+        node.set_variable("ROOMRAFT_FORMAT_MAX", format);
+        cluster.start().await;
+        let node = cluster.any();
+        for (number, place) in places.iter().enumerate() {
+            let mut player = comes_back(&node.gateway, place).await;
+            assert_eq!(player.heard("$state").await.expect("the state")["number"], number);
+        }
+        places.push(save_a_room_into_a_raft_snapshot(node, places.len()).await);
+    }
+    until_size(cluster.any(), "snapshots", |bytes| bytes == 0).await;
+}
+
+/// Saves `number` in a new room. Then another room writes until three more Raft snapshots have purged the log.
+async fn save_a_room_into_a_raft_snapshot(node: &Node, number: usize) -> Place {
+    let mut seat = Player::join(&node.gateway, "world").await.expect("a seat");
+    seat.0.say("$set", json!({ "key": "number", "value": number })).await.expect("a connection");
+    while seat.0.heard("$state").await.expect("an acknowledged write")["number"] != number {}
+    saved(node, &mut seat).await;
+
+    let snapshots = || node.log().matches("made a Raft snapshot").count();
+    let (before, mut writer) = (snapshots(), in_a_room_of(node, 30_000).await);
+    until("three more Raft snapshots", async || {
+        saved(node, &mut writer).await;
+        if snapshots() >= before + 3 { Ok(()) } else { Err(snapshots() - before) }
+    })
+    .await;
+    seat.1
 }

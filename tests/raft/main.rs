@@ -4,4 +4,7 @@
 
 mod adapter;
 mod consensus;
+mod files;
+mod rooms;
 mod storage;
+mod time;

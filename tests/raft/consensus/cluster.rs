@@ -12,7 +12,7 @@ use roomraft::{
     quic::{ClusterSecret, ClusterSecurity},
     raft::{
         RaftConfig, RaftStatus,
-        internals::{Batch, Proposal, RaftHandle, RaftNode},
+        internals::{Batch, RaftHandle, RaftNode},
     },
     registry::Operation,
 };
@@ -101,6 +101,11 @@ pub(crate) async fn until(what: &str, node: &RaftNode, wish: impl Fn(&RaftStatus
     }
 }
 
+/// Waits until a condition holds.
+pub(crate) async fn eventually(what: &str, holds: impl Fn() -> bool) {
+    test_support::wait::until(what, async || holds().then_some(()).ok_or(false)).await;
+}
+
 /// Sleeps between two polls of a condition.
 pub(crate) async fn pause() {
     tokio::time::sleep(Duration::from_millis(5)).await;
@@ -108,13 +113,16 @@ pub(crate) async fn pause() {
 
 /// Writes one command through the leader and returns its log index.
 pub(crate) async fn write(nodes: &[&RaftNode]) -> u64 {
+    write_batch(nodes, crate::rooms::batch(&[Operation::Tick])).await
+}
+
+/// Like [`write`], for any commands. They may be applied twice.
+pub(crate) async fn write_batch(nodes: &[&RaftNode], batch: Batch) -> u64 {
     let deadline = Instant::now() + DEADLINE;
     loop {
         for node in nodes {
             let raft: &RaftHandle = node.raft();
-            let tick = Proposal::new(&Operation::Tick).expect("plain data");
-            let command = Batch::new([&tick]).expect("plain data").at(1);
-            let written = tokio::time::timeout(Duration::from_secs(2), raft.client_write(command)).await;
+            let written = tokio::time::timeout(Duration::from_secs(2), raft.client_write(batch.clone())).await;
             if let Ok(Ok(response)) = written {
                 return response.log_id.index;
             }
@@ -122,6 +130,23 @@ pub(crate) async fn write(nodes: &[&RaftNode]) -> u64 {
         assert!(Instant::now() < deadline, "nobody takes a write");
         pause().await;
     }
+}
+
+/// Makes a Raft snapshot that includes entry `index`, and purges the log up to it.
+pub(crate) async fn snapshot_and_purge(node: &RaftNode, index: u64) {
+    until("the entry is applied", node, |status| status.last_applied >= index).await;
+    node.registry().save(node.registry().state()).await.expect("written");
+    has_snapshot(node, index).await;
+    node.raft().trigger().purge_log(index).await.expect("it runs");
+    let wait = node.raft().wait(Some(DEADLINE));
+    wait.metrics(|metrics| metrics.purged.is_some_and(|id| id.index >= index), "purged").await.expect("it is purged");
+}
+
+pub(crate) async fn has_snapshot(node: &RaftNode, index: u64) {
+    let wait = node.raft().wait(Some(DEADLINE));
+    wait.metrics(|metrics| metrics.snapshot.is_some_and(|id| id.index >= index), "a snapshot")
+        .await
+        .expect("there is a snapshot");
 }
 
 /// Waits for a leader and returns its index in `nodes`.

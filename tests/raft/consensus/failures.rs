@@ -1,6 +1,6 @@
 //! Node failures and restarts.
 
-use roomraft::raft::internals::{LogId, Snapshot, SnapshotFile, SnapshotMeta, Vote};
+use roomraft::raft::internals::{LogId, Snapshot, SnapshotMeta, StateView, Vote};
 use test_support::ports::free_address;
 
 use super::cluster::{DEADLINE, Place, leader_of, places, start_all, stop_all, until, write};
@@ -42,14 +42,13 @@ async fn writes_resume_after_quorum_is_restored() {
 async fn consensus_panic_is_reported_as_fatal() {
     let place = Place::new("alone", free_address(), &[]);
     let node = place.joined().await;
-    let file = tempfile::NamedTempFile::new().expect("a file");
     let leader_id = |term| openraft::vote::leader_id_adv::LeaderId { term, node_id: u64::MAX };
     // openraft panics on a snapshot whose term is higher than the leader's.
     let meta = SnapshotMeta {
         last_log_id: Some(LogId { leader_id: leader_id(u64::MAX), index: u64::MAX }),
         ..SnapshotMeta::default()
     };
-    let snapshot = Snapshot { meta, snapshot: SnapshotFile::open(file.path()).expect("opened") };
+    let snapshot = Snapshot { meta, snapshot: StateView::default() };
     let vote = Vote { leader_id: leader_id(1_000), committed: true };
     assert!(node.raft().install_full_snapshot(vote, snapshot).await.is_err());
     let reason = tokio::time::timeout(DEADLINE, node.fatal()).await.expect("in time");

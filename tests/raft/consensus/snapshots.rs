@@ -1,9 +1,8 @@
 //! Tests how a node catches up when the log entries it needs are already purged.
 
 use std::{
-    fs, io,
+    io,
     net::{SocketAddr, UdpSocket},
-    path::PathBuf,
     slice,
     sync::{
         Arc,
@@ -23,7 +22,10 @@ use roomraft::{
     registry::Operation,
 };
 
-use super::cluster::{DEADLINE, Place, leader_of, places, start_all, stop_all, until, write};
+use super::cluster::{
+    DEADLINE, Place, has_snapshot, leader_of, places, snapshot_and_purge, start_all, stop_all, until, write,
+};
+use crate::files::damage_snapshot;
 
 /// Makes one of three nodes lag: stops it while the others write entries, take a snapshot and purge their logs. Returns
 /// all configurations, the running nodes, the stopped node's index and the last log index.
@@ -41,28 +43,9 @@ async fn one_far_behind() -> (Vec<Place>, Vec<RaftNode>, usize, u64) {
         index = write(&others).await;
     }
     for node in &nodes {
-        until("all of it is applied", node, |status| status.last_applied >= index).await;
-        node.raft().trigger().snapshot().await.expect("it runs");
-        has_snapshot(node, index).await;
-        node.raft().trigger().purge_log(index).await.expect("it runs");
-        let wait = node.raft().wait(Some(DEADLINE));
-        wait.metrics(|metrics| metrics.purged.is_some_and(|id| id.index >= index), "purged")
-            .await
-            .expect("the log is purged behind it");
+        snapshot_and_purge(node, index).await;
     }
     (places, nodes, behind, index)
-}
-
-async fn has_snapshot(node: &RaftNode, index: u64) {
-    let wait = node.raft().wait(Some(DEADLINE));
-    wait.metrics(|metrics| metrics.snapshot.is_some_and(|id| id.index >= index), "a snapshot")
-        .await
-        .expect("there is a snapshot");
-}
-
-fn snapshots(place: &Place) -> Vec<PathBuf> {
-    let files = fs::read_dir(place.config.data_dir.join("snapshots")).expect("listed");
-    files.map(|file| file.expect("an entry").path()).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -76,16 +59,10 @@ async fn lagging_follower_catches_up_from_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn corrupt_snapshot_is_rejected_and_rebuilt() {
+async fn follower_catches_up_although_the_snapshot_files_are_corrupt() {
     let (places, mut nodes, behind, index) = one_far_behind().await;
-    for (at, place) in places.iter().enumerate().filter(|(at, _)| *at != behind) {
-        for file in snapshots(place) {
-            let mut bytes = fs::read(&file).expect("read");
-            let middle = bytes.len() / 2;
-            bytes[middle] ^= 0x10;
-            // Overwrite in place, because the node has the file open.
-            fs::write(&file, bytes).unwrap_or_else(|error| panic!("node {at}: {error}"));
-        }
+    for (_, place) in places.iter().enumerate().filter(|(at, _)| *at != behind) {
+        damage_snapshot(&place.config.data_dir);
     }
     let node = places[behind].joined().await;
     until("it has caught up", &node, |status| status.last_applied >= index).await;
@@ -95,8 +72,6 @@ async fn corrupt_snapshot_is_rejected_and_rebuilt() {
     for node in &nodes {
         until("all go on", node, |status| status.last_applied >= later).await;
     }
-    let kept = snapshots(&places[behind]);
-    assert_eq!(kept.len(), 1, "what was refused is gone: {kept:?}");
     stop_all(nodes).await;
 }
 

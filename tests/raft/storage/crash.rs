@@ -8,7 +8,8 @@ use std::{
 
 use openraft::{RaftLogReader, storage::RaftLogStorage};
 
-use super::helpers::{commit, copy, entry, image, log_id, open, run, start};
+use super::helpers::{check_rooms, commit, entry, image, log_id, open, run, save_snapshot, start};
+use crate::files::copy;
 
 const FOLDER: &str = "ROOMRAFT_TEST_CRASH_FOLDER";
 
@@ -30,9 +31,7 @@ async fn writer_process() {
         run(&storage, index, index).await;
         println!("acknowledged {index}");
         if index == next + 40 {
-            let mut builder =
-                openraft::storage::RaftStateMachine::get_snapshot_builder(&mut storage.state_machine()).await;
-            openraft::RaftSnapshotBuilder::build_snapshot(&mut builder).await.expect("built");
+            save_snapshot(&storage).await;
             log.purge(log_id(index - 10)).await.expect("purged");
         }
     }
@@ -61,7 +60,7 @@ fn run_and_kill(folder: &Path, count: usize) -> u64 {
 async fn acknowledged_entries_survive_process_kills() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut before = None;
-    for count in [5, 30, 60, 17] {
+    for count in [5, 30, 60, 17, 41, 50] {
         let last = run_and_kill(folder.path(), count);
         assert!(Some(last) > before, "{last} after {before:?}");
         before = Some(last);
@@ -83,6 +82,7 @@ async fn acknowledged_entries_survive_process_kills() {
         let reference = open(other.path()).await.expect("opened");
         run(&reference, 0, applied).await;
         assert_eq!(image(&storage), image(&reference));
+        assert_eq!(check_rooms(&storage).await.pop(), None);
     }
 }
 

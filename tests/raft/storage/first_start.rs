@@ -5,7 +5,8 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 use roomraft::raft::internals::StorageError;
 
-use super::helpers::{copy, files, open, run};
+use super::helpers::{open, run};
+use crate::files::{copy, files};
 
 #[tokio::test]
 async fn open_fails_if_the_log_is_missing_after_a_crash_in_the_first_run() {
@@ -68,11 +69,11 @@ async fn data_directory_is_readable_only_by_its_owner() {
     let parent = tempfile::tempdir().expect("a folder");
     let folder = parent.path().join("data/s1");
     open(&folder).await.expect("opened").close().await.expect("closed");
-    assert_eq!([mode(&folder), mode(&folder.join("log")), mode(&folder.join("sled"))], [0o700; 3]);
+    assert_eq!(["", "log", "packs", "sled"].map(|name| mode(&folder.join(name))), [0o700; 4]);
 
     // Simulate the world-readable files of an older version.
     let everything =
-        || files(&folder).into_iter().chain(["", "log", "sled", "snapshots"].map(|name| folder.join(name)));
+        || files(&folder).into_iter().chain(["", "log", "packs", "sled", "snapshots"].map(|name| folder.join(name)));
     for path in everything() {
         let mode = if path.is_dir() { 0o755 } else { 0o644 };
         fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("changed");

@@ -1,6 +1,6 @@
 //! Helpers that append and apply entries directly on a node's storage, without a network.
 
-use std::{fs, io, path::Path};
+use std::{ops::Range, path::Path};
 
 use bytes::Bytes;
 use futures_util::stream;
@@ -16,11 +16,18 @@ use roomraft::{
         Epoch, Metadata, NewRoom, NewServer, NodeId, RoomEpoch, RoomId, RoomState, RoomType, RoomTypeSpec, ServerEpoch,
         ServerId,
     },
-    raft::internals::{Batch, Entry, EntryPayload, LogId, Proposal, Storage, StorageError, TypeConfig, Vote},
-    registry::{Command, CommandId, Operation, ProposerId, Record},
+    raft::internals::{
+        Batch, Entry, EntryPayload, IncomingSnapshot, LogId, OutgoingSnapshot, Proposal, Storage, StorageError,
+        TypeConfig, Vote,
+    },
+    registry::{Command, CommandId, Format, Operation, ProposerId, Record},
 };
 
 const LEADER: LeaderId<u64, u64> = LeaderId { term: 1, node_id: 7 };
+/// The entry that raises the data format. Earlier Raft snapshots are full ones, and later ones are checkpoints.
+pub(crate) const RAISED_AT: u64 = 100;
+/// The entries that register rarely saved rooms. Those keep old packs in use.
+const QUIET_ROOMS: Range<u64> = 3..9;
 
 pub(crate) fn log_id(index: u64) -> LogId {
     LogId { leader_id: LEADER, index }
@@ -28,11 +35,9 @@ pub(crate) fn log_id(index: u64) -> LogId {
 
 /// Builds the command for log entry `index`. Entry 1 registers a server, entry 2 registers a room, and later entries
 /// save snapshots or acquire locks.
-pub(crate) fn command(index: u64) -> Command {
+fn command(index: u64) -> Command {
     let server_id = ServerId::new("alpha").expect("an id");
-    let server = ServerEpoch { server_id: server_id.clone(), epoch: Epoch(1) };
     let room_id = RoomId::new("arena-own").expect("an id");
-    let room_type = RoomType::new("arena").expect("a type");
     let operation = match index {
         1 => Operation::RegisterServer(NewServer {
             server_id,
@@ -43,14 +48,8 @@ pub(crate) fn command(index: u64) -> Command {
             room_types: [].into(),
             node_id: NodeId(7),
         }),
-        2 => Operation::RegisterRoom {
-            server,
-            room: NewRoom {
-                room_id: Some(room_id),
-                state: RoomState::Live,
-                ..NewRoom::new(room_type, RoomTypeSpec { max_players: 8, ..RoomTypeSpec::default() })
-            },
-        },
+        2 => register(room_id),
+        RAISED_AT => Operation::RaiseFormat(Format::NEWEST),
         _ if index.is_multiple_of(3) => Operation::SaveSnapshot {
             room: RoomEpoch { room_id, epoch: Epoch(2) },
             version: index,
@@ -64,14 +63,36 @@ pub(crate) fn command(index: u64) -> Command {
     Command { time_ms: 1_000 + index, id, operation }
 }
 
+fn second_operation(index: u64) -> Operation {
+    if QUIET_ROOMS.contains(&index) {
+        return register(quiet_room(index).room_id);
+    }
+    if !index.is_multiple_of(4) {
+        return Operation::AcquireLock { key: format!("second-{}", index % 3), ttl_ms: 2 };
+    }
+    // Each room is saved half as often as the one before it.
+    let room = quiet_room((QUIET_ROOMS.start + u64::from((index / 4).trailing_zeros())).min(QUIET_ROOMS.end - 1));
+    Operation::SaveSnapshot { room, version: index, bytes: room_bytes(index), ttl_ms: 0 }
+}
+
+/// Returns the room that the second command of entry `index` registers.
+fn quiet_room(index: u64) -> RoomEpoch {
+    RoomEpoch { room_id: RoomId::new(format!("arena-{index}")).expect("an id"), epoch: Epoch(2 * index - 2) }
+}
+
+fn register(room_id: RoomId) -> Operation {
+    let server = ServerEpoch { server_id: ServerId::new("alpha").expect("an id"), epoch: Epoch(1) };
+    let spec = RoomTypeSpec { max_players: 8, ..RoomTypeSpec::default() };
+    let room = NewRoom::new(RoomType::new("arena").expect("a type"), spec);
+    Operation::RegisterRoom { server, room: NewRoom { room_id: Some(room_id), state: RoomState::Live, ..room } }
+}
+
 fn batch(index: u64) -> Batch {
     let Command { time_ms, id, operation } = command(index);
     let proposal = Proposal::new(&operation).expect("plain data").by(id.expect("an author"));
     // The server and the room are registered in separate entries, so their epochs are predictable. Later entries hold
     // two commands each.
-    let key = format!("second-{}", index % 3);
-    let second = Proposal::new(&Operation::AcquireLock { key, ttl_ms: 2 }).expect("plain data");
-    let proposals = [proposal, second];
+    let proposals = [proposal, Proposal::new(&second_operation(index)).expect("plain data")];
     Batch::new(&proposals[..if index < 3 { 1 } else { 2 }]).expect("plain data").at(time_ms)
 }
 
@@ -92,9 +113,13 @@ pub(crate) fn entry(index: u64) -> Entry {
 
 /// Appends the entries `from..=to` and waits until they are durable.
 pub(crate) async fn append(storage: &Storage, from: u64, to: u64) {
+    append_entries(storage, (from..=to).map(entry).collect()).await;
+}
+
+pub(crate) async fn append_entries(storage: &Storage, entries: Vec<Entry>) {
     let (callback, durable) = TypeConfig::oneshot();
     let mut log = storage.log();
-    log.append((from..=to).map(entry).collect::<Vec<_>>(), IOFlushed::signal(callback)).await.expect("appended");
+    log.append(entries, IOFlushed::signal(callback)).await.expect("appended");
     durable.await.expect("told").expect("durable");
 }
 
@@ -124,35 +149,49 @@ pub(crate) fn image(storage: &Storage) -> Vec<Record> {
     storage.registry().view().records().collect()
 }
 
-/// Copies a data directory as a crash would leave it. Skips files that the store deletes during the copy.
-pub(crate) fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("made");
-    let Some(entries) = unless_gone(fs::read_dir(from)) else { return };
-    for entry in entries {
-        let Some(path) = unless_gone(entry).map(|entry| entry.path()) else { continue };
-        let target = to.join(path.file_name().expect("a name"));
-        if path.is_dir() {
-            copy(&path, &target);
-        } else {
-            unless_gone(fs::copy(&path, &target));
+/// Asserts that every room either has the bytes of its version or is reported as damaged. Returns the reports.
+pub(crate) async fn check_rooms(storage: &Storage) -> Vec<String> {
+    let (registry, own) = (storage.registry(), RoomId::new("arena-own").expect("an id"));
+    for room_id in QUIET_ROOMS.map(|index| quiet_room(index).room_id).chain([own]) {
+        let expected = registry.view().snapshot_meta(&room_id).map(|meta| room_bytes(meta.version));
+        match registry.load_snapshot(&room_id).await {
+            Ok(found) => assert_eq!(found.map(|(_, bytes)| bytes), expected, "{room_id}"),
+            Err(error) => assert!(!registry.storage_problems().is_empty(), "unreported: {error}"),
         }
     }
+    registry.storage_problems()
 }
 
-fn unless_gone<T>(found: io::Result<T>) -> Option<T> {
-    match found {
-        Ok(found) => Some(found),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        Err(error) => panic!("cannot be copied: {error}"),
-    }
+/// Writes a Raft snapshot of the current state to the node's own disk.
+pub(crate) async fn save_snapshot(storage: &Storage) {
+    storage.registry().save(storage.registry().state()).await.expect("written");
 }
 
-/// Lists the files in `folder` recursively.
-pub(crate) fn files(folder: &Path) -> Vec<std::path::PathBuf> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(folder).expect("listed") {
-        let path = entry.expect("an entry").path();
-        if path.is_dir() { found.extend(files(&path)) } else { found.push(path) }
+/// Begins a full snapshot of the current state, as for a peer or a backup.
+pub(crate) async fn outgoing(storage: &Storage) -> OutgoingSnapshot {
+    OutgoingSnapshot::new(storage.registry(), storage.registry().state()).await.expect("begun")
+}
+
+pub(crate) async fn read_all(mut snapshot: OutgoingSnapshot) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    while let Some(chunk) = snapshot.next_chunk().await.expect("read") {
+        bytes.extend(chunk);
     }
-    found
+    assert_eq!(bytes.len() as u64, snapshot.length(), "the announced length");
+    bytes
+}
+
+/// Receives `bytes` in chunks that end within items.
+pub(crate) async fn incoming(storage: &Storage, bytes: &[u8]) -> IncomingSnapshot {
+    let mut incoming = IncomingSnapshot::new(storage.registry(), bytes.len() as u64).await.expect("begun");
+    for chunk in bytes.chunks(bytes.len().div_ceil(7)) {
+        incoming = incoming.write_chunk(Bytes::copy_from_slice(chunk)).await.expect("taken");
+    }
+    incoming
+}
+
+/// Receives and installs a full snapshot.
+pub(crate) async fn install(storage: &Storage, bytes: &[u8]) {
+    let state = incoming(storage, bytes).await.finish().await.expect("whole");
+    storage.state_machine().install_snapshot(&state.meta(), state).await.expect("installed");
 }

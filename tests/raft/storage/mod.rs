@@ -5,5 +5,9 @@ mod first_start;
 mod helpers;
 mod power_cuts;
 mod restart;
+mod sequences;
 mod space;
+mod stored_rooms;
 mod suite;
+#[cfg(target_os = "linux")]
+mod traffic;

@@ -2,87 +2,120 @@
 
 use std::{fs, path::Path};
 
-use openraft::{
-    RaftLogReader, RaftSnapshotBuilder,
-    storage::{RaftLogStorage, RaftStateMachine},
-};
+use openraft::{RaftLogReader, storage::RaftLogStorage};
 use roomraft::{
     adapter::EventHub,
-    model::RoomId,
-    raft::internals::{IncomingSnapshot, Storage, StorageError},
+    raft::internals::{Storage, StorageError},
+    registry::Record,
 };
+use tempfile::TempDir;
 
-use super::helpers::{append, copy, files, image, log_id, open, room_bytes, run, start};
+use super::helpers::{
+    RAISED_AT, append, check_rooms, image, install, log_id, open, outgoing, read_all, run, save_snapshot, start,
+};
+use crate::files::{copy, damage_snapshot, files, flip_bit, snapshot_file, use_layout_without_packs};
 
-async fn assert_room_bytes(storage: &Storage, index: u64) {
-    let room_id = RoomId::new("arena-own").expect("an id");
-    let (meta, bytes) = storage.registry().load_snapshot(&room_id).await.expect("readable").expect("there");
-    assert_eq!((meta.version, bytes), (index, room_bytes(index)));
+/// Log indexes for Raft snapshots: a full one, a full one just before the format is raised, and a checkpoint.
+const SNAPSHOTS: [u64; 3] = [20, RAISED_AT - 2, RAISED_AT + 20];
+
+async fn assert_holds(storage: &Storage, expected: &[Record]) {
+    assert_eq!(image(storage), expected);
+    assert_eq!(check_rooms(storage).await.pop(), None);
 }
 
-/// Prepares a cleanly closed data directory: Raft snapshot at 20, log purged up to 15, applied up to 30.
-async fn stopped(folder: &Path) -> Vec<roomraft::registry::Record> {
-    let storage = open(folder).await.expect("opened");
-    run(&storage, 0, 20).await;
-    storage.state_machine().get_snapshot_builder().await.build_snapshot().await.expect("built");
-    storage.log().purge(log_id(15)).await.expect("purged");
-    run(&storage, 21, 30).await;
-    assert_room_bytes(&storage, 30).await;
-    let image = image(&storage);
-    storage.close().await.expect("closed");
-    image
+/// A cleanly closed data directory with a Raft snapshot, later entries, and a purged log.
+struct Stopped {
+    folder: TempDir,
+    image: Vec<Record>,
+    last: u64,
 }
 
-async fn assert_comes_back(folder: &Path, expected: &[roomraft::registry::Record], applied_at_open: Option<u64>) {
-    let storage = open(folder).await.expect("opened");
-    assert_eq!(storage.registry().last_applied().map(|log_id| log_id.index), applied_at_open);
-    start(&storage).await;
-    assert_eq!(storage.registry().last_applied(), Some(log_id(30)));
-    assert_eq!(image(&storage), expected);
-    assert_room_bytes(&storage, 30).await;
-    storage.close().await.expect("closed");
+impl Stopped {
+    async fn new(snapshot: u64) -> Self {
+        let (folder, last) = (tempfile::tempdir().expect("a folder"), snapshot + 10);
+        let storage = open(folder.path()).await.expect("opened");
+        run(&storage, 0, snapshot).await;
+        save_snapshot(&storage).await;
+        assert_eq!(folder.path().join("checkpoint").exists(), snapshot >= RAISED_AT);
+        storage.log().purge(log_id(snapshot - 5)).await.expect("purged");
+        run(&storage, snapshot + 1, last).await;
+        let image = image(&storage);
+        storage.close().await.expect("closed");
+        Self { folder, image, last }
+    }
+
+    fn path(&self) -> &Path {
+        self.folder.path()
+    }
+
+    fn forget_clean_stop(&self) {
+        fs::remove_file(self.path().join("sled.clean")).expect("removed");
+    }
+
+    async fn assert_comes_back(&self, applied_at_open: u64) {
+        let storage = open(self.path()).await.expect("opened");
+        assert_eq!(storage.registry().last_applied(), Some(log_id(applied_at_open)));
+        start(&storage).await;
+        assert_eq!(storage.registry().last_applied(), Some(log_id(self.last)));
+        assert_holds(&storage, &self.image).await;
+        storage.close().await.expect("closed");
+    }
+
+    /// Asserts that a start names the damaged path, and changes no file but the count of starts.
+    async fn assert_refused(&self, damaged: &Path) {
+        let kept =
+            files(self.path()).into_iter().filter(|file| !file.ends_with("identity.json") && !file.ends_with("LOCK"));
+        let kept: Vec<_> = kept.map(|file| (fs::read(&file).ok(), file)).collect();
+        let error = open(self.path()).await.expect_err("it is damaged");
+        assert!(matches!(&error, StorageError::Damaged { path, .. } if path.starts_with(damaged)), "{error}");
+        for (bytes, file) in kept {
+            assert!(fs::read(&file).ok() == bytes, "{} has changed", file.display());
+        }
+    }
 }
 
 #[tokio::test]
 async fn store_is_reused_after_a_clean_shutdown() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let expected = stopped(folder.path()).await;
-    assert_comes_back(folder.path(), &expected, Some(30)).await;
-    assert_comes_back(folder.path(), &expected, Some(30)).await;
+    for snapshot in SNAPSHOTS {
+        let stopped = Stopped::new(snapshot).await;
+        stopped.assert_comes_back(stopped.last).await;
+        stopped.assert_comes_back(stopped.last).await;
+    }
 }
 
 #[tokio::test]
 async fn store_is_rebuilt_if_missing_or_not_closed_cleanly() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let expected = stopped(folder.path()).await;
-    fs::remove_file(folder.path().join("sled.clean")).expect("removed");
-    assert_comes_back(folder.path(), &expected, Some(20)).await;
-    fs::remove_dir_all(folder.path().join("sled")).expect("removed");
-    assert_comes_back(folder.path(), &expected, Some(20)).await;
-    fs::write(folder.path().join("sled.clean"), b"not what it should be").expect("written");
-    assert_comes_back(folder.path(), &expected, Some(20)).await;
+    for snapshot in SNAPSHOTS {
+        let stopped = Stopped::new(snapshot).await;
+        stopped.forget_clean_stop();
+        stopped.assert_comes_back(snapshot).await;
+        fs::remove_dir_all(stopped.path().join("sled")).expect("removed");
+        stopped.assert_comes_back(snapshot).await;
+        fs::write(stopped.path().join("sled.clean"), b"not what it should be").expect("written");
+        stopped.assert_comes_back(snapshot).await;
+    }
 }
 
 #[tokio::test]
-async fn files_left_by_a_crash_are_deleted_before_any_write() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let expected = stopped(folder.path()).await;
-    fs::remove_file(folder.path().join("sled.clean")).expect("removed");
-    let half_written = folder.path().join("snapshots/half.tmp");
-    fs::write(&half_written, b"half").expect("written");
+async fn unfinished_snapshots_are_deleted_before_any_write() {
+    let stopped = Stopped::new(20).await;
+    stopped.forget_clean_stop();
+    let unfinished = ["snapshots/half.tmp", "checkpoint.tmp"].map(|name| stopped.path().join(name));
+    for file in &unfinished {
+        fs::write(file, b"half").expect("written");
+    }
     // Block the first file write, to simulate a full disk.
-    let obstacle = folder.path().join("identity.tmp");
+    let obstacle = stopped.path().join("identity.tmp");
     fs::create_dir(&obstacle).expect("created");
-    open(folder.path()).await.expect_err("no identity");
-    assert!(!half_written.exists() && files(&folder.path().join("sled")).is_empty());
+    open(stopped.path()).await.expect_err("no identity");
+    assert!(!unfinished.iter().any(|file| file.exists()));
     fs::remove_dir(&obstacle).expect("removed");
-    assert_comes_back(folder.path(), &expected, Some(20)).await;
+    stopped.assert_comes_back(20).await;
 }
 
 #[tokio::test]
 async fn corrupt_store_is_rebuilt() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let expected = stopped(folder.path()).await;
+    let Stopped { folder, image: expected, .. } = Stopped::new(RAISED_AT).await;
     let mut rebuilt = 0;
     for file in files(&folder.path().join("sled")) {
         let bytes = fs::read(&file).expect("read");
@@ -97,27 +130,60 @@ async fn corrupt_store_is_rebuilt() {
             }
             fs::write(&target, &garbled).expect("written");
             let storage = open(scratch.path()).await.expect("a garbled store is no error");
-            rebuilt += usize::from(storage.registry().last_applied() == Some(log_id(20)));
+            rebuilt += usize::from(storage.registry().last_applied() == Some(log_id(RAISED_AT)));
             start(&storage).await;
             assert_eq!(image(&storage), expected, "{} part {part}", file.display());
-            assert_room_bytes(&storage, 30).await;
+            assert_eq!(check_rooms(&storage).await.pop(), None);
         }
     }
     assert!(rebuilt > 0, "the damage was never noticed");
 }
 
 #[tokio::test]
-async fn open_fails_if_the_snapshot_is_corrupt_and_the_log_is_purged() {
-    let folder = tempfile::tempdir().expect("a folder");
-    stopped(folder.path()).await;
-    fs::remove_file(folder.path().join("sled.clean")).expect("removed");
-    let snapshot = files(&folder.path().join("snapshots")).pop().expect("a snapshot");
-    let mut bytes = fs::read(&snapshot).expect("read");
-    let middle = bytes.len() / 2;
-    bytes[middle] ^= 1;
-    fs::write(&snapshot, bytes).expect("written");
-    let error = open(folder.path()).await.expect_err("nothing to start from");
-    assert!(matches!(&error, StorageError::Damaged { path, .. } if path.ends_with("snapshots")), "{error}");
+async fn start_without_an_intact_snapshot_is_refused_and_deletes_nothing() {
+    for snapshot in SNAPSHOTS {
+        let stopped = Stopped::new(snapshot).await;
+        stopped.forget_clean_stop();
+        let file = snapshot_file(stopped.path());
+        let intact = fs::read(&file).expect("read");
+        stopped.assert_refused(&damage_snapshot(stopped.path())).await;
+        fs::remove_file(&file).expect("removed");
+        stopped.assert_refused(&stopped.path().join("checkpoint")).await;
+        fs::write(&file, intact).expect("written");
+        stopped.assert_comes_back(snapshot).await;
+    }
+}
+
+#[tokio::test]
+async fn start_with_a_damaged_log_is_refused_and_deletes_nothing() {
+    let stopped = Stopped::new(RAISED_AT).await;
+    let log = stopped.path().join("log");
+    flip_bit(&files(&log).pop().expect("a log file"), 1_000);
+    stopped.assert_refused(&log).await;
+}
+
+#[tokio::test]
+async fn migration_deletes_the_old_store_only_if_the_snapshot_is_intact() {
+    let stopped = Stopped::new(20).await;
+    use_layout_without_packs(stopped.path());
+    stopped.assert_refused(&damage_snapshot(stopped.path())).await;
+    damage_snapshot(stopped.path());
+    stopped.assert_comes_back(20).await;
+    assert!(!stopped.path().join("sled/1").exists());
+}
+
+#[tokio::test]
+async fn damaged_or_missing_snapshot_is_replaced_after_a_clean_shutdown() {
+    for (snapshot, is_missing) in SNAPSHOTS.into_iter().flat_map(|index| [(index, false), (index, true)]) {
+        let stopped = Stopped::new(snapshot).await;
+        let file = damage_snapshot(stopped.path());
+        if is_missing {
+            fs::remove_file(file).expect("removed");
+        }
+        stopped.assert_comes_back(stopped.last).await;
+        stopped.forget_clean_stop();
+        stopped.assert_comes_back(stopped.last).await;
+    }
 }
 
 #[tokio::test]
@@ -136,7 +202,7 @@ async fn interrupted_purge_is_completed_on_open() {
     }
     let before = logs();
     let oldest = fs::read(&before[0]).expect("read");
-    storage.state_machine().get_snapshot_builder().await.build_snapshot().await.expect("built");
+    save_snapshot(&storage).await;
     storage.log().purge(log_id(20)).await.expect("purged");
     storage.close().await.expect("closed");
     let removed = before.iter().filter(|file| !file.exists()).count();
@@ -174,70 +240,51 @@ async fn interrupted_purge_is_completed_on_open() {
 
 #[tokio::test]
 async fn installed_snapshot_replaces_state_durably() {
-    let (leader, follower) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
-    let source = open(leader.path()).await.expect("opened");
-    run(&source, 0, 30).await;
-    let snapshot = source.state_machine().get_snapshot_builder().await.build_snapshot().await.expect("built");
+    for snapshot in SNAPSHOTS {
+        let (leader, follower) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
+        let source = open(leader.path()).await.expect("opened");
+        run(&source, 0, snapshot).await;
 
-    let hub = EventHub::default();
-    let target = Storage::open(follower.path(), hub.clone()).await.expect("opened");
-    run(&target, 0, 4).await;
-    let mut events = hub.subscribe(roomraft::adapter::EventFilter::All, None);
-    let mut incoming: IncomingSnapshot = target.snapshots().receive(snapshot.snapshot.length()).expect("made");
-    while incoming.received() < snapshot.snapshot.length() {
-        incoming.write_chunk(&snapshot.snapshot.read_chunk(incoming.received()).expect("read")).expect("taken");
-    }
-    let received = incoming.finish().expect("whole");
-    target.state_machine().install_snapshot(&snapshot.meta, received).await.expect("installed");
-    assert_eq!(events.next().await, Some(roomraft::adapter::EventItem::Lagged));
-    assert_eq!(image(&target), image(&source));
-    assert_room_bytes(&target, 30).await;
-    target.log().purge(log_id(30)).await.expect("purged");
-    run(&target, 31, 33).await;
-    run(&source, 31, 33).await;
-    let expected = image(&source);
-    assert_eq!(image(&target), expected);
-
-    // The state survives both a clean shutdown and a crash.
-    target.close().await.expect("closed");
-    for crashed in [false, true] {
-        if crashed {
-            fs::remove_file(follower.path().join("sled.clean")).expect("removed");
-        }
-        let target = open(follower.path()).await.expect("opened");
-        start(&target).await;
+        let hub = EventHub::default();
+        let target = Storage::open(follower.path(), hub.clone()).await.expect("opened");
+        run(&target, 0, 4).await;
+        let mut events = hub.subscribe(roomraft::adapter::EventFilter::All, None);
+        install(&target, &read_all(outgoing(&source).await).await).await;
+        assert_eq!(events.next().await, Some(roomraft::adapter::EventItem::Lagged));
+        assert_holds(&target, &image(&source)).await;
+        target.log().purge(log_id(snapshot)).await.expect("purged");
+        run(&target, snapshot + 1, snapshot + 3).await;
+        run(&source, snapshot + 1, snapshot + 3).await;
+        let expected = image(&source);
         assert_eq!(image(&target), expected);
-        assert_room_bytes(&target, 33).await;
+
+        // The state survives both a clean shutdown and a crash.
         target.close().await.expect("closed");
+        for crashed in [false, true] {
+            if crashed {
+                fs::remove_file(follower.path().join("sled.clean")).expect("removed");
+            }
+            let target = open(follower.path()).await.expect("opened");
+            start(&target).await;
+            assert_holds(&target, &expected).await;
+            target.close().await.expect("closed");
+        }
     }
 }
 
 #[tokio::test]
 async fn entries_applied_during_a_snapshot_build_are_not_in_the_snapshot() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let storage = open(folder.path()).await.expect("opened");
-    run(&storage, 0, 30).await;
-    let expected = image(&storage);
-    let mut builder = storage.state_machine().get_snapshot_builder().await;
-    for index in 31..=90 {
-        run(&storage, index, index).await;
+    for snapshot in SNAPSHOTS {
+        let folder = tempfile::tempdir().expect("a folder");
+        let storage = open(folder.path()).await.expect("opened");
+        run(&storage, 0, snapshot).await;
+        let (expected, view) = (image(&storage), storage.registry().state());
+        run(&storage, snapshot + 1, snapshot + 60).await;
+        storage.registry().save(view).await.expect("written");
+        storage.close().await.expect("closed");
+        fs::remove_file(folder.path().join("sled.clean")).expect("removed");
+        assert_holds(&open(folder.path()).await.expect("opened"), &expected).await;
     }
-    let snapshot = builder.build_snapshot().await.expect("built");
-    assert_eq!(snapshot.meta.last_log_id, Some(log_id(30)));
-
-    let other = tempfile::tempdir().expect("a folder");
-    let target = open(other.path()).await.expect("opened");
-    let copy = target.snapshots().receive(snapshot.snapshot.length()).and_then(|mut incoming| {
-        while incoming.received() < snapshot.snapshot.length() {
-            incoming.write_chunk(&snapshot.snapshot.read_chunk(incoming.received())?)?;
-        }
-        incoming.finish()
-    });
-    target.state_machine().install_snapshot(&snapshot.meta, copy.expect("copied")).await.expect("installed");
-    assert_eq!(image(&target), expected);
-    assert_room_bytes(&target, 30).await;
-    drop(builder);
-    assert_room_bytes(&storage, 90).await;
 }
 
 #[tokio::test]
@@ -263,32 +310,27 @@ async fn data_directory_is_locked_while_open_and_keeps_the_node_identity() {
 
 #[tokio::test]
 async fn installed_snapshot_survives_immediate_crash() {
-    let (leader, follower) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
-    let source = open(leader.path()).await.expect("opened");
-    run(&source, 0, 30).await;
-    let snapshot = source.state_machine().get_snapshot_builder().await.build_snapshot().await.expect("built");
-    let target = open(follower.path()).await.expect("opened");
-    run(&target, 0, 4).await;
-    // The follower has uncommitted entries, which are truncated before the snapshot arrives.
-    append(&target, 5, 35).await;
-    target.log().truncate_after(Some(log_id(4))).await.expect("truncated");
-    let mut incoming = target.snapshots().receive(snapshot.snapshot.length()).expect("made");
-    while incoming.received() < snapshot.snapshot.length() {
-        incoming.write_chunk(&snapshot.snapshot.read_chunk(incoming.received()).expect("read")).expect("taken");
-    }
-    let received = incoming.finish().expect("whole");
-    target.state_machine().install_snapshot(&snapshot.meta, received).await.expect("installed");
+    for snapshot in SNAPSHOTS {
+        let (leader, follower) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
+        let source = open(leader.path()).await.expect("opened");
+        run(&source, 0, snapshot).await;
+        let target = open(follower.path()).await.expect("opened");
+        run(&target, 0, 4).await;
+        // The follower has uncommitted entries, which are truncated before the snapshot arrives.
+        append(&target, 5, snapshot + 5).await;
+        target.log().truncate_after(Some(log_id(4))).await.expect("truncated");
+        install(&target, &read_all(outgoing(&source).await).await).await;
 
-    // Simulate a crash before the log is purged, by copying the data directory while it is open.
-    let crashed = tempfile::tempdir().expect("a folder");
-    copy(follower.path(), crashed.path());
-    let again = open(crashed.path()).await.expect("opened");
-    start(&again).await;
-    assert_eq!(image(&again), image(&source));
-    assert_room_bytes(&again, 30).await;
-    let state = again.log().get_log_state().await.expect("read");
-    assert_eq!(state.last_log_id, Some(log_id(30)), "nothing is left of what was truncated");
-    run(&again, 31, 33).await;
-    run(&source, 31, 33).await;
-    assert_eq!(image(&again), image(&source));
+        // Simulate a crash before the log is purged, by copying the data directory while it is open.
+        let crashed = tempfile::tempdir().expect("a folder");
+        copy(follower.path(), crashed.path());
+        let again = open(crashed.path()).await.expect("opened");
+        start(&again).await;
+        assert_holds(&again, &image(&source)).await;
+        let state = again.log().get_log_state().await.expect("read");
+        assert_eq!(state.last_log_id, Some(log_id(snapshot)), "nothing is left of what was truncated");
+        run(&again, snapshot + 1, snapshot + 3).await;
+        run(&source, snapshot + 1, snapshot + 3).await;
+        assert_eq!(image(&again), image(&source));
+    }
 }

@@ -5,6 +5,7 @@ use std::{
     ffi::OsString,
     fs, io,
     net::SocketAddr,
+    os::unix::fs::FileExt,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -47,6 +48,19 @@ struct Disk {
     dice: StdRng,
     /// Durable length of each log file.
     synced: BTreeMap<OsString, u64>,
+    /// The checksum of the newest checkpoint seen.
+    checkpoint: Option<[u8; 4]>,
+    /// The length of each pack when that checkpoint was first seen. It refers to no later bytes.
+    packs: BTreeMap<OsString, u64>,
+}
+
+impl Disk {
+    fn note_checkpoint(&mut self, folder: &Path) {
+        let checkpoint = checkpoint_checksum(folder);
+        if checkpoint != self.checkpoint {
+            (self.checkpoint, self.packs) = (checkpoint, lengths(&folder.join("packs")));
+        }
+    }
 }
 
 impl Machine {
@@ -57,8 +71,8 @@ impl Machine {
         condition: Condition,
         dice: StdRng,
     ) -> Arc<Self> {
-        let synced = lengths(&folder);
-        let disk = Arc::new(Mutex::new(Disk { condition, dice, synced }));
+        let synced = lengths(&folder.join("log"));
+        let disk = Arc::new(Mutex::new(Disk { condition, dice, synced, checkpoint: None, packs: BTreeMap::new() }));
         Arc::new(Self { node, network, folder, disk })
     }
 
@@ -67,24 +81,31 @@ impl Machine {
     }
 
     /// Copies the disk contents left by a crash to `folder`. If `power` is set, simulates a power cut, which may lose
-    /// any unsynced part of the log.
+    /// any unsynced part of the log, and whatever was written to the packs since the checkpoint.
     pub(crate) fn crash(&self, power: bool, folder: &Path) -> io::Result<()> {
         copy(&self.folder, folder, &["lock", "sled", "sled.clean"])?;
         if !power {
             return Ok(());
         }
         let disk = &mut *self.disk.lock();
-        for (name, length) in lengths(folder) {
-            let synced = disk.synced.get(&name).copied().unwrap_or_default();
-            if length > synced {
-                let path = folder.join("log").join(name);
-                let mut bytes = fs::read(&path)?;
-                tear(&mut bytes, usize::try_from(synced).unwrap_or(usize::MAX), &mut disk.dice);
-                fs::write(&path, bytes)?;
-            }
-        }
-        Ok(())
+        disk.note_checkpoint(folder);
+        tear_files(&folder.join("log"), &disk.synced, &mut disk.dice)?;
+        tear_files(&folder.join("packs"), &disk.packs, &mut disk.dice)
     }
+}
+
+/// Tears each file in `folder` that is longer than its `synced` length.
+fn tear_files(folder: &Path, synced: &BTreeMap<OsString, u64>, dice: &mut StdRng) -> io::Result<()> {
+    for (name, length) in lengths(folder) {
+        let synced = synced.get(&name).copied().unwrap_or_default();
+        if length > synced {
+            let path = folder.join(name);
+            let mut bytes = fs::read(&path)?;
+            tear(&mut bytes, usize::try_from(synced).unwrap_or(usize::MAX), dice);
+            fs::write(&path, bytes)?;
+        }
+    }
+    Ok(())
 }
 
 /// Randomly truncates and zeroes the data after the first `synced` bytes.
@@ -102,11 +123,18 @@ fn tear(bytes: &mut Vec<u8>, synced: usize, dice: &mut StdRng) {
     }
 }
 
-/// Returns the lengths of the log files in a data directory.
+/// Returns the lengths of the files in a directory.
 fn lengths(folder: &Path) -> BTreeMap<OsString, u64> {
-    let Ok(entries) = fs::read_dir(folder.join("log")) else { return BTreeMap::new() };
+    let Ok(entries) = fs::read_dir(folder) else { return BTreeMap::new() };
     let length = |entry: fs::DirEntry| Some((entry.file_name(), entry.metadata().ok()?.len()));
     entries.filter_map(Result::ok).filter_map(length).collect()
+}
+
+/// Returns the checksum at the end of a data directory's checkpoint.
+fn checkpoint_checksum(folder: &Path) -> Option<[u8; 4]> {
+    let (file, mut checksum) = (fs::File::open(folder.join("checkpoint")).ok()?, [0; 4]);
+    file.read_exact_at(&mut checksum, file.metadata().ok()?.len().checked_sub(4)?).ok()?;
+    Some(checksum)
 }
 
 fn copy(from: &Path, to: &Path, left_out: &[&str]) -> io::Result<()> {
@@ -129,12 +157,13 @@ fn copy(from: &Path, to: &Path, left_out: &[&str]) -> io::Result<()> {
 impl Seam for Machine {
     fn socket(&self, _: SocketAddr) -> Arc<dyn AsyncUdpSocket> {
         // Opening the log has just synced every log file.
-        self.disk.lock().synced = lengths(&self.folder);
+        self.disk.lock().synced = lengths(&self.folder.join("log"));
         self.network.socket(address(self.node))
     }
 
     fn sync_log(&self) -> BoxFuture<'static, io::Result<()>> {
-        let (written, disk) = (lengths(&self.folder), Arc::clone(&self.disk));
+        let (written, disk) = (lengths(&self.folder.join("log")), Arc::clone(&self.disk));
+        disk.lock().note_checkpoint(&self.folder);
         let longest = disk.lock().condition.sync_ms;
         let takes = disk.lock().dice.random_range(longest / 4..=longest);
         async move {

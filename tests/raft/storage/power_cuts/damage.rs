@@ -1,4 +1,4 @@
-//! After a bit flip on disk, the storage must either refuse to start or lose nothing.
+//! After a bit flip on disk, the storage must refuse to start, report a damaged room, or lose nothing.
 
 use std::{
     fs,
@@ -12,9 +12,9 @@ use super::{
     image::Loss,
     round::Round,
 };
-use crate::storage::helpers::files;
+use crate::files::files;
 
-/// Flips one bit at each of `count` points, without a power cut. Returns how often the storage refused to start.
+/// Flips one bit at each of `count` points, without a power cut. Returns how often the storage noticed it.
 ///
 /// # Panics
 /// If the storage starts with data missing.

@@ -7,7 +7,6 @@ use openraft::{
     storage::{RaftLogStorage, RaftStateMachine},
 };
 use roomraft::{
-    model::RoomId,
     raft::internals::{EntryPayload, Storage, StorageError},
     registry::{Record, Registry},
 };
@@ -25,6 +24,8 @@ pub(crate) struct Found {
     pub(crate) opened: State,
     /// State after openraft's startup.
     pub(crate) started: State,
+    /// What the storage reports about damaged rooms.
+    pub(crate) problems: Vec<String>,
 }
 
 /// Opens a data directory and reads all of it, like a node that starts and then follows a leader.
@@ -37,15 +38,16 @@ pub(crate) struct Found {
 pub(crate) async fn look(folder: &Path, log_file_bytes: usize) -> Result<Found, StorageError> {
     let storage = writer::open(folder, log_file_bytes).await?;
     let opened = state(&storage).await;
+    let mut problems = check_state(&storage, opened.applied).await;
     helpers::start(&storage).await;
     let started = state(&storage).await;
-    assert_registry(&storage, started.applied).await;
+    problems.extend(check_state(&storage, started.applied).await);
     let last = started.log.next_index().checked_sub(1);
     if let Some(last) = last.filter(|last| Some(*last) > started.applied) {
         writer::commit(&storage, last).await;
-        assert_registry(&storage, Some(last)).await;
+        problems.extend(check_state(&storage, Some(last)).await);
     }
-    Ok(Found { opened, started })
+    Ok(Found { opened, started, problems })
 }
 
 async fn state(storage: &Storage) -> State {
@@ -69,19 +71,14 @@ async fn state(storage: &Storage) -> State {
 }
 
 /// Asserts that the stored registry equals a reference registry built in memory from the same commands.
-async fn assert_registry(storage: &Storage, applied: Option<u64>) {
+/// Returns the reports of damaged rooms.
+async fn check_state(storage: &Storage, applied: Option<u64>) -> Vec<String> {
     let mut expected = Registry::default();
-    let mut snapshot = None;
     for index in 0..applied.map_or(0, |last| last + 1) {
         if let EntryPayload::Normal(batch) = helpers::entry(index).payload {
             batch.commands().expect("plain data").iter().for_each(|command| drop(command.apply_to(&mut expected)));
         }
-        if index > 2 && index.is_multiple_of(3) {
-            snapshot = Some((index, helpers::room_bytes(index)));
-        }
     }
     assert_eq!(helpers::image(storage), expected.records().collect::<Vec<Record>>(), "{applied:?} applied");
-    let room_id = RoomId::new("arena-own").expect("an id");
-    let found = storage.registry().load_snapshot(&room_id).await.expect("readable");
-    assert_eq!(found.map(|(meta, bytes)| (meta.version, bytes)), snapshot, "{applied:?} applied");
+    helpers::check_rooms(storage).await
 }

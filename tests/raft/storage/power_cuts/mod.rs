@@ -19,6 +19,7 @@ mod promises;
 mod recording;
 mod replay;
 mod round;
+mod upgrade;
 mod writer;
 
 use std::path::{Path, PathBuf};
@@ -32,7 +33,7 @@ use self::{
 };
 
 /// Child process that writes to the storage while `strace` records its system calls.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 #[ignore = "a child process of other tests"]
 async fn storage_process() {
     let folder = std::env::var(writer::FOLDER).expect("set by the parent test");
@@ -67,6 +68,16 @@ async fn survived_by_storage_without_data_loss() {
         println!("round {round} of the storage: survived, {refused} times damage was refused");
     }
     assert!(refused > 0, "no damage was noticed");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs strace"]
+async fn survived_by_migration_checkpoints_and_compaction() {
+    let mut chance = StdRng::seed_from_u64(number("POWER_CUT_SEED", 1));
+    let folder = tempfile::tempdir().expect("a folder");
+    let recorded = upgrade::record(folder.path()).await;
+    assert!(damage::try_damage(&recorded, 60, &mut chance).await > 0, "no damage was noticed");
+    try_cuts(folder, || recorded.begin(), 400, &mut chance).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -41,6 +41,8 @@ pub(crate) enum Step {
     NameCluster(String),
     /// Closes the storage cleanly and reopens it.
     Reopen,
+    /// Lets a day pass, in which rooms are written to packs, and packs with dead bytes are compacted.
+    PassDay,
 }
 
 /// The content of the log.
@@ -94,7 +96,7 @@ impl State {
     fn draw(&self, chance: &mut StdRng) -> Option<Step> {
         let Some((term, committed)) = self.log.vote else { return Some(Step::Vote { term: 1, committed: false }) };
         let (next, first_unapplied) = (self.log.next_index(), self.applied.map_or(0, |index| index + 1));
-        let step = match chance.random_range(0..100) {
+        let step = match chance.random_range(0..110) {
             0..8 => Step::Vote { term: term + u64::from(committed), committed: !committed },
             8..50 => {
                 // Entries from an earlier term may replace entries from a later term.
@@ -106,7 +108,7 @@ impl State {
                 Step::Truncate { last: chance.random_range(first_unapplied - 1..next - 1) }
             }
             60..78 if first_unapplied < next => Step::Commit { to: chance.random_range(first_unapplied..next) },
-            78..84 if self.applied > self.snapshot => Step::BuildSnapshot,
+            78..84 if self.applied.is_some() => Step::BuildSnapshot,
             84..90 => {
                 let first = self.log.purged.map_or(0, |last| last.1 + 1);
                 let to = chance.random_range(first..=self.snapshot.filter(|last| *last >= first)?);
@@ -118,6 +120,7 @@ impl State {
             }
             93..96 if self.cluster.is_none() => Step::NameCluster("c-1".to_owned()),
             96..100 => Step::Reopen,
+            100..110 => Step::PassDay,
             _ => return None,
         };
         Some(step)

@@ -67,7 +67,7 @@ impl Promises {
     pub(crate) fn end(&mut self, step: &Step) {
         match step {
             // Commits and purges become durable with the next write.
-            Step::Commit { .. } | Step::Purge { .. } => {}
+            Step::Commit { .. } | Step::Purge { .. } | Step::PassDay => {}
             Step::Vote { .. } | Step::Append { .. } | Step::Truncate { .. } | Step::Reopen => {
                 self.log.certain = self.log.states.len() - 1;
             }

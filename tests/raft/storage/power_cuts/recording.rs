@@ -18,7 +18,7 @@ use super::{
     disk::{Disk, Node, Number, name},
     replay::{Effect, Replay},
 };
-use crate::storage::helpers::copy;
+use crate::files::copy;
 
 /// A system call trace. Its directory holds everything needed to replay a power cut.
 #[derive(Debug)]

@@ -2,13 +2,8 @@
 
 use std::{fs, path::Path};
 
-use openraft::{
-    RaftSnapshotBuilder,
-    storage::{IOFlushed, RaftLogStorage, RaftStateMachine},
-    type_config::TypeConfigExt,
-};
 use rand::{Rng, rngs::StdRng};
-use roomraft::raft::internals::{StorageError, TypeConfig};
+use roomraft::raft::internals::StorageError;
 
 use super::{
     cuts::Moment,
@@ -19,7 +14,7 @@ use super::{
     replay::Effect,
     writer::{self, DATA, Orders, Report},
 };
-use crate::storage::helpers::copy;
+use crate::{files::copy, storage::helpers};
 
 /// A recording and the plan that produced it.
 #[derive(Debug)]
@@ -37,12 +32,17 @@ impl Round {
         let log_file_bytes = chance.random_range(1_000..10_000);
         let mut state = found_in(folder, log_file_bytes).await.started;
         let steps: Vec<Step> = (0..chance.random_range(5..60)).map(|_| next(&mut state, chance)).collect();
-        for step in &steps {
+        Self::follow(folder, Orders { log_file_bytes, steps }).await
+    }
+
+    /// Records the execution of `orders` in a [prepared](Recording::prepare) folder.
+    pub(crate) async fn follow(folder: &Path, orders: Orders) -> Self {
+        for step in &orders.steps {
             if let Step::InstallSnapshot { term, index } = step {
                 save_snapshot(folder, *term, *index).await;
             }
         }
-        Orders { log_file_bytes, steps }.save(folder);
+        orders.save(folder);
         Recording::run(folder, "storage::power_cuts::storage_process", writer::FOLDER);
         Self::load(folder).await
     }
@@ -77,14 +77,11 @@ async fn found_in(folder: &Path, log_file_bytes: usize) -> Found {
 /// Builds and saves a snapshot of the entries up to `index`, to stand in for a snapshot sent by a leader.
 async fn save_snapshot(folder: &Path, term: u64, index: u64) {
     let scratch = tempfile::tempdir().expect("a folder");
-    let leader = crate::storage::helpers::open(scratch.path()).await.expect("opened");
-    let (callback, durable) = TypeConfig::oneshot();
-    let entries: Vec<_> = (0..=index).map(|index| writer::entry(term, index)).collect();
-    leader.log().append(entries, IOFlushed::signal(callback)).await.expect("appended");
-    durable.await.expect("told").expect("durable");
+    let leader = helpers::open(scratch.path()).await.expect("opened");
+    helpers::append_entries(&leader, (0..=index).map(|index| writer::entry(term, index)).collect()).await;
     writer::commit(&leader, index).await;
-    let built = leader.state_machine().get_snapshot_builder().await.build_snapshot().await.expect("built");
-    fs::copy(built.snapshot.path(), writer::leaders_snapshot(folder, index)).expect("copied");
+    let bytes = helpers::read_all(helpers::outgoing(&leader).await).await;
+    fs::write(writer::leaders_snapshot(folder, index), bytes).expect("written");
 }
 
 /// A position in the storage's recording.
@@ -95,13 +92,13 @@ pub(crate) struct StorageMoment<'a> {
 }
 
 impl StorageMoment<'_> {
-    /// Tries to start the storage on a corrupted disk. Returns whether it started.
+    /// Tries to start the storage on a corrupted disk. Returns whether it started with all rooms intact.
     ///
     /// # Errors
     /// Fails if the storage starts with data missing.
     pub(crate) async fn start_damaged(&self, disk: &Path) -> Result<bool, String> {
         match self.look(disk).await? {
-            Ok(found) => self.promises.check_damaged(&found.opened).map(|()| true),
+            Ok(found) => self.promises.check_damaged(&found.opened).map(|()| found.problems.is_empty()),
             Err(_) => Ok(false),
         }
     }
@@ -133,6 +130,7 @@ impl Moment for StorageMoment<'_> {
 
     async fn start(&self, disk: &Path) -> Result<(), String> {
         let found = self.look(disk).await?.map_err(|refused| refused.to_string())?;
-        self.promises.check(&found.opened)
+        self.promises.check(&found.opened)?;
+        found.problems.into_iter().next().map_or(Ok(()), Err)
     }
 }

@@ -8,19 +8,22 @@ use std::{
 
 use futures_util::stream;
 use openraft::{
-    RaftLogReader, RaftSnapshotBuilder,
+    RaftLogReader,
     storage::{IOFlushed, RaftLogStorage, RaftStateMachine},
     type_config::TypeConfigExt,
     vote::leader_id_adv::LeaderId,
 };
 use roomraft::{
     adapter::EventHub,
-    raft::internals::{Entry, LogId, SnapshotMeta, Storage, StorageError, TypeConfig, Vote},
+    raft::internals::{Entry, LogId, Storage, StorageError, TypeConfig, Vote},
 };
 use serde::{Deserialize, Serialize};
 
 use super::plan::Step;
-use crate::storage::helpers;
+use crate::{
+    storage::helpers,
+    time::{DAY, idle_after},
+};
 
 /// Environment variable that passes the recording directory to the child process.
 pub(crate) const FOLDER: &str = "ROOMRAFT_TEST_POWER_CUT_FOLDER";
@@ -130,18 +133,12 @@ async fn run(storage: &Storage, step: &Step, folder: &Path) {
             log.truncate_after(last).await.expect("truncated");
         }
         Step::Commit { to } => commit(storage, *to).await,
-        Step::BuildSnapshot => {
-            let mut builder = storage.state_machine().get_snapshot_builder().await;
-            builder.build_snapshot().await.expect("built");
-        }
+        Step::BuildSnapshot => helpers::save_snapshot(storage).await,
+        Step::PassDay => idle_after(DAY).await,
         Step::Purge { term, to } => log.purge(log_id(*term, *to)).await.expect("purged"),
         Step::InstallSnapshot { term, index } => {
             let bytes = fs::read(leaders_snapshot(folder, *index)).expect("read");
-            let mut incoming = storage.snapshots().receive(bytes.len() as u64).expect("made");
-            bytes.chunks(1_000).for_each(|chunk| incoming.write_chunk(chunk).expect("taken"));
-            let received = incoming.finish().expect("whole");
-            let meta = SnapshotMeta { last_log_id: Some(log_id(*term, *index)), ..SnapshotMeta::default() };
-            storage.state_machine().install_snapshot(&meta, received).await.expect("installed");
+            helpers::install(storage, &bytes).await;
             log.purge(log_id(*term, *index)).await.expect("purged");
         }
         Step::NameCluster(cluster) => storage.save_cluster_id(cluster).expect("saved"),

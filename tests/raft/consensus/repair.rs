@@ -1,0 +1,146 @@
+//! Damaged rooms are repaired from other nodes, or else reported.
+
+use std::{fs, io, time::Duration};
+
+use roomraft::{
+    raft::{
+        check_backup,
+        internals::{OutgoingSnapshot, RaftNode, do_everything_here},
+    },
+    registry::Format,
+};
+use test_support::ports::free_address;
+
+use super::{
+    cluster::{Place, eventually, until},
+    room_cluster::{ROOMS, RoomCluster, forget_clean_stop},
+};
+use crate::{
+    files::{damage_snapshot, snapshot_file},
+    rooms::{FORMATS, damage_room, is_in_packs, room_id},
+    time::{DAY, idle, idle_after},
+};
+
+async fn cluster(count: usize) -> RoomCluster {
+    RoomCluster::new(count, Format::NEWEST, |_| {}).await
+}
+
+/// Reads a node's state as a backup does.
+async fn backup(node: &RaftNode) -> io::Result<Vec<u8>> {
+    let (mut snapshot, mut bytes) =
+        (OutgoingSnapshot::new(node.registry(), node.registry().state()).await?, Vec::new());
+    while let Some(chunk) = snapshot.next_chunk().await? {
+        bytes.extend(chunk);
+    }
+    Ok(bytes)
+}
+
+#[tokio::test]
+async fn load_repairs_a_room_durably_from_the_only_intact_copy() {
+    let mut cluster = cluster(3).await;
+    let checkpoint = snapshot_file(cluster.data_dir(0));
+    let before = fs::read(&checkpoint).expect("read");
+    for at in 0..2 {
+        damage_room(cluster.data_dir(at), 2);
+    }
+    cluster.assert_saved(0).await;
+    assert_eq!(cluster.nodes[0].registry().repaired_rooms(), 1);
+
+    eventually("a new checkpoint", || fs::read(&checkpoint).expect("read") != before).await;
+    cluster.restart(0, forget_clean_stop).await;
+    cluster.assert_saved(0).await;
+    assert_eq!(cluster.nodes[0].registry().repaired_rooms(), 0);
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn backup_repairs_a_room() {
+    let cluster = cluster(3).await;
+    damage_room(cluster.data_dir(0), 2);
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    fs::write(&file, backup(&cluster.nodes[0]).await.expect("a backup")).expect("written");
+    check_backup(file.path()).expect("it is intact");
+    assert_eq!(cluster.nodes[0].registry().repaired_rooms(), 1);
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn new_node_gets_intact_rooms_from_a_damaged_leader() {
+    for format in FORMATS {
+        let mut cluster = RoomCluster::new(3, format, |_| {}).await;
+        for at in 0..3 {
+            eventually("the room is written", || is_in_packs(cluster.data_dir(at), at)).await;
+            damage_room(cluster.data_dir(at), at);
+        }
+        let peers: Vec<_> = cluster.places.iter().map(|place| place.config.listen).collect();
+        let (place, index) = (Place::new("s4", free_address(), &peers), cluster.nodes[0].status().last_applied);
+        cluster.nodes.push(place.joined().await);
+        until("it has caught up", &cluster.nodes[3], |status| status.last_applied >= index).await;
+        cluster.assert_saved(3).await;
+        let repaired: Vec<_> = cluster.nodes.iter().map(|node| node.registry().repaired_rooms()).collect();
+        assert!(repaired.contains(&1) && repaired[3] == 0, "{repaired:?}");
+        cluster.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn missing_packs_are_repaired_without_a_read() {
+    let mut cluster = cluster(3).await;
+    cluster.restart(0, |data_dir| fs::remove_dir_all(data_dir.join("packs")).expect("removed")).await;
+    eventually("all rooms are repaired", || cluster.nodes[0].registry().repaired_rooms() == ROOMS as u64).await;
+    cluster.assert_saved(0).await;
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn single_node_reports_a_damaged_room_until_it_ends() {
+    do_everything_here();
+    let mut cluster = cluster(1).await;
+    damage_room(cluster.data_dir(0), 2);
+    let error = cluster.nodes[0].registry().load_snapshot(&room_id(2)).await.expect_err("it is damaged");
+    let refused = backup(&cluster.nodes[0]).await.expect_err("a backup would be incomplete");
+    for report in [error.to_string(), refused.to_string(), cluster.problems(0)] {
+        assert!(report.contains("room arena-2 is damaged"), "{report}");
+    }
+
+    // Compaction and checkpoints go on, and keep what is left of the room.
+    cluster.apply(|rooms| vec![rooms.save(1, 1_000)]).await;
+    for _ in 0..2 {
+        idle_after(DAY).await;
+    }
+    assert!(is_in_packs(cluster.data_dir(0), 2) && !cluster.problems(0).contains("Raft snapshot"));
+
+    cluster.apply(|rooms| vec![rooms.end(2)]).await;
+    idle().await;
+    cluster.assert_saved(0).await;
+    backup(&cluster.nodes[0]).await.expect("a backup");
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn single_node_reports_missing_packs_at_its_start() {
+    let mut cluster = cluster(1).await;
+    cluster.restart(0, |data_dir| fs::remove_dir_all(data_dir.join("packs")).expect("removed")).await;
+    assert!(cluster.problems(0).contains("arena-0 (and 7 more) is damaged"), "{}", cluster.problems(0));
+    cluster.apply(|rooms| rooms.save_all(1_000)).await;
+    eventually("new saves end the problem", || cluster.problems(0).is_empty()).await;
+    cluster.assert_saved(0).await;
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn scrub_finds_damage_that_nobody_reads() {
+    do_everything_here();
+    let mut cluster = cluster(1).await;
+    damage_snapshot(cluster.data_dir(0));
+    idle_after(Duration::from_mins(1)).await;
+    // This start would be refused if the checkpoint had not been replaced.
+    cluster.restart(0, forget_clean_stop).await;
+
+    for (room, after, report) in [(2, Duration::from_mins(1), "arena-2"), (3, Duration::from_hours(6), "1 more")] {
+        damage_room(cluster.data_dir(0), room);
+        idle_after(after).await;
+        assert!(cluster.problems(0).contains(report), "after {after:?}: {}", cluster.problems(0));
+    }
+    cluster.stop().await;
+}

@@ -1,0 +1,78 @@
+//! A cluster with saved rooms.
+
+use std::path::Path;
+
+use roomraft::{
+    model::Metadata,
+    raft::{RaftConfig, internals::RaftNode},
+    registry::{Format, Operation},
+};
+
+use super::cluster::{Place, places, snapshot_and_purge, start_all, stop_all, until, write_batch};
+use crate::rooms::{Rooms, batch};
+
+pub(crate) const ROOMS: usize = 8;
+
+pub(crate) struct RoomCluster {
+    pub(crate) nodes: Vec<RaftNode>,
+    pub(crate) places: Vec<Place>,
+    rooms: Rooms,
+}
+
+impl RoomCluster {
+    /// Starts `count` nodes on which the rooms are in the packs, and no longer in the log.
+    pub(crate) async fn new(count: usize, format: Format, configure: impl Fn(&mut RaftConfig)) -> Self {
+        let mut places = places(count);
+        for place in &mut places {
+            place.config.bootstrap_expect = Some(count);
+            configure(&mut place.config);
+        }
+        let (rooms, operations) = Rooms::new(format, ROOMS, Metadata::default());
+        let mut this = Self { nodes: start_all(&places).await, places, rooms };
+        this.apply(|_| operations).await;
+        let index = this.apply(|rooms| rooms.save_all(1_000)).await;
+        for node in &this.nodes {
+            snapshot_and_purge(node, index).await;
+        }
+        this
+    }
+
+    /// Waits until all nodes have applied the operations that `build` returns. Returns their log index.
+    pub(crate) async fn apply(&mut self, build: impl FnOnce(&mut Rooms) -> Vec<Operation>) -> u64 {
+        let index = write_batch(&self.nodes.iter().collect::<Vec<_>>(), batch(&build(&mut self.rooms))).await;
+        for node in &self.nodes {
+            until("the operations are applied", node, |status| status.last_applied >= index).await;
+        }
+        index
+    }
+
+    /// Stops a node, calls `meanwhile` with its data directory, and starts it again.
+    pub(crate) async fn restart(&mut self, at: usize, meanwhile: impl FnOnce(&Path)) {
+        self.nodes.remove(at).stop().await;
+        meanwhile(self.data_dir(at));
+        self.nodes.insert(at, self.places[at].joined().await);
+    }
+
+    pub(crate) fn data_dir(&self, at: usize) -> &Path {
+        &self.places[at].config.data_dir
+    }
+
+    pub(crate) fn problems(&self, at: usize) -> String {
+        self.nodes[at].registry().storage_problems().join("; ")
+    }
+
+    /// Asserts that a node reads every room as last saved, and then reports no problem.
+    pub(crate) async fn assert_saved(&self, at: usize) {
+        self.rooms.assert_loaded(async |room_id| self.nodes[at].registry().load_snapshot(room_id).await).await;
+        assert_eq!(self.problems(at), "");
+    }
+
+    pub(crate) async fn stop(self) {
+        stop_all(self.nodes).await;
+    }
+}
+
+/// Makes the next start use the Raft snapshot and the log, as after a crash.
+pub(crate) fn forget_clean_stop(data_dir: &Path) {
+    std::fs::remove_file(data_dir.join("sled.clean")).expect("removed");
+}
