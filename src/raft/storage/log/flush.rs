@@ -110,11 +110,20 @@ impl GroupCommit {
         self.log.as_ref().ok_or_else(closed)
     }
 
+    /// Writes records. An error, as when the next file cannot be created, marks the log as failed.
+    pub(in crate::raft) fn write<T>(
+        &mut self,
+        records: impl FnOnce(&mut raft_log::RaftLog<LogTypes>) -> io::Result<T>,
+    ) -> io::Result<()> {
+        let written = self.writer().and_then(records).map(drop);
+        written.inspect_err(|error| self.fail(&error.to_string()))
+    }
+
     /// Returns the log for writing a record.
     ///
     /// Each flush starts with a *mark*: a checkpoint record that proves that everything before it was synced. Startup
     /// uses marks to distinguish a torn write from corruption (see [`torn_tail`](super::torn_tail)).
-    pub(in crate::raft) fn writer(&mut self) -> io::Result<&mut raft_log::RaftLog<LogTypes>> {
+    fn writer(&mut self) -> io::Result<&mut raft_log::RaftLog<LogTypes>> {
         let log = self.log.as_mut().ok_or_else(closed)?;
         if self.mark_is_due {
             log.save_user_data(Some(StoredNote))?;
@@ -152,21 +161,21 @@ impl GroupCommit {
     pub(in crate::raft) fn append(&mut self, entries: Vec<(StoredLogId, StoredPayload)>) -> io::Result<()> {
         self.bytes_written += entries.iter().map(|(_, payload)| payload.size).sum::<u64>();
         let kept = self.kept.is_active().then(|| entries.clone());
-        self.writer()?.append(entries)?;
+        self.write(|log| log.append(entries))?;
         self.kept.append(kept.into_iter().flatten());
         Ok(())
     }
 
     /// Removes the entries from `index` on.
     pub(in crate::raft) fn truncate(&mut self, index: u64) -> io::Result<()> {
-        self.writer()?.truncate(index)?;
+        self.write(|log| log.truncate(index))?;
         self.kept.truncate(index);
         Ok(())
     }
 
     /// Removes the entries up to `last`.
     pub(in crate::raft) fn purge(&mut self, last: &StoredLogId) -> io::Result<()> {
-        self.writer()?.purge(last.clone())?;
+        self.write(|log| log.purge(last.clone()))?;
         self.kept.purge(last);
         Ok(())
     }

@@ -262,7 +262,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let (callback, durable) = TypeConfig::oneshot();
         {
             let mut group = self.shared.lock();
-            group.writer()?.save_vote(StoredVote(*vote))?;
+            group.write(|log| log.save_vote(StoredVote(*vote)))?;
             group.complete_when_durable(IOFlushed::signal(callback))?;
         }
         durable.await.map_err(|_| io::Error::other("the log was closed before it was flushed"))?
@@ -278,7 +278,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if Some(&committed) > state.last() || Some(&committed) <= state.committed() {
             return Ok(());
         }
-        group.writer()?.commit(committed).map(drop)
+        group.write(|log| log.commit(committed))
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
