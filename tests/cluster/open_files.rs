@@ -7,7 +7,7 @@ use tokio::net::TcpStream;
 /// Creates a one-node cluster that takes frequent room snapshots and Raft snapshots, so it keeps opening new files.
 fn alone(open_files: u32) -> Cluster {
     let arguments = ["--bootstrap-expect", "1", "--snapshot-log-bytes", "65536", "--snapshot-interval-ms", "50"];
-    let mut cluster = Cluster::new(1, &arguments);
+    let mut cluster = Cluster::new(1, &[&arguments[..], &["--player-data-bytes-max", "950000"]].concat());
     let node = cluster.nodes.remove(0).with_open_files(open_files);
     cluster.nodes.push(node);
     cluster
@@ -51,15 +51,19 @@ async fn descriptor_exhaustion_error_mentions_ulimit() {
     let mut cluster = alone(256);
     cluster.start().await;
     let node = &mut cluster.nodes[0];
-    let (mut player, _) = Player::join(&node.gateway, "relay").await.expect("a seat");
+    // A node runs on until its log needs a new file, which large saves bring about soon.
+    let input = json!({ "roomType": "relay", "playerData": { "inventory": "x".repeat(900_000) } });
+    let player = Player::connect(&node.gateway).await.expect("a connection");
+    let (mut player, _) = player.join_with(input).await.expect("a seat");
     // Simulate a game that has used up all file descriptors.
     let process = node.process().and_then(|id| Pid::from_raw(id.try_into().ok()?)).expect("it runs");
     prlimit(Some(process), Resource::Nofile, Rlimit { current: Some(3), maximum: Some(256) }).expect("lowered");
     for moves in 0..1_000 {
-        let said = player.say("$set", json!({ "key": "map", "value": format!("{moves:20000}") })).await;
+        let said = player.say("$set", json!({ "key": "move", "value": moves })).await;
         if said.is_err() || player.heard("$state").await.is_err() {
             break;
         }
+        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
 
     assert_eq!(node.exit().await.code(), Some(1));

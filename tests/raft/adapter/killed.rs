@@ -196,8 +196,7 @@ fn locks_survive_rolling_kills_during_snapshots() {
     for process in &mut processes {
         process.child.kill().unwrap();
     }
-    let snapshots = std::fs::read_dir(folder.path().join("s0/snapshots")).unwrap().count();
-    assert!(snapshots > 0, "it never came to a snapshot");
+    assert!(folder.path().join("s0/checkpoint").exists(), "it never came to a snapshot");
     let (mut processes, ..) = start_all(folder.path(), &addresses);
     assert_all_held(&mut processes, &granted);
 }

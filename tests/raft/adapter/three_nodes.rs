@@ -194,7 +194,6 @@ async fn late_node_catches_up_from_a_snapshot() {
     let room = register_room(&first, &second).await;
     let filling = "x".repeat(20_000);
     let mut version = 0;
-    let snapshots = nodes.folder.path().join("s0/snapshots");
     until("the log is purged behind a Raft snapshot", async || {
         version += 1;
         first.save_snapshot(room.epoch, &snapshot_of(&room, version, &filling)).await.unwrap();
@@ -204,10 +203,9 @@ async fn late_node_catches_up_from_a_snapshot() {
             assert!(taken.unwrap().is_some());
         }
         let purged = first.node().unwrap().raft().metrics().borrow_watched().purged;
-        let kept = std::fs::read_dir(&snapshots).unwrap().count();
         match purged {
-            Some(purged) if purged.index > 2 && kept > 0 => Ok(()),
-            purged => Err(format!("purged up to {purged:?}, {kept} snapshots")),
+            Some(purged) if purged.index > 2 => Ok(()),
+            purged => Err(format!("purged up to {purged:?}")),
         }
     })
     .await;

@@ -4,8 +4,11 @@ use std::path::Path;
 
 use roomraft::{
     model::Metadata,
-    raft::{RaftConfig, internals::RaftNode},
-    registry::{Format, Operation},
+    raft::{
+        RaftConfig,
+        internals::{Batch, Proposal, RaftNode},
+    },
+    registry::{CommandId, Format, Operation, ProposerId},
 };
 
 use super::cluster::{Place, places, snapshot_and_purge, start_all, stop_all, until, write_batch};
@@ -29,7 +32,7 @@ impl RoomCluster {
         }
         let (rooms, operations) = Rooms::new(format, ROOMS, Metadata::default());
         let mut this = Self { nodes: start_all(&places).await, places, rooms };
-        this.apply(|_| operations).await;
+        write_batch(&this.nodes.iter().collect::<Vec<_>>(), applied_once(&operations)).await;
         let index = this.apply(|rooms| rooms.save_all(1_000)).await;
         for node in &this.nodes {
             snapshot_and_purge(node, index).await;
@@ -75,4 +78,11 @@ impl RoomCluster {
 /// Makes the next start use the Raft snapshot and the log, as after a crash.
 pub(crate) fn forget_clean_stop(data_dir: &Path) {
     std::fs::remove_file(data_dir.join("sled.clean")).expect("removed");
+}
+
+/// Gives the operations ids, so that a write that is repeated after a timeout changes nothing.
+fn applied_once(operations: &[Operation]) -> Batch {
+    let id = |serial| CommandId { proposer: ProposerId { node: 7, incarnation: 1 }, serial, settled_below: 0 };
+    let proposal = |(serial, operation)| Proposal::new(operation).expect("plain data").by(id(serial));
+    Batch::new(&(1..).zip(operations).map(proposal).collect::<Vec<_>>()).expect("plain data").at(1_000)
 }
