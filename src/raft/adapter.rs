@@ -143,10 +143,11 @@ impl RaftAdapter {
     /// cluster from it.
     ///
     /// # Errors
-    /// `Unavailable` without a quorum.
+    /// `Unavailable` without a quorum; `Damaged` if no node has an intact copy of a room.
     pub async fn backup(&self) -> AdapterResult<mpsc::Receiver<io::Result<Bytes>>> {
         let calls = self.calls()?;
         calls.catch_up().await?;
+        calls.registry().require_intact().await.map_err(|error| AdapterError::Damaged(error.to_string()))?;
         Ok(recovery::stream(calls.registry(), |stamp_ms| calls.wall_ms_of(stamp_ms)))
     }
 

@@ -62,6 +62,7 @@ where
     let writing = spawn(write(sender.clone()));
     spawn(async move {
         if let Err(error) = writing.await.map_err(io::Error::other).flatten() {
+            tracing::warn!(%error, "a backup has failed");
             // Wait to deliver the error, or a slow reader would treat the backup as complete.
             let _ = sender.send(Err(error)).await;
         }

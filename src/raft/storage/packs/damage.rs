@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 
 use super::saved_room::SavedRoom;
 
-/// How many damaged rooms the log names at a time. A lost pack may hold thousands.
-const LOGGED_MAX: usize = 100;
+/// How many damaged rooms the log names at a time. A lost directory may hold a million.
+const LOGGED_MAX: usize = 10_000;
 
 #[derive(Debug, Default)]
 pub(in crate::raft) struct Damage {

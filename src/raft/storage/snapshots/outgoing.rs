@@ -33,12 +33,7 @@ impl OutgoingSnapshot {
     /// # Errors
     /// If a room is known to be damaged beyond repair.
     pub async fn new(shared: &SharedRegistry, view: StateView) -> io::Result<Self> {
-        // Fail now rather than after gigabytes.
-        for room in shared.packs.damage.rooms() {
-            if view.rooms.get(room.index).is_some() {
-                shared.read_rooms(&[room]).await?.pop().transpose()?;
-            }
-        }
+        shared.require_intact().await?;
         let shared = shared.clone();
         threads::blocking(move || {
             let (mut writer, mut records) = (SnapshotWriter::new(Vec::new(), &view.meta())?, VecDeque::new());

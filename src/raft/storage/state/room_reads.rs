@@ -45,6 +45,16 @@ impl SharedRegistry {
         Ok(results)
     }
 
+    /// Fails if a room is known to be damaged beyond repair. A full snapshot would fail too, but only after gigabytes.
+    pub(in crate::raft) async fn require_intact(&self) -> io::Result<()> {
+        for room in self.packs.damage.rooms() {
+            if self.read_state(|state| state.rooms.get(room.index).is_some()) {
+                self.read_rooms(&[room]).await?.pop().transpose()?;
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the room snapshot with this index for another node's repair, if it is current and intact here.
     pub(in crate::raft) async fn copy_of(&self, index: u64) -> Option<Bytes> {
         let room = self.read_state(|state| state.rooms.get(index).cloned())?;

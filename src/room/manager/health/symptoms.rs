@@ -85,8 +85,8 @@ pub(super) fn of_store(store: &StoreStatus) -> Option<HealthFinding> {
 fn failure_message(reason: &str) -> String {
     let reason = if reason.is_empty() { "each server ended while it tried" } else { reason };
     format!(
-        "rooms could not be restored, and are kept ({reason}): fix the release or roll it back, then run `roomraft retry \
-         --all`"
+        "rooms could not be restored, and are kept ({reason}): remove the cause or roll the release back, then run \
+         `roomraft retry --all`"
     )
 }
 
