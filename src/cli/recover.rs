@@ -51,11 +51,17 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     Err(Failure::Configuration("nothing was changed: give --yes to do it, or --check to only look".to_owned()))
 }
 
-fn explain(RecoveryReport { plan, last_leader }: &RecoveryReport) {
+fn explain(RecoveryReport { plan, last_leader, damaged_rooms }: &RecoveryReport) {
     let (kept, term, index) = (described(&plan.contents), plan.last_term, plan.last_index);
     output::line(&format!(
         "kept: {kept}; the log ends in term {term}, at entry {index}, written by leader {last_leader}"
     ));
+    for room_id in damaged_rooms {
+        output::line(&format!("damaged: {room_id}"));
+    }
+    if !damaged_rooms.is_empty() {
+        output::line("this node has lost the damaged rooms: prefer another node, and keep the others' folders");
+    }
     output::line(&format!("given up: {}", plan.given_up.join(", ")));
     output::line(
         "lost: what the others had beyond that entry. Look at the folder of each node that is left, and take the one with the \

@@ -136,6 +136,16 @@ async fn cluster_recovers_from_one_surviving_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn recover_names_the_rooms_of_a_lost_pack() {
+    let (mut cluster, _players) = played().await;
+    let folder = cluster.nodes[0].data_dir.clone();
+    cluster.nodes[0].terminate().await;
+    std::fs::remove_dir_all(folder.join("packs")).expect("removed");
+    let told = done(command(&cluster, &["recover", "--data-dir", text(&folder), "--check"]).await);
+    assert!(told.contains("damaged: "), "{told}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn corrupt_backup_is_rejected_and_writes_nothing() {
     let cluster = Cluster::started(1, &[&ROOM[..], &["--bootstrap-expect", "1"]].concat()).await;
     let _seat = seated(&cluster.nodes[0], 1).await;

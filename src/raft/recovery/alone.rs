@@ -24,6 +24,7 @@ use super::{Contents, RecoveryError};
 use crate::{
     adapter::EventHub,
     clock::Clock,
+    model::RoomId,
     quic::ClusterId,
     raft::{
         storage::{
@@ -62,6 +63,8 @@ pub(crate) struct RecoveryReport {
     #[serde(flatten)]
     pub(crate) plan: RecoveryPlan,
     pub(crate) last_leader: u64,
+    /// The rooms whose saved state cannot be read on this node.
+    pub(crate) damaged_rooms: Vec<RoomId>,
 }
 
 /// A node's state after replaying its whole log.
@@ -69,10 +72,11 @@ struct End {
     last: LogId,
     members: BTreeMap<NodeNumber, Member>,
     registry: Registry,
+    damaged_rooms: Vec<RoomId>,
 }
 
 /// Reports what [`recover`] would keep and remove. Opens the directory as a normal start does, and makes no other
-/// changes.
+/// changes. Logs an error for each room that is damaged on this node.
 ///
 /// # Errors
 /// [`RecoveryError`], as [`recover`].
@@ -190,7 +194,19 @@ async fn end(storage: &Storage) -> Result<(NodeNumber, End), RecoveryError> {
     if members.keys().all(|member| *member == node) {
         return refuse("its node is the only member of its cluster: just start it");
     }
-    Ok((node, End { last, members, registry }))
+    let damaged_rooms = damaged_rooms(storage, registry.clone()).await.map_err(read)?;
+    Ok((node, End { last, members, registry, damaged_rooms }))
+}
+
+/// Reads every room of `registry` that is not in the log, since the other nodes' copies are about to be deleted.
+async fn damaged_rooms(storage: &Storage, registry: Registry) -> io::Result<Vec<RoomId>> {
+    let shared = storage.registry().clone();
+    let damaged = threads::blocking(move || {
+        let stored = shared.state().rooms;
+        let rooms = registry.snapshots().filter_map(|(_, meta)| stored.get(meta.index));
+        rooms.filter(|room| shared.packs.read(room).is_err()).map(|room| room.room_id.clone()).collect()
+    });
+    Ok(damaged.await?)
 }
 
 fn report(node: NodeNumber, end: &End) -> RecoveryReport {
@@ -201,7 +217,7 @@ fn report(node: NodeNumber, end: &End) -> RecoveryReport {
         last_index: end.last.index,
         given_up: others.map(|(_, member)| member.to_string()).collect(),
     };
-    RecoveryReport { plan, last_leader: end.last.leader_id.node_id }
+    RecoveryReport { plan, last_leader: end.last.leader_id.node_id, damaged_rooms: end.damaged_rooms.clone() }
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use test_support::{ports::free_address, wait::until};
 
 pub(crate) struct Nodes {
     pub(crate) handles: Vec<Arc<RaftAdapter>>,
-    folder: TempDir,
+    _folder: TempDir,
 }
 
 async fn start(call_max: Duration) -> Nodes {
@@ -44,7 +44,7 @@ pub(crate) fn place(change: impl Fn(&mut RaftOptions)) -> Nodes {
         change(&mut options);
         Arc::new(RaftAdapter::new(options))
     };
-    Nodes { handles: (0..3).map(node).collect(), folder }
+    Nodes { handles: (0..3).map(node).collect(), _folder: folder }
 }
 
 impl Nodes {
