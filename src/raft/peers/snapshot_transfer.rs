@@ -61,7 +61,7 @@ impl SnapshotSender<'_> {
         // Votes and heartbeats share the connection. If the stream is broken, the next write or read fails.
         let _ = send.set_priority(-1);
         while let Some(chunk) = snapshot.next_chunk().await? {
-            timeout(self.step_max, write_frame(&mut send, chunk)).await.map_err(late)??;
+            snapshot.await_reader(timeout(self.step_max, write_frame(&mut send, chunk))).await?.map_err(late)??;
         }
         let _ = send.finish();
         let answer = timeout(self.step_max, read_message::<Answer<WireVote>>(&mut receive)).await.map_err(late)??;

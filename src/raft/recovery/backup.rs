@@ -47,7 +47,10 @@ pub(in crate::raft) fn stream(
         });
         let mut snapshot = OutgoingSnapshot::new(&shared, shifted.await?).await?;
         while let Some(piece) = snapshot.next_chunk().await? {
-            pieces.send_timeout(Ok(piece.into()), READ_MAX).await.map_err(|_| io::ErrorKind::BrokenPipe)?;
+            snapshot
+                .await_reader(pieces.send_timeout(Ok(piece.into()), READ_MAX))
+                .await?
+                .map_err(|_| io::ErrorKind::BrokenPipe)?;
         }
         Ok(())
     })

@@ -1,6 +1,8 @@
 //! Streams a view of the state as a full snapshot, to a peer or a backup.
 
-use std::{collections::VecDeque, io, sync::Arc};
+use std::{collections::VecDeque, io, pin::pin, sync::Arc, time::Duration};
+
+use tokio::time::timeout;
 
 use super::format::{SnapshotItem, SnapshotWriter};
 use crate::{
@@ -14,6 +16,7 @@ use crate::{
 
 /// A chunk ends with the item that brings it to this size.
 const CHUNK_BYTES: usize = 256 * 1024;
+const SPACE_CHECK_EVERY: Duration = Duration::from_millis(250);
 
 /// A full snapshot that is being read. It keeps its room snapshots on disk until it has yielded them.
 #[derive(Debug)]
@@ -75,6 +78,17 @@ impl OutgoingSnapshot {
             writer.push(&room.item(bytes?))?;
         }
         Ok(Some(std::mem::take(&mut self.writer.insert(writer).output)))
+    }
+
+    /// Waits until the reader has taken a chunk, unless the disk runs out of space meanwhile.
+    pub(in crate::raft) async fn await_reader<T>(&self, taken: impl Future<Output = T>) -> io::Result<T> {
+        let mut taken = pin!(taken);
+        loop {
+            match timeout(SPACE_CHECK_EVERY, &mut taken).await {
+                Ok(outcome) => return Ok(outcome),
+                Err(_) => self.check_space()?,
+            }
+        }
     }
 
     /// Fails if the disk is nearly full, and readers keep more replaced room snapshots than there is free space.
