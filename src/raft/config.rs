@@ -64,7 +64,8 @@ pub struct RaftTiming {
     /// Maximum election timeout, at least 20 ms above `election_min`. A voter also rejects candidates for this long
     /// after a message from the leader. Default 250 ms.
     pub election_max: Duration,
-    /// Timeout for sending each chunk of a Raft snapshot, and for installing it: 5 s to 1 h. Default 60 s.
+    /// Timeout for sending each chunk of a Raft snapshot, and for installing each 100,000 rooms of it: 5 s to 1 h.
+    /// Default 60 s.
     pub install_snapshot: Duration,
     /// Timeout for a request to a peer: 100 ms to 60 s. Default 2 s.
     pub request: Duration,

@@ -19,12 +19,14 @@ use crate::{
         },
         types::{NodeNumber, SnapshotMeta, Vote},
     },
-    util::threads,
+    util::{log_limit::log_limited, threads},
 };
 
 /// A failed transfer is repeated after a millisecond for each this many bytes, since every attempt reads them all.
 const BYTES_PER_PAUSE_MS: u64 = 20_000;
 const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The timeout for the installation applies once more for each this many rooms.
+const ROOMS_PER_TIMEOUT: usize = 100_000;
 
 type Sent = Result<Vote, Box<dyn Error + Send + Sync>>;
 
@@ -44,17 +46,19 @@ impl SnapshotSender<'_> {
         // Preparing a snapshot encodes all records, which a dead member must not cause again and again.
         self.links.ask(&self.address, Some(self.target), PeerRequest::Status, self.step_max).await?;
         let (sending, meta) = (self.links.begin_snapshot(), state.meta());
+        let steps = u32::try_from(1 + state.registry.room_count() / ROOMS_PER_TIMEOUT).unwrap_or(u32::MAX);
         let snapshot = OutgoingSnapshot::new(self.registry, state).await?;
         let length = snapshot.length();
-        let sent = self.stream(SnapshotFrame::new(vote, &meta, length), snapshot).await;
+        let sent = self.stream(SnapshotFrame::new(vote, &meta, length), snapshot, self.step_max * steps).await;
         drop(sending);
-        if sent.is_err() {
+        if let Err(error) = &sent {
+            log_limited!(warn, peer = %self.address, %error, "a Raft snapshot could not be sent: it is sent again");
             sleep(Duration::from_millis(length / BYTES_PER_PAUSE_MS).min(PAUSE_MAX)).await;
         }
         sent
     }
 
-    async fn stream(&self, head: SnapshotFrame, mut snapshot: OutgoingSnapshot) -> Sent {
+    async fn stream(&self, head: SnapshotFrame, mut snapshot: OutgoingSnapshot, install_max: Duration) -> Sent {
         let late = |_| format!("{} took no more of a Raft snapshot for {:?}", self.address, self.step_max);
         let kind = StreamKind::Snapshot(Box::new(head));
         let (mut send, mut receive) = self.links.open(&self.address, self.target, kind, self.step_max).await?;
@@ -64,7 +68,7 @@ impl SnapshotSender<'_> {
             snapshot.await_reader(timeout(self.step_max, write_frame(&mut send, chunk))).await?.map_err(late)??;
         }
         let _ = send.finish();
-        let answer = timeout(self.step_max, read_message::<Answer<WireVote>>(&mut receive)).await.map_err(late)??;
+        let answer = timeout(install_max, read_message::<Answer<WireVote>>(&mut receive)).await.map_err(late)??;
         Ok(answer.ok_or("the receiver of a Raft snapshot did not answer")??.into())
     }
 }
@@ -77,6 +81,7 @@ pub(in crate::raft) async fn receive_snapshot(
     vote: Vote,
     meta: &SnapshotMeta,
 ) -> Answer<StateView> {
+    tracing::info!(bytes = length, "receiving the cluster's data from the leader");
     let received = async {
         if meta.last_log_id.is_some_and(|last| last.leader_id > vote.leader_id) {
             return Err(invalid("it has entries from after the leader's term"));

@@ -29,6 +29,8 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(10);
 const BYTES_PER_ROOM: u64 = 1024;
 /// How many items are filled in between two checks for a stop or a full disk.
 const ITEMS_PER_CHECK: usize = 20_000;
+/// The pause at each check. Nothing waits for a fill, and it follows a start or a transfer, when the node is busy.
+const FILL_PAUSE: Duration = Duration::from_secs(1);
 
 /// Keeps sled up to date. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -113,7 +115,9 @@ impl WriteBehind {
             if !items.is_multiple_of(ITEMS_PER_CHECK) {
                 return Ok(());
             }
-            dir.check_open().and_then(|()| dir.require_free(self.reserve()))
+            dir.check_open()?;
+            std::thread::sleep(FILL_PAUSE);
+            dir.require_free(self.reserve())
         };
         for room in state.rooms.iter() {
             check().and_then(|()| store.set_location(room.index, room.location()))?;
