@@ -16,6 +16,7 @@ pub struct IncomingSnapshot {
     dir: Arc<DataDir>,
     parser: Parser,
     loader: Loader,
+    length: u64,
     /// The free space to leave on the disk.
     reserve: u64,
 }
@@ -34,7 +35,7 @@ impl IncomingSnapshot {
             let missing = length.saturating_sub(shared.pack_usage().used());
             incoming.dir.require_free(missing.saturating_add(reserve)).map(|()| incoming)
         };
-        Self { dir, parser: Parser::default(), loader, reserve }.step(checked).await
+        Self { dir, parser: Parser::default(), loader, length, reserve }.step(checked).await
     }
 
     /// Adds the next bytes.
@@ -59,11 +60,11 @@ impl IncomingSnapshot {
     }
 
     async fn step<T: Send + 'static>(self, work: impl FnOnce(Self) -> io::Result<T> + Send + 'static) -> io::Result<T> {
-        let dir = Arc::clone(&self.dir);
+        let (dir, megabytes) = (Arc::clone(&self.dir), self.length.div_ceil(1_000_000));
         dir.write(move || work(self)).await.inspect_err(|error| {
             if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
                 dir.fail(format!(
-                    "the disk of {} is too small for the cluster's data ({error}): enlarge it. If the directory \
+                    "the disk of {} is too small for the cluster's {megabytes} MB ({error}): enlarge it. If the directory \
                      holds outdated rooms, emptying it may be enough: the node then joins as a new one",
                     dir.path.display()
                 ));
