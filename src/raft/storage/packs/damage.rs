@@ -9,7 +9,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::saved_room::SavedRoom;
+use super::pack::SavedRoom;
 
 /// How many damaged rooms the log names at a time. A lost directory may hold a million.
 const LOGGED_MAX: usize = 10_000;

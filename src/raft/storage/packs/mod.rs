@@ -8,7 +8,7 @@ mod compaction;
 mod damage;
 mod folder;
 mod pack;
-mod saved_room;
+mod saved_rooms;
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -24,16 +24,18 @@ use parking_lot::Mutex;
 
 pub(in crate::raft) use self::{
     compaction::Usage,
-    pack::{Location, Pack},
-    saved_room::{SavedRoom, SavedRooms},
+    pack::{Pack, SavedRoom},
+    saved_rooms::SavedRooms,
 };
 use self::{
     damage::Damage,
     folder::PackFolder,
-    pack::{Extent, OpenPack, PACK_BYTES},
-    saved_room::Place,
+    pack::{Extent, OpenPack, PACK_BYTES, Place},
 };
-use super::{data_dir::DataDir, snapshots::format::frame};
+use super::{
+    data_dir::DataDir,
+    snapshots::format::{Location, frame},
+};
 use crate::{model::RoomId, registry::SnapshotMeta, util::open_files::shortage};
 
 /// The name of the subdirectory.

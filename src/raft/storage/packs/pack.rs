@@ -1,4 +1,4 @@
-//! One pack file, and the writer that appends to it.
+//! One pack file, and the room snapshots that it holds.
 
 use std::{
     fs::File,
@@ -11,24 +11,21 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::{compaction::PackUsage, saved_room::SavedRoom};
-use crate::platform::files::write_at;
+use super::compaction::PackUsage;
+use crate::{
+    model::RoomId,
+    platform::files::write_at,
+    raft::storage::snapshots::format::{Location, SnapshotItem, room_frame_bytes},
+};
 
 /// The size at which a pack is sealed.
 pub(super) const PACK_BYTES: u64 = 8 * 1024 * 1024;
 /// The age from which a pack is rewritten for any dead bytes, so that deleted rooms leave the disk.
 const AGE_MAX: Duration = Duration::from_hours(24);
-
-/// The position of a room snapshot in the packs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::raft) struct Location {
-    pub(in crate::raft) pack: u64,
-    pub(in crate::raft) offset: u64,
-}
 
 /// A file of room snapshots. It is not deleted while anything but the list of packs holds a reference to it.
 #[derive(Debug)]
@@ -109,6 +106,73 @@ impl Extent {
 impl Drop for Extent {
     fn drop(&mut self) {
         self.pack.used.fetch_sub(self.length, Relaxed);
+    }
+}
+
+/// One version of a room's snapshot. All views of the state share it, so they all see when it is moved or repaired.
+#[derive(Debug)]
+pub(in crate::raft) struct SavedRoom {
+    pub(in crate::raft) room_id: RoomId,
+    /// The index of the command that saved it. No command saves two rooms.
+    pub(in crate::raft) index: u64,
+    pub(in crate::raft) crc32: u32,
+    pub(super) size: u64,
+    /// Its length in a pack or a full Raft snapshot.
+    pub(in crate::raft) frame_bytes: u64,
+    pub(super) place: Mutex<Place>,
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Place {
+    Memory(Bytes),
+    Pack(Arc<Extent>),
+}
+
+impl SavedRoom {
+    pub(in crate::raft) fn in_memory(room_id: RoomId, index: u64, crc32: u32, bytes: Bytes) -> Arc<Self> {
+        let room = Self::unplaced(room_id, index, crc32, bytes.len() as u64);
+        *room.place.lock() = Place::Memory(bytes);
+        room
+    }
+
+    /// The caller must set `place`.
+    pub(super) fn unplaced(room_id: RoomId, index: u64, crc32: u32, size: u64) -> Arc<Self> {
+        let (frame_bytes, place) = (room_frame_bytes(&room_id, index, size), Place::Memory(Bytes::new()).into());
+        Arc::new(Self { room_id, index, crc32, size, frame_bytes, place })
+    }
+
+    pub(super) fn place(&self) -> Place {
+        self.place.lock().clone()
+    }
+
+    /// Returns its position on disk; `None` if it is not written yet.
+    pub(in crate::raft) fn location(&self) -> Option<Location> {
+        match &*self.place.lock() {
+            Place::Memory(_) => None,
+            Place::Pack(extent) => Some(extent.location()),
+        }
+    }
+
+    /// Returns it as an item of a pack or a full Raft snapshot.
+    pub(in crate::raft) fn item(&self, bytes: Bytes) -> SnapshotItem {
+        SnapshotItem::RoomBytes { room_id: self.room_id.clone(), index: self.index, bytes }
+    }
+
+    /// Takes room snapshots until they have a total of `bytes`.
+    pub(in crate::raft) fn batch(rooms: &mut dyn Iterator<Item = Arc<Self>>, bytes: u64) -> Vec<Arc<Self>> {
+        let (mut batch, mut total) = (Vec::new(), 0);
+        while total < bytes
+            && let Some(room) = rooms.next()
+        {
+            total += room.frame_bytes;
+            batch.push(room);
+        }
+        batch
+    }
+
+    /// Whether `bytes` are an intact copy.
+    pub(in crate::raft) fn matches(&self, bytes: &[u8]) -> bool {
+        bytes.len() as u64 == self.size && crc32fast::hash(bytes) == self.crc32
     }
 }
 

@@ -11,12 +11,7 @@ use std::io::{self, Read, Write};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    codec,
-    model::RoomId,
-    raft::{storage::packs::Location, types::SnapshotMeta},
-    registry::Record,
-};
+use crate::{codec, model::RoomId, raft::types::SnapshotMeta, registry::Record};
 
 const MAGIC: &[u8; 8] = b"RRSNAP01";
 const FRAME_BYTES_MAX: u32 = 64 * 1024 * 1024;
@@ -41,6 +36,13 @@ pub(in crate::raft) enum SnapshotItem {
     End { items: u64 },
     /// Where the room snapshot with this index is stored. Only in checkpoints.
     RoomLocation { index: u64, location: Location },
+}
+
+/// The position of a room snapshot in the packs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::raft) struct Location {
+    pub(in crate::raft) pack: u64,
+    pub(in crate::raft) offset: u64,
 }
 
 /// Encodes an item with its length.

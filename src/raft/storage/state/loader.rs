@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, fs::File, io, path::Path, sync::Arc};
 use super::{store::AppliedState, view::StateView};
 use crate::{
     raft::storage::{
-        packs::{Location, Packs, SavedRoom, SavedRooms},
-        snapshots::format::{SnapshotItem, invalid, read_items},
+        packs::{Packs, SavedRoom, SavedRooms},
+        snapshots::format::{Location, SnapshotItem, invalid, read_items},
     },
     registry::{Record, Registry},
 };

@@ -5,12 +5,8 @@ use std::{io, sync::Arc};
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 
-use super::shared_registry::SharedRegistry;
+use super::shared_registry::{CopyRequest, SharedRegistry};
 use crate::{model::RoomId, raft::storage::packs::SavedRoom, registry::SnapshotMeta, util::threads};
-
-/// Asks for a verified copy of a damaged room snapshot. The sender is dropped if no node has one.
-pub(in crate::raft) type CopyRequest = (Arc<SavedRoom>, oneshot::Sender<Bytes>);
-pub(super) type CopyRequests = mpsc::UnboundedSender<CopyRequest>;
 
 impl SharedRegistry {
     /// Returns the encoded snapshot of a room, with its metadata.

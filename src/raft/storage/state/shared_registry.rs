@@ -6,10 +6,11 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
+use bytes::Bytes;
 use parking_lot::RwLock;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, mpsc, oneshot};
 
-use super::{room_reads::CopyRequests, store::AppliedState, view::StateView};
+use super::{store::AppliedState, view::StateView};
 use crate::{
     adapter::EventHub,
     model::{DistributedEvent, Revision},
@@ -50,6 +51,9 @@ pub(in crate::raft) struct EntryApplied {
     pub(in crate::raft) events: Vec<DistributedEvent>,
 }
 
+/// Asks for a verified copy of a damaged room snapshot. The sender is dropped if no node has one.
+pub(in crate::raft) type CopyRequest = (Arc<SavedRoom>, oneshot::Sender<Bytes>);
+
 /// Wakes the background writers.
 #[derive(Debug, Default)]
 pub(super) struct Wakeups {
@@ -66,7 +70,7 @@ pub struct SharedRegistry {
     pub(in crate::raft) packs: Arc<Packs>,
     pub(in crate::raft) snapshots: Arc<Snapshots>,
     pub(super) wakeups: Arc<Wakeups>,
-    pub(super) copy_requests: Arc<OnceLock<CopyRequests>>,
+    pub(super) copy_requests: Arc<OnceLock<mpsc::UnboundedSender<CopyRequest>>>,
 }
 
 impl SharedRegistry {

@@ -26,8 +26,7 @@ use crate::{
     raft::{
         storage::{
             files::sync_tree,
-            packs::Location,
-            snapshots::format::{SnapshotItem, TakeItem},
+            snapshots::format::{Location, SnapshotItem, TakeItem},
         },
         types::{LogId, StoredMembership},
     },
