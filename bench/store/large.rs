@@ -33,7 +33,7 @@ pub async fn run(game: &Path, stored: Stored, rows: &mut Rows) {
     rows.add("setup", &[("state", stored.megabytes(), "MB"), ("time", began.elapsed().as_secs_f64(), "s")]);
     let mut trial = Trial { nodes, rows };
     trial.step("only play", async |_| timed(sleep(AFTERWARDS)).await).await;
-    trial.step("300 MB of saves", async |nodes| timed(save_much(nodes)).await).await;
+    trial.step("300 MB of saves", async |nodes| timed(Box::pin(save_much(nodes))).await).await;
     for (signal, name) in STOPS.into_iter().rev() {
         let restart = async |nodes: &mut Nodes| {
             nodes.measured().stop(signal).await;

@@ -115,7 +115,7 @@ async fn measure(options: &Options) -> Vec<Figure> {
                 speed::run(&Nodes::holding(game, stored).await, duration, rows).await;
             }
             if options.names("large") {
-                large::run(game, stored, rows).await;
+                Box::pin(large::run(game, stored, rows)).await;
             }
         }
         if options.wants("growth") && etcd::is_installed() {

@@ -141,7 +141,7 @@ async fn recover_names_the_rooms_of_a_lost_pack() {
     let folder = cluster.nodes[0].data_dir.clone();
     cluster.nodes[0].signal(nix::sys::signal::Signal::SIGTERM);
     cluster.nodes[0].exit().await;
-    std::fs::remove_dir_all(folder.join("packs")).expect("removed");
+    fs::remove_dir_all(folder.join("packs")).expect("removed");
     let told = done(command(&cluster, &["recover", "--data-dir", text(&folder), "--check"]).await);
     assert!(told.contains("damaged: "), "{told}");
 }

@@ -320,6 +320,7 @@ impl Saves {
         self.copied_after == Some(self.version)
     }
 
+    #[expect(clippy::unnecessary_box_returns, reason = "it returns the box that it was given")]
     fn numbered(&mut self, mut unsaved: Box<Unsaved>) -> Box<Unsaved> {
         self.version += 1;
         unsaved.snapshot.version = self.version;
