@@ -251,7 +251,7 @@ pub(crate) struct NodeArguments {
     /// Timeout for a request to a peer [default: 2000]
     #[arg(long, env = "ROOMRAFT_PEER_TIMEOUT_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) peer_timeout_ms: Option<i64>,
-    /// Timeout for transferring each chunk of a registry snapshot, and for installing it [default: 60000]
+    /// Timeout for transferring each chunk of a registry snapshot, and for installing each 100,000 rooms [default: 60000]
     #[arg(long, env = "ROOMRAFT_INSTALL_SNAPSHOT_TIMEOUT_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) install_snapshot_timeout_ms: Option<i64>,
     /// Log size that triggers a new registry snapshot [default: 134217728]
