@@ -8,7 +8,7 @@ use std::{
 };
 
 use serde::Serialize;
-use serde_json::{json, ser::Formatter};
+use serde_json::{json, ser::{CompactFormatter, Formatter}};
 
 /// False if any crate in the program enables `preserve_order`.
 static VALUE_SORTS_KEYS: LazyLock<bool> =
@@ -21,6 +21,7 @@ pub(crate) struct Written {
     pub(crate) has_null: bool,
     /// Whether the text has raw JSON or an integer above 64 bits, which a `Value` would change or refuse.
     pub(crate) differs_from_value: bool,
+    is_in_key: bool,
 }
 
 /// Appends the same JSON as `serde_json::to_value` would produce, apart from the order of keys.
@@ -36,9 +37,20 @@ impl Formatter for &mut Written {
         writer.write_all(b"null")
     }
 
+    fn begin_object_key<W: ?Sized + Write>(&mut self, writer: &mut W, first: bool) -> io::Result<()> {
+        self.is_in_key = true;
+        CompactFormatter.begin_object_key(writer, first)
+    }
+
+    fn end_object_key<W: ?Sized + Write>(&mut self, _: &mut W) -> io::Result<()> {
+        self.is_in_key = false;
+        Ok(())
+    }
+
     /// Writes an `f32` as an `f64`. The reader parses `f64`, so the shorter `f32` text would yield a different value.
+    /// A key is a string, and has the shorter text in a `Value` too.
     fn write_f32<W: ?Sized + Write>(&mut self, writer: &mut W, value: f32) -> io::Result<()> {
-        self.write_f64(writer, value.into())
+        if self.is_in_key { CompactFormatter.write_f32(writer, value) } else { self.write_f64(writer, value.into()) }
     }
 
     fn write_i128<W: ?Sized + Write>(&mut self, writer: &mut W, value: i128) -> io::Result<()> {
@@ -195,6 +207,19 @@ mod tests {
             prop_assert!(have_same_keys(&sorted, text.as_bytes()));
             prop_assert_eq!(String::from_utf8(sorted)?, serde_json::from_str::<Value>(&text)?.to_string());
         }
+    }
+
+    #[test]
+    fn f32_keys_and_values_are_written_as_in_a_value() {
+        struct Weights;
+        impl Serialize for Weights {
+            fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.collect_map([(0.1_f32, 0.1_f32), (0.2, 0.2)])
+            }
+        }
+        let mut text = Vec::new();
+        write_json(&Weights, &mut text).unwrap();
+        assert_eq!(String::from_utf8(text).unwrap(), json!(Weights).to_string());
     }
 
     #[test]
