@@ -13,6 +13,7 @@ use crate::{
     model::{Epoch, RoomId, RoomSnapshot, RoomType, SavedLogins},
     protocol::check_readable,
     registry::{Rejection, SNAPSHOT_BYTES_MAX},
+    util::json_nesting::cut_after,
 };
 
 /// A [`RoomSnapshot`] that is not parsed. Not exported.
@@ -119,12 +120,14 @@ impl RawSnapshot {
         Ok(encoded)
     }
 
-    /// Splits an encoded snapshot. Unreadable logins count as unknown.
+    /// Splits an encoded snapshot. Only the restore validates its state. Unreadable logins count as unknown.
     fn decode(room_id: &RoomId, bytes: &[u8]) -> AdapterResult<(Self, SavedLogins)> {
+        let damaged = |error: &dyn Display| AdapterError::Damaged(format!("the snapshot of room {room_id}: {error}"));
+        let (cut, rest) = cut_after(str::from_utf8(bytes).map_err(|error| damaged(&error))?, r#","state":"#);
         let Stored { room_id, room_type, state, players, was_joined, version, timestamp, logins } =
-            serde_json::from_slice(bytes)
-                .map_err(|error| AdapterError::Damaged(format!("the snapshot of room {room_id}: {error}")))?;
-        let content = SnapshotContent { state: state.get().into(), players: players.get().into(), was_joined };
+            serde_json::from_str(&rest).map_err(|error| damaged(&error))?;
+        let content =
+            SnapshotContent { state: cut.unwrap_or(state.get()).into(), players: players.get().into(), was_joined };
         let logins = logins.and_then(|logins| serde_json::from_str(logins.get()).ok()).unwrap_or_default();
         Ok((Self { room_id, room_type, content, version, timestamp }, logins))
     }

@@ -3,17 +3,20 @@
 //! A room is normally written to JSON text and read from it directly. Upgrades, unknown fields, NaN and all errors take
 //! the slower way through a `Value`.
 
-use std::{collections::BTreeMap, fmt::Display};
+use std::fmt::Display;
 
 use serde::{Deserialize, Serialize, de::IgnoredAny};
-use serde_json::{Map, Value, value::RawValue};
+use serde_json::{Map, Value};
 
 use super::{Room, unknown_fields::UnknownFields};
 use crate::{
     registry::Rejection,
     room::{RoomConfig, RoomContext, RoomError, SavedTimers, Steps, requests::Requests},
     state::Tape,
-    util::json_text::{sort_keys, write_json},
+    util::{
+        json_nesting::cut_after,
+        json_text::{sort_keys, write_json},
+    },
 };
 
 /// The `state` field of a room's snapshot.
@@ -232,20 +235,14 @@ pub(super) fn take_disposal(saved: &mut Value) -> Option<String> {
 
 /// Deserializes a room from JSON text, and returns it with the rest of its saved state; `None` if that takes a `Value`.
 pub(super) fn read_directly<R: Room>(text: &str) -> Option<(R, Value)> {
-    let (fields, rest) = split(text)?;
+    let (Some(fields), rest) = cut_after(text, r#","state":"#) else { return None };
+    let rest: Value = serde_json::from_str(&rest).ok()?;
     let Origin { state_version, readable_by, .. } = Origin::of(&rest).ok()?;
     if !(readable_by..=state_version).contains(&R::CONFIG.state_version) {
         return None;
     }
     let room: R = serde_json::from_str(fields).ok()?;
     UnknownFields::are_ruled_out(&room, fields).then_some((room, rest))
-}
-
-/// Returns the text of the room's own fields, and the saved state with null in their place.
-fn split(text: &str) -> Option<(&str, Value)> {
-    let mut parts: BTreeMap<&str, Option<&RawValue>> = serde_json::from_str(text).ok()?;
-    let fields = parts.get_mut("state")?.take()?;
-    Some((fields.get(), serde_json::to_value(parts).ok()?))
 }
 
 /// Deserializes a room from its saved state, upgrading older versions.

@@ -1,5 +1,7 @@
 //! Checks that JSON can be parsed again after it is stored. `serde_json` can write values that it cannot read.
 
+use crate::util::json_nesting::depth_of;
+
 /// Maximum nesting depth that `serde_json` can parse.
 const READABLE_DEPTH_MAX: usize = 127;
 /// Keys that make `serde_json` parse an object as a raw value or a number. This happens if any crate in the program
@@ -10,12 +12,14 @@ const RESERVED_KEYS: [&str; 2] = ["\"$serde_json::private::RawValue\":", "\"$ser
 const RESERVED: &[u8] = b"serde_json::private::";
 
 /// The nesting depth and value count of JSON text, measured without parsing it.
+#[cfg(any(feature = "gateway", test))]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Shape {
     pub(crate) depth: usize,
     pub(crate) values: usize,
 }
 
+#[cfg(any(feature = "gateway", test))]
 impl Shape {
     /// Measures `text`. For invalid JSON, the result covers at least the part that a parser would read.
     pub(crate) fn of(text: &[u8]) -> Self {
@@ -51,7 +55,7 @@ impl Shape {
 /// # Errors
 /// Returns an error message if the text is nested too deeply or has a reserved key.
 pub(crate) fn check_readable(text: &[u8]) -> Result<(), String> {
-    let depth = Shape::of(text).depth;
+    let depth = depth_of(text);
     if depth > READABLE_DEPTH_MAX {
         return Err(format!("it is nested {depth} levels deep, at most {READABLE_DEPTH_MAX} can be read again"));
     }
@@ -71,7 +75,8 @@ pub(crate) fn is_reserved(text: &[u8]) -> bool {
 }
 
 fn is_reserved_in(text: &[u8]) -> bool {
-    text.split(|byte| *byte == b'$').skip(1).any(|rest| rest.starts_with(RESERVED))
+    // `contains` is much faster than `split`.
+    text.contains(&b'$') && text.split(|byte| *byte == b'$').skip(1).any(|rest| rest.starts_with(RESERVED))
 }
 
 /// Decodes `\u00XX` escapes, and removes the backslash from other escapes.

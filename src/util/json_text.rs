@@ -8,7 +8,10 @@ use std::{
 };
 
 use serde::Serialize;
-use serde_json::{json, ser::{CompactFormatter, Formatter}};
+use serde_json::{
+    json,
+    ser::{CompactFormatter, Formatter},
+};
 
 /// False if any crate in the program enables `preserve_order`.
 static VALUE_SORTS_KEYS: LazyLock<bool> =

@@ -9,6 +9,7 @@ pub(crate) mod cryptography;
 #[cfg(feature = "quic")]
 pub(crate) mod customer_address;
 pub(crate) mod gather;
+pub(crate) mod json_nesting;
 pub(crate) mod json_text;
 pub(crate) mod log_limit;
 #[cfg(any(feature = "raft", feature = "gateway"))]

@@ -6,7 +6,7 @@ use std::{fmt, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::Error as _};
 use serde_json::value::RawValue;
 use tokio::time::Instant;
 
@@ -14,6 +14,7 @@ use crate::{
     adapter::{RawSnapshot, SnapshotContent},
     model::{KeptLogin, PlayerSnapshot, RoomEpoch, RoomId, SavedLogins},
     room::Player,
+    util::json_nesting::cut_after,
 };
 
 /// Sends copies of local rooms to the standby, and fetches the copies of rooms that this server takes over.
@@ -79,8 +80,12 @@ impl CopiedPlayer {
 
 /// Splits a copy into its content and its players' logins. Unreadable logins count as unknown.
 pub(crate) fn read_copy(copy: &[u8]) -> serde_json::Result<(SnapshotContent, SavedLogins)> {
-    let (state, players, was_joined): (&RawValue, &RawValue, bool) = serde_json::from_slice(copy)?;
+    let (cut, rest) = cut_after(str::from_utf8(copy).map_err(serde_json::Error::custom)?, "[");
+    let (state, players, was_joined): (&RawValue, &RawValue, bool) = serde_json::from_str(&rest)?;
     let copied: Vec<CopiedPlayer> = serde_json::from_str(players.get()).unwrap_or_default();
     let logins = SavedLogins::new(copied.into_iter().map(|copied| (copied.player.seat_id, copied.login)));
-    Ok((SnapshotContent { state: state.get().into(), players: players.get().into(), was_joined }, logins))
+    Ok((
+        SnapshotContent { state: cut.unwrap_or(state.get()).into(), players: players.get().into(), was_joined },
+        logins,
+    ))
 }
