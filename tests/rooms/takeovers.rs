@@ -15,7 +15,10 @@ use roomraft::{
     prelude::*,
     room::{JoinedRoom, RelayRoom, RoomHooks},
 };
-use tokio::{sync::Semaphore, time::sleep};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, sleep},
+};
 
 use crate::fixtures::{
     cluster::{Guest, backend, bare, eventually, joined, probe_type, record, say, seats},
@@ -107,6 +110,44 @@ async fn room_with_a_waiting_player_is_restored_first() {
     joined(tokio::join!(guest.reconnect(&heir, &last.session_token), open).0);
     let position = rooms.begun.lock().iter().position(|room| *room == last.room_id);
     assert!(position <= Some(10), "{position:?}");
+}
+
+/// Rooms of which a server restores five every 10 ms.
+fn large_rooms() -> Slow {
+    Slow { bytes: LARGE, delay: Duration::from_millis(10), ..Slow::default() }
+}
+
+#[tokio::test(start_paused = true)]
+async fn restored_rooms_wait_for_each_other_only_during_a_backlog() {
+    for (count, waits) in [(3, false), (60, true)] {
+        let (backend, rooms) = (backend(), large_rooms());
+        rooms.park(&backend, count).await;
+        let _heir = rooms.server(&backend).await;
+        eventually("restores begin", async || !rooms.begun.lock().is_empty()).await;
+        sleep(Duration::from_millis(35)).await;
+        let begun = rooms.begun.lock().clone();
+        // A claim counts as a failed attempt until the room is marked as live.
+        let is_live = async |room: &RoomId| record(&backend, room).await.expect("a room").failure.is_none();
+        assert_eq!(is_live(&begun[0]).await, !waits);
+        sleep(Duration::from_millis(30)).await;
+        for room in &begun {
+            assert!(is_live(room).await);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn room_with_a_waiting_player_waits_for_no_batch() {
+    let (backend, rooms) = (backend(), large_rooms());
+    let sessions = rooms.park(&backend, 60).await;
+    let heir = rooms.server(&backend).await;
+    eventually("restores begin", async || !rooms.begun.lock().is_empty()).await;
+    let began = Instant::now();
+    // The last room is in the backlog. When it runs, the first one is restored and waits for its batch.
+    for session in [&sessions[59], &sessions[0]] {
+        joined(Guest::new(session.player_id.as_str()).reconnect(&heir, &session.session_token).await);
+    }
+    assert!(began.elapsed() < Duration::from_millis(45), "{:?}", began.elapsed());
 }
 
 #[tokio::test(start_paused = true)]

@@ -13,7 +13,7 @@ use crate::{
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
     room::{
         RoomError,
-        core::Ended,
+        core::{Ended, RoomCore},
         services::{
             health::{HealthProblem, ProblemKind},
             restore_queue::Turn,
@@ -100,6 +100,9 @@ impl RoomActor {
             // Update the record in the background: a player may be waiting, and no former owner needs the confirmation.
             self.record.change(update);
         } else {
+            if self.transfer.is_restoring {
+                self.services.restore_queue.wait_for_batch(until_awaited(self.handle.core())).await;
+            }
             tokio::try_join!(self.mark_live(update), self.save_first())?;
             self.expect_first_use();
         }
@@ -163,11 +166,11 @@ impl RoomActor {
 
     async fn wait_for_turn(&mut self, bytes: usize) -> Result<Turn, Ended> {
         self.wait_for_lease().await?;
-        let awaited = &self.handle.core().awaited;
+        let core = self.handle.core();
         if self.transfer.former_owner.is_some() {
-            awaited.notify_one();
+            core.awaited.notify_one();
         }
-        Ok(self.services.restore_queue.turn(bytes, awaited.notified()).await)
+        Ok(self.services.restore_queue.turn(bytes, until_awaited(core)).await)
     }
 
     /// Restores the room here, unless a server of a newer release takes it.
@@ -274,6 +277,13 @@ impl RoomActor {
             }
         }
     }
+}
+
+/// Completes once somebody waits for the room.
+async fn until_awaited(core: &RoomCore) {
+    core.awaited.notified().await;
+    // Keep the notification for the next call.
+    core.awaited.notify_one();
 }
 
 /// Repeats a call while its error may be temporary, for [`BEGIN_LIMIT`] at most.

@@ -12,11 +12,12 @@
 
 use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use tokio::{
     runtime::Handle,
     sync::{Semaphore, oneshot},
     task::yield_now,
-    time::timeout,
+    time::{Instant, timeout, timeout_at},
 };
 
 use crate::util::task::spawn;
@@ -27,11 +28,14 @@ const TURN_BYTES: u32 = 512 * 1024;
 const ROOM_BYTES_MIN: usize = 1024;
 /// A restore that takes longer goes on, but no longer keeps others waiting.
 const TURN_MAX: Duration = Duration::from_millis(20);
+/// How long restored rooms wait for others, so that one commit marks them all as live.
+const BATCH_TIME: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
 pub(crate) struct RestoreQueue {
     backlog: Arc<Semaphore>,
     running: Arc<Semaphore>,
+    batch_end: Mutex<Option<Instant>>,
 }
 
 /// The permission to restore a room. Drop it afterwards.
@@ -42,7 +46,7 @@ pub(crate) struct Turn {
 impl Default for RestoreQueue {
     fn default() -> Self {
         let stage = || Arc::new(Semaphore::new(TURN_BYTES as usize));
-        Self { backlog: stage(), running: stage() }
+        Self { backlog: stage(), running: stage(), batch_end: Mutex::default() }
     }
 }
 
@@ -66,5 +70,20 @@ impl RestoreQueue {
             drop((running, backlog));
         });
         Turn { _done: done }
+    }
+
+    /// Lets a restored room wait for the next ones, if there is a backlog. Returns early once `awaited` completes.
+    pub(crate) async fn wait_for_batch(&self, awaited: impl Future<Output = ()>) {
+        // The first waiter of a semaphore takes all of its free permits.
+        if self.backlog.available_permits() == 0 {
+            let _ = timeout_at(self.join_batch(Instant::now()), awaited).await;
+        }
+    }
+
+    /// Returns the end of the current batch, or of a new one.
+    fn join_batch(&self, now: Instant) -> Instant {
+        let mut end = self.batch_end.lock();
+        end.take_if(|end| *end <= now);
+        *end.get_or_insert(now + BATCH_TIME)
     }
 }
