@@ -68,10 +68,10 @@ async fn packs_and_raft_snapshot_shrink_after_rooms_end() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the program of the release before the last"]
+#[ignore = "needs the program of the oldest tested release"]
 async fn store_written_before_the_last_release_shrinks_after_an_upgrade() {
     let mut cluster = alone("reconnect_grace_ms=600000,snapshot_interval_ms=300", &[]);
-    cluster.nodes[0].program = Some(Release::BeforeLast.program());
+    cluster.nodes[0].program = Some(Release::Oldest.program());
     cluster.start().await;
     let (mut player, place) = in_a_room_of(cluster.any(), 900_000).await;
     let (node, mut moves) = (cluster.any(), 0);

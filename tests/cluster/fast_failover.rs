@@ -158,15 +158,15 @@ async fn fast_failover_is_compatible_with_last_release() {
 
 /// One voter runs an older release, without fast failover.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the program of the release before the last"]
+#[ignore = "needs the program of the oldest tested release"]
 async fn fast_failover_tolerates_a_voter_older_than_last_release() {
     let mut cluster = Cluster::new(3, &ARGUMENTS[..8]);
     let mut older = cluster.another("older");
-    older.program = Some(Release::BeforeLast.program());
+    older.program = Some(Release::Oldest.program());
     cluster.nodes.push(cluster.another("s4"));
     for node in &mut cluster.nodes {
         node.set_variable("ROOMRAFT_FAST_FAILOVER", "true");
-        node.set_variable("ROOMRAFT_FORMAT_MAX", Release::BeforeLast.format());
+        node.set_variable("ROOMRAFT_FORMAT_MAX", Release::Oldest.format());
     }
     cluster.start().await;
     cluster.nodes.push(older);

@@ -179,7 +179,7 @@ async fn standby_copy_preserves_logins_across_a_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the release before the last"]
+#[ignore = "needs redis-server and the program of the oldest tested release"]
 async fn login_is_unknown_if_relayed_by_a_redis_node_older_than_last_release() {
     use roomraft::redis::{RedisAdapter, RedisOptions};
 
@@ -189,7 +189,7 @@ async fn login_is_unknown_if_relayed_by_a_redis_node_older_than_last_release() {
     let mut old = Node::new(folder.path(), "old")
         .with(&["--redis-url", &redis.url(), "--room", "lounge=relay,reconnect_grace_ms=300000"])
         .with_variable("ROOMRAFT_SECRET", "a secret of these tests");
-    old.program = Some(Release::BeforeLast.program());
+    old.program = Some(Release::Oldest.program());
     old.start();
     old.ready().await;
     let new = server(Arc::new(RedisAdapter::new(RedisOptions::new([redis.url()])))).await;

@@ -382,7 +382,7 @@ async fn sleeping_rooms_fire_timers_once_despite_a_crash_and_later_expire() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the release before the last"]
+#[ignore = "needs redis-server and the program of the oldest tested release"]
 async fn new_features_stay_off_on_redis_while_a_node_predates_the_last_release() {
     use test_support::{process::Node, redis::RedisServer, releases::Release};
 
@@ -390,7 +390,7 @@ async fn new_features_stay_off_on_redis_while_a_node_predates_the_last_release()
     let mut old = Node::new(folder.path(), "old")
         .with(&["--redis-url", &redis.url(), "--room", "lounge=relay"])
         .with_variable("ROOMRAFT_SECRET", "a secret of these tests");
-    old.program = Some(Release::BeforeLast.program());
+    old.program = Some(Release::Oldest.program());
     old.start();
     old.ready().await;
     let new = start(Arc::new(RedisAdapter::new(RedisOptions::new([redis.url()])))).await;

@@ -143,9 +143,9 @@ async fn last_release_interoperates_on_redis_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the release before the last"]
-async fn joining_by_metadata_finds_rooms_created_by_second_last_release() {
-    Box::pin(joins_by_metadata_meet(Release::BeforeLast)).await;
+#[ignore = "needs redis-server and the program of the oldest tested release"]
+async fn joining_by_metadata_finds_rooms_older_than_last_release() {
+    Box::pin(joins_by_metadata_meet(Release::Oldest)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -26,15 +26,15 @@ async fn new_client_in_chromium_plays_on_old_servers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs chromium and the program of the release before the last"]
+#[ignore = "needs chromium and the program of the oldest tested release"]
 async fn oldest_client_in_chromium_plays_on_new_servers() {
-    Box::pin(play_through_a_kill(Some(Release::BeforeLast.program()), None)).await;
+    Box::pin(play_through_a_kill(Some(Release::Oldest.program()), None)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs chromium and the program of the release before the last"]
+#[ignore = "needs chromium and the program of the oldest tested release"]
 async fn new_client_in_chromium_plays_on_oldest_servers() {
-    Box::pin(play_through_a_kill(None, Some(Release::BeforeLast.program()))).await;
+    Box::pin(play_through_a_kill(None, Some(Release::Oldest.program()))).await;
 }
 
 /// Checks that a browser game continues after a server is killed. `client` is the binary that serves `/roomraft.js`,

@@ -6,6 +6,8 @@ use std::path::PathBuf;
 pub enum Release {
     Last,
     BeforeLast,
+    /// Has neither sleep nor fast failover.
+    Oldest,
 }
 
 impl Release {
@@ -13,6 +15,7 @@ impl Release {
         let (variable, command) = match self {
             Self::Last => ("ROOMRAFT_LAST_RELEASE", "tests/last_release"),
             Self::BeforeLast => ("RELEASE_BEFORE_LAST", "tests/last_release before"),
+            Self::Oldest => ("OLDEST_RELEASE", "tests/last_release oldest"),
         };
         std::env::var_os(variable).unwrap_or_else(|| panic!("set {variable}=$({command})")).into()
     }
@@ -20,8 +23,9 @@ impl Release {
     /// The newest data format that this release reads, for `ROOMRAFT_FORMAT_MAX`.
     pub fn format(self) -> &'static str {
         match self {
-            Self::Last => "7",
-            Self::BeforeLast => "6",
+            Self::Last => "8",
+            Self::BeforeLast => "7",
+            Self::Oldest => "6",
         }
     }
 }
