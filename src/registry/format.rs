@@ -14,6 +14,7 @@
 //! | [`Sixth`](Format::Sixth) | A join compares the numbers in metadata by value: `3` matches `3.0`. A seat reserved by matchmaking is held even on the calling server. |
 //! | [`Seventh`](Format::Seventh) | Rooms can sleep. |
 //! | [`Eighth`](Format::Eighth) | Rooms have a private record, and the log may contain internal operations. The rooms of a lost server go on probation, and failed rooms are retried. Rooms take the settings and the expiry of the running game. A seat's grace period starts when its room runs again. The store has a quota, and a backlog of requests to services. |
+//! | [`Ninth`](Format::Ninth) | Only reported deaths count against a room on probation. A graceful stop uses up no restore attempt. |
 
 use serde::{Deserialize, Serialize};
 
@@ -38,11 +39,13 @@ pub enum Format {
     Seventh,
     /// Rooms have a private record. The registry keeps requests to services, and idempotency keys.
     Eighth,
+    /// Only reported deaths count against a room, and a graceful stop uses up no restore attempt.
+    Ninth,
 }
 
 impl Format {
     /// The newest format that this program reads and writes.
-    pub const NEWEST: Self = Self::Eighth;
+    pub const NEWEST: Self = Self::Ninth;
 
     /// Returns the number that nodes announce for this format, starting at 1.
     pub fn number(self) -> u32 {
@@ -55,6 +58,7 @@ impl Format {
             Self::Sixth => 6,
             Self::Seventh => 7,
             Self::Eighth => 8,
+            Self::Ninth => 9,
         }
     }
 
@@ -68,7 +72,8 @@ impl Format {
             5 => Self::Fifth,
             6 => Self::Sixth,
             7 => Self::Seventh,
-            8.. => Self::Eighth,
+            8 => Self::Eighth,
+            9.. => Self::Ninth,
         }
     }
 
