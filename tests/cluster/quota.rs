@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use nix::sys::signal::Signal;
 use roomraft::prelude::*;
 use test_support::{
@@ -64,7 +65,7 @@ fn serve() {
     }
 }
 
-async fn started(count: usize, arguments: &[&str]) -> Cluster {
+pub(crate) async fn started(count: usize, arguments: &[&str]) -> Cluster {
     let common = ["--store-quota-bytes", "1000000", "--snapshot-interval-ms", "200"];
     let mut cluster = Cluster::new(count, &[&common, arguments].concat());
     for node in &mut cluster.nodes {
@@ -75,11 +76,11 @@ async fn started(count: usize, arguments: &[&str]) -> Cluster {
     cluster
 }
 
-async fn join(node: &Node, key: &str) -> Result<Client, CallError> {
+pub(crate) async fn join(node: &Node, key: &str) -> Result<Client, CallError> {
     Ok(Client::connect(&node.gateway).await?.join_with(json!({ "roomType": "guild", "roomKey": key })).await?.0)
 }
 
-async fn resize(player: &mut Client, bytes: usize) -> String {
+pub(crate) async fn resize(player: &mut Client, bytes: usize) -> String {
     player.say("resize", json!(bytes)).await.expect("a connection");
     player.heard("outcome").await.expect("an outcome").as_str().expect("a text").to_owned()
 }
@@ -184,4 +185,29 @@ async fn one_new_member_states_the_quota_for_all() {
     let mut added = cluster.another("s4").with(&["--store-quota-bytes", "7000000"]);
     added.start();
     until_quota(node, |bytes| bytes == 7_000_000).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs user namespaces"]
+async fn one_small_disk_refuses_growth_only_before_it_fills_in_user_namespace() {
+    let mut cluster = Cluster::new(3, &[]);
+    for (node, megabytes) in cluster.nodes.iter_mut().zip([2000, 2000, 100]) {
+        node.serve_by("quota::serve");
+        node.set_flags_as_variables();
+        node.set_disk_size(megabytes * 1_000_000);
+    }
+    cluster.start().await;
+    let (node, mut players) = (&cluster.nodes[0], Vec::new());
+    until_quota(node, |bytes| bytes < 100_000_000).await;
+    while let Ok(mut player) = join(node, &players.len().to_string()).await {
+        assert_eq!(resize(&mut player, 700_000).await, "saved");
+        players.push(player);
+        if players.len() == 20 {
+            until_problems(node, &["small_disk"]).await;
+        }
+    }
+    assert!((30..40).contains(&players.len()), "{} rooms", players.len());
+    let outcomes = join_all(players.iter_mut().map(|player| resize(player, 699_999))).await;
+    assert!(outcomes.iter().all(|outcome| outcome == "saved"), "{outcomes:?}");
+    cluster.nodes[2].ready().await;
 }

@@ -468,6 +468,10 @@ impl PeerHandler for RequestHandler {
                 death_reports::receive(&self.raft, &self.leases, &server, from).await,
             ),
             ApplicationRequest::Space => ApplicationResponse::Space(self.meter.report()),
+            ApplicationRequest::LeastFree(bytes) => {
+                self.meter.set_least_free(bytes);
+                ApplicationResponse::Done
+            }
             ApplicationRequest::WallClock => ApplicationResponse::WallClock(self.clock.reading()),
             ApplicationRequest::Publish(events) => {
                 self.hub.publish(events.iter().filter_map(|event| decode_event(event)));

@@ -131,6 +131,8 @@ pub enum ApplicationRequest {
     WallClock,
     /// Query the node's disk space and stated quota. Answered by `Space`. Sent only since data format 8.
     Space,
+    /// Pace saves by this free space of the fullest voter, in bytes. Answered by `Done`. Sent only since data format 9.
+    LeastFree(Option<u64>),
 }
 
 /// The answer to an [`ApplicationRequest`].

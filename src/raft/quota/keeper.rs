@@ -9,7 +9,7 @@ use tracing::{debug, info};
 use super::{
     PERIOD,
     meter::SpaceMeter,
-    plan::{MemberSpace, QuotaPlan, promotable},
+    plan::{MemberSpace, QuotaPlan, least_free_bytes, promotable},
 };
 use crate::{
     raft::{
@@ -77,6 +77,20 @@ impl QuotaKeeper {
                 Err(error) => debug!(error, "the store's quota could not be changed"),
             }
         }
+        self.announce(&members).await;
+    }
+
+    /// Tells the members how much space the fullest voter has, since it must store the saves of them all.
+    async fn announce(&self, members: &[MemberSpace]) {
+        let bytes = least_free_bytes(members);
+        self.meter.set_least_free(bytes);
+        let has_format = self.node.registry().read(Registry::format) >= Format::Ninth;
+        let own = *self.node.raft().node_id();
+        let told = members.iter().filter(|member| has_format && member.node != own && member.disk().is_some());
+        let told: Vec<NodeNumber> = told.map(|member| member.node).collect();
+        // The next round repeats a message that is lost.
+        join_all(told.into_iter().map(|node| self.node.ask(node, ApplicationRequest::LeastFree(bytes), ANSWER_MAX)))
+            .await;
     }
 
     async fn ask(&self, node: NodeNumber, is_voter: bool) -> MemberSpace {

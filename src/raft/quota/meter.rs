@@ -39,6 +39,8 @@ pub(in crate::raft) struct SpaceMeter {
     data_dir: Option<PathBuf>,
     log_bytes: u64,
     latest: Mutex<Option<(Instant, DiskSpace)>>,
+    /// The free space of the fullest voter, as the leader last told it.
+    least_free_bytes: Mutex<Option<u64>>,
     pacer: Pacer,
 }
 
@@ -52,6 +54,7 @@ impl SpaceMeter {
             data_dir,
             log_bytes: config.snapshots.log_bytes,
             latest: Mutex::default(),
+            least_free_bytes: Mutex::default(),
             pacer: Pacer::default(),
         };
         meter.measure().await;
@@ -92,10 +95,15 @@ impl SpaceMeter {
         })
     }
 
-    /// Delays a save while the disk is nearly full.
+    pub(in crate::raft) fn set_least_free(&self, bytes: Option<u64>) {
+        *self.least_free_bytes.lock() = bytes;
+    }
+
+    /// Delays a save while this node's disk or that of a voter is nearly full.
     pub(in crate::raft) async fn pace(&self, bytes: usize) {
         if self.data_dir.is_some() {
-            self.pacer.wait(bytes as u64, || self.registry.dir.free_bytes()).await;
+            let free_bytes = || self.registry.dir.free_bytes().min(self.least_free_bytes.lock().unwrap_or(u64::MAX));
+            self.pacer.wait(bytes as u64, free_bytes).await;
         }
     }
 
@@ -108,7 +116,7 @@ impl SpaceMeter {
             quota_bytes: quota.map(|quota| quota.bytes),
             quota_is_stated: quota.is_some_and(|quota| quota.is_stated),
             disk_free_bytes: disk.as_ref().map(|disk| disk.free_bytes),
-            disk_quota_bytes: disk.map(|disk| disk.quota_bytes(format, [])),
+            disk_quota_bytes: disk.map(|disk| disk.quota_bytes(format, &[])),
             problems: self.registry.storage_problems(),
             repaired_rooms: self.registry.repaired_rooms(),
         }
@@ -120,7 +128,7 @@ impl SpaceMeter {
     }
 
     fn own_quota(&self, format: Format) -> Option<StoreQuota> {
-        let bytes = self.stated_bytes.or_else(|| Some(self.disk()?.quota_bytes(format, [])))?;
+        let bytes = self.stated_bytes.or_else(|| Some(self.disk()?.quota_bytes(format, &[])))?;
         Some(StoreQuota { bytes, is_stated: self.stated_bytes.is_some() })
     }
 

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! each member: meter ─ SpaceReport ─▶ leader: keeper ─ plan ─┬─ SetQuota, in the log
+//!                                                            ├─ the least free space, to each member's pacer
 //!                                                            └─ the learners that may become voters
 //! ```
 //!

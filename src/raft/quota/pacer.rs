@@ -1,7 +1,7 @@
-//! Slows a node's saves on a disk that is nearly full.
+//! Slows a node's saves while a disk is nearly full.
 //!
 //! The quota admits saves that replace others. Their space is freed only by the next checkpoint and purge, which take
-//! about a second. A faster burst would fill the disk, and stop the node.
+//! about a second. A faster burst would fill the disk, and stop its node.
 
 use std::time::Duration;
 

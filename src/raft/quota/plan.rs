@@ -17,6 +17,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 const SETTLING: Duration = Duration::from_secs(10);
 /// Minimum time between two changes of a quota that is far from being reached.
 const AMPLE_PAUSE: Duration = Duration::from_hours(1);
+/// How much a busy store may grow between two rounds of reports.
+const ROUND_GROWTH_BYTES: u64 = 64 * 1024 * 1024;
 /// Differences up to this fraction of a quota are noise.
 const NOISE_DIVISOR: u64 = 32;
 
@@ -30,13 +32,20 @@ pub(super) struct MemberSpace {
 }
 
 impl MemberSpace {
-    fn disk(&self) -> Option<&DiskSpace> {
+    pub(super) fn disk(&self) -> Option<&DiskSpace> {
         self.report.as_ref()?.disk.as_ref()
     }
 
     fn quota_bytes(&self, members: &[Self]) -> Option<u64> {
-        let others = members.iter().filter(|other| other.node != self.node).filter_map(Self::disk);
-        Some(self.disk()?.quota_bytes(Format::Eighth, others))
+        Some(self.disk()?.quota_bytes(Format::Eighth, &self.other_disks(members)))
+    }
+
+    fn quota_bytes_max(&self, members: &[Self]) -> Option<u64> {
+        Some(self.disk()?.quota_bytes_max(&self.other_disks(members)))
+    }
+
+    fn other_disks<'a>(&self, members: &'a [Self]) -> Vec<&'a DiskSpace> {
+        members.iter().filter(|other| other.node != self.node).filter_map(Self::disk).collect()
     }
 }
 
@@ -93,7 +102,7 @@ impl QuotaPlan {
     }
 
     fn matters(&self, old: u64, new: u64, stored_bytes: u64, now: Instant) -> bool {
-        if stored_bytes >= old.min(new) / 2 {
+        if stored_bytes + ROUND_GROWTH_BYTES >= old.min(new) / 2 {
             return old.abs_diff(new) > old / NOISE_DIVISOR;
         }
         old.abs_diff(new) > old / 4 && self.changed_at.is_none_or(|at| now >= at + AMPLE_PAUSE)
@@ -111,12 +120,29 @@ pub(super) fn promotable(members: &[MemberSpace], stored_bytes: u64) -> Vec<Node
     members.iter().filter(fits).map(|member| member.node).collect()
 }
 
-/// The highest stated quota, so that one restart raises it. Without one, the smallest voter's disk decides.
+/// Returns the free space of the fullest voter, unless a stated quota overrules the disks.
+pub(super) fn least_free_bytes(members: &[MemberSpace]) -> Option<u64> {
+    let disks = members.iter().filter(|member| member.is_voter).filter_map(MemberSpace::disk);
+    disks.map(|disk| disk.free_bytes).min().filter(|_| stated_bytes(members).is_none())
+}
+
 fn wanted(members: &[MemberSpace]) -> Option<StoreQuota> {
-    let stated = members.iter().filter_map(|member| member.report.as_ref()?.stated_bytes).max();
-    let voters = members.iter().filter(|member| member.is_voter);
-    let bytes = stated.or_else(|| voters.filter_map(|voter| voter.quota_bytes(members)).min())?;
-    Some(StoreQuota { bytes, is_stated: stated.is_some() })
+    let stated = stated_bytes(members);
+    Some(StoreQuota { bytes: stated.or_else(|| derived_bytes(members))?, is_stated: stated.is_some() })
+}
+
+/// The highest stated quota, so that one restart raises it.
+fn stated_bytes(members: &[MemberSpace]) -> Option<u64> {
+    members.iter().filter_map(|member| member.report.as_ref()?.stated_bytes).max()
+}
+
+/// The highest quota that leaves half of the voters their reserves, and fills no voter's disk.
+fn derived_bytes(members: &[MemberSpace]) -> Option<u64> {
+    let voters = || members.iter().filter(|member| member.is_voter);
+    let mut quotas: Vec<u64> = voters().filter_map(|voter| voter.quota_bytes(members)).collect();
+    quotas.sort_unstable();
+    let median = *quotas.get(quotas.len() / 2)?;
+    Some(voters().filter_map(|voter| voter.quota_bytes_max(members)).fold(median, u64::min))
 }
 
 #[cfg(test)]
@@ -157,9 +183,23 @@ mod tests {
     }
 
     #[test]
-    fn smallest_voter_decides() {
-        assert_eq!(entries(0, |_| members(&[5000, 1000, 2000, 300])), [(0, 457)]);
+    fn median_voter_decides() {
+        assert_eq!(entries(0, |_| members(&[5000, 1000, 800, 300])), [(0, 457)]);
         assert_eq!(entries(0, |_| members(&[100])), [(0, 6)]);
+    }
+
+    #[test]
+    fn one_voter_lowers_the_quota_only_to_what_fills_its_disk() {
+        for third in [2000, 0] {
+            let disks = |second| members(&[if second < 5 { 2000 } else { 190 }, 2000, third]);
+            assert_eq!(entries(20, disks), [(0, 1013), (5, 94)]);
+        }
+    }
+
+    #[test]
+    fn fullest_voter_paces_saves_unless_a_quota_is_stated() {
+        assert_eq!(least_free_bytes(&members(&[2000, 150, 0, 10])), Some(150 * MB));
+        assert_eq!(least_free_bytes(&stating(&[2000, 150])), None);
     }
 
     #[test]
@@ -187,7 +227,7 @@ mod tests {
     #[test]
     fn silent_member_counts_for_30_seconds() {
         let first = |second, megabytes| if second < 5 { megabytes } else { 0 };
-        assert_eq!(entries(400, |second| members(&[first(second, 1000), 2000])), [(0, 457), (35, 1013)]);
+        assert_eq!(entries(400, |second| members(&[first(second, 1000), 2000])), [(0, 717), (35, 1013)]);
         assert_eq!(entries(400, |second| stating(&[first(second, 900), 500])), [(0, 900), (35, 500)]);
     }
 
