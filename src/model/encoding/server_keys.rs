@@ -4,7 +4,7 @@ use crate::model::Metadata;
 
 /// The game's release.
 pub(crate) const RELEASE: &str = "release";
-/// Announces support for timers, named rooms and sleep. The value is reserved for future use.
+/// Announces support for timers, named rooms and sleep. The value grows with later features.
 pub(crate) const FEATURES: &str = "$features";
 /// Marks the server's free capacity as reserved for ownerless rooms.
 pub(crate) const RESERVED: &str = "$reserved";

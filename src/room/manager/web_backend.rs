@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{DistributedRoomManager, RoomOrder, hosting::start::Milestone, refusal::refusal, seed::Seed};
 use crate::{
@@ -57,7 +57,7 @@ impl DistributedRoomManager {
         while Instant::now() < deadline {
             // An order can be lost, for example while its room falls asleep.
             if failure.is_some() || Instant::now() >= next_order {
-                failure = self.order_when_running(&room, &order).await.err();
+                failure = timeout_at(deadline, self.order_when_running(&room, &order)).await.ok().and_then(Result::err);
                 next_order = Instant::now() + POLL.max;
             }
             sleep(POLL.pause(round)).await;

@@ -8,9 +8,17 @@ use crate::{
     util::log_limit::log_limited,
 };
 
+/// The value of `FEATURES` from which [`answers_starts`] holds.
+const ANSWERS_STARTS: u64 = 2;
+
 /// Adds the `FEATURES` key to a server's metadata.
 pub(in crate::room) fn announced(metadata: &Metadata) -> Metadata {
-    metadata.with(FEATURES, Some(1.into()))
+    metadata.with(FEATURES, Some(ANSWERS_STARTS.into()))
+}
+
+/// Whether a server is known to answer the question whether its room has started.
+pub(in crate::room) fn answers_starts(server: &ServerRegistration) -> bool {
+    server.metadata.value(FEATURES).and_then(serde_json::Value::as_u64) >= Some(ANSWERS_STARTS)
 }
 
 /// Whether all servers that run rooms support timers, named rooms and sleep.

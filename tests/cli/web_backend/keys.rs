@@ -10,7 +10,7 @@ use test_support::{
     web_backend::{call, persist, post},
 };
 
-use super::{add, expect, game, game_on, private_match, start, take_seat, with_players};
+use super::{SLOW_PRIZE, add, expect, game, game_on, private_match, start, take_seat, with_players};
 
 #[tokio::test]
 async fn keys_hold_on_raft() {
@@ -35,6 +35,14 @@ async fn keys_survive_a_stop_and_a_kill_of_all_servers() {
         assert_eq!(everywhere(&cluster, "create", signal.as_str(), &private_match("s1", 1)).await, room);
         assert_eq!(everywhere(&cluster, "request", &room.to_string(), &add(&room, 1)).await["answer"], 2);
     }
+}
+
+#[tokio::test]
+async fn keyed_create_waits_for_a_slow_save() {
+    let mut cluster = game(1, &["--adapter", "memory"]);
+    start(&mut cluster).await;
+    let room = expect(cluster.any(), "create", Some("c"), &private_match("s1", SLOW_PRIZE), 200).await;
+    assert!(cluster.any().snapshot_version(room["roomId"].as_str().unwrap()).await.unwrap() > 0);
 }
 
 #[tokio::test]

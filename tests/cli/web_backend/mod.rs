@@ -4,7 +4,7 @@ mod keys;
 mod openapi;
 mod routes;
 
-use std::time::Duration;
+use std::{sync::Once, time::Duration};
 
 use roomraft::{prelude::*, room::SaveConfig};
 use test_support::{
@@ -16,6 +16,8 @@ use test_support::{
 };
 
 const UNRESTORABLE_PRIZE: u64 = 13_013;
+/// The first save of this prize takes longer than a server waits for an owner of an earlier release.
+const SLOW_PRIZE: u64 = 97;
 
 #[derive(Deserialize)]
 enum Order {
@@ -26,7 +28,17 @@ enum Order {
 /// Never calls `ctx.save()`, and has no standby.
 #[derive(Default, Serialize, Deserialize)]
 struct Match<const SLEEPS: bool> {
+    #[serde(serialize_with = "write_prize")]
     prize: u64,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn write_prize<S: serde::Serializer>(prize: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+    static DELAY: Once = Once::new();
+    if *prize == SLOW_PRIZE {
+        DELAY.call_once(|| std::thread::sleep(Duration::from_secs(7)));
+    }
+    serializer.serialize_u64(*prize)
 }
 
 impl<const SLEEPS: bool> Room for Match<SLEEPS> {

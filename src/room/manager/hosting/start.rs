@@ -1,7 +1,7 @@
 //! Waits until a room on any server has started.
 //!
-//! Only the owner knows why `on_create` has refused, so the caller asks it. The registry's record decides if the owner
-//! does not answer, as those of earlier releases never do.
+//! Only the owner knows why `on_create` has refused, so the caller asks it. The registry's record decides only for
+//! an owner of an earlier release, which may never answer.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,6 +17,7 @@ use crate::{
         JoinError, RequestError, RoomError,
         manager::refusal::refusal,
         requests::{Outcome, RemoteAnswer, ReturnAddress},
+        services::rollout::answers_starts,
     },
     util::backoff::Backoff,
 };
@@ -25,7 +26,7 @@ use crate::{
 pub(in crate::room::manager) const START: &str = "roomraft:start";
 /// A little longer than `on_create` may take.
 const START_MAX: Duration = Duration::from_secs(35);
-/// How long the owner's answer is awaited although the record shows a live room.
+/// How long the answer of an earlier release is awaited although the record shows a live room.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 const REPEAT: Backoff = Backoff { first: Duration::from_millis(250), max: Duration::from_secs(1) };
 
@@ -59,7 +60,10 @@ impl Hosting {
         let (room_id, began) = (&room.room_id, Instant::now());
         let (mut record, mut is_gone, mut round) = (room.clone(), false, 0);
         while began.elapsed() < START_MAX {
-            if record.state == RoomState::Live && (milestone == Milestone::Created || began.elapsed() > ANSWER_MAX) {
+            if record.state == RoomState::Live
+                && (milestone == Milestone::Created
+                    || (began.elapsed() > ANSWER_MAX && self.has_older_owner(&record).await))
+            {
                 return Ok(());
             }
             let needs_save = milestone == Milestone::Saved && record.snapshot_version.is_none();
@@ -90,6 +94,11 @@ impl Hosting {
         {
             self.answer_when_started(question);
         }
+    }
+
+    async fn has_older_owner(&self, record: &RoomRegistration) -> bool {
+        let Some(owner) = &record.server_id else { return false };
+        matches!(self.local.adapter.server(owner).await, Ok(Some(server)) if !answers_starts(&server))
     }
 
     async fn ask_owner(self: &Arc<Self>, record: &RoomRegistration, question: Question) {
