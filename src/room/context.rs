@@ -220,7 +220,8 @@ impl RoomContext {
     /// Output means the messages, record updates and background work of this hook and later ones. The room pauses if
     /// the save takes more than 2 s, or more than 4 MiB are held. If this server loses the room meanwhile, the held
     /// output is dropped. If the state cannot be saved at all, for example because it is too large, the held output is
-    /// dropped and `on_error` is called.
+    /// dropped and `on_error` is called. The room keeps the change, and later patches show it, unless that hook
+    /// [undoes it](crate::guide::guarantees#a-save-that-is-refused).
     pub fn save(&self) {
         self.core.ask(Effect::Save);
     }

@@ -133,8 +133,9 @@ impl RoomHandle {
         self.reply(answer).await.unwrap_or(Err(RoomError::Ended))
     }
 
-    /// Ends the room permanently, notifies its players and deletes its snapshot.
+    /// Ends the room permanently, notifies its players and deletes its snapshot. A restore finishes first.
     pub fn dispose(&self, reason: &str) {
+        self.core.awaited.notify_one();
         self.stop(Stop::Dispose(reason.to_owned()));
     }
 

@@ -1,10 +1,14 @@
 //! Room disposal.
 
-use roomraft::room::RoomConfig;
+use std::sync::{Arc, atomic::Ordering};
+
+use roomraft::{adapter::DistributedAdapter, room::RoomConfig};
 use serde_json::{Value, json};
+use tokio::{sync::Semaphore, task::yield_now};
 
 use crate::fixtures::{
     cluster::{Guest, backend, bare, define, eventually, joined, probe_type, record, redirected, say, seats, serving},
+    flaky::Flaky,
     probe::Script,
 };
 
@@ -81,7 +85,7 @@ async fn join_racing_with_disposal_gets_a_live_room() {
         // (batched for 50 ms) and with the room's disposal.
         let join = async {
             for _ in 0..round * 4 {
-                tokio::task::yield_now().await;
+                yield_now().await;
             }
             bob.join_type(&manager).await
         };
@@ -117,4 +121,54 @@ async fn dispose_notifies_all_players() {
     assert_eq!((script.count("leave ann as told"), script.count("leave bob as told")), (1, 1));
     assert!(manager.player_room(&ann.id).is_none());
     bob.enter(&manager).await;
+}
+
+/// Disposes of a saved room while its new owner loads the snapshot. Returns the hooks that have run there.
+async fn hooks_of_disposal_during_restore(script: Script) -> Vec<String> {
+    let backend = backend();
+    let first = serving(&backend, "s1", seats(4), &Script::saving()).await;
+    let ann = Guest::new("ann");
+    let room_id = ann.enter(&first).await.room_id;
+    say(&first, &ann, "write", json!(7)).await;
+    first.stop(true).await.expect("connected");
+
+    let flaky = Arc::new(Flaky::new(Arc::clone(&backend)));
+    let loads = flaky.load_gate.get_or_init(|| Semaphore::new(0));
+    let second = serving(&(Arc::clone(&flaky) as Arc<dyn DistributedAdapter>), "s2", seats(4), &script).await;
+    eventually("the room is claimed", async || second.room(&room_id).is_some()).await;
+    let room = second.room(&room_id).expect("it is here");
+    room.dispose("over");
+    yield_now().await;
+    loads.add_permits(1);
+    room.wait_until_ended().await;
+    assert_eq!(record(&backend, &room_id).await, None);
+    script.journal()
+}
+
+#[tokio::test(start_paused = true)]
+async fn disposal_waits_for_the_restore() {
+    let hooks = hooks_of_disposal_during_restore(Script::saving()).await;
+    assert_eq!(hooks, [r#"restore {"written":7} with 1 players"#, "leave ann over", "dispose"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn room_whose_restore_fails_or_hangs_ends_without_hooks() {
+    let (failing, hanging) = (Script::saving(), Script::saving());
+    failing.fail_restore.store(true, Ordering::SeqCst);
+    hanging.hang_restore.store(true, Ordering::SeqCst);
+    assert_eq!(hooks_of_disposal_during_restore(failing).await, ["restore fails"]);
+    assert_eq!(hooks_of_disposal_during_restore(hanging).await, ["restoring"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn room_that_is_still_being_created_ends_without_hooks() {
+    let (script, _gate) = Script::gated();
+    let (manager, room_type) = (serving(&backend(), "s1", seats(4), &script).await, probe_type());
+    let stop = async {
+        eventually("on_create has begun", async || script.creations() == 1).await;
+        manager.stop(false).await.expect("connected");
+    };
+    let (created, ()) = tokio::join!(manager.create(&room_type, Value::Null), stop);
+    assert!(created.is_err());
+    assert_eq!(script.journal(), [""; 0]);
 }

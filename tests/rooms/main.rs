@@ -27,6 +27,7 @@ mod panic_senders;
 mod probation;
 mod redirects;
 mod refusals;
+mod refused_saves;
 mod relay;
 mod request_load;
 mod requests;

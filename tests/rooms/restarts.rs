@@ -124,7 +124,7 @@ async fn room_is_parked_until_a_server_can_restore_it() {
     let failure = room().await.failure.expect("the reason is kept");
     assert!(failure.reason.contains("restoring failed as told"), "{failure:?}");
     eventually("nothing runs", async || after.rooms().is_empty()).await;
-    assert_eq!(script.count("error restoring failed as told"), 1, "a server tries once");
+    assert_eq!(script.count("restore fails"), 1, "a server tries once");
     script.fail_restore.store(false, Ordering::SeqCst);
     let able = serving(&lab.handle(), "s2", graceful(), &script).await;
     eventually("another server runs it", async || !able.rooms().is_empty()).await;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::{FormerOwner, Hook, RoomActor, hook::BEGIN_LIMIT, is_loss, wait_for_stop};
+use super::{FormerOwner, Hook, RoomActor, Stop, hook::BEGIN_LIMIT, is_loss, wait_for, wait_for_stop};
 use crate::{
     adapter::{AdapterResult, RawSnapshot, Sealed, SnapshotContent},
     model::{PlayerSnapshot, RoomState, RoomUpdate, SavedLogins},
@@ -81,12 +81,16 @@ impl RoomActor {
         let has_failed = matches!(start, Start::Restore { has_failed: true, .. });
         let is_waking = matches!(start, Start::Restore { is_waking: true, .. });
         let mut stop = self.receivers.stop.clone();
+        // A disposal waits for the restore, because the last hooks need the saved state.
+        let is_new = matches!(start, Start::Create { .. });
+        let interrupts = move |stop: &Stop| is_new || !matches!(stop, Stop::Dispose(_));
         let made = tokio::select! {
             made = self.create_or_restore(start) => made,
             // A room that has not started yet has nothing to save.
-            stop = wait_for_stop(&mut stop) => Err(stop.into()),
+            stop = wait_for(&mut stop, interrupts) => Err(stop.into()),
         };
-        made?;
+        made.map_err(|ended| self.end_without_state(ended))?;
+        self.has_state = true;
         self.apply_effects().await?;
         // Take only the pending record update from the gate. Other output is held until the room is live.
         let mut update = self.gate.take_update();
@@ -118,6 +122,19 @@ impl RoomActor {
             self.schedule_vacancy_check();
         }
         Ok(())
+    }
+
+    /// Carries out a disposal that has waited for the restore in vain, unless an older state or the former owner may
+    /// still run the last hooks.
+    fn end_without_state(&self, ended: Ended) -> Ended {
+        let is_last_try = self.transfer.is_restoring && self.transfer.former_owner.is_none() && !self.is_from_copy();
+        match (ended, self.receivers.stop.borrow().clone()) {
+            (Ended::Failed(cause), Some(Stop::Dispose(reason))) if is_last_try => {
+                tracing::warn!(room = %self.core().room_id, cause, "a room ends without its last hooks: its restore failed");
+                Ended::Disposed(reason)
+            }
+            (ended, _) => ended,
+        }
     }
 
     async fn create_or_restore(&mut self, start: Start) -> Result<(), Ended> {

@@ -41,9 +41,10 @@ pub(super) enum Hook<'a> {
 
 impl RoomActor {
     /// Waits for a valid lease, then runs a hook with the gate closed. Returns `None` if this server loses the room
-    /// while waiting; the room then ends after the current [`Item`](super::Item).
+    /// while waiting; the room then ends after the current [`Item`](super::Item). Also returns `None` if the room
+    /// has no state for the hook.
     pub(super) async fn run_hook(&mut self, hook: Hook<'_>) -> Option<Result<(), RoomError>> {
-        if !self.is_still_owner().await {
+        if !self.has_state_for(&hook) || !self.is_still_owner().await {
             return None;
         }
         self.gate.close();
@@ -78,6 +79,15 @@ impl RoomActor {
         let outcome = guard(HookOf(self.handle.room_type(), name), limit, running).await;
         self.context.blame.hook_ended(name, &outcome);
         Some(outcome)
+    }
+
+    fn has_state_for(&self, hook: &Hook<'_>) -> bool {
+        match hook {
+            Hook::Create(_) | Hook::Restore(_) => true,
+            // In a new room it gets the error of `on_create`, with the state that this has left.
+            Hook::Error(_) => self.has_state || !self.transfer.is_restoring,
+            _ => self.has_state,
+        }
     }
 
     /// Runs a hook, and hands its error to `on_error`.

@@ -122,6 +122,8 @@ pub(crate) struct RoomActor {
     work: Background,
     receipts: Receipts,
     saving: SaveConfig,
+    /// Whether `on_create` or `restore` has succeeded. Until then, `room` is only what its factory has returned.
+    has_state: bool,
     ending: Option<Ended>,
 }
 
@@ -193,6 +195,7 @@ impl RoomActor {
             transfer: Transfer::default(),
             work: Background::new(RunningWork::new(watched, Arc::clone(&services))),
             receipts: Receipts::default(),
+            has_state: false,
             ending: None,
             saving,
             room,
@@ -262,9 +265,17 @@ impl RoomActor {
         if let Some(panicked) = self.ending.take_if(|ended| matches!(ended, Ended::Panicked(_))) {
             return Err(panicked);
         }
-        self.apply_effects().await?;
-        self.pass_gate().await;
-        self.ending.take().map_or(Ok(()), Err)?;
+        // If the hook's save fails at once, a second round runs `on_error` before any other hook. There is no third,
+        // because an `on_error` that saves could fail for ever.
+        for _ in 0..2 {
+            self.apply_effects().await?;
+            self.gate.awaits_on_error = false;
+            self.pass_gate().await;
+            self.ending.take().map_or(Ok(()), Err)?;
+            if !self.gate.awaits_on_error {
+                break;
+            }
+        }
         self.push_update();
         Ok(())
     }
@@ -532,16 +543,17 @@ impl RoomActor {
 }
 
 /// Waits for a request to end the room.
-async fn wait_for_stop(stop: &mut watch::Receiver<Option<Stop>>) -> Stop {
-    match stop.wait_for(Option::is_some).await.ok().and_then(|stop| stop.clone()) {
-        Some(stop) => stop,
-        None => std::future::pending().await,
-    }
+fn wait_for_stop(stop: &mut watch::Receiver<Option<Stop>>) -> impl Future<Output = Stop> {
+    wait_for(stop, |_| true)
 }
 
 /// Waits for [`Stop::Abandon`].
-async fn wait_for_abandon(stop: &mut watch::Receiver<Option<Stop>>) -> Stop {
-    match stop.wait_for(|stop| matches!(stop, Some(Stop::Abandon(_)))).await.ok().and_then(|stop| stop.clone()) {
+fn wait_for_abandon(stop: &mut watch::Receiver<Option<Stop>>) -> impl Future<Output = Stop> {
+    wait_for(stop, |stop| matches!(stop, Stop::Abandon(_)))
+}
+
+async fn wait_for(stop: &mut watch::Receiver<Option<Stop>>, counts: impl Fn(&Stop) -> bool) -> Stop {
+    match stop.wait_for(|stop| stop.as_ref().is_some_and(&counts)).await.ok().and_then(|stop| stop.clone()) {
         Some(stop) => stop,
         None => std::future::pending().await,
     }

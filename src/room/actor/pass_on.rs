@@ -16,7 +16,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{MoveOrder, RoomActor};
+use super::{MoveOrder, RoomActor, Stop};
 use crate::{
     adapter::{Freshness, server_list},
     model::{ServerEpoch, ServerId, ServerRegistration},
@@ -31,11 +31,12 @@ const TARGETS_MAX: usize = 3;
 const PAUSE: Duration = Duration::from_millis(500);
 
 impl RoomActor {
-    /// Returns `Ok` if the room has to run here, and otherwise how it has ended here. A stop cancels the wait.
+    /// Returns `Ok` if the room has to run here, and otherwise how it has ended here. A room that is to be
+    /// disposed of stays, because the order would not follow it.
     pub(super) async fn pass_on(&mut self, state: &NewerState) -> Result<(), Ended> {
         let may_wait = state.needs_newer_code && self.core().player_count() == 0;
         let began = Instant::now();
-        loop {
+        while !matches!(*self.receivers.stop.borrow(), Some(Stop::Dispose(_))) {
             // A server's rooms can be claimed just before its departure is announced, so always look twice.
             let expects_server = self.services.departures.expects_return() || began.elapsed() < PAUSE;
             let has_newer_server = self.offer_to_newer_servers(state).await?;
@@ -50,6 +51,7 @@ impl RoomActor {
             self.core().awaits_release.store(true, Ordering::Relaxed);
             sleep(PAUSE).await;
         }
+        Ok(())
     }
 
     /// Ends the room here if a newer server takes it. Otherwise returns whether such a server may be online.

@@ -57,7 +57,7 @@ impl RoomActor {
                     if error.is_fatal() {
                         self.check(Err(error)).await;
                     } else {
-                        // Report in a later iteration of the loop, since `on_error` may request a save too.
+                        // Report after these steps, since `on_error` may request a save too.
                         self.core().ask(Effect::Report(Problem::Snapshot, error));
                     }
                 }

@@ -261,6 +261,8 @@ impl Saves {
             (Reason::Periodic, Ok(_)) => Some(Step::Report(Ok(()))),
             // A newer snapshot is already stored.
             (Reason::Periodic, Err(AdapterError::Rejected(Rejection::SnapshotOutdated { .. }))) => None,
+            // The game must not undo a change whose requested save may still succeed.
+            (Reason::Periodic, Err(error)) if self.is_holding() => Some(Step::Warn(error)),
             (Reason::Periodic, Err(error)) => Some(match error {
                 AdapterError::TooLarge { .. }
                 | AdapterError::Rejected(Rejection::Invalid(_) | Rejection::StoreFull) => {

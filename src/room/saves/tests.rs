@@ -247,3 +247,11 @@ proptest! {
         prop_assert_eq!(room.sent.len() + room.dropped, hooks);
     }
 }
+
+#[test]
+fn refused_periodic_save_is_not_reported_while_a_requested_one_may_succeed() {
+    let mut saves = Saves::new(0);
+    saves.taken(Reason::Periodic, Ok(snapshot(1)), Instant::now());
+    saves.taken(Reason::Requested, Ok(snapshot(2)), Instant::now());
+    assert!(matches!(saves.written(Reason::Periodic, Err(Rejection::StoreFull.into()))[..], [Step::Warn(_)]));
+}

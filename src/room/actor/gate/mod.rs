@@ -44,6 +44,8 @@ pub(super) struct Gate {
     event_order: EventOrder,
     /// Whether players may have missed a patch.
     needs_full_state: bool,
+    /// Whether a requested save has failed, and `on_error` has not had its chance to undo the change.
+    pub(super) awaits_on_error: bool,
     pub(super) room_messages: RoomMessages,
 }
 
@@ -72,6 +74,7 @@ impl Gate {
             has_had_player: false,
             event_order: EventOrder::default(),
             needs_full_state: false,
+            awaits_on_error: false,
             room_messages: RoomMessages::default(),
         }
     }
@@ -162,7 +165,9 @@ impl RoomActor {
     pub(super) async fn pass_gate(&mut self) {
         let steps = self.context.saves.hook_returned(Instant::now);
         self.perform(steps).await;
-        self.show_state().await;
+        if !self.gate.awaits_on_error {
+            self.show_state().await;
+        }
         if self.ending.is_none() {
             self.send_messages();
             self.queue_output();
@@ -218,7 +223,7 @@ impl RoomActor {
             // The room keeps its current state, so its record updates still apply.
             self.release_output(Batch { update, settled, ..Batch::default() });
         }
-        self.gate.needs_full_state = true;
+        (self.gate.needs_full_state, self.gate.awaits_on_error) = (true, true);
     }
 
     fn release_output(&mut self, batch: Batch) {

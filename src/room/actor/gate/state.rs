@@ -107,7 +107,7 @@ impl RoomActor {
 
     /// Sends the final state, such as the result of the match, when the room ends.
     pub(in crate::room::actor) async fn show_last_state(&mut self) {
-        if self.room.shows_state() {
+        if self.has_state && self.room.shows_state() {
             // Send the full state, because the last patch may have been dropped after a failed save.
             self.gate.needs_full_state = true;
             self.show_now().await;
