@@ -418,7 +418,7 @@ impl<B: RegistryBackend> DistributedAdapter for B {
             log_limited!(warn, room = %room.room_id, problem, "a room stays awake");
             return Err(Rejection::Invalid(problem.to_owned()).into());
         }
-        self.update_room(room, sleep.to_update(version)).await
+        self.update_room(room, sleep.to_update(version, self.clock().wall_ms())).await
     }
 
     async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {

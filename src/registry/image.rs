@@ -112,6 +112,13 @@ struct HeaderImage8 {
     end_service: Option<RoomId>,
 }
 
+/// Stored layout of the header since [`Format::Ninth`].
+#[derive(Serialize, Deserialize)]
+struct HeaderImage9 {
+    eighth: HeaderImage8,
+    wall_lead_ms: i64,
+}
+
 /// A record that has the header's kind, because [`RecordKind`] cannot gain variants.
 #[derive(Serialize, Deserialize)]
 enum PrivateImage {
@@ -188,19 +195,18 @@ impl Registry {
         let first = HeaderImage { now_ms: self.now_ms, last_index: self.last_index };
         let third =
             HeaderImage3 { second: HeaderImage2 { first, format: self.format }, lease_max_ms: self.lease_max_ms };
+        let eighth = |third| HeaderImage8 {
+            third,
+            sleeping_types: self.sleeping_types.clone(),
+            quota: self.quota,
+            end_service: self.backlog.end_service.clone(),
+        };
         let value = match self.format {
             Format::First => encode(&third.second.first),
             Format::Second => encode_as(SECOND, &third.second),
             format if format < Format::Eighth => encode_as(THIRD, &third),
-            _ => encode_as(
-                EIGHTH,
-                &HeaderImage8 {
-                    third,
-                    sleeping_types: self.sleeping_types.clone(),
-                    quota: self.quota,
-                    end_service: self.backlog.end_service.clone(),
-                },
-            ),
+            Format::Eighth => encode_as(EIGHTH, &eighth(third)),
+            _ => encode_as(NINTH, &HeaderImage9 { eighth: eighth(third), wall_lead_ms: self.wall_lead_ms }),
         };
         Record { kind: RecordKind::Header, key: Vec::new(), value }
     }
@@ -254,7 +260,8 @@ impl Registry {
                 RecordKind::Proposer => registry.restore_proposer(&record)?,
             }
         }
-        let header = header.ok_or(ImageError::HeaderMissing)?;
+        let HeaderImage9 { eighth: header, wall_lead_ms } = header.ok_or(ImageError::HeaderMissing)?;
+        registry.wall_lead_ms = wall_lead_ms;
         registry.sleeping_types = header.sleeping_types;
         registry.quota = header.quota;
         registry.backlog.end_service = header.end_service;
@@ -470,6 +477,8 @@ const SECOND: u8 = 2;
 const THIRD: u8 = 3;
 /// Version byte of records whose layout changed in [`Format::Eighth`].
 const EIGHTH: u8 = 8;
+/// Version byte of records whose layout changed in [`Format::Ninth`].
+const NINTH: u8 = 9;
 
 #[expect(clippy::expect_used, reason = "as for `encode`")]
 fn encode_as<T: Serialize>(version: u8, value: &T) -> Vec<u8> {
@@ -484,16 +493,18 @@ fn decode_as<T: DeserializeOwned>(version: u8, record: &Record) -> Result<T, Ima
     codec::decode_version(version, &record.value).map_err(|source| ImageError::Malformed { kind: record.kind, source })
 }
 
-fn decode_header(record: &Record) -> Result<HeaderImage8, ImageError> {
-    match version(record) {
-        Some(EIGHTH) => decode_as(EIGHTH, record),
-        _ => Ok(HeaderImage8 {
+fn decode_header(record: &Record) -> Result<HeaderImage9, ImageError> {
+    let eighth = match version(record) {
+        Some(NINTH) => return decode_as(NINTH, record),
+        Some(EIGHTH) => decode_as(EIGHTH, record)?,
+        _ => HeaderImage8 {
             third: decode_older_header(record)?,
             sleeping_types: OrdMap::new(),
             quota: None,
             end_service: None,
-        }),
-    }
+        },
+    };
+    Ok(HeaderImage9 { eighth, wall_lead_ms: 0 })
 }
 
 fn decode_older_header(record: &Record) -> Result<HeaderImage3, ImageError> {

@@ -144,6 +144,8 @@ pub struct Registry {
     sleeping_types: OrdMap<RoomType, SleepingType>,
     /// Stored in the header. Only a Raft leader sets it.
     quota: Option<StoreQuota>,
+    /// How far cluster time was behind the wall clock when a room last fell asleep. Stored in the header.
+    wall_lead_ms: i64,
     backlog: Backlog,
     keys: Keys,
     // The fields below are derived from the fields above, and are not written to disk.
@@ -205,8 +207,8 @@ impl Registry {
             Operation::RegisterRoom { server, room } => self.register_room(effects, server, room),
             Operation::UnregisterRoom { room, reason } => self.unregister_room(effects, room, reason),
             Operation::UpdateRoom { room, update } => match Sleep::of_update(update) {
-                Some((sleep, version)) if self.format >= Format::Seventh => {
-                    self.put_to_sleep(effects, room, version, sleep)
+                Some((sleep, version, wall_ms)) if self.format >= Format::Seventh => {
+                    self.put_to_sleep(effects, room, version, sleep, wall_ms)
                 }
                 _ => self.update_room(effects, room, update),
             },

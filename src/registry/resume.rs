@@ -12,6 +12,15 @@ const COMMANDS_LOST_MAX: u64 = 1 << 32;
 const PLAUSIBLE_MICROS: Range<u64> = 1 << 50..1 << 52;
 
 impl Registry {
+    /// Removes a room that a partial backup lacks. The room has not ended, so no service is told.
+    #[cfg(feature = "raft")]
+    pub(crate) fn forget_room(&mut self, room_id: &crate::model::RoomId) {
+        let Some(number) = self.room_number(room_id) else { return };
+        let end_service = self.backlog.end_service.take();
+        self.dispose_room(&mut Effects::new(self.last_index, self.now_ms, usize::MAX), number, "");
+        self.backlog.end_service = end_service;
+    }
+
     /// Advances the command index past any index that the lost cluster may have used.
     ///
     /// The new command index is the current time in microseconds, because a cluster applies less than one command per
@@ -30,12 +39,13 @@ impl Registry {
         self.set_time(self.now_ms.max(now_ms));
     }
 
-    /// Sets the cluster time, forwards or back, and shifts all deadlines with it. Never call this on a live replica.
+    /// Sets the cluster time to a wall-clock time, and shifts all deadlines with it. Never call this on a live replica.
     pub(crate) fn set_time(&mut self, now_ms: u64) {
         let before_ms = std::mem::replace(&mut self.now_ms, now_ms);
         if before_ms == now_ms {
             return;
         }
+        self.wall_lead_ms = 0;
         let moved = |time_ms: u64| match time_ms {
             0 => 0,
             _ if now_ms > before_ms => time_ms.saturating_add(now_ms - before_ms),

@@ -6,7 +6,8 @@ use super::{
     records::RoomNumber,
 };
 use crate::model::{
-    EventKind, EventPayload, RoomEpoch, RoomState, RoomType, ServerEpoch, ServerStatus, Sleep, expiry::SLEEP_OVER,
+    EventKind, EventPayload, RoomEpoch, RoomPhase, RoomState, RoomType, ServerEpoch, ServerStatus, Sleep,
+    expiry::SLEEP_OVER,
 };
 
 impl Registry {
@@ -18,6 +19,7 @@ impl Registry {
         room: &RoomEpoch,
         version: u64,
         sleep: Sleep,
+        wall_ms: Option<u64>,
     ) -> Outcome {
         let number = self.owned_room(room)?;
         let record = self.rooms.get(&number).map(|room| &room.registration);
@@ -28,6 +30,9 @@ impl Registry {
         let has_rule = self.sleeping_types.contains_key(&record.room_type);
         let sleep = Sleep { ttl_ms: sleep.ttl_ms.filter(|_| !has_rule), ..sleep };
         let (owner, now_ms) = (record.server_id.clone(), effects.now_ms);
+        if let Some(wall_ms) = wall_ms.filter(|_| self.format >= Format::Ninth) {
+            self.wall_lead_ms = wall_ms.wrapping_sub(now_ms).cast_signed();
+        }
         self.change_room(effects, number, |room| {
             room.leave_owner(RoomState::Parked, now_ms);
             (room.registration.options, room.registration.failure) = (sleep.note(), None);
@@ -36,6 +41,21 @@ impl Registry {
         });
         effects.room_event(EventKind::RoomUpdated, owner.as_ref(), &room.room_id, EventPayload::None);
         Ok(Reply::Done)
+    }
+
+    /// Deletes a room that has slept for its time. If its timer is due, the room only waits for a server to wake it, so
+    /// that time starts again.
+    pub(super) fn expire_sleeping_room(&mut self, effects: &mut Effects, number: RoomNumber) {
+        // Timers follow the wall clock. Cluster time falls behind it at elections and in downtimes.
+        let wall_ms = effects.now_ms.saturating_add_signed(self.wall_lead_ms);
+        let phase = self.rooms.get(&number).map(|room| room.registration.phase());
+        let is_due = matches!(phase, Some(RoomPhase::Asleep(Sleep { wakes_at: Some(at), .. })) if at <= wall_ms);
+        if is_due && self.format >= Format::Ninth {
+            let now_ms = effects.now_ms;
+            self.change_room(effects, number, |room| room.ownerless_since = now_ms);
+        } else {
+            self.dispose_room(effects, number, SLEEP_OVER);
+        }
     }
 
     /// Handles the end of the TTL in a room's sleep note. That TTL applies only on a custom backend, whose servers
@@ -48,7 +68,7 @@ impl Registry {
             .any(|server| server.status != ServerStatus::Offline && server.room_types.contains_key(room_type));
         let ttl_ms = match (self.sleeping_types.contains_key(room_type), is_served) {
             (true, _) => None,
-            (false, true) => return self.dispose_room(effects, number, SLEEP_OVER),
+            (false, true) => return self.expire_sleeping_room(effects, number),
             // Check again after growing pauses whether the type has a server.
             (false, false) => Some(effects.now_ms.saturating_sub(room.ownerless_since).saturating_mul(2)),
         };

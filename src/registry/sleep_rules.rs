@@ -12,7 +12,7 @@ use super::{
     effects::{Effects, Outcome},
     records::RoomNumber,
 };
-use crate::model::{Epoch, RoomType, ServerEpoch, ServerRegistration, ServerStatus, expiry::SLEEP_OVER};
+use crate::model::{Epoch, RoomType, ServerEpoch, ServerRegistration, ServerStatus};
 
 /// How many rooms of one type expire at a time.
 pub(crate) const EXPIRY_BATCH: usize = 100;
@@ -147,7 +147,7 @@ impl Registry {
             let due = self.first_to_expire(room_type).filter(|(deadline_ms, _)| *deadline_ms <= effects.now_ms);
             let Some((_, number)) = due else { return };
             effects.spend(1);
-            self.dispose_room(effects, number, SLEEP_OVER);
+            self.expire_sleeping_room(effects, number);
         }
         if let Some(sleeping) = self.sleeping_types.get_mut(room_type) {
             sleeping.next_batch_at = effects.now_ms.saturating_add(BATCH_PAUSE_MS);

@@ -4,13 +4,22 @@ use roomraft::{
     model::{OrphanClaim, RoomQuery, RoomRegistration, RoomState, RoomUpdate, SeatState, SeatTarget},
     registry::{Format, Operation, Registry, Rejection, Reply},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::support::{World, rejected, room_type};
 
 /// Builds the update that puts a room to sleep, in the form stored in Raft logs.
 pub fn to_sleep(version: u64, ttl_ms: u64) -> RoomUpdate {
-    let metadata = [("$asleep", json!([format!("$asleep 0 {ttl_ms}"), version]))].into_iter().collect();
+    sleep_update(json!([format!("$asleep 0 {ttl_ms}"), version]))
+}
+
+/// Like [`to_sleep`], with a timer that is due `wait_ms` after the wall-clock time `wall_ms`.
+pub fn to_sleep_with_timer(version: u64, ttl_ms: u64, wall_ms: u64, wait_ms: u64) -> RoomUpdate {
+    sleep_update(json!([format!("$asleep {} {ttl_ms}", wall_ms + wait_ms), version, wall_ms]))
+}
+
+fn sleep_update(order: Value) -> RoomUpdate {
+    let metadata = [("$asleep", order)].into_iter().collect();
     RoomUpdate { state: Some(RoomState::Parked), metadata: Some(metadata), ..RoomUpdate::default() }
 }
 

@@ -9,7 +9,7 @@ use roomraft::{
 };
 
 use crate::{
-    sleep::to_sleep,
+    sleep::{to_sleep, to_sleep_with_timer},
     support::{World, room_type},
 };
 
@@ -146,4 +146,37 @@ fn only_a_type_that_sleeps_outlasts_its_server_and_the_snapshot_ttl() {
             assert_eq!(world.registry.room(&room.room_id).map(|room| room.state), state);
         }
     }
+}
+
+fn add_room_with_timer(world: &mut World, server: &ServerEpoch, wall_ms: u64, wait_ms: u64) {
+    let room = world.room(server);
+    world.save(&room, 1);
+    let update = to_sleep_with_timer(1, 1_000, wall_ms, wait_ms);
+    world.apply(Operation::UpdateRoom { room: room.room_epoch(), update });
+}
+
+#[test]
+fn only_a_timer_that_is_due_first_prevents_expiry() {
+    for (format, wait_ms, left) in [(Format::Ninth, 1_000, 1), (Format::Ninth, 1_001, 0), (Format::Eighth, 1, 0)] {
+        // Cluster time differs from the wall clock, and a custom backend has no rules.
+        for (wall_ms, has_rule) in [(YEAR_MS, true), (2 * YEAR_MS, true), (1, true), (2 * YEAR_MS, false)] {
+            let mut world = World { time_ms: YEAR_MS, ..World::with_format(format) };
+            let server = if has_rule { deploy(&mut world, "a", ExpireAfter(1_000)) } else { world.server("a", 1) };
+            add_room_with_timer(&mut world, &server, wall_ms, wait_ms);
+            world.registry = Registry::restore(world.registry.records()).unwrap();
+            (0..3).for_each(|_| world.wait(1_000));
+            assert_eq!(world.registry.sleeping_room_count(), left, "{format:?} {wait_ms} {wall_ms} {has_rule}");
+        }
+    }
+}
+
+#[test]
+fn rooms_with_overdue_timers_do_not_block_the_expiry_of_others() {
+    let mut world = World { time_ms: 1, ..World::default() };
+    let server = deploy(&mut world, "a", ExpireAfter(1_000));
+    (0..150).for_each(|_| add_room_with_timer(&mut world, &server, 1, 500));
+    add_sleeping_room(&mut world, &server);
+    world.wait(1_000);
+    world.wait(100);
+    assert_eq!(world.registry.room_count(), 150);
 }

@@ -14,7 +14,7 @@ use roomraft::{
     },
 };
 
-use crate::sleep::to_sleep;
+use crate::sleep::{to_sleep, to_sleep_with_timer};
 
 /// The kind of a step that imports a room.
 const IMPORT: u8 = 100;
@@ -164,6 +164,19 @@ impl Step {
         )
     }
 
+    fn sleep(&self, registry: &Registry) -> Operation {
+        let [room, _, ttl, timer, lead, _] = self.picks;
+        let room = self.room(registry, room);
+        let (version, ttl_ms) = (kept_version(registry, &room.room_id), u64::from(ttl % 2) * 20_000);
+        let wall_ms = registry.now_ms() + u64::from(lead) * 1000;
+        let update = match timer % 3 {
+            0 => to_sleep(version, ttl_ms),
+            1 => to_sleep_with_timer(version, ttl_ms, wall_ms, 100),
+            _ => to_sleep_with_timer(version, ttl_ms, wall_ms, 60_000),
+        };
+        Operation::UpdateRoom { room, update }
+    }
+
     fn declare_sleep(&self, registry: &Registry) -> InternalOperation {
         let [server, of_type, rule, ..] = self.picks;
         let rule = match rule % 8 {
@@ -223,11 +236,7 @@ impl Step {
             6 if registry.format() >= Format::Second && b.is_multiple_of(4) => {
                 Operation::ParkFailedRoom { room: self.room(registry, a), reason: "broken".to_owned() }
             }
-            6 | 13 if registry.format() >= Format::Seventh && f.is_multiple_of(2) => {
-                let room = self.room(registry, a);
-                let update = to_sleep(kept_version(registry, &room.room_id), u64::from(c % 2) * 20_000);
-                Operation::UpdateRoom { room, update }
-            }
+            6 | 13 if registry.format() >= Format::Seventh && f.is_multiple_of(2) => self.sleep(registry),
             6 => Operation::UpdateRoom { room: self.room(registry, a), update: room_update(b, c, d) },
             7 => Operation::ReserveSeat(SeatRequest {
                 seat_id: SeatId(u128::from(a % 48)),

@@ -42,16 +42,17 @@ impl Sleep {
         Some(Self { wakes_at: time(wakes_at), ttl_ms: time(ttl_ms) })
     }
 
-    /// Builds the update that puts a room to sleep. `version` is the version of the room's snapshot.
-    pub(crate) fn to_update(self, version: u64) -> RoomUpdate {
-        let metadata = Metadata::default().with(ASLEEP, Some(json!([self.note(), version])));
+    /// Builds the update that puts a room to sleep. `version` is the version of the room's snapshot, and `wall_ms`
+    /// the present time on the clock of `wakes_at`.
+    pub(crate) fn to_update(self, version: u64, wall_ms: u64) -> RoomUpdate {
+        let metadata = Metadata::default().with(ASLEEP, Some(json!([self.note(), version, wall_ms])));
         RoomUpdate { state: Some(RoomState::Parked), metadata: Some(metadata), ..RoomUpdate::default() }
     }
 
-    /// Reverses [`to_update`](Self::to_update).
-    pub(crate) fn of_update(update: &RoomUpdate) -> Option<(Self, u64)> {
+    /// Reverses [`to_update`](Self::to_update). Earlier releases send no `wall_ms`.
+    pub(crate) fn of_update(update: &RoomUpdate) -> Option<(Self, u64, Option<u64>)> {
         let order = update.metadata.as_ref().filter(|_| update.state == Some(RoomState::Parked))?.value(ASLEEP)?;
-        Self::of_note(order[0].as_str()?).zip(order[1].as_u64())
+        Some((Self::of_note(order[0].as_str()?)?, order[1].as_u64()?, order[2].as_u64()))
     }
 }
 

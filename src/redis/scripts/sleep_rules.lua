@@ -113,6 +113,16 @@ local function overslept_rooms()
   return due[1] and due, tonumber(ttl)
 end
 
+-- A room whose timer is due only waits for a server to wake it, so its time starts again.
+local function expire_sleeping_room(room)
+  local wakes_at = sleep_of(room).wakes_at
+  if wakes_at > 0 and wakes_at <= now then
+    change_room(room, { since = text(now) })
+  else
+    dispose(room, SLEEP_OVER, announce_expiry)
+  end
+end
+
 local function expire_sleeping_rooms()
   local due, ttl = overslept_rooms()
   if not due or not is_confirmed(ttl) then
@@ -121,7 +131,7 @@ local function expire_sleeping_rooms()
   for _, member in ipairs(due) do
     local room = reindexed(member)
     if room and tonumber(room.since) <= now - ttl then
-      dispose(room, SLEEP_OVER, announce_expiry)
+      expire_sleeping_room(room)
     end
   end
 end

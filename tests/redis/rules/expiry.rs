@@ -72,6 +72,22 @@ async fn redis_room_ttl_spares_only_types_that_sleep() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
+async fn only_a_timer_that_is_due_first_prevents_expiry_on_redis() {
+    let (redis, clock) = (RedisServer::start(&[]), Clock::manual(START_MS));
+    let host = Host::start(&redis, &clock, 0).await;
+    host.declare(SleepRule::ExpireAfter(1_000)).await;
+    let (due, later) = (host.saved_room().await, host.saved_room().await);
+    for (room, wait_ms) in [(&due, 1_000), (&later, 1_001)] {
+        host.adapter.put_to_sleep(room, 1, Sleep::new(Some(START_MS + wait_ms), None)).await.unwrap();
+    }
+    for _ in 0..3 {
+        clock.advance(SECOND);
+        assert_eq!((host.has(&due).await, host.has(&later).await), (true, false));
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
 async fn rooms_of_an_older_release_follow_the_declared_rule_on_redis() {
     let (redis, clock) = (RedisServer::start(&[]), Clock::manual(START_MS));
     let (old, new) = (Host::start(&redis, &clock, 0).await, Host::start(&redis, &clock, 1).await);

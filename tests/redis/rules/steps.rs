@@ -403,16 +403,18 @@ pub fn sequence_of_expiry() -> impl Strategy<Value = Vec<Step>> {
     // Redis deletes these rooms only in reads. The odd times keep deadlines away from the steps that write.
     let expiring = (0..3_u64).prop_map(|seconds| SleepRule::ExpireAfter(seconds * 1000 + 500));
     let rule = prop_oneof![8 => expiring, 1 => Just(SleepRule::Keep), 1 => Just(SleepRule::StayAwake)];
-    let sleep = |room| Step::Sleep { room, is_outdated: false, wakes_at_ms: None };
+    let sleep = |(room, wakes_at_ms)| Step::Sleep { room, is_outdated: false, wakes_at_ms };
+    let timer = || prop::option::of(prop::sample::select(vec![250, 2_250, 600_000]));
     let step = prop_oneof![
         8 => (server(), rule).prop_map(|(server, rule)| Step::DeclareSleep { server, rule }),
         1 => server().prop_map(|server| register(server, 4, 0)),
         1 => server().prop_map(|server| Step::Unregister { server, stale: false }),
-        3 => (0..3_usize).prop_map(sleep),
+        3 => (0..3_usize, timer()).prop_map(sleep),
         1 => (server(), 0..3_usize).prop_map(|(server, room)| Step::Claim { server, stale: false, room, old: false }),
         5 => Just(Step::Wait { ms: 1000, alive: u8::MAX }),
     ];
-    prop::collection::vec(step, 30).prop_map(move |steps| three_saved_rooms().chain([sleep(0)]).chain(steps).collect())
+    (timer(), prop::collection::vec(step, 30))
+        .prop_map(move |(first, steps)| three_saved_rooms().chain([sleep((0, first))]).chain(steps).collect())
 }
 
 /// A sequence in which three saved rooms fail, sleep and are claimed by servers of different releases.
