@@ -11,7 +11,7 @@ use super::{
     backup::{Source, check, described, is_stream},
     output,
 };
-use crate::{clock::Clock, node::config::SettingFlaw, raft::restore_backup};
+use crate::{clock::Clock, node::config::SettingFlaw, raft::restore};
 
 /// Restore a backup into an empty data directory, from which the first node of a new cluster starts
 #[derive(Debug, Args)]
@@ -31,7 +31,7 @@ pub(super) struct Arguments {
 }
 
 pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
-    let (contents, folder) = match arguments.data_dir.as_ref().filter(|_| !arguments.check) {
+    let (backup, folder) = match arguments.data_dir.as_ref().filter(|_| !arguments.check) {
         None => (check(&arguments.input)?, None),
         Some(folder) => {
             if let Some(flaw) = SettingFlaw::of("data-dir", &folder.to_string_lossy()).filter(|flaw| flaw.is_certain) {
@@ -42,17 +42,20 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
             let input = copy.as_ref().map_or(input, NamedTempFile::path);
             let runtime = super::runtime()?;
             let _entered = runtime.enter();
-            let restored = restore_backup(input, folder, Clock::system().wall_ms());
+            let restored = restore(input, folder, Clock::system().wall_ms());
             (restored.map_err(|error| Failure::Fault(error.to_string()))?, Some(folder))
         }
     };
+    output::warnings(backup.warning().as_slice());
+    let contents = backup.contents();
     if arguments.json {
-        output::json(&json!({ "contents": contents, "dataDir": folder }));
+        output::json(&json!({ "contents": contents, "missingRooms": backup.missing, "dataDir": folder }));
         return Ok(());
     }
     output::line(&described(&contents));
     match folder {
-        None => output::line("the backup is whole; nothing was changed"),
+        None if backup.missing.is_empty() => output::line("the backup is whole; nothing was changed"),
+        None => output::line("the backup is partial, but can be restored; nothing was changed"),
         Some(folder) => {
             let folder = folder.display();
             output::line(&format!(

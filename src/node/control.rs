@@ -47,6 +47,11 @@ impl NodeControl for Control {
         }
     }
 
+    async fn partial_backup(&self) -> Result<mpsc::Receiver<io::Result<Bytes>>, String> {
+        let NodeBackend::Raft(adapter) = &self.backend else { return self.backup().await };
+        adapter.partial_backup().await.map_err(|error| error.to_string())
+    }
+
     async fn leave(&self) -> Result<DrainReport, String> {
         let NodeBackend::Raft(adapter) = &self.backend else {
             return Err("this node is not in a Raft cluster: end its process instead".to_owned());

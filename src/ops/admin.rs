@@ -121,6 +121,7 @@ async fn act(state: &OpsState, action: &str, details: Details, body: Body) -> Re
         "drain" => drain(state).await,
         "leave" => state.control.leave().await.map(|report| drained(&report)).map_err(conflict),
         "backup" => state.control.backup().await.map(Reply::Download).map_err(conflict),
+        "partial-backup" => state.control.partial_backup().await.map(Reply::Download).map_err(conflict),
         "lock" => order(state, name, RoomOrder::Lock).await,
         "unlock" => order(state, name, RoomOrder::Unlock).await,
         "dispose" => order(state, name, RoomOrder::Dispose { reason }).await,

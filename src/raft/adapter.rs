@@ -145,10 +145,24 @@ impl RaftAdapter {
     /// # Errors
     /// `Unavailable` without a quorum; `Damaged` if no node has an intact copy of a room.
     pub async fn backup(&self) -> AdapterResult<mpsc::Receiver<io::Result<Bytes>>> {
+        self.stream_backup(false).await
+    }
+
+    /// Like [`backup`](Self::backup), but only names the rooms of which no reachable node has an intact copy.
+    ///
+    /// # Errors
+    /// `Unavailable` without a quorum.
+    pub async fn partial_backup(&self) -> AdapterResult<mpsc::Receiver<io::Result<Bytes>>> {
+        self.stream_backup(true).await
+    }
+
+    async fn stream_backup(&self, skips_damaged: bool) -> AdapterResult<mpsc::Receiver<io::Result<Bytes>>> {
         let calls = self.calls()?;
         calls.catch_up().await?;
-        calls.registry().require_intact().await.map_err(|error| AdapterError::Damaged(error.to_string()))?;
-        Ok(recovery::stream(calls.registry(), |stamp_ms| calls.wall_ms_of(stamp_ms)))
+        if !skips_damaged && let Err(error) = calls.registry().require_intact().await {
+            return Err(AdapterError::Damaged(format!("{error}; `roomraft backup --partial` writes the other rooms")));
+        }
+        Ok(recovery::stream(calls.registry(), skips_damaged, |stamp_ms| calls.wall_ms_of(stamp_ms)))
     }
 
     /// Waits for a fatal error of the node, such as a disk failure, and returns the reason. The process should then

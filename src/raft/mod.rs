@@ -48,7 +48,9 @@ pub use recovery::{Contents, RecoveryError, RecoveryPlan, check_backup, recover,
 #[cfg(feature = "cli")]
 pub(crate) use recovery::{
     alone::RecoveryReport,
-    reader::{backup_registry, backup_room, check_backup_stream, send_backup_snapshots},
+    backup::{VerifiedBackup, verify_backup},
+    found::restore,
+    reader::{backup_room, send_backup_snapshots, verify_open_backup},
 };
 #[cfg(feature = "cli")]
 pub(crate) use timing::FixedTimeouts;

@@ -19,6 +19,7 @@ mod migration;
 mod monitoring;
 mod one_address;
 mod open_files;
+mod partial_backup;
 mod partition;
 mod purchase;
 mod queues;

@@ -18,6 +18,7 @@ pub(in crate::cli) struct Destination {
 struct Replacement {
     part: PathBuf,
     target: PathBuf,
+    must_be_new: bool,
 }
 
 impl Destination {
@@ -32,7 +33,10 @@ impl Destination {
         } else {
             let target = follow_links(path)?;
             let part = target.with_added_extension("part");
-            return Ok(Self { file: create_file(&part)?, replacement: Some(Replacement { part, target }) });
+            return Ok(Self {
+                file: create_file(&part)?,
+                replacement: Some(Replacement { part, target, must_be_new: false }),
+            });
         };
         if file.is_terminal() {
             return Err(io::Error::other("it is a terminal, and a backup is binary: redirect it to a file or a pipe"));
@@ -40,13 +44,31 @@ impl Destination {
         Ok(Self { file, replacement: None })
     }
 
+    /// Like [`open`](Self::open), but never replaces a regular file.
+    pub(super) fn open_new(path: &Path) -> io::Result<Self> {
+        let mut destination = Self::open(path)?;
+        if let Some(replacement) = &mut destination.replacement {
+            if replacement.target.try_exists()? {
+                return Err(io::Error::other("it exists, and may hold what a partial backup lacks: choose a new name"));
+            }
+            replacement.must_be_new = true;
+        }
+        Ok(destination)
+    }
+
     pub(in crate::cli) fn file(&self) -> &File {
         &self.file
     }
 
     pub(in crate::cli) fn finish(mut self) -> io::Result<()> {
-        let Some(Replacement { part, target }) = &self.replacement else { return sync_if_supported(&self.file) };
+        let Some(Replacement { part, target, must_be_new }) = &self.replacement else {
+            return sync_if_supported(&self.file);
+        };
         self.file.sync_all()?;
+        if *must_be_new {
+            // Another program may have taken the name during the download.
+            File::create_new(target)?;
+        }
         fs::rename(part, target)?;
         if let Some(directory) = target.parent() {
             // Ignore errors: a directory cannot be synced on Windows, on some network file systems, or if it is

@@ -17,7 +17,10 @@ pub(super) use self::{
     source::Source,
 };
 use super::{Failure, output, query::ChangeRequest};
-use crate::{platform::files::is_stream_name, raft::Contents};
+use crate::{
+    platform::files::is_stream_name,
+    raft::{Contents, VerifiedBackup},
+};
 
 /// The file name for standard input or output.
 pub(super) const STANDARD_STREAM: &str = "-";
@@ -31,20 +34,25 @@ pub(super) struct Arguments {
     /// Only verify an existing backup in full and show its contents; - reads standard input
     #[arg(long, value_name = "FILE", conflicts_with = "output")]
     check: Option<PathBuf>,
+    /// Leave out and name the rooms that are damaged on all nodes, instead of failing; never replaces a file
+    #[arg(long, conflicts_with = "check")]
+    partial: bool,
     #[command(flatten)]
     request: ChangeRequest,
 }
 
 pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
-    let (path, contents, used_stdout) = match (&arguments.output, &arguments.check) {
+    let (path, backup, used_stdout) = match (&arguments.output, &arguments.check) {
         (Some(path), _) => {
             let used_stdout = is_standard_output(path);
-            (path, take(&arguments.request, path)?, used_stdout)
+            (path, take(arguments, path)?, used_stdout)
         }
         (None, Some(path)) => (path, check(path)?, false),
         (None, None) => return Err(Failure::Configuration("--output: name the file to write".to_owned())),
     };
-    let json = json!({ "file": path.to_string_lossy(), "contents": contents });
+    output::warnings(backup.warning().as_slice());
+    let contents = backup.contents();
+    let json = json!({ "file": path.to_string_lossy(), "contents": contents, "missingRooms": backup.missing });
     let text = format!("{}: {}; every byte was checked", path.display(), described(&contents));
     match (used_stdout, arguments.request.query.json) {
         (false, true) => output::json(&json),
@@ -55,18 +63,19 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     Ok(())
 }
 
-fn take(request: &ChangeRequest, path: &Path) -> Result<Contents, Failure> {
+fn take(Arguments { request, partial, .. }: &Arguments, path: &Path) -> Result<VerifiedBackup, Failure> {
     let cannot_write =
         |error: io::Error| Failure::Fault(format!("--output: cannot write {} ({error})", path.display()));
     // Open the output before starting the download. Opening a pipe blocks until the pipe has a reader, and that wait
     // would stall a running download.
-    let destination = Destination::open(path).map_err(cannot_write)?;
-    let contents = Source::download(request)?.copy(destination.file(), cannot_write)?;
+    let destination =
+        if *partial { Destination::open_new(path) } else { Destination::open(path) }.map_err(cannot_write)?;
+    let backup = Source::download(request, *partial)?.copy(destination.file(), cannot_write)?;
     destination.finish().map_err(cannot_write)?;
-    Ok(contents)
+    Ok(backup)
 }
 
-pub(super) fn check(path: &Path) -> Result<Contents, Failure> {
+pub(super) fn check(path: &Path) -> Result<VerifiedBackup, Failure> {
     Source::open(path)?.check()
 }
 

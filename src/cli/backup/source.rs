@@ -12,7 +12,7 @@ use super::STANDARD_STREAM;
 use crate::{
     cli::{Failure, query::ChangeRequest},
     model::{RoomId, RoomRegistration},
-    raft::{Contents, RecoveryError, backup_room, check_backup_stream},
+    raft::{RecoveryError, VerifiedBackup, backup_room, verify_backup},
 };
 
 /// A backup that can be read once.
@@ -22,8 +22,8 @@ pub(in crate::cli) struct Source {
 }
 
 impl Source {
-    pub(in crate::cli) fn download(request: &ChangeRequest) -> Result<Self, Failure> {
-        let reader = Box::new(request.download("/admin/backup")?);
+    pub(in crate::cli) fn download(request: &ChangeRequest, is_partial: bool) -> Result<Self, Failure> {
+        let reader = Box::new(request.download(if is_partial { "/admin/partial-backup" } else { "/admin/backup" })?);
         Ok(Self { name: format!("the backup from {}", request.query.ops), reader })
     }
 
@@ -53,8 +53,8 @@ impl Source {
         backup_room(self.reader, room_ids).map_err(|error| unusable(&self.name, error))
     }
 
-    pub(super) fn check(self) -> Result<Contents, Failure> {
-        check_backup_stream(self.reader).map_err(|error| unusable(&self.name, error))
+    pub(super) fn check(self) -> Result<VerifiedBackup, Failure> {
+        verify_backup(self.reader).map_err(|error| unusable(&self.name, error))
     }
 
     /// Copies and verifies the backup in one pass, since a pipe cannot be read back.
@@ -62,9 +62,9 @@ impl Source {
         self,
         writer: impl Write,
         cannot_write: impl FnOnce(io::Error) -> Failure,
-    ) -> Result<Contents, Failure> {
+    ) -> Result<VerifiedBackup, Failure> {
         let mut tee = Tee { reader: self.reader, writer, write_error: None };
-        check_backup_stream(&mut tee)
+        verify_backup(&mut tee)
             .map_err(|error| tee.write_error.map_or_else(|| unusable(&self.name, error), cannot_write))
     }
 }

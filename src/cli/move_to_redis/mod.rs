@@ -25,7 +25,7 @@ use crate::{
     adapter::{AdapterError, Carrier, Consistency, DistributedAdapter, MemoryAdapter},
     model::{NodeId, RoomQuery, RoomRegistration, ServerId, ServerStatus},
     node::config::RedisArguments,
-    raft::{backup_registry, send_backup_snapshots},
+    raft::{send_backup_snapshots, verify_open_backup},
     redis::{RedisAdapter, RedisOptions, registry_exists},
     registry::Registry,
     util::{crash_point, gather::Gather},
@@ -62,7 +62,9 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     output::warnings(&warnings);
     let options = RedisOptions { node_id: CARRIER_NODE, ..options };
     let backup = open_backup(arguments)?;
-    let source = backup_registry(&backup).map_err(unreadable)?;
+    let verified = verify_open_backup(&backup).map_err(unreadable)?;
+    output::warnings(verified.warning().as_slice());
+    let source = verified.registry;
     if !arguments.dry_run {
         require_drained(&source)?;
     }
@@ -74,7 +76,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
 
 fn open_backup(arguments: &Arguments) -> Result<File, Failure> {
     let source = match &arguments.input {
-        None => Source::download(&arguments.request)?,
+        None => Source::download(&arguments.request, false)?,
         Some(path) if is_stream(path) => Source::open(path)?,
         Some(path) => {
             return File::open(path)

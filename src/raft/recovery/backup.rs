@@ -36,6 +36,7 @@ const READ_MAX: Duration = Duration::from_secs(30);
 /// `wall_ms_of` converts the backup's cluster time to wall-clock time, which a reader of the file could not do.
 pub(in crate::raft) fn stream(
     shared: &SharedRegistry,
+    skips_damaged: bool,
     wall_ms_of: impl FnOnce(u64) -> u64,
 ) -> mpsc::Receiver<io::Result<Bytes>> {
     let (shared, mut view) = (shared.clone(), shared.state());
@@ -45,7 +46,7 @@ pub(in crate::raft) fn stream(
             view.registry.set_time(as_of);
             view
         });
-        let mut snapshot = OutgoingSnapshot::new(&shared, shifted.await?).await?;
+        let mut snapshot = OutgoingSnapshot::prepare(&shared, shifted.await?, skips_damaged).await?;
         while let Some(piece) = snapshot.next_chunk().await? {
             snapshot
                 .await_reader(pieces.send_timeout(Ok(piece.into()), READ_MAX))
@@ -76,22 +77,48 @@ where
 /// Verifies a whole backup and returns a summary of its contents. Changes nothing. Blocks on I/O.
 ///
 /// # Errors
-/// [`RecoveryError::Backup`] if the file is damaged, incomplete or not a backup.
+/// [`RecoveryError::Backup`] if the file is damaged, incomplete, partial or not a backup.
 pub fn check_backup(path: &Path) -> Result<Contents, RecoveryError> {
-    let registry = File::open(path).and_then(registry_in);
-    registry
-        .map(|registry| Contents::of(&registry))
-        .map_err(|source| RecoveryError::Backup { path: path.to_owned(), source })
+    let backup = verify_file(path)?;
+    match backup.warning() {
+        None => Ok(backup.contents()),
+        Some(warning) => Err(RecoveryError::Backup { path: path.to_owned(), source: io::Error::other(warning) }),
+    }
 }
 
-/// Verifies a whole backup from any reader, and returns the registry that it contains.
-pub(super) fn registry_in(mut backup: impl Read) -> io::Result<Registry> {
+/// What a backup holds, without the rooms' snapshots.
+#[derive(Debug)]
+pub(crate) struct VerifiedBackup {
+    pub(crate) registry: Registry,
+    /// The rooms that a partial backup has left out. They are not in `registry`.
+    pub(crate) missing: Vec<RoomId>,
+}
+
+impl VerifiedBackup {
+    pub(crate) fn contents(&self) -> Contents {
+        Contents::of(&self.registry)
+    }
+
+    /// Names the missing rooms, if there are any.
+    pub(crate) fn warning(&self) -> Option<String> {
+        let rooms: Vec<_> = self.missing.iter().map(RoomId::as_str).collect();
+        (!rooms.is_empty())
+            .then(|| format!("the backup is partial, and lacks these damaged rooms: {}", rooms.join(", ")))
+    }
+}
+
+pub(super) fn verify_file(path: &Path) -> Result<VerifiedBackup, RecoveryError> {
+    File::open(path).and_then(verify_backup).map_err(|source| RecoveryError::Backup { path: path.to_owned(), source })
+}
+
+/// Verifies every byte of a backup. Blocks on I/O.
+pub(crate) fn verify_backup(mut backup: impl Read) -> io::Result<VerifiedBackup> {
     let mut collected = Collected::default();
     read_items(&mut backup, &mut |item| {
         collected.take(item);
         Ok(())
     })?;
-    collected.into_registry()
+    collected.verify()
 }
 
 /// Collects registry records and the checksums of room snapshots, to rebuild and verify a registry.
@@ -99,6 +126,7 @@ pub(super) fn registry_in(mut backup: impl Read) -> io::Result<Registry> {
 pub(super) struct Collected {
     records: Vec<Record>,
     room_bytes: BTreeMap<(RoomId, u64), u32>,
+    missing: Vec<RoomId>,
 }
 
 impl Collected {
@@ -107,6 +135,7 @@ impl Collected {
         match item {
             SnapshotItem::Record(record) => self.records.push(record),
             SnapshotItem::RoomBytes { room_id, index, bytes } => self.note_room_bytes(room_id, index, &bytes),
+            SnapshotItem::MissingRoom(room_id) => self.missing.push(room_id),
             SnapshotItem::Meta(_) | SnapshotItem::End { .. } | SnapshotItem::RoomLocation { .. } => {}
         }
     }
@@ -116,15 +145,18 @@ impl Collected {
     }
 
     /// Builds the registry from the collected records. Fails if a room's snapshot is missing or damaged.
-    pub(super) fn into_registry(self) -> io::Result<Registry> {
+    pub(super) fn verify(self) -> io::Result<VerifiedBackup> {
         let invalid = |problem: String| io::Error::new(io::ErrorKind::InvalidData, problem);
-        let registry = Registry::restore(self.records).map_err(|error| invalid(error.to_string()))?;
+        let mut registry = Registry::restore(self.records).map_err(|error| invalid(error.to_string()))?;
+        for room_id in &self.missing {
+            registry.forget_room(room_id);
+        }
         for (room_id, meta) in registry.snapshots() {
             if self.room_bytes.get(&(room_id.clone(), meta.index)) != Some(&meta.crc32) {
                 return Err(invalid(format!("the snapshot of room {room_id} is missing or damaged")));
             }
         }
-        Ok(registry)
+        Ok(VerifiedBackup { registry, missing: self.missing })
     }
 }
 

@@ -9,7 +9,10 @@ use std::{
 
 use openraft::{Membership, vote::leader_id_adv::LeaderId};
 
-use super::{Contents, RecoveryError, check_backup};
+use super::{
+    Contents, RecoveryError,
+    backup::{VerifiedBackup, verify_file},
+};
 use crate::{
     quic::ClusterId,
     raft::{
@@ -29,13 +32,21 @@ use crate::{
 
 /// Restores a backup into an empty data directory. A node started from it forms a new cluster, which others join as
 /// usual. `now_ms` is the current time: seats, locks and parked rooms keep the time that they had left at backup.
-/// Blocks, and must be called within a tokio runtime.
+/// The log names the rooms that a partial backup lacks. Blocks, and must be called within a tokio runtime.
 ///
 /// # Errors
 /// [`RecoveryError`]. Only [`RecoveryError::Storage`] can leave files behind; delete the directory in that case.
 pub fn restore_backup(backup: &Path, data_dir: &Path, now_ms: u64) -> Result<Contents, RecoveryError> {
+    let restored = restore(backup, data_dir, now_ms)?;
+    if let Some(warning) = restored.warning() {
+        tracing::warn!("{warning}");
+    }
+    Ok(restored.contents())
+}
+
+pub(crate) fn restore(backup: &Path, data_dir: &Path, now_ms: u64) -> Result<VerifiedBackup, RecoveryError> {
     StorageError::check_platform(data_dir)?;
-    let contents = check_backup(backup)?;
+    let missing = verify_file(backup)?.missing;
     if fs::read_dir(data_dir)
         .is_ok_and(|mut files| files.any(|file| !file.is_ok_and(|file| is_of_the_file_system(&file))))
     {
@@ -58,13 +69,14 @@ pub fn restore_backup(backup: &Path, data_dir: &Path, now_ms: u64) -> Result<Con
     record.update(|_| Some(member)).map_err(io("write", data_dir))?;
     let snapshots = Snapshots::open(data_dir).map_err(io("create", data_dir))?;
     let mut state = Loader::load(Arc::clone(&snapshots.packs), backup).map_err(io("write", data_dir))?;
+    let registry = state.registry.clone();
     state.registry.resume(now_ms);
     state.applied = only(identity.node_id).into();
     snapshots.write(&state).map_err(io("write", data_dir))?;
 
     // Write the identity last: the node cannot start without it.
     identity.save(data_dir)?;
-    Ok(contents)
+    Ok(VerifiedBackup { registry, missing })
 }
 
 /// Whether `file` is `lost+found`, which exists on a new volume and which only root can remove.

@@ -10,8 +10,8 @@
 //! or recovered cluster gets a new id and rejects nodes of the old one, to avoid a split brain over the same rooms.
 
 pub(super) mod alone;
-mod backup;
-mod found;
+pub(super) mod backup;
+pub(super) mod found;
 #[cfg(feature = "cli")]
 pub(super) mod reader;
 

@@ -8,25 +8,16 @@ use std::{
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::{
-    Contents,
-    backup::{Collected, registry_in},
-};
+use super::backup::{Collected, VerifiedBackup, verify_backup};
 use crate::{
     model::{RoomId, RoomRegistration},
     raft::storage::snapshots::format::{SnapshotItem, read_items},
-    registry::Registry,
 };
 
-/// Verifies a whole backup and returns a summary of its contents. Blocks on I/O.
-pub(crate) fn check_backup_stream(backup: impl Read) -> io::Result<Contents> {
-    registry_in(backup).map(|registry| Contents::of(&registry))
-}
-
-/// Verifies a whole backup and returns its registry. Blocks on I/O.
-pub(crate) fn backup_registry(mut backup: &File) -> io::Result<Registry> {
+/// Verifies an open backup from its start. Blocks on I/O.
+pub(crate) fn verify_open_backup(mut backup: &File) -> io::Result<VerifiedBackup> {
     backup.rewind()?;
-    registry_in(backup)
+    verify_backup(backup)
 }
 
 /// Verifies a whole backup, and returns the first of these rooms that it has, with its encoded snapshot. Blocks on I/O.
@@ -41,7 +32,7 @@ pub(crate) fn backup_room(mut backup: impl Read, room_ids: &[RoomId]) -> io::Res
         collected.take(item);
         Ok(())
     })?;
-    let registry = collected.into_registry()?;
+    let registry = collected.verify()?.registry;
     let Some(record) = room_ids.iter().find_map(|room_id| registry.room(room_id)) else { return Ok(None) };
     Ok(snapshots.into_iter().find(|(room_id, _)| *room_id == record.room_id).map(|(_, bytes)| (record.clone(), bytes)))
 }

@@ -36,6 +36,8 @@ pub(in crate::raft) enum SnapshotItem {
     End { items: u64 },
     /// Where the room snapshot with this index is stored. Only in checkpoints.
     RoomLocation { index: u64, location: Location },
+    /// Stands for a damaged room snapshot. Only in partial backups, which earlier releases therefore refuse.
+    MissingRoom(RoomId),
 }
 
 /// The position of a room snapshot in the packs.

@@ -26,6 +26,7 @@ pub struct OutgoingSnapshot {
     /// Chunks of records. They are encoded in advance, since peers are told the length first.
     records: VecDeque<Vec<u8>>,
     rooms: VecDeque<Arc<SavedRoom>>,
+    skips_damaged: bool,
     /// `None` after the last chunk.
     writer: Option<SnapshotWriter<Vec<u8>>>,
 }
@@ -37,6 +38,15 @@ impl OutgoingSnapshot {
     /// If a room is known to be damaged beyond repair.
     pub async fn new(shared: &SharedRegistry, view: StateView) -> io::Result<Self> {
         shared.require_intact().await?;
+        Self::prepare(shared, view, false).await
+    }
+
+    /// With `skips_damaged`, rooms that are damaged beyond repair are only named, so [`length`](Self::length) is too high.
+    pub(in crate::raft) async fn prepare(
+        shared: &SharedRegistry,
+        view: StateView,
+        skips_damaged: bool,
+    ) -> io::Result<Self> {
         let shared = shared.clone();
         threads::blocking(move || {
             let (mut writer, mut records) = (SnapshotWriter::new(Vec::new(), &view.meta())?, VecDeque::new());
@@ -50,7 +60,7 @@ impl OutgoingSnapshot {
             let rooms: VecDeque<_> = view.rooms.iter().cloned().collect();
             let encoded = records.iter().map(Vec::len).sum::<usize>() + writer.output.len();
             let length = (encoded + writer.end_bytes(rooms.len())?) as u64 + view.rooms.bytes();
-            Ok(Self { shared, length, records, rooms, writer: Some(writer) })
+            Ok(Self { shared, length, records, rooms, skips_damaged, writer: Some(writer) })
         })
         .await?
     }
@@ -75,7 +85,12 @@ impl OutgoingSnapshot {
         }
         let rooms = SavedRoom::batch(&mut std::iter::from_fn(|| self.rooms.pop_front()), CHUNK_BYTES as u64);
         for (room, bytes) in rooms.iter().zip(self.shared.read_rooms(&rooms).await?) {
-            writer.push(&room.item(bytes?))?;
+            writer.push(&match bytes {
+                Err(error) if self.skips_damaged && error.kind() == io::ErrorKind::InvalidData => {
+                    SnapshotItem::MissingRoom(room.room_id.clone())
+                }
+                bytes => room.item(bytes?),
+            })?;
         }
         Ok(Some(std::mem::take(&mut self.writer.insert(writer).output)))
     }

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, fs::File, io, path::Path, sync::Arc};
 
 use super::{store::AppliedState, view::StateView};
 use crate::{
+    model::RoomId,
     raft::storage::{
         packs::{Packs, SavedRoom, SavedRooms},
         snapshots::format::{Location, SnapshotItem, invalid, read_items},
@@ -20,11 +21,19 @@ pub(in crate::raft) struct Loader {
     records: Vec<Record>,
     locations: BTreeMap<u64, Location>,
     imported: BTreeMap<u64, Arc<SavedRoom>>,
+    missing: Vec<RoomId>,
 }
 
 impl Loader {
     pub(in crate::raft) fn new(packs: Arc<Packs>, held: SavedRooms) -> Self {
-        Self { packs, held, records: Vec::new(), locations: BTreeMap::new(), imported: BTreeMap::new() }
+        Self {
+            packs,
+            held,
+            records: Vec::new(),
+            locations: BTreeMap::new(),
+            imported: BTreeMap::new(),
+            missing: Vec::new(),
+        }
     }
 
     /// Loads a verified snapshot file.
@@ -36,8 +45,11 @@ impl Loader {
 
     /// Adds an item from this node's own disk.
     pub(super) fn take(&mut self, item: SnapshotItem) -> io::Result<()> {
-        let SnapshotItem::RoomLocation { index, location } = item else { return self.take_full(item) };
-        self.locations.insert(index, location);
+        match item {
+            SnapshotItem::RoomLocation { index, location } => _ = self.locations.insert(index, location),
+            SnapshotItem::MissingRoom(room_id) => self.missing.push(room_id),
+            item => self.take_full(item)?,
+        }
         Ok(())
     }
 
@@ -59,7 +71,10 @@ impl Loader {
 
     /// Fails if the records are inconsistent, or a room's snapshot is missing.
     pub(in crate::raft) fn finish(mut self, applied: AppliedState) -> io::Result<StateView> {
-        let registry = Registry::restore(self.records).map_err(|error| invalid(&error.to_string()))?;
+        let mut registry = Registry::restore(self.records).map_err(|error| invalid(&error.to_string()))?;
+        for room_id in &self.missing {
+            registry.forget_room(room_id);
+        }
         let mut rooms = SavedRooms::default();
         for (room_id, meta) in registry.snapshots() {
             let located = self.locations.remove(&meta.index).map(|at| self.packs.existing(room_id, meta, at));
