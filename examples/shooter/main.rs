@@ -114,8 +114,9 @@ impl Room for Shooter {
 
     fn on_input(&mut self, _: &mut RoomContext, _: &Player, Input::Crash: Input) -> Result<(), RoomError> {
         cluster::node_name().ok_or("only the servers that this example starts can be killed")?;
-        // Exit without saving or cleanup, like `kill -9`.
-        std::process::exit(9)
+        // Exit without saving or cleanup, like `kill -9`. An exit inside this hook would count against the room.
+        tokio::spawn(async { std::process::exit(9) });
+        Ok(())
     }
 
     fn view(&self) -> impl Serialize {
