@@ -259,6 +259,7 @@ async fn server(
     if let Some(keys) = login_keys {
         keys.report_while_missing(server.manager().own_health());
     }
+    server.manager().detect_aborts();
     if let Backend::Redis(_, data_dir) = &config.backend {
         server.manager().crash_markers().keep_in(data_dir);
     }

@@ -5,10 +5,11 @@ use serde::{Deserialize, Serialize};
 use crate::{
     model::{Metadata, encoding::server_keys::PARTNER},
     platform::segments,
+    room::crash_markers::table::StreamVersion,
 };
 
 /// The version of the streams between partners.
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
 
 /// Describes a server's endpoint for partner streams.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,9 +36,13 @@ impl Attribute {
         metadata.with(PARTNER, Some(serde_json::json!(own)))
     }
 
-    /// Whether the server understands streams of crash markers.
-    pub(super) fn takes_crash_markers(&self) -> bool {
-        self.version >= 2
+    /// Returns the newest stream of crash markers that the server understands.
+    pub(super) fn crash_markers(&self) -> Option<StreamVersion> {
+        match self.version {
+            ..2 => None,
+            2 => Some(StreamVersion::Plain),
+            3.. => Some(StreamVersion::WithAborts),
+        }
     }
 
     /// Reads the attribute from a server's metadata. Returns `None` if the server cannot be a partner.

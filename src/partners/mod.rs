@@ -59,7 +59,7 @@ pub use witness::{Listener, Socket};
 use crate::{
     model::ServerRegistration,
     quic::{Endpoint, Hello, Peer, StreamHandler},
-    room::DistributedRoomManager,
+    room::{DistributedRoomManager, crash_markers::table::StreamVersion},
     util::task::spawn,
 };
 
@@ -136,7 +136,10 @@ impl Partners {
     pub(crate) async fn serve(&self, kind: Kind, from: Hello, mut send: SendStream, mut receive: RecvStream) {
         let served = match kind {
             Kind::Witness => self.witness(&from, &mut send, &mut receive).await,
-            Kind::CrashMarkers => self.keep_crash_markers(&from, &mut send, &mut receive).await,
+            Kind::CrashMarkers => self.keep_crash_markers(&from, StreamVersion::Plain, &mut send, &mut receive).await,
+            Kind::CrashMarkersWithAborts => {
+                self.keep_crash_markers(&from, StreamVersion::WithAborts, &mut send, &mut receive).await
+            }
             Kind::Ping => stream::write(&mut send, &()).await,
             Kind::Copies => self.inner.copies.keep(&mut send, &mut receive).await,
             Kind::Fetch => self.inner.copies.hand_out(from.node_id, &mut send, &mut receive).await,

@@ -21,10 +21,13 @@ pub enum Kind {
     Witness = 1100,
     /// Asks the receiver to keep the sender's crash markers.
     CrashMarkers = 1101,
+    /// The same, with a notice if the sender aborts.
+    CrashMarkersWithAborts = 1102,
 }
 
 impl Kind {
-    const ALL: &[Self] = &[Self::Ping, Self::Copies, Self::Fetch, Self::Witness, Self::CrashMarkers];
+    const ALL: &[Self] =
+        &[Self::Ping, Self::Copies, Self::Fetch, Self::Witness, Self::CrashMarkers, Self::CrashMarkersWithAborts];
 
     pub(crate) fn from_number(number: u32) -> Option<Self> {
         Self::ALL.iter().copied().find(|kind| kind.number() == number)

@@ -16,4 +16,6 @@ use windows as system;
 
 #[cfg(feature = "quic")]
 pub(crate) use self::system::segments;
-pub(crate) use self::system::{RAFT_UNSUPPORTED, allow_rebind, boot_time, files, machine_name, process, signals};
+pub(crate) use self::system::{
+    RAFT_UNSUPPORTED, aborts, allow_rebind, boot_time, files, machine_name, process, signals,
+};

@@ -1,8 +1,9 @@
 //! Rooms that could not be restored.
 //!
 //! Claiming an ownerless room counts as a restore attempt, and the count is cleared once the room runs. A server that
-//! cannot restore the room parks it with the reason. If the server crashes instead, the attempt still counts. Each
-//! server registration gets one attempt. After [`ATTEMPTS_MAX`] attempts, only a newer release of the game may try,
+//! cannot restore the room parks it with the reason. If the server crashes instead, the attempt still counts; if
+//! it stops gracefully, it does not. Each server registration gets one attempt.
+//! After [`ATTEMPTS_MAX`] attempts, only a newer release of the game may try,
 //! until an operator or the end of a pause (see `retries`) clears the attempts.
 //!
 //! A room that is restored but keeps failing while it runs is handled similarly: its owner gives up on it, and no other
@@ -20,7 +21,7 @@ use super::{
 };
 use crate::model::{
     Epoch, EventKind, EventPayload, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomState, Seat, SeatState,
-    ServerRegistration,
+    ServerRegistration, ServerStatus,
 };
 
 /// Failed restore attempts after which only a newer release may claim the room.
@@ -87,6 +88,28 @@ impl Registry {
         self.schedule_retry(effects, number, pauses_ms);
         let owner = before.server_id.as_ref();
         effects.room_event(EventKind::RoomUpdated, owner, &before.room_id, EventPayload::Reason(reason));
+    }
+
+    /// Handles an owner that parks a room before it runs, and gives no reason. Only a draining owner's attempt is
+    /// taken back, because any other owner would claim the room again at once.
+    pub(super) fn interrupt_attempt(&mut self, effects: &mut Effects, number: RoomNumber) {
+        let record = self.rooms.get(&number).map(|room| &room.registration);
+        let Some(record) = record.filter(|record| self.format >= Format::Ninth && record.failure.is_some()) else {
+            return;
+        };
+        let owner =
+            record.server_id.as_ref().and_then(|owner| self.servers.get(owner)).map(|owner| &owner.registration);
+        let draining = owner.filter(|owner| owner.status == ServerStatus::Draining).map(|owner| owner.epoch);
+        let mut is_taken_back = false;
+        self.change_room(effects, number, |room| {
+            if let Some(failure) = &mut room.registration.failure {
+                is_taken_back = failure.tried.pop_if(|last| Some(*last) == draining).is_some();
+                failure.attempts = failure.attempts.saturating_sub(is_taken_back.into());
+            }
+        });
+        if !is_taken_back {
+            self.schedule_retry(effects, number, RESTORE_PAUSES_MS);
+        }
     }
 
     /// Blocks further attempts by the release that has just parked the room.

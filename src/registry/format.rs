@@ -14,7 +14,7 @@
 //! | [`Sixth`](Format::Sixth) | A join compares the numbers in metadata by value: `3` matches `3.0`. A seat reserved by matchmaking is held even on the calling server. |
 //! | [`Seventh`](Format::Seventh) | Rooms can sleep. |
 //! | [`Eighth`](Format::Eighth) | Rooms have a private record, and the log may contain internal operations. The rooms of a lost server go on probation, and failed rooms are retried. Rooms take the settings and the expiry of the running game. A seat's grace period starts when its room runs again. The store has a quota, and a backlog of requests to services. |
-//! | [`Ninth`](Format::Ninth) | Only reported deaths count against a room on probation. A graceful stop uses up no restore attempt. A sleeping room does not expire while its timer is due. |
+//! | [`Ninth`](Format::Ninth) | Only reported deaths count against a room on probation. A graceful stop uses up no restore attempt, and every parked room is retried. A sleeping room does not expire while its timer is due. |
 
 use serde::{Deserialize, Serialize};
 

@@ -70,7 +70,7 @@ impl Registry {
             Some(room) => import.check_replacement(room, version).map(|()| room.number)?,
             None => self.make_room(effects, &server, &new_room)?,
         };
-        let (epoch, now_ms) = (Epoch(effects.index), effects.now_ms);
+        let (format, epoch, now_ms) = (self.format, Epoch(effects.index), effects.now_ms);
         self.keep_seats_for_next_owner(effects, number, PARKED_GRACE_MS);
         // No TTL: the room waits for a free place for as long as that takes.
         self.store_snapshot(effects, number, SnapshotMeta::new(effects, epoch, version, bytes, 0), bytes);
@@ -81,7 +81,7 @@ impl Registry {
             room.details.backoff = RetryBackoff::default();
             // The new state gets a run whatever the old one did. It stays on probation, in case it crashes too.
             if let Some(probation) = &mut room.details.probation {
-                probation.record(epoch, Evidence::Innocent);
+                probation.record(format, epoch, Evidence::Innocent);
             }
             let record = &mut room.registration;
             (record.epoch, record.failure, record.options) = (epoch, None, String::new());

@@ -9,30 +9,30 @@ use super::{
     Format, Registry, Rejection, Reply,
     effects::{Effects, Outcome},
     records::{Room, RoomNumber},
-    retries::{GIVEN_UP_PAUSES_MS, RESTORE_PAUSES_MS},
+    retries::{GIVEN_UP_PAUSES_MS, RESTORE_PAUSES_MS, RetryBackoff},
 };
 use crate::model::{Epoch, RoomEpoch, RoomState};
 
-/// How many runs of a room are remembered.
+/// How many deaths in a row park a room without an abort. That many runs are remembered.
 pub(crate) const RUNS_KEPT: usize = 4;
 /// Probation ends at the first claim this long after the last death. For rooms that are only ever awake briefly.
 pub(crate) const PROBATION_MAX_MS: u64 = 7 * 86_400_000;
-/// The first pause of a room that may be innocent.
-const SUSPECT_PAUSE_MS: u64 = 60_000;
-/// The first pause of a room that has crashed servers repeatedly.
-const CRASH_PAUSE_MS: u64 = *GIVEN_UP_PAUSES_MS.start();
+/// With jitter, the first three pauses end before a client gives up.
+const DEATHS_PAUSE_MS: u64 = 4_000;
+const ABORTS_PAUSE_MS: u64 = *GIVEN_UP_PAUSES_MS.start();
 
 /// What a room was doing when its run ended. A later variant replaces an earlier one. Stored by position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Evidence {
-    /// The server was lost, and nobody has reported its crash markers.
+    /// The server was lost, and nobody has reported its crash markers. Verdicts ignore this.
     Unknown,
-    /// The room did not crash the server.
+    /// The process ended while the room's code was not running.
     Innocent,
     /// The process ended while the room's code was running.
     Running,
-    /// The same, and a coincidence is unlikely: no other marked room was running, and this one had hardly run yet.
-    Conclusive,
+    /// The process aborted while the room's code was running. Servers of format 8 also report this for any death
+    /// during the room's first polls.
+    Aborted,
 }
 
 /// The record of a room on probation.
@@ -44,7 +44,7 @@ pub struct Probation {
     pub runs: Vec<(Epoch, Evidence)>,
     /// The epoch at which the room was last parked for crashes, or else put on probation.
     pub judged: Epoch,
-    /// The pause of the last verdict in milliseconds; 0 if there was none.
+    /// The pause of the last verdict in milliseconds; 0 if the pauses start afresh.
     pub pause_ms: u64,
     /// The newest release of the game that has tried to restore the room during its probation.
     pub release: u64,
@@ -52,50 +52,59 @@ pub struct Probation {
 
 /// The decision to park a room instead of running it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Verdict {
-    /// The minimum pause before the next try, in milliseconds.
-    pub pause_ms: u64,
-    /// Whether crash markers alone justify it. Otherwise a late report may still clear the room.
-    pub is_proven: bool,
+pub enum Verdict {
+    /// Two processes aborted while its code was running.
+    Aborts,
+    /// Its code was running at four deaths in a row. A busy room may be innocent.
+    Deaths,
+}
+
+impl Verdict {
+    /// Returns the minimum pause before the next try, in milliseconds.
+    pub fn pause_ms(self) -> u64 {
+        match self {
+            Self::Aborts => ABORTS_PAUSE_MS,
+            Self::Deaths => DEATHS_PAUSE_MS,
+        }
+    }
 }
 
 impl Probation {
     /// Returns the verdict against the room, or `None` if it may run.
     pub fn verdict(&self) -> Option<Verdict> {
-        if self.runs.last()?.1 == Evidence::Innocent {
-            return None;
+        let reported = self.runs.iter().rev().filter(|(_, evidence)| *evidence != Evidence::Unknown);
+        let in_a_row = reported.clone().take_while(|(_, evidence)| *evidence != Evidence::Innocent);
+        let new = in_a_row.clone().filter(|(epoch, _)| *epoch > self.judged);
+        let has_new_abort = new.map(|(_, evidence)| *evidence).max()? == Evidence::Aborted;
+        let aborts = reported.filter(|(_, evidence)| *evidence == Evidence::Aborted).count();
+        // A room from another backend has only its pause, and no runs.
+        if has_new_abort && (aborts >= 2 || self.pause_ms >= ABORTS_PAUSE_MS) {
+            return Some(Verdict::Aborts);
         }
-        // This also lengthens a short pause if reports arrived during it.
-        if self.crashes() >= 2 && self.pause_ms < CRASH_PAUSE_MS {
-            return Some(Verdict { pause_ms: CRASH_PAUSE_MS, is_proven: true });
-        }
-        let new = self.runs.iter().filter(|(epoch, _)| *epoch > self.judged).map(|(_, evidence)| *evidence);
-        let unexplained = new.clone().rev().take_while(|evidence| *evidence != Evidence::Innocent);
-        let unexplained = unexplained.filter(|evidence| *evidence == Evidence::Unknown).count();
-        let weight = |evidence| match evidence {
-            Evidence::Unknown | Evidence::Innocent => 0,
-            Evidence::Running => 1,
-            Evidence::Conclusive => 2,
-        };
-        let proven: usize = new.map(weight).sum();
-        let (needed, pause_ms) = if self.pause_ms == 0 { (2, SUSPECT_PAUSE_MS) } else { (1, CRASH_PAUSE_MS) };
-        (proven + unexplained >= needed).then_some(Verdict { pause_ms, is_proven: proven >= needed })
-    }
-
-    /// Counts the remembered deaths at which the room's code was running.
-    pub(crate) fn crashes(&self) -> usize {
-        self.runs.iter().filter(|(_, evidence)| *evidence >= Evidence::Running).count()
+        (in_a_row.count() >= RUNS_KEPT).then_some(Verdict::Deaths)
     }
 
     /// Reports may be repeated, and may arrive in any order.
-    pub(super) fn record(&mut self, epoch: Epoch, evidence: Evidence) {
+    pub(super) fn record(&mut self, format: Format, epoch: Epoch, evidence: Evidence) {
         match self.runs.binary_search_by_key(&epoch, |(epoch, _)| *epoch) {
             Ok(index) => self.runs[index].1 = self.runs[index].1.max(evidence),
             Err(index) => self.runs.insert(index, (epoch, evidence)),
         }
-        if self.runs.len() > RUNS_KEPT {
+        if format >= Format::Ninth {
+            self.drop_old_runs();
+        } else if self.runs.len() > RUNS_KEPT {
             self.runs.remove(0);
         }
+    }
+
+    /// Keeps the last run, the latest reported runs, and the last abort before those.
+    fn drop_old_runs(&mut self) {
+        let unreported = self.runs.pop_if(|(_, evidence)| *evidence == Evidence::Unknown);
+        self.runs.retain(|(_, evidence)| *evidence != Evidence::Unknown);
+        let old = ..self.runs.len().saturating_sub(RUNS_KEPT);
+        let abort = self.runs[old].iter().copied().rfind(|(_, evidence)| *evidence == Evidence::Aborted);
+        self.runs.splice(old, abort);
+        self.runs.extend(unreported);
     }
 }
 
@@ -112,12 +121,12 @@ impl Registry {
         if self.format < Format::Eighth {
             return;
         }
-        let (lost_at, mut needs_retry) = (effects.now_ms, false);
+        let (format, lost_at, mut needs_retry) = (self.format, effects.now_ms, false);
         self.change_room(effects, number, |room| {
             let epoch = room.registration.epoch;
             if let Some(probation) = &mut room.details.probation {
                 probation.lost_at = lost_at;
-                probation.record(epoch, Evidence::Unknown);
+                probation.record(format, epoch, Evidence::Unknown);
             } else {
                 let probation = Probation { lost_at, runs: Vec::new(), judged: epoch, pause_ms: 0, release: 0 };
                 room.details.probation = Some(Box::new(probation));
@@ -129,16 +138,22 @@ impl Registry {
             }
         });
         if needs_retry {
-            self.schedule_retry(effects, number, RESTORE_PAUSES_MS);
+            // These deaths prove nothing about the room, so its pause does not grow.
+            let (shortest, longest) = RESTORE_PAUSES_MS.into_inner();
+            self.schedule_retry(effects, number, shortest..=if format >= Format::Ninth { shortest } else { longest });
         }
     }
 
     /// Records how a room's run under the given epoch ended. Does nothing unless the room is on probation.
     pub(super) fn report_run(&mut self, effects: &mut Effects, run: &RoomEpoch, evidence: Evidence) -> Outcome {
         let number = self.room_number(&run.room_id).ok_or_else(|| Rejection::RoomUnknown(run.room_id.clone()))?;
+        let format = self.format;
         self.change_room(effects, number, |room| {
             if let Some(probation) = room.details.probation.as_mut().filter(|_| run.epoch <= room.registration.epoch) {
-                probation.record(run.epoch, evidence);
+                probation.record(format, run.epoch, evidence);
+                if format >= Format::Ninth && evidence == Evidence::Innocent && run.epoch > probation.judged {
+                    probation.pause_ms = 0;
+                }
             }
         });
         Ok(Reply::Done)
@@ -163,8 +178,12 @@ impl Registry {
         if self.rooms.get(&number).is_some_and(|record| record.lived) {
             self.saved_room(room)?;
         }
+        let format = self.format;
         self.change_room(effects, number, |record| {
             if let Some(probation) = &mut record.details.probation {
+                if format >= Format::Ninth && probation.pause_ms == 0 {
+                    record.details.backoff = RetryBackoff::default();
+                }
                 (probation.judged, probation.pause_ms) = (room.epoch, pause_ms);
             }
         });

@@ -54,6 +54,7 @@ impl Registry {
         if update.state == Some(RoomState::Parked) {
             let at_least_ms = if self.format >= Format::Fifth { PARKED_GRACE_MS } else { 0 };
             self.keep_seats_for_next_owner(effects, number, at_least_ms);
+            self.interrupt_attempt(effects, number);
         } else if update.state == Some(RoomState::Live) {
             self.restart_grace(effects, number);
         }

@@ -1,9 +1,10 @@
 //! A room whose code ends the process is parked and named, while a supervisor restarts the dead servers.
 
-use std::{fs, time::Duration};
+use std::{fs, hint::black_box, os::unix::process::ExitStatusExt, time::Duration};
 
 use nix::sys::signal::{Signal, raise};
 use roomraft::prelude::*;
+use rustix::process::{Resource, Rlimit, setrlimit};
 use test_support::{
     player::Player as Visitor,
     process::{ARGUMENTS, Cluster, Node},
@@ -20,9 +21,27 @@ struct Mine {
     is_armed: bool,
 }
 
-/// Ends the process as the out-of-memory killer does. An abort could write a core file.
+/// Ends the process in the way that `CRASH_BY` names, by default with an abort.
 fn crash() {
-    raise(Signal::SIGKILL).expect("a signal");
+    match std::env::var("CRASH_BY").as_deref() {
+        Ok("kill") => raise(Signal::SIGKILL).expect("a signal"),
+        Ok("recursion") => _ = recurse(u64::MAX),
+        Ok("allocation") => drop(black_box(Vec::<u8>::with_capacity(1 << 60))),
+        _ => std::process::abort(),
+    }
+}
+
+fn recurse(depth: u64) -> u64 {
+    if depth == 0 { 0 } else { black_box(recurse(depth - 1)) + 1 }
+}
+
+fn lone_node() -> Cluster {
+    Cluster::new(1, &["--bootstrap-expect", "1"])
+}
+
+fn crashing_by(way: &str, mut cluster: Cluster) -> Cluster {
+    cluster.nodes.iter_mut().for_each(|node| node.set_variable("CRASH_BY", way));
+    cluster
 }
 
 impl Room for Mine {
@@ -121,9 +140,11 @@ impl Room for Town {
 #[test]
 #[ignore = "a child process of other tests"]
 fn serve() {
-    if std::env::var_os(ARGUMENTS).is_some() {
-        Game::from_env()
-            .expect("settings")
+    if let Ok(flags) = std::env::var(ARGUMENTS) {
+        setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) }).expect("a lower limit");
+        let command = std::env::var("COMMAND").ok();
+        let words = ["game"].into_iter().chain(command.as_deref()).chain(flags.lines());
+        Game::from_command_line(&words.map(Into::into).collect::<Vec<_>>())
             .named::<Mine>("mine")
             .named::<Ticker>("ticker")
             .named::<Town>("town")
@@ -143,7 +164,6 @@ impl Supervisor {
     async fn start(mut cluster: Cluster, loses_files: bool) -> Self {
         for node in &mut cluster.nodes {
             node.serve_by("crashes::serve");
-            node.set_flags_as_variables();
         }
         cluster.start().await;
         Self { cluster, loses_files, deaths: 0 }
@@ -162,10 +182,7 @@ impl Supervisor {
         for node in &mut self.cluster.nodes {
             if node.has_exited() {
                 self.deaths += 1;
-                if self.loses_files {
-                    let _ = fs::remove_file(node.data_dir.join("crash-markers"));
-                }
-                node.start();
+                restart(node, self.loses_files);
             }
         }
     }
@@ -178,9 +195,17 @@ impl Supervisor {
         .await;
     }
 
-    /// Starts a room with a bug, and returns the reason for which it is parked.
-    async fn contain(&mut self, bug: &str) -> String {
-        let room_type = if bug == "tick" { "ticker" } else { "mine" };
+    /// Ends the first node, and waits until the town runs again.
+    async fn end_node_by(&mut self, signal: Signal) {
+        let node = &mut self.cluster.nodes[0];
+        node.signal(signal);
+        assert_eq!(node.exit().await.signal(), Some(signal as i32));
+        restart(node, self.loses_files);
+        self.visit_town().await;
+    }
+
+    /// Starts a room with a bug, and returns the reason for which it is parked after that many deaths.
+    async fn contain(&mut self, room_type: &str, bug: &str, deaths: usize) -> String {
         drop(join(self.cluster.any(), room_type, bug).await);
         let (room_id, reason) = until("a parked room", async || {
             self.restart_dead();
@@ -192,21 +217,28 @@ impl Supervisor {
             rooms.iter().find_map(failure).ok_or(format!("{} deaths, {rooms:?}", self.deaths))
         })
         .await;
-        assert!(join(self.cluster.any(), room_type, bug).await.is_err());
         self.restart_dead();
-        println!("{bug}: {} deaths", self.deaths);
-        assert!((2..=3).contains(&self.deaths), "{} deaths", self.deaths);
         let log: String = self.cluster.nodes.iter().map(Node::log).collect();
+        assert_eq!(self.deaths, deaths, "{log}");
         assert!(log.lines().any(|line| line.contains("ERROR") && line.contains(&room_id)), "{log}");
         reason
     }
 
     async fn contain_beside_a_town(mut self, bug: &str) {
         self.visit_town().await;
-        let reason = self.contain(bug).await;
+        let room_type = if bug == "tick" { "ticker" } else { "mine" };
+        let reason = self.contain(room_type, bug, 3).await;
+        assert!(join(self.cluster.any(), room_type, bug).await.is_err());
         assert!(reason.contains("crashed in the code of room"), "{reason}");
         self.visit_town().await;
     }
+}
+
+fn restart(node: &mut Node, loses_markers: bool) {
+    if loses_markers {
+        let _ = fs::remove_file(node.data_dir.join("crash-markers"));
+    }
+    node.start();
 }
 
 async fn join(node: &Node, room_type: &str, key: &str) -> Result<Visitor, String> {
@@ -217,12 +249,12 @@ async fn join(node: &Node, room_type: &str, key: &str) -> Result<Visitor, String
 
 #[tokio::test]
 async fn partner_names_a_crashing_timer() {
-    Supervisor::start(Cluster::new(3, &[]), true).await.contain_beside_a_town("timer").await;
+    Supervisor::start(crashing_by("recursion", Cluster::new(3, &[])), true).await.contain_beside_a_town("timer").await;
 }
 
 #[tokio::test]
 async fn crashing_tick_is_parked() {
-    Supervisor::start(Cluster::new(1, &["--bootstrap-expect", "1"]), false).await.contain_beside_a_town("tick").await;
+    Supervisor::start(crashing_by("recursion", lone_node()), false).await.contain_beside_a_town("tick").await;
 }
 
 #[tokio::test]
@@ -232,12 +264,12 @@ async fn crashing_wake_is_parked() {
 
 #[tokio::test]
 async fn single_node_names_crashing_background_work() {
-    Supervisor::start(Cluster::new(1, &["--bootstrap-expect", "1"]), false).await.contain_beside_a_town("work").await;
+    Supervisor::start(crashing_by("allocation", lone_node()), false).await.contain_beside_a_town("work").await;
 }
 
 #[tokio::test]
 async fn crashing_creation_is_not_repeated() {
-    Supervisor::start(Cluster::new(1, &["--bootstrap-expect", "1"]), false).await.contain_beside_a_town("create").await;
+    Supervisor::start(lone_node(), false).await.contain_beside_a_town("create").await;
 }
 
 #[tokio::test]
@@ -255,32 +287,35 @@ async fn file_names_a_crashing_room_on_redis() {
 }
 
 #[tokio::test]
-#[ignore = "needs redis-server"]
-async fn crashes_without_markers_end_after_three_on_redis() {
-    let redis = RedisServer::start(&[]);
-    let reason = Supervisor::on_redis(&redis, false, true).await.contain("timer").await;
-    assert!(reason.contains("no crash markers"), "{reason}");
+async fn loop_of_out_of_memory_kills_costs_five_deaths() {
+    let reason = Supervisor::start(crashing_by("kill", lone_node()), false).await.contain("mine", "timer", 5).await;
+    assert!(reason.contains("four servers in a row"), "{reason}");
 }
 
 #[tokio::test]
-async fn repeated_kills_do_not_park_an_idle_room() {
-    let mut supervisor = Supervisor::start(Cluster::new(1, &["--bootstrap-expect", "1"]), false).await;
+async fn kills_without_markers_park_no_room() {
+    let mut supervisor = Supervisor::start(lone_node(), true).await;
+    supervisor.visit_town().await;
     for _ in 0..5 {
-        supervisor.visit_town().await;
-        let node = &mut supervisor.cluster.nodes[0];
-        until("a moment at which no room runs", async || {
-            node.signal(Signal::SIGSTOP);
-            let markers = fs::read(node.data_dir.join("crash-markers")).unwrap_or_default();
-            let is_open = markers.first() > Some(&1);
-            if is_open {
-                node.signal(Signal::SIGCONT);
-            }
-            (!is_open).then_some(()).ok_or("its marker is open")
-        })
-        .await;
-        node.kill();
-        node.start();
+        supervisor.end_node_by(Signal::SIGKILL).await;
     }
+    assert!(!supervisor.cluster.any().log().contains("may crash servers"));
+}
+
+#[tokio::test]
+async fn sigabrt_from_outside_still_ends_the_process() {
+    let mut supervisor = Supervisor::start(lone_node(), false).await;
+    supervisor.visit_town().await;
+    // The first marker installs the handler.
+    supervisor.end_node_by(Signal::SIGKILL).await;
+    supervisor.end_node_by(Signal::SIGABRT).await;
+}
+
+#[tokio::test]
+async fn dev_keeps_a_crashing_room() {
+    let mut cluster = lone_node();
+    cluster.nodes = vec![Node::dev(cluster.folder.path()).with_variable("COMMAND", "dev")];
+    Supervisor::start(cluster, false).await.contain("mine", "timer", 3).await;
 }
 
 #[tokio::test]
@@ -300,7 +335,7 @@ async fn crash_in_the_check_of_saved_rooms_is_not_repeated() {
 
 #[tokio::test]
 async fn room_that_failed_before_format_eight_is_retried() {
-    let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1"]);
+    let mut cluster = lone_node();
     cluster.nodes[0].set_variable("ROOMRAFT_FORMAT_MAX", "7");
     cluster.nodes[0].set_variable("DATABASE", "down");
     let mut supervisor = Supervisor::start(cluster, false).await;

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The expected record bytes for each data format.
-const GOLDEN: [(Format, &str); 8] = [
+const GOLDEN: [(Format, &str); 9] = [
     (Format::First, include_str!("golden.txt")),
     (Format::Second, include_str!("golden_second.txt")),
     (Format::Third, include_str!("golden_third.txt")),
@@ -25,6 +25,7 @@ const GOLDEN: [(Format, &str); 8] = [
     (Format::Sixth, include_str!("golden_sixth.txt")),
     (Format::Seventh, include_str!("golden_seventh.txt")),
     (Format::Eighth, include_str!("golden_eighth.txt")),
+    (Format::Ninth, include_str!("golden_ninth.txt")),
 ];
 
 /// A registry with one record of each kind.

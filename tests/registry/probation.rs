@@ -2,11 +2,11 @@
 
 use proptest::prelude::*;
 use roomraft::{
-    model::{RoomClaim, RoomEpoch, RoomRegistration, RoomState, SeatTarget, ServerEpoch},
+    model::{RoomClaim, RoomEpoch, RoomRegistration, RoomState, SeatTarget, ServerEpoch, ServerStatus, ServerUpdate},
     registry::{
         AnyCommand, AnyOperation,
-        Evidence::{self, Conclusive, Innocent, Running, Unknown},
-        Format, InternalOperation, Operation, Probation, Registry, Reply, RoomImport,
+        Evidence::{self, Aborted, Innocent, Running, Unknown},
+        Format, InternalOperation, Operation, Probation, Registry, Reply, RoomImport, Verdict,
     },
 };
 
@@ -32,7 +32,7 @@ impl Case {
 
     /// A room that has lost its first server, and then one for each item.
     fn after(deaths: &[Evidence]) -> Self {
-        let mut case = Self::saved(Format::Eighth);
+        let mut case = Self::saved(Format::NEWEST);
         for evidence in [Unknown].iter().chain(deaths) {
             case.die(*evidence);
         }
@@ -83,40 +83,99 @@ impl Case {
         self.world.registry.probation(&self.room.room_id)
     }
 
-    /// The pause in minutes, and whether the verdict is proven.
-    fn verdict(&self) -> Option<(u64, bool)> {
-        self.probation()?.verdict().map(|verdict| (verdict.pause_ms / MINUTE, verdict.is_proven))
+    fn verdict(&self) -> Option<Verdict> {
+        self.probation()?.verdict()
+    }
+
+    /// Carries out the verdict, and returns the length of the pause.
+    fn pause(&mut self) -> u64 {
+        self.park(self.verdict().expect("a verdict").pause_ms()).wait_and_claim()
+    }
+
+    fn set_state(&mut self, state: RoomState) {
+        self.world.set_state(&self.world.present(&self.room), state);
+    }
+
+    /// Stops the owner gracefully, and starts it again.
+    fn restart(&mut self) {
+        let update = ServerUpdate { status: Some(ServerStatus::Draining), ..ServerUpdate::default() };
+        self.world.apply(Operation::UpdateServer { server: self.server.clone(), update });
+        self.set_state(RoomState::Parked);
+        self.server = self.world.server("a", 10);
     }
 }
 
 #[test]
-fn verdict_follows_the_evidence() {
-    let verdict = |deaths: &[Evidence]| Case::after(deaths).verdict();
-    assert_eq!(verdict(&[Conclusive]), Some((1, true)));
-    assert_eq!(verdict(&[Running, Running]), Some((10, true)));
-    assert_eq!(verdict(&[Running, Innocent, Running]), Some((10, true)));
-    assert_eq!(verdict(&[Running, Unknown]), Some((1, false)));
-    assert_eq!(verdict(&[Unknown, Unknown]), Some((1, false)));
-    let rare = [Running, Innocent, Innocent, Innocent, Running];
-    for deaths in [&[][..], &[Running], &[Unknown], &[Unknown, Innocent, Unknown], &[Innocent; 9], &rare] {
-        assert_eq!(verdict(deaths), None, "{deaths:?}");
+fn two_aborts_park_a_room_whatever_lies_between() {
+    assert_eq!(Case::after(&[Aborted]).verdict(), None);
+    for between in [&[][..], &[Innocent; 9], &[Unknown; 9]] {
+        assert_eq!(Case::after(&[&[Aborted], between, &[Aborted]].concat()).verdict(), Some(Verdict::Aborts));
     }
 }
 
 #[test]
-fn retry_of_a_crashing_room_costs_one_death_and_pauses_grow() {
-    let mut case = Case::after(&[Conclusive]);
-    for minutes in [1, 10, 30, 90, 270, 810, 1440, 1440] {
-        let pause_ms = case.verdict().expect("one death is enough").0 * MINUTE;
-        assert_eq!(case.park(pause_ms).wait_and_claim(), minutes * MINUTE);
-        assert_eq!(case.verdict(), None);
+fn other_deaths_park_a_room_only_at_four_in_a_row() {
+    assert_eq!(Case::after(&[Running; 4]).verdict(), Some(Verdict::Deaths));
+    assert_eq!(Case::after(&[Running, Unknown].repeat(4)).verdict(), Some(Verdict::Deaths));
+    for deaths in [&[Running; 3][..], &[Unknown; 9], &[Innocent, Running, Running, Running].repeat(2)] {
+        assert_eq!(Case::after(deaths).verdict(), None, "{deaths:?}");
+    }
+}
+
+#[test]
+fn retry_of_an_aborting_room_costs_one_death_and_pauses_grow() {
+    let mut case = Case::after(&[Aborted; 2]);
+    for minutes in [10, 30, 90, 270, 810, 1440, 1440] {
+        assert_eq!((case.pause(), case.verdict()), (minutes * MINUTE, None));
+        case.die(Aborted);
+    }
+}
+
+#[test]
+fn closed_marker_starts_the_pauses_afresh() {
+    let mut case = Case::after(&[Running; 3]);
+    for seconds in [4, 12, 36] {
         case.die(Running);
+        assert_eq!(case.pause(), seconds * 1000);
     }
+    for evidence in [Innocent, Running, Running, Running, Running] {
+        case.set_state(RoomState::Live);
+        case.die(evidence);
+    }
+    assert_eq!(case.pause(), 4_000);
+}
+
+#[test]
+fn deaths_during_restores_do_not_lengthen_the_pause() {
+    let mut case = Case::after(&[]);
+    for _ in 0..12 {
+        case.server = case.world.server("a", 10);
+        assert!(case.wait_and_claim() <= 2_000);
+    }
+}
+
+#[test]
+fn graceful_stop_uses_up_no_attempt_from_format_nine() {
+    for (format, claims) in [(Format::Eighth, 3), (Format::Ninth, 9)] {
+        let mut case = Case::saved(format);
+        let restarts = (0..9).take_while(|_| {
+            case.restart();
+            case.claim()
+        });
+        assert_eq!(restarts.count(), claims);
+    }
+}
+
+#[test]
+fn running_server_that_parks_an_unstarted_room_waits_for_its_retry() {
+    let mut case = Case::after(&[]);
+    case.set_state(RoomState::Parked);
+    assert_eq!(case.wait_and_claim(), 2_000);
 }
 
 #[test]
 fn release_that_crashed_waits_although_an_older_one_parks_the_room() {
-    let mut case = Case::saved(Format::Eighth);
+    let mut case = Case::saved(Format::NEWEST);
     let restart_and_claim = |case: &mut Case, release: u64| {
         case.server = crate::failures::server(&mut case.world, "a", release);
         case.claim()
@@ -129,12 +188,13 @@ fn release_that_crashed_waits_although_an_older_one_parks_the_room() {
 }
 
 #[test]
-fn late_report_clears_a_suspect() {
-    let mut case = Case::after(&[Unknown]);
+fn late_report_counts() {
+    let mut case = Case::after(&[]);
     let run = case.run();
     case.die(Unknown);
-    case.internal(InternalOperation::ReportRun(run, Innocent));
-    assert_eq!(case.verdict(), None);
+    case.die(Aborted);
+    case.internal(InternalOperation::ReportRun(run, Aborted));
+    assert_eq!(case.verdict(), Some(Verdict::Aborts));
 }
 
 #[test]
@@ -149,7 +209,7 @@ fn probation_outlasts_parking_for_a_week() {
 
 #[test]
 fn uncreated_room_blocks_its_id_only_for_the_pause() {
-    let mut case = Case::saved(Format::Eighth);
+    let mut case = Case::saved(Format::NEWEST);
     case.room = case.world.room_with(&case.server, |room| room.state = RoomState::Creating);
     case.park(MINUTE).world.wait(MINUTE - 1);
     assert!(!case.claim());
@@ -190,14 +250,14 @@ fn retries_do_not_keep_seats_for_ever() {
 
 #[test]
 fn imported_room_runs_until_it_crashes_again() {
-    let mut case = Case::after(&[Running, Running]);
+    let mut case = Case::after(&[Aborted; 2]);
     case.park(MINUTE);
     let RoomRegistration { room_id, room_type, .. } = case.room.clone();
     let (server, spec) = (case.server.clone(), new_room().spec);
     let import = RoomImport { server, room_id, room_type, spec, is_locked: false, may_replace: true };
     case.internal(InternalOperation::ImportRoom { import, version: 2, bytes: "repaired".into() });
     assert_eq!((case.wait_and_claim(), case.verdict()), (0, None));
-    case.die(Running);
+    case.die(Aborted);
     assert!(case.verdict().is_some());
 }
 
@@ -205,13 +265,38 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, cases: 64, ..ProptestConfig::default() })]
 
     #[test]
-    fn saved_room_is_always_retried_across_restores(steps in prop::collection::vec(0..7_usize, 1..30)) {
+    fn verdicts_follow_the_counts_of_reported_deaths(
+        deaths in prop::collection::vec(prop::sample::select(&[Unknown, Innocent, Running, Running, Running, Aborted]), 1..40),
+    ) {
+        let (mut case, mut aborts, mut in_a_row) = (Case::after(&[]), 0, 0);
+        for evidence in deaths {
+            case.set_state(RoomState::Live);
+            case.die(evidence);
+            aborts += u32::from(evidence == Aborted);
+            in_a_row = if evidence == Innocent { 0 } else { in_a_row + u32::from(evidence != Unknown) };
+            let expected = match evidence {
+                Aborted if aborts >= 2 => Some(Verdict::Aborts),
+                Aborted | Running if in_a_row >= 4 => Some(Verdict::Deaths),
+                _ => None,
+            };
+            prop_assert_eq!(case.verdict(), expected);
+            if expected.is_some() {
+                let pause_ms = case.pause();
+                prop_assert!(pause_ms <= 10_000 || aborts >= 2 || in_a_row > 4);
+            }
+        }
+    }
+
+    #[test]
+    fn saved_room_is_always_retried_across_restores(steps in prop::collection::vec(0..9_usize, 1..30)) {
         let mut case = Case::after(&[]);
         for step in steps {
             match step {
-                0..4 => case.die([Unknown, Innocent, Running, Conclusive][step]),
+                0..4 => case.die([Unknown, Innocent, Running, Aborted][step]),
                 4 => _ = case.fail(),
                 5 => _ = case.park(MINUTE),
+                6 => case.restart(),
+                7 => case.set_state(RoomState::Parked),
                 _ => _ = case.internal(InternalOperation::EndProbation(case.run())),
             }
             let (verdict, deadline) = (case.verdict(), case.world.registry.next_deadline());

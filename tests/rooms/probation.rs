@@ -43,6 +43,14 @@ impl Case {
         Self { backend: lab.backend(), lab, script, manager, room_id }
     }
 
+    /// A room on probation that has aborted one process.
+    async fn after_an_abort() -> Self {
+        let mut case = Self::new().await;
+        case.crash(Evidence::Unknown, RoomState::Live).await;
+        case.crash(Evidence::Aborted, RoomState::Live).await;
+        case
+    }
+
     fn registry(&self) -> &dyn InternalRegistry {
         internal_registry(self.backend.as_ref()).expect("a built-in backend")
     }
@@ -77,16 +85,15 @@ async fn probation_ends_after_ten_minutes_of_running() {
     assert_eq!(case.probation().await, None);
     case.crash(Evidence::Unknown, RoomState::Live).await;
     sleep(Duration::from_secs(595)).await;
-    assert_eq!(case.probation().await.expect("not yet").runs, [(case.record().await.epoch, Evidence::Innocent)]);
+    assert!(case.probation().await.is_some());
     eventually("it ends", async || case.probation().await.is_none()).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn crashing_room_is_parked_and_disposed_without_running() {
-    let mut case = Case::new().await;
-    case.crash(Evidence::Unknown, RoomState::Live).await;
+    let mut case = Case::after_an_abort().await;
     let journal = case.script.journal();
-    case.crash(Evidence::Conclusive, RoomState::Parked).await;
+    case.crash(Evidence::Aborted, RoomState::Parked).await;
     assert!(case.record().await.failure.expect("a reason").reason.contains(case.room_id.as_str()));
     case.manager.order(&case.room_id, &RoomOrder::Dispose { reason: "a bug".to_owned() }).await.expect("it is gone");
     assert_eq!(case.script.journal(), journal);
@@ -94,9 +101,8 @@ async fn crashing_room_is_parked_and_disposed_without_running() {
 
 #[tokio::test(start_paused = true)]
 async fn message_to_a_room_that_fails_before_its_first_hook_is_resent() {
-    let mut case = Case::new().await;
-    case.crash(Evidence::Unknown, RoomState::Live).await;
-    case.registry().report_run(&case.record().await.room_epoch(), Evidence::Conclusive).await.expect("connected");
+    let case = Case::after_an_abort().await;
+    case.registry().report_run(&case.record().await.room_epoch(), Evidence::Aborted).await.expect("connected");
     case.lab.crash(case.manager.adapter()).await;
     let manager = bare(&case.lab.handle(), "s1", |options| options.enable_failover = false);
     define(&manager, RoomConfig::new().auto_dispose(false), &case.script);
@@ -112,16 +118,19 @@ async fn message_to_a_room_that_fails_before_its_first_hook_is_resent() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn wrongly_blamed_room_comes_back() {
+async fn wrongly_blamed_room_comes_back_within_ten_seconds() {
     let mut case = Case::new().await;
     case.crash(Evidence::Unknown, RoomState::Live).await;
-    case.crash(Evidence::Conclusive, RoomState::Parked).await;
-    case.lab.pass(90);
+    for _ in 0..3 {
+        case.crash(Evidence::Running, RoomState::Live).await;
+    }
+    case.crash(Evidence::Running, RoomState::Parked).await;
+    case.lab.pass(10);
     case.reaches(RoomState::Live).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn simulated_crashes_on_the_memory_backend_park_nothing() {
+async fn deaths_without_a_report_park_nothing() {
     let mut case = Case::new().await;
     for _ in 0..5 {
         case.crash(Evidence::Unknown, RoomState::Live).await;

@@ -3,7 +3,7 @@
 //! The connection is opened like a witness's, but with or without fast failover, and its end expires no server. It
 //! stays open while no room is on probation, so that a takeover need not wait for it.
 
-use std::{io::Write, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
+use std::{io::ErrorKind, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
 use quinn::{RecvStream, SendStream};
 use tokio::time::{Instant, sleep, timeout};
@@ -14,7 +14,11 @@ use crate::{
     adapter::{InternalRegistry, internal_registry},
     partners::{Kind, Partner, Partners, stream},
     quic::{Hello, QuicError},
-    room::crash_markers::{CrashMarkers, reports::report, table::MarkerTable},
+    room::crash_markers::{
+        CrashMarkers, PartnerSocket,
+        reports::report,
+        table::{MarkerTable, StreamVersion},
+    },
     util::backoff::Backoff,
 };
 
@@ -51,12 +55,14 @@ impl Partners {
         // Choose the partners now: a restarted server claims rooms at once. After an error, the next read chooses them.
         let _ = self.read_servers().await;
         loop {
-            let partners = chosen.borrow_and_update().clone();
-            for partner in partners.iter().filter(|partner| partner.attribute().takes_crash_markers()) {
+            let mut partners = chosen.borrow_and_update().clone();
+            partners.sort_by_key(|partner| partner.attribute().crash_markers() != Some(StreamVersion::WithAborts));
+            for partner in &partners {
+                let Some(version) = partner.attribute().crash_markers() else { continue };
                 let outcome = tokio::select! {
                     biased;
                     () = partner.dismissed() => continue,
-                    outcome = self.send_to(partner, port) => outcome,
+                    outcome = self.send_to(partner, version, port) => outcome,
                 };
                 let partner = &partner.server().server_id;
                 match outcome {
@@ -76,8 +82,17 @@ impl Partners {
     }
 
     /// Sends markers until the connection ends. Returns how long it lasted, or why it could not be opened.
-    async fn send_to(&self, partner: &Partner, port: &OpenPort) -> Result<Result<Duration, String>, QuicError> {
-        let (mut send, mut receive) = partner.open(Kind::CrashMarkers).await?;
+    async fn send_to(
+        &self,
+        partner: &Partner,
+        version: StreamVersion,
+        port: &OpenPort,
+    ) -> Result<Result<Duration, String>, QuicError> {
+        let kind = match version {
+            StreamVersion::Plain => Kind::CrashMarkers,
+            StreamVersion::WithAborts => Kind::CrashMarkersWithAborts,
+        };
+        let (mut send, mut receive) = partner.open(kind).await?;
         let (nonce, connection) = port.port.issue();
         stream::write(&mut send, &(port.address.clone(), nonce)).await?;
         let mut refusal = pin!(stream::expect::<String>(&mut receive));
@@ -87,7 +102,9 @@ impl Partners {
             reason = &mut refusal => return reason.map(Err),
         };
         let (markers, began) = (self.inner.manager.crash_markers(), Instant::now());
-        let _sending = Sending::start(markers, connection.0.writer().ok());
+        let stream = connection.0.duplicate().ok();
+        let socket = connection.0.writer().ok().map(|writer| PartnerSocket { writer, stream, version });
+        let _sending = Sending::start(markers, socket);
         let fell_behind = async {
             while markers.is_sending() {
                 sleep(CHECK_INTERVAL).await;
@@ -106,6 +123,7 @@ impl Partners {
     pub(in crate::partners) async fn keep_crash_markers(
         &self,
         from: &Hello,
+        version: StreamVersion,
         send: &mut SendStream,
         receive: &mut RecvStream,
     ) -> Result<(), QuicError> {
@@ -115,18 +133,29 @@ impl Partners {
             Err(reason) => return stream::write(send, &reason).await,
         };
         let (mut table, mut stream_ended) = (MarkerTable::default(), pin!(stream::read::<()>(receive)));
-        loop {
+        let mut was_closed = false;
+        while !table.has_aborted {
             tokio::select! {
                 biased;
                 received = connection.0.receive_available() => match received {
-                    Ok(bytes) => table.receive(&bytes),
-                    Err(_) => break,
+                    Ok(bytes) => table.receive(version, &bytes),
+                    Err(error) => {
+                        was_closed = matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset);
+                        break;
+                    }
                 },
                 _ = &mut stream_ended => break,
             }
         }
-        let probe = self.probe(connection.0.peer().to_string(), &nonce);
-        if !table.evidence().is_empty() && timeout(PROBE_MAX, probe).await != Ok(Evidence::Answered) {
+        let has_died = async {
+            match timeout(PROBE_MAX, self.probe(connection.0.peer().to_string(), &nonce)).await {
+                Ok(Evidence::Answered) => false,
+                Ok(Evidence::PortLost) => true,
+                // A container's address can vanish with its process. Silence alone may be a partition or a pause.
+                Ok(Evidence::PortUnknown) | Err(_) => was_closed,
+            }
+        };
+        if !table.evidence().is_empty() && (table.has_aborted || has_died.await) {
             self.spawn(report(Arc::clone(self.inner.manager.adapter()), from.server_id.clone(), table));
         }
         Ok(())
@@ -137,8 +166,8 @@ impl Partners {
 struct Sending<'a>(&'a CrashMarkers);
 
 impl<'a> Sending<'a> {
-    fn start(markers: &'a CrashMarkers, writer: Option<Box<dyn Write + Send>>) -> Self {
-        markers.send_to(writer);
+    fn start(markers: &'a CrashMarkers, socket: Option<PartnerSocket>) -> Self {
+        markers.send_to(socket);
         markers.set_connecting(false);
         Self(markers)
     }

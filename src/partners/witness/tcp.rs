@@ -61,6 +61,10 @@ pub trait Socket: Send + Sync {
     async fn receive_available(&mut self) -> io::Result<Vec<u8>>;
     /// Returns a writer that never blocks. The kernel may delay its bytes, but sends them even if the process ends.
     fn writer(&self) -> io::Result<Box<dyn io::Write + Send>>;
+    /// Returns another descriptor of the connection, if it is one of the OS.
+    fn duplicate(&self) -> io::Result<std::net::TcpStream> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
 
 impl Partners {
@@ -167,8 +171,12 @@ impl Socket for SystemSocket {
     fn writer(&self) -> io::Result<Box<dyn io::Write + Send>> {
         // Nagle's algorithm merges the many small writes into few packets.
         self.stream.set_nodelay(false)?;
-        let writer = std::net::TcpStream::from(SockRef::from(&self.stream).try_clone()?);
+        let writer = self.duplicate()?;
         writer.set_nonblocking(true)?;
         Ok(Box::new(writer))
+    }
+
+    fn duplicate(&self) -> io::Result<std::net::TcpStream> {
+        Ok(SockRef::from(&self.stream).try_clone()?.into())
     }
 }

@@ -1,5 +1,6 @@
 //! Platform support for Linux and macOS.
 
+pub(crate) mod aborts;
 pub(crate) mod files;
 pub(crate) mod process;
 #[cfg(feature = "quic")]

@@ -1,6 +1,7 @@
 //! Platform support for Windows. The items are documented in `unix`; comments here describe the differences.
 #![expect(clippy::unnecessary_wraps, reason = "the signatures are the same on all systems")]
 
+pub(crate) mod aborts;
 pub(crate) mod files;
 pub(crate) mod process;
 #[cfg(feature = "quic")]

@@ -102,7 +102,7 @@ fn probation(fields: &Fields) -> AdapterResult<Option<Box<Probation>>> {
     let Some(lost_at) = optional(fields, "p_lost")? else { return Ok(None) };
     let run = |text: &str| {
         let (epoch, position) = text.split_once(':')?;
-        let all = [Evidence::Unknown, Evidence::Innocent, Evidence::Running, Evidence::Conclusive];
+        let all = [Evidence::Unknown, Evidence::Innocent, Evidence::Running, Evidence::Aborted];
         Some((Epoch(epoch.parse().ok()?), *all.get(position.parse::<usize>().ok()?)?))
     };
     let runs = field(fields, "p_runs")?.split(',').filter_map(run).collect();

@@ -60,6 +60,9 @@ local function update()
   end
   if call.state == 'parked' then
     keep_seats_for_next_owner(room)
+    if room.f_count then
+      interrupt_attempt(room, changes)
+    end
     leave_owner(room, 'parked', changes)
   else
     if call.state == 'live' then
@@ -117,6 +120,9 @@ local function park_failed()
     schedule_retry(room, RESTORE_PAUSE_MIN_MS, RESTORE_PAUSE_MAX_MS, failure)
   end
   if call.crash_pause and room.p_lost then
+    if room.p_pause == '0' then
+      failure.retry_pause, failure.retried_at = text(call.crash_pause), false
+    end
     failure.p_judged, failure.p_pause = room.epoch, text(call.crash_pause)
     -- The server that crashed may be newer than the one that parks the room, and must wait too.
     if tonumber(room.p_release or '0') > tonumber(failure.f_release) then
@@ -147,7 +153,8 @@ end
 local function report_run()
   local room = read_room(call.room) or reject('RoomUnknown', quote(call.room))
   if room.p_lost and at_most(call.epoch, room.epoch) then
-    change_room(room, { p_runs = runs_with(room, call.epoch, call.evidence) })
+    local is_cleared = call.evidence == RUN_INNOCENT and not at_most(call.epoch, room.p_judged)
+    change_room(room, { p_runs = runs_with(room, call.epoch, call.evidence), p_pause = is_cleared and '0' or nil })
   end
   return { 'OK' }
 end
@@ -233,8 +240,7 @@ local function import()
   keep_seats_for_next_owner(room)
   leave_owner(room, 'parked', no_failure({
     epoch = text(stamp()), lived = '1', options = '', locked = call.locked, meta = call.meta,
-    -- The evidence 1 is `Innocent`.
-    retry_pause = false, retried_at = false, p_runs = room.p_lost and runs_with(room, text(stamp()), 1),
+    retry_pause = false, retried_at = false, p_runs = room.p_lost and runs_with(room, text(stamp()), RUN_INNOCENT),
     snap = call.version, snap_ttl = '0', snap_by = call.once,
   }))
   announce('room:updated', nil, room, '{"imported":true}')

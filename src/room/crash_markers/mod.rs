@@ -1,7 +1,8 @@
 //! Crash markers: they tell which room's code was running when the process ended.
 //!
 //! A room on probation opens its marker before each poll of its code, and closes it afterwards. Both changes are
-//! written to the kernel, which keeps them however the process ends.
+//! written to the kernel, which keeps them however the process ends. A handler of SIGABRT adds one byte, which tells an
+//! abort from a kill.
 //!
 //! ```text
 //! room ─ open, close ─┬─ file in the data directory ─ this server, after its restart ─┬─ registry ─ next owner
@@ -22,7 +23,6 @@ pub(crate) mod table;
 
 use std::{
     fmt,
-    io::Write,
     path::{Path, PathBuf},
     sync::{Arc, OnceLock, Weak},
     time::Duration,
@@ -34,6 +34,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
+pub(crate) use self::sinks::PartnerSocket;
 use self::{budget::Budget, sinks::Sinks, table::State};
 use crate::{
     adapter::{DistributedAdapter, InternalRegistry, internal_registry},
@@ -42,7 +43,7 @@ use crate::{
 
 /// The name of the markers' file in the data directory.
 pub(crate) const FILE: &str = "crash-markers";
-/// For this many polls, a room has run so little that an outside kill is unlikely to hit it.
+/// A room keeps its marker for this many polls under any load.
 const EARLY_POLLS: u32 = 50;
 /// How long the start of a room waits for a connection to a partner that is being opened.
 const CONNECT_WAIT: Duration = Duration::from_millis(250);
@@ -99,15 +100,20 @@ impl CrashMarkers {
         self.slots.lock().sinks.path = Some(folder.join(FILE));
     }
 
+    /// Makes an abort of this process leave a notice with the markers. Call this before the server starts.
+    pub(crate) fn detect_aborts(&self) {
+        self.slots.lock().sinks.detects_aborts = true;
+    }
+
     fn path(&self) -> Option<PathBuf> {
         self.slots.lock().sinks.path.clone()
     }
 
-    /// Replaces the connection to the partner, and sends it all markers. `writer` must not block.
-    pub(crate) fn send_to(&self, writer: Option<Box<dyn Write + Send>>) {
+    /// Replaces the connection to the partner, and sends it all markers.
+    pub(crate) fn send_to(&self, partner: Option<PartnerSocket>) {
         let Slots { all, sinks, .. } = &mut *self.slots.lock();
         let listed = all.iter().enumerate().filter(|(_, slot)| !slot.is_retired);
-        sinks.connect(writer, listed.map(|(index, slot)| (index, table::entry(slot.state(), &slot.run))));
+        sinks.connect(partner, listed.map(|(index, slot)| (index, table::entry(slot.state(), &slot.run))));
     }
 
     /// Whether the connection to the partner still takes markers.
@@ -151,18 +157,12 @@ impl Slot {
         match self {
             Self { is_retired: true, .. } => State::Unused,
             Self { threads: 0, .. } => State::Closed,
-            Self { polls: ..=EARLY_POLLS, .. } => State::OpenEarly,
             _ => State::Open,
         }
     }
 }
 
 impl Marker {
-    /// Removes the room from the table. A marker that is merely dropped stays there, closed, as proof of innocence.
-    pub(crate) fn retire(&self) {
-        self.change(|slot, _| slot.is_retired = true);
-    }
-
     fn change(&self, change: fn(&mut Slot, &mut Budget)) {
         let Slots { all, sinks, budget, .. } = &mut *self.markers.slots.lock();
         let slot = &mut all[self.index];
@@ -176,6 +176,7 @@ impl Marker {
 
 impl Drop for Marker {
     fn drop(&mut self) {
+        self.change(|slot, _| slot.is_retired = true);
         self.markers.slots.lock().free.push(self.index);
     }
 }

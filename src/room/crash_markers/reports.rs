@@ -43,7 +43,7 @@ pub(crate) async fn report(adapter: Arc<dyn DistributedAdapter>, server: ServerI
     let Some(registry) = internal_registry(adapter.as_ref()) else { return };
     let runs = table.evidence();
     for (run, _) in runs.iter().filter(|(_, evidence)| *evidence >= Evidence::Running) {
-        tracing::warn!(room = %run.room_id, %server, "a server's process ended while this room's code was running");
+        tracing::warn!(room = %run.room_id, %server, aborted = table.has_aborted, "a server's process ended while this room's code was running");
     }
     for batch in runs.chunks(BATCH) {
         let mut reports = Vec::new();

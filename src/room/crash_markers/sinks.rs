@@ -3,20 +3,34 @@
 use std::{
     fs::{self, File},
     io::{self, ErrorKind, Write},
+    net::TcpStream,
     path::PathBuf,
 };
 
-use super::table::{self, SLOT_BYTES};
-use crate::platform::files::{private_file, write_at};
+use super::table::{self, StreamVersion};
+use crate::platform::{
+    aborts::AbortNotice,
+    files::{private_file, write_at},
+};
 
 /// A partner that falls this many bytes behind is given up.
 const UNSENT_BYTES_MAX: usize = 4 << 20;
 
+/// A connection to the partner that keeps this server's markers.
+pub(crate) struct PartnerSocket {
+    /// Must not block.
+    pub(crate) writer: Box<dyn Write + Send>,
+    /// The same connection, for the abort notice; `None` in a simulation.
+    pub(crate) stream: Option<TcpStream>,
+    pub(crate) version: StreamVersion,
+}
+
 #[derive(Default)]
 pub(super) struct Sinks {
     pub(super) path: Option<PathBuf>,
-    file: Option<File>,
-    partner: Option<Box<dyn Write + Send>>,
+    pub(super) detects_aborts: bool,
+    file: Option<(File, Option<AbortNotice>)>,
+    partner: Option<(PartnerSocket, Option<AbortNotice>)>,
     /// Updates that the socket has not taken yet.
     unsent: Vec<u8>,
 }
@@ -25,41 +39,42 @@ impl Sinks {
     pub(super) fn create_file(&mut self) {
         let Some(path) = &self.path else { return };
         match private_file().write(true).create(true).truncate(true).open(path) {
-            Ok(file) => self.file = Some(file),
+            Ok(file) => {
+                let notice = file.try_clone().ok().filter(|_| self.detects_aborts).and_then(AbortNotice::register);
+                self.file = Some((file, notice));
+            }
             Err(error) => self.give_up_file(&error),
         }
     }
 
     /// Replaces the partner, and sends it the given slots.
-    pub(super) fn connect(
-        &mut self,
-        partner: Option<Box<dyn Write + Send>>,
-        slots: impl Iterator<Item = (usize, Vec<u8>)>,
-    ) {
-        (self.partner, self.unsent) = (partner, Vec::new());
-        if self.partner.is_some() {
-            slots.for_each(|(index, content)| table::push_update(&mut self.unsent, index, &content));
-            self.flush();
-        }
+    pub(super) fn connect(&mut self, partner: Option<PartnerSocket>, slots: impl Iterator<Item = (usize, Vec<u8>)>) {
+        (self.partner, self.unsent) = (None, Vec::new());
+        let Some(mut partner) = partner else { return };
+        slots.for_each(|(index, content)| partner.version.push_update(&mut self.unsent, index, &content));
+        let gets_notice = self.detects_aborts && partner.version == StreamVersion::WithAborts;
+        let notice = partner.stream.take().filter(|_| gets_notice).and_then(AbortNotice::register);
+        self.partner = Some((partner, notice));
+        self.flush();
     }
 
     /// Replaces the first bytes of a slot.
     pub(super) fn write(&mut self, index: usize, content: &[u8]) {
-        if let Some(file) = &self.file
-            && let Err(error) = write_at(file, content, (index * SLOT_BYTES) as u64)
+        if let Some((file, _)) = &self.file
+            && let Err(error) = write_at(file, content, table::file_offset(index))
         {
             self.give_up_file(&error);
         }
-        if self.partner.is_some() {
-            table::push_update(&mut self.unsent, index, content);
+        if let Some((partner, _)) = &self.partner {
+            partner.version.push_update(&mut self.unsent, index, content);
             self.flush();
         }
     }
 
     /// Sends as much as the socket takes. Returns whether the partner is still connected.
     pub(super) fn flush(&mut self) -> bool {
-        if let Some(partner) = self.partner.as_mut().filter(|_| !self.unsent.is_empty()) {
-            match partner.write(&self.unsent) {
+        if let Some((partner, _)) = self.partner.as_mut().filter(|_| !self.unsent.is_empty()) {
+            match partner.writer.write(&self.unsent) {
                 Ok(sent) => drop(self.unsent.drain(..sent)),
                 Err(error) if error.kind() == ErrorKind::WouldBlock && self.unsent.len() < UNSENT_BYTES_MAX => {}
                 Err(_) => (self.partner, self.unsent) = (None, Vec::new()),
@@ -78,7 +93,7 @@ impl Sinks {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{table::SLOT_BYTES, *};
 
     struct FullSocket;
 
@@ -95,7 +110,8 @@ mod tests {
     #[test]
     fn partner_that_reads_nothing_is_given_up() {
         let mut sinks = Sinks::default();
-        sinks.connect(Some(Box::new(FullSocket)), [(0, vec![1])].into_iter());
+        let partner = PartnerSocket { writer: Box::new(FullSocket), stream: None, version: StreamVersion::WithAborts };
+        sinks.connect(Some(partner), [(0, vec![1])].into_iter());
         assert!(sinks.flush());
         (0..UNSENT_BYTES_MAX / SLOT_BYTES).for_each(|_| sinks.write(0, &[1; SLOT_BYTES]));
         assert!(!sinks.flush() && sinks.unsent.is_empty());

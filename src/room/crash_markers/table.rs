@@ -2,6 +2,8 @@
 //!
 //! The table has slots of equal size: a state byte, the epoch, the length of the room id, and the id. The file holds the
 //! table itself. A partner rebuilds it from updates: a slot's index, a length, and the slot's new first bytes.
+//!
+//! An abort writes [`ABORT_NOTICE`] into the file's first slot, which is otherwise empty, and between two updates.
 
 use crate::{
     model::{Epoch, RoomEpoch, RoomId},
@@ -12,14 +14,35 @@ use crate::{
 pub(super) const SLOT_BYTES: usize = 138;
 /// Limits a table to 35 MB.
 pub(super) const SLOTS_MAX: usize = 250_000;
+/// The byte that signal-hook writes.
+const ABORT_NOTICE: u8 = b'X';
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
     Unused = 0,
     Closed = 1,
     Open = 2,
-    /// Open during one of the room's first polls.
-    OpenEarly = 3,
+}
+
+/// The encoding of a stream of updates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StreamVersion {
+    /// Indexes are little-endian. For partners of data format 8.
+    Plain,
+    /// Indexes are big-endian, so no update begins like the abort notice.
+    WithAborts,
+}
+
+impl StreamVersion {
+    /// Appends an update to a stream.
+    pub(super) fn push_update(self, stream: &mut Vec<u8>, index: usize, content: &[u8]) {
+        stream.extend(self.reorder(u32::try_from(index).unwrap_or(u32::MAX)).to_le_bytes());
+        push_counted(stream, content);
+    }
+
+    fn reorder(self, index: u32) -> u32 {
+        if self == Self::WithAborts { index.swap_bytes() } else { index }
+    }
 }
 
 /// A copy of a server's markers.
@@ -28,27 +51,31 @@ pub(crate) struct MarkerTable {
     slots: Vec<u8>,
     /// The start of an update that has not arrived completely.
     partial: Vec<u8>,
+    pub(crate) has_aborted: bool,
 }
 
 impl MarkerTable {
     pub(super) fn of_file(slots: Vec<u8>) -> Self {
-        Self { slots, partial: Vec::new() }
+        Self { has_aborted: slots.first() == Some(&ABORT_NOTICE), slots, partial: Vec::new() }
     }
 
-    /// Applies the next bytes of a stream of updates. Skips updates that do not fit the table.
-    pub(crate) fn receive(&mut self, bytes: &[u8]) {
+    /// Applies the next bytes of a stream of updates, up to an abort. Skips updates that do not fit the table.
+    pub(crate) fn receive(&mut self, version: StreamVersion, bytes: &[u8]) {
         self.partial.extend_from_slice(bytes);
         let mut rest = self.partial.as_slice();
-        while let Some((index, tail)) = rest.split_first_chunk()
+        let is_abort = |rest: &[u8]| version == StreamVersion::WithAborts && rest.first() == Some(&ABORT_NOTICE);
+        while !is_abort(rest)
+            && let Some((index, tail)) = rest.split_first_chunk()
             && let Some((content, tail)) = split_counted(tail)
         {
-            let index = u32::from_le_bytes(*index) as usize;
+            let index = version.reorder(u32::from_le_bytes(*index)) as usize;
             if index < SLOTS_MAX && content.len() <= SLOT_BYTES {
                 self.slots.resize(self.slots.len().max((index + 1) * SLOT_BYTES), 0);
                 self.slots[index * SLOT_BYTES..][..content.len()].copy_from_slice(content);
             }
             rest = tail;
         }
+        self.has_aborted = is_abort(rest);
         self.partial = rest.to_vec();
     }
 
@@ -56,12 +83,8 @@ impl MarkerTable {
     pub(crate) fn evidence(&self) -> Vec<(RoomEpoch, Evidence)> {
         let listed = self.slots.chunks(SLOT_BYTES).filter_map(parse);
         let (closed, open): (Vec<_>, Vec<_>) = listed.partition(|(_, state)| *state == State::Closed);
-        let is_alone = open.len() == 1;
-        let judge = |(run, state)| match state {
-            State::OpenEarly if is_alone => (run, Evidence::Conclusive),
-            State::Open | State::OpenEarly => (run, Evidence::Running),
-            State::Closed | State::Unused => (run, Evidence::Innocent),
-        };
+        let running = if self.has_aborted { Evidence::Aborted } else { Evidence::Running };
+        let judge = |(run, state)| (run, if state == State::Open { running } else { Evidence::Innocent });
         open.into_iter().chain(closed).map(judge).collect()
     }
 }
@@ -74,15 +97,19 @@ pub(super) fn entry(state: State, run: &RoomEpoch) -> Vec<u8> {
     bytes
 }
 
-/// Appends an update to a stream.
-pub(super) fn push_update(stream: &mut Vec<u8>, index: usize, content: &[u8]) {
-    stream.extend(u32::try_from(index).unwrap_or(u32::MAX).to_le_bytes());
-    push_counted(stream, content);
+/// Returns the position of a slot in the file.
+pub(super) fn file_offset(index: usize) -> u64 {
+    ((index + 1) * SLOT_BYTES) as u64
 }
 
 fn parse(slot: &[u8]) -> Option<(RoomEpoch, State)> {
     let (code, rest) = slot.split_first()?;
-    let state = [State::Closed, State::Open, State::OpenEarly].into_iter().find(|state| *state as u8 == *code)?;
+    let state = match code {
+        1 => State::Closed,
+        // Servers of data format 8 write 3 during a room's first polls.
+        2 | 3 => State::Open,
+        _ => return None,
+    };
     let (epoch, rest) = rest.split_first_chunk()?;
     let room_id = RoomId::new(str::from_utf8(split_counted(rest)?.0).ok()?).ok()?;
     Some((RoomEpoch { room_id, epoch: Epoch(u64::from_le_bytes(*epoch)) }, state))
@@ -102,23 +129,42 @@ fn split_counted(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
 mod tests {
     use super::*;
 
-    fn evidence(states: &[State]) -> Vec<Evidence> {
-        let run = RoomEpoch { room_id: RoomId::new("x".repeat(128)).unwrap(), epoch: Epoch(7) };
+    /// A slot whose little-endian index begins like the abort notice.
+    const SLOT: usize = ABORT_NOTICE as usize;
+
+    fn run() -> RoomEpoch {
+        RoomEpoch { room_id: RoomId::new("X".repeat(128)).unwrap(), epoch: Epoch(7) }
+    }
+
+    fn evidence(version: StreamVersion, states: &[u8], end: &[u8]) -> Vec<Evidence> {
         let (mut stream, mut table) = (Vec::new(), MarkerTable::default());
-        push_update(&mut stream, SLOTS_MAX, &entry(State::Open, &run));
-        for (index, state) in states.iter().enumerate() {
-            push_update(&mut stream, index, &entry(State::Closed, &run));
-            push_update(&mut stream, index, &[*state as u8]);
+        version.push_update(&mut stream, SLOTS_MAX, &entry(State::Open, &run()));
+        for (index, state) in (SLOT..).zip(states) {
+            version.push_update(&mut stream, index, &entry(State::Closed, &run()));
+            version.push_update(&mut stream, index, &[*state]);
         }
-        stream.chunks(7).for_each(|bytes| table.receive(bytes));
-        table.evidence().into_iter().filter(|(found, _)| *found == run).map(|(_, evidence)| evidence).collect()
+        stream.extend(end);
+        stream.chunks(7).for_each(|bytes| table.receive(version, bytes));
+        table.evidence().into_iter().filter(|(found, _)| *found == run()).map(|(_, evidence)| evidence).collect()
     }
 
     #[test]
-    fn only_a_lone_early_marker_is_conclusive() {
-        let lone = evidence(&[State::Closed, State::Unused, State::OpenEarly]);
-        assert_eq!(lone, [Evidence::Conclusive, Evidence::Innocent]);
-        assert_eq!(evidence(&[State::Open]), [Evidence::Running]);
-        assert_eq!(evidence(&[State::Open, State::OpenEarly]), [Evidence::Running; 2]);
+    fn stream_without_a_notice_shows_no_abort() {
+        for version in [StreamVersion::Plain, StreamVersion::WithAborts] {
+            let expected = [Evidence::Running, Evidence::Running, Evidence::Innocent];
+            assert_eq!(evidence(version, &[1, 0, 2, 3], &[]), expected);
+        }
+    }
+
+    #[test]
+    fn marker_that_opens_after_the_abort_is_innocent() {
+        let mut end = vec![ABORT_NOTICE];
+        StreamVersion::WithAborts.push_update(&mut end, SLOT, &[State::Open as u8]);
+        assert_eq!(evidence(StreamVersion::WithAborts, &[1, 2], &end), [Evidence::Aborted, Evidence::Innocent]);
+    }
+
+    #[test]
+    fn file_of_format_eight_is_read() {
+        assert_eq!(MarkerTable::of_file(entry(State::Open, &run())).evidence(), [(run(), Evidence::Running)]);
     }
 }

@@ -24,6 +24,16 @@ use crate::{
 };
 
 impl DistributedRoomManager {
+    /// Lets this server tell an abort of its process from a kill, so that a [room that crashes
+    /// servers](crate::guide::failed_rooms) is parked after three deaths instead of five. Call it before the start.
+    /// `roomraft node` and `Game` do so.
+    ///
+    /// The server then installs a handler of SIGABRT for the whole process. It runs after any earlier handler, and
+    /// ends the process as usual. Does nothing on Windows.
+    pub fn detect_aborts(&self) {
+        self.parts.local.services.crash_markers.detect_aborts();
+    }
+
     /// Connects the backend, registers this server and begins to take players. Does nothing if it already runs.
     ///
     /// # Errors

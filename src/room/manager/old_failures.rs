@@ -1,4 +1,4 @@
-//! Retries the rooms that failed under a release or data format without automatic retries.
+//! Retries the rooms for which an earlier release or data format has scheduled no retry.
 //!
 //! The registry has no pause for such a room. One retry is enough: if the room fails again, it gets a pause.
 
@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use super::local_server::LocalServer;
 use crate::{
     adapter::{AdapterResult, Consistency, DistributedAdapter, InternalRegistry, internal_registry},
-    model::{RoomQuery, RoomRegistration},
+    model::{RoomQuery, RoomRegistration, RoomState},
 };
 
 /// Interval for checking the data format, and for repeating the search after an error.
@@ -37,7 +37,8 @@ async fn retry_all(adapter: &dyn DistributedAdapter, registry: &dyn InternalRegi
         rooms.retain(has_failed);
         for room in rooms {
             let details = registry.room_details(&room.room_id, Consistency::Linearizable).await?;
-            if details.is_some_and(|details| details.backoff.pause_ms == 0 && details.probation.is_none()) {
+            let details = details.filter(|details| details.backoff.pause_ms == 0);
+            if details.is_some_and(|details| room.state == RoomState::Parked || details.probation.is_none()) {
                 adapter.retry_room(&room.room_id).await?;
             }
         }

@@ -316,11 +316,21 @@ pub enum ProbationCall {
     Dispose,
 }
 
+/// The first room runs, its server dies, and the next one claims it.
+fn reported_death(evidence: Evidence) -> [Step; 4] {
+    [
+        Step::UpdateRoom { room: 0, stale: false, locked: None, attributes: None, max: None, state: Some(true) },
+        Step::Probation { room: 0, stale: false, call: ProbationCall::Report(evidence) },
+        register(0, 4, 0),
+        claim_orphans(0, 4),
+    ]
+}
+
 /// A sequence in which the servers of three saved rooms and of an uncreated one keep dying.
 pub fn sequence_of_crashes() -> impl Strategy<Value = Vec<Step>> {
-    let evidence = prop::sample::select(vec![Evidence::Innocent, Evidence::Running, Evidence::Conclusive]);
+    let evidence = prop::sample::select(vec![Evidence::Innocent, Evidence::Running, Evidence::Aborted]);
     let call = prop_oneof![
-        8 => evidence.prop_map(ProbationCall::Report), 4 => Just(ProbationCall::Park), 1 => Just(ProbationCall::End),
+        8 => evidence.clone().prop_map(ProbationCall::Report), 4 => Just(ProbationCall::Park), 1 => Just(ProbationCall::End),
         1 => Just(ProbationCall::Dispose),
         2 => (any::<bool>(), prop::option::of(0..2_u64)).prop_map(|(grace, pause)| ProbationCall::Carry(grace, pause)),
     ];
@@ -328,6 +338,11 @@ pub fn sequence_of_crashes() -> impl Strategy<Value = Vec<Step>> {
     let steps = prop_oneof![
         20 => (0..4_usize, stale(), call).prop_map(|(room, stale, call)| vec![Step::Probation { room, stale, call }]),
         20 => Just(vec![register(0, 4, 0), claim_orphans(0, 4)]),
+        8 => (0..4_usize, any::<bool>(), any::<bool>()).prop_map(|(room, is_draining, is_live)| vec![
+            Step::UpdateServer { server: 0, stale: false, draining: Some(is_draining), capacity: None, types: None },
+            Step::UpdateRoom { room, stale: false, locked: None, attributes: None, max: None, state: Some(is_live) },
+        ]),
+        4 => prop::collection::vec(evidence, 1..7).prop_map(|deaths| deaths.into_iter().flat_map(reported_death).collect()),
         8 => wait.prop_map(|wait| vec![wait]),
         4 => of_failures(0..4_usize).prop_map(|step| vec![step]),
         1 => Just(vec![Step::Wait { ms: 8 * 86_400_000, alive: 0 }]),

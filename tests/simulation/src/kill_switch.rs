@@ -4,6 +4,8 @@
 //! sends or writes meanwhile has an effect.
 
 use std::{
+    fs::File,
+    io::Write,
     path::PathBuf,
     sync::{
         Arc,
@@ -41,6 +43,20 @@ impl KillSwitch {
         tcp.kill(self.node, close_delay_ms);
         world.rules(|rules| rules.witnesses.seems_dead(self.node));
         self.machine.crash(power, &self.next_data).expect("the folder for the simulation can be written");
+        true
+    }
+
+    /// Like `kill`, and leaves the notices that the handler of SIGABRT writes.
+    pub(crate) fn abort(&self, close_delay_ms: u64) -> bool {
+        const NOTICE: &[u8] = b"X";
+        if self.is_dead() {
+            return false;
+        }
+        self.common.tcp.send_with_markers(self.node, NOTICE);
+        self.kill(Some(close_delay_ms));
+        if let Ok(mut markers) = File::options().write(true).open(self.next_data.join("crash-markers")) {
+            markers.write_all(NOTICE).expect("the folder for the simulation can be written");
+        }
         true
     }
 

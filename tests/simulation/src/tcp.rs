@@ -104,6 +104,15 @@ impl Tcp {
         }
     }
 
+    /// Sends bytes on the connection that carries a node's crash markers.
+    pub(crate) fn send_with_markers(&self, node: usize, bytes: &[u8]) {
+        let carries = |end: &End| end.node == node && end.sends_markers && end.process.is_some();
+        let id = self.state.lock().ends.iter().find_map(|(id, end)| carries(end).then_some(*id));
+        if let Some(id) = id {
+            self.send(id, Segment::Markers(bytes.to_vec()));
+        }
+    }
+
     /// Resets a node's witness connections, as a middlebox would. With `both_ends`, the node also receives the reset.
     pub(crate) fn reset(&self, node: usize, both_ends: bool) {
         let mut state = self.state.lock();

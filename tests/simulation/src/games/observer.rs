@@ -44,7 +44,7 @@ pub(super) fn saves(ctx: &RoomContext, hook: &str, moment: &mut Moment) {
 /// Ends the server's process at this instant. The hook returns, but nothing that the process does has an effect.
 pub(super) fn aborts(ctx: &RoomContext) {
     let Some(server) = ctx.shared::<Observer>().server.upgrade() else { return };
-    if server.kill_switch.kill(Some(server.close_delay_ms)) {
+    if server.kill_switch.abort(server.close_delay_ms) {
         server.world.check(|rules, now_ms| {
             println!("  room {} aborts s{} at {now_ms} ms", ctx.id(), server.node);
             rules.games.service.disturbed(now_ms + AFTER_ABORT_MS);
