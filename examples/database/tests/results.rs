@@ -71,9 +71,6 @@ async fn matches_end_during_faults(arguments: &[&str]) {
                 .await;
             cluster.nodes[round as usize % 3].kill();
             cluster.start().await;
-            // A second kill could park a match that is on probation, for over a minute.
-            let begun = matches.min((round + 1) * matches.div_ceil(rounds));
-            until("the round's end", async || (ended.get() == begun).then_some(()).ok_or(ended.get())).await;
         }
     };
     tokio::join!(play, faults);
