@@ -16,6 +16,7 @@ mod former_paths;
 mod import;
 mod internal;
 mod leases;
+mod lost_room;
 mod memory;
 mod outcome;
 mod raw_snapshot;
@@ -73,6 +74,12 @@ pub(crate) use internal::ClockRequest;
 pub use internal::{InternalRegistry, internal_registry};
 #[cfg(not(feature = "internals"))]
 pub(crate) use internal::{InternalRegistry, internal_registry};
+pub(crate) use lost_room::RunOrigin;
+#[cfg(feature = "internals")]
+#[doc(hidden)]
+pub use lost_room::{LostRoom, Recovery};
+#[cfg(not(feature = "internals"))]
+pub(crate) use lost_room::{LostRoom, Recovery};
 pub use memory::{MemoryAdapter, MemoryOptions};
 pub(crate) use raw_snapshot::{RawSnapshot, SnapshotContent};
 #[cfg(feature = "redis")]
@@ -83,7 +90,7 @@ pub(crate) use remote::{
 };
 #[cfg(feature = "gateway")]
 pub(crate) use remote::{own_events_since, server_record};
-pub(crate) use sharded::{LostRoom, ShardedRegistry, sharded_registry, unless_stalled, unwrapped_shards};
+pub(crate) use sharded::{ShardedRegistry, sharded_registry, unless_stalled, unwrapped_shards};
 pub(crate) use support::{Sealed, Support, log_missing_features};
 use wrapping::{PendingSave, innermost, with_recipient};
 pub(crate) use wrapping::{SaveArguments, save_arguments, take_recipient};

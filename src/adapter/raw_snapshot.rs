@@ -87,8 +87,11 @@ impl RawSnapshot {
         if let Some(backend) = adapter.roomraft_internal_registry(Sealed) {
             return backend.save_raw(epoch, self, logins).await;
         }
-        let parsed = serde_json::from_slice(&self.encode(&SavedLogins::default(), usize::MAX)?).map_err(unsavable)?;
-        adapter.save_with_logins(epoch, &parsed, logins).await
+        adapter.save_with_logins(epoch, &self.parse()?, logins).await
+    }
+
+    pub(crate) fn parse(&self) -> AdapterResult<RoomSnapshot> {
+        serde_json::from_slice(&self.encode(&SavedLogins::default(), usize::MAX)?).map_err(unsavable)
     }
 
     /// How long the snapshot of a parked room is kept, given the backend's setting. Zero means forever.
@@ -121,7 +124,7 @@ impl RawSnapshot {
     }
 
     /// Splits an encoded snapshot. Only the restore validates its state. Unreadable logins count as unknown.
-    fn decode(room_id: &RoomId, bytes: &[u8]) -> AdapterResult<(Self, SavedLogins)> {
+    pub(crate) fn decode(room_id: &RoomId, bytes: &[u8]) -> AdapterResult<(Self, SavedLogins)> {
         let damaged = |error: &dyn Display| AdapterError::Damaged(format!("the snapshot of room {room_id}: {error}"));
         let (cut, rest) = cut_after(str::from_utf8(bytes).map_err(|error| damaged(&error))?, r#","state":"#);
         let Stored { room_id, room_type, state, players, was_joined, version, timestamp, logins } =

@@ -5,11 +5,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use super::{AdapterResult, DistributedAdapter, RawSnapshot, Sealed, wrapping::innermost};
-use crate::model::{
-    Epoch, NewRoom, PlayerId, RoomEpoch, RoomId, RoomRegistration, RoomType, SavedLogins, SeatId, SeatRelease,
-    ServerEpoch, ServerId, TokenHash,
-};
+use super::{AdapterResult, DistributedAdapter, LostRoom, Recovery, Sealed, wrapping::innermost};
+use crate::model::{RoomEpoch, RoomId, RoomRegistration, RoomType, SeatRelease, ServerEpoch, ServerId};
 
 /// A shard is *stalled* while it is known to take no calls. Work for several shards then goes on without it.
 #[async_trait]
@@ -32,23 +29,8 @@ pub trait ShardedRegistry: Send + Sync {
     fn time_since_loss(&self) -> Option<Duration>;
     /// Whether the last owners of lost rooms still get time to store them.
     fn awaits_recoveries(&self) -> bool;
-    /// Parks a room that no longer runs here, if the backend has lost it and no newer owner has saved it.
-    async fn recover_room(&self, room: &LostRoom) -> AdapterResult<()>;
-}
-
-/// What a server still knows of a room whose ownership it has lost. Not exported.
-#[derive(Debug)]
-#[cfg_attr(not(feature = "redis"), allow(dead_code, reason = "only Redis loses data"))]
-pub struct LostRoom {
-    pub(crate) epoch: Epoch,
-    pub(crate) record: NewRoom,
-    pub(crate) has_own_max_players: bool,
-    pub(crate) is_locked: bool,
-    /// A token is unknown if its player has not connected to this server.
-    pub(crate) seats: Vec<(SeatId, PlayerId, Option<TokenHash>)>,
-    /// The last snapshot that the backend has acknowledged.
-    pub(crate) snapshot: RawSnapshot,
-    pub(crate) logins: SavedLogins,
+    /// Parks a room that no longer runs here, if the backend has lost it and that provably undoes nothing.
+    async fn recover_room(&self, room: &LostRoom) -> AdapterResult<Recovery>;
 }
 
 /// Returns these calls of the backend behind any wrappers.

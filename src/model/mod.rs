@@ -17,7 +17,7 @@ mod place;
 mod public;
 mod query;
 mod room;
-#[cfg(feature = "gateway")]
+#[cfg_attr(not(feature = "gateway"), allow(dead_code, reason = "only the ops listener imports rooms"))]
 mod room_file;
 mod room_key;
 mod round_trips;
@@ -38,7 +38,6 @@ pub use place::{Coordinates, InvalidPlace, Place, REGION_BYTES_MAX};
 pub(crate) use public::{InternalName, Names, Public};
 pub use query::RoomQuery;
 pub use room::{NewRoom, RoomEpoch, RoomFailure, RoomRegistration, RoomState, RoomUpdate};
-#[cfg(feature = "gateway")]
 pub(crate) use room_file::RoomFile;
 #[cfg(feature = "gateway")]
 pub(crate) use round_trips::bare as bare_address;

@@ -35,15 +35,21 @@ pub(crate) struct RoomFile {
 
 impl RoomFile {
     pub(crate) fn new(record: &RoomRegistration, snapshot: RoomSnapshot) -> Self {
-        let kind = record.room_type.kind();
+        let snapshot = RoomSnapshot { room_id: record.room_id.clone(), ..snapshot };
+        Self::of_parts(&record.room_type, record.is_locked, record.metadata.clone(), snapshot)
+    }
+
+    /// `room_type` is the registered form.
+    pub(crate) fn of_parts(room_type: &RoomType, is_locked: bool, metadata: Metadata, snapshot: RoomSnapshot) -> Self {
+        let kind = room_type.kind();
         Self {
-            room_type: record.room_type.defined(),
-            key: record.room_id.type_and_key().filter(|_| kind == RoomKind::Named).map(|(_, key)| key),
-            room_id: (!kind.has_fixed_id()).then(|| record.room_id.clone()),
+            room_type: room_type.defined(),
+            key: snapshot.room_id.type_and_key().filter(|_| kind == RoomKind::Named).map(|(_, key)| key),
+            room_id: (!kind.has_fixed_id()).then_some(snapshot.room_id),
             is_private: kind == RoomKind::Private,
             taken_at: snapshot.timestamp,
-            is_locked: record.is_locked,
-            metadata: record.metadata.clone(),
+            is_locked,
+            metadata,
             was_joined: snapshot.was_joined,
             players: snapshot.players,
             saved: snapshot.state,

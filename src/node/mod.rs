@@ -261,6 +261,7 @@ async fn server(
     }
     server.manager().detect_aborts();
     if let Backend::Redis(_, data_dir) = &config.backend {
+        server.manager().lost_rooms().keep_in(data_dir);
         server.manager().crash_markers().keep_in(data_dir);
     }
     if config.dev.is_some() {

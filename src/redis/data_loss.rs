@@ -29,7 +29,7 @@ impl DataLoss {
         if before.is_none_or(|before| before.elapsed() > SAME_LOSS) {
             tracing::error!(
                 sign,
-                "Redis has lost data: running rooms are saved again, but sleeping rooms, locks and bans may be outdated or gone"
+                "Redis has lost data: running rooms are saved again where that undoes nothing, but sleeping rooms, locks and bans may be outdated or gone"
             );
         }
     }

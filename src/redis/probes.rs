@@ -22,7 +22,7 @@ use crate::{
 
 /// How long Redis keeps a counter after its last increment. A server relies on half of that.
 const COUNTER_TTL: Duration = Duration::from_hours(24);
-/// How long a loss explains a missing room. Every server compares its rooms with the registry in that time.
+/// How long a loss makes a lost room doubt its last save. Every server compares its rooms with the registry in that time.
 const RECENT: Duration = Duration::from_mins(1);
 /// How long the servers of a small fleet need to notice a loss and store their rooms again.
 const RECOVERY_TIME: Duration = Duration::from_secs(4);

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 
 use super::{core::Core, keys::ShardName};
 use crate::{
-    adapter::{AdapterResult, LostRoom, ShardedRegistry},
+    adapter::{AdapterResult, LostRoom, Recovery, ShardedRegistry},
     model::{RoomEpoch, RoomId, RoomRegistration, RoomType, SeatRelease, ServerEpoch, ServerId},
 };
 
@@ -47,7 +47,7 @@ impl ShardedRegistry for Core {
         self.is_recovering()
     }
 
-    async fn recover_room(&self, room: &LostRoom) -> AdapterResult<()> {
+    async fn recover_room(&self, room: &LostRoom) -> AdapterResult<Recovery> {
         self.recover(room).await
     }
 }

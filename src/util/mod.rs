@@ -16,7 +16,7 @@ pub(crate) mod log_limit;
 pub(crate) mod open_files;
 #[cfg(feature = "cli")]
 pub(crate) mod printable;
-#[cfg(feature = "raft")]
+#[cfg_attr(not(feature = "raft"), allow(dead_code, reason = "only a node locks its data directory"))]
 pub(crate) mod private_files;
 pub(crate) mod rate;
 #[cfg(feature = "quic")]

@@ -4,9 +4,12 @@
 #![allow(unreachable_pub, reason = "a test program exports nothing")]
 #![allow(clippy::expect_used, clippy::unwrap_used, reason = "a test fails by a panic")]
 
+mod cluster_changes;
 mod growth;
 mod handles;
 mod nodes;
+mod proxies;
+mod recovery;
 mod redis_attributes;
 mod redis_batches;
 mod redis_data_loss;

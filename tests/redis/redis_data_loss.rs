@@ -4,8 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use roomraft::{
-    adapter::{Consistency, DistributedAdapter},
-    model::{PlayerId, RoomClaim, RoomEpoch, RoomId},
+    adapter::Consistency,
+    model::{PlayerId, RoomEpoch, RoomId},
     redis::{RedisAdapter, RedisOptions, raise_shards},
     room::{
         Connection, DistributedRoomManager, JoinRequest, JoinTarget, ManagerOptions, ProblemKind, RoomConfig,
@@ -104,28 +104,6 @@ async fn room_that_woke_since_the_dump_keeps_its_saves() {
     assert!(!reports_loss(&manager).await);
     redis.kill();
     redis.restart();
-    assert_eq!(restarted(&manager, &room).await, 3);
-}
-
-#[tokio::test]
-#[ignore = "needs redis-server"]
-async fn recovery_replaces_a_newer_owner_that_has_not_saved() {
-    let mut redis = RedisServer::start(&[]);
-    let manager = manager(vec![redis.url()]).await;
-    put_to_sleep(&manager).await;
-    redis.cli(&["save"]);
-    let room = enter(&manager).await;
-    until_probed(&redis).await;
-    redis.kill();
-    redis.restart();
-    let settings = RedisOptions::new([redis.url()]);
-    let wake = async move {
-        let Host { adapter, server } = Host::start("other", settings).await;
-        let asleep = adapter.room(&guild(), Consistency::Linearizable).await.unwrap().expect("it is in the dump");
-        adapter.claim_room(RoomClaim { claimant: server, room: asleep.room_epoch() }).await.expect("claimed");
-    };
-    // Block the manager's only thread, so that the other server is first.
-    std::thread::spawn(move || tokio::runtime::Runtime::new().unwrap().block_on(wake)).join().unwrap();
     assert_eq!(restarted(&manager, &room).await, 3);
 }
 

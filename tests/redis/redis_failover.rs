@@ -5,12 +5,11 @@ use roomraft::{
     redis::RedisOptions,
 };
 use test_support::{ports::free_port, redis::RedisServer, wait::until};
-use tokio::{
-    net::{TcpListener, TcpStream},
-    sync::watch,
-};
 
-use crate::handles::{TTL, assert_delivered, assert_refused, connected, receive, subscribe};
+use crate::{
+    handles::{TTL, assert_delivered, assert_refused, connected, receive, subscribe},
+    proxies::Address,
+};
 
 fn master_and_replica() -> [RedisServer; 2] {
     let arguments = ["--requirepass", "sesame", "--masterauth", "sesame", "--repl-diskless-sync", "no"];
@@ -33,23 +32,12 @@ fn sentinel_of(master: &RedisServer) -> RedisServer {
     sentinel
 }
 
-/// Simulates a DNS change: new connections go to the current target, and open connections are unaffected.
-async fn forward(listener: TcpListener, target: watch::Receiver<u16>) {
-    while let Ok((mut client, _)) = listener.accept().await {
-        let port = *target.borrow();
-        tokio::spawn(async move {
-            tokio::io::copy_bidirectional(&mut client, &mut TcpStream::connect(("127.0.0.1", port)).await?).await
-        });
-    }
-}
-
 #[tokio::test]
 #[ignore = "needs redis-server"]
 async fn pubsub_moves_to_new_master_after_failover() {
     let [old, new] = master_and_replica();
-    let (listener, target) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), watch::Sender::new(old.port));
-    let urls = [url(listener.local_addr().unwrap().port())];
-    tokio::spawn(forward(listener, target.subscribe()));
+    let address = Address::of(old.port).await;
+    let urls = [url(address.port)];
     let early = connected(RedisOptions::new(&urls)).await;
     let mut early_events = subscribe(&early).await;
     assert_delivered(&early, &mut early_events).await;
@@ -58,7 +46,7 @@ async fn pubsub_moves_to_new_master_after_failover() {
     // Make the old master a replica of an unused port. Clients that stay subscribed to the old master then receive no
     // events from the new master.
     old.cli(&["replicaof", "127.0.0.1", &free_port().to_string()]);
-    target.send_replace(new.port);
+    address.pass_to(new.port);
 
     let late = connected(RedisOptions::new(&urls)).await;
     assert_delivered(&early, &mut subscribe(&late).await).await;

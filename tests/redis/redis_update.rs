@@ -31,7 +31,7 @@ fn at_table(table: usize) -> Value {
 }
 
 /// Runs an operator's command at a node, and returns its output.
-fn order(node: &Node, words: &[&str]) -> String {
+pub(crate) fn order(node: &Node, words: &[&str]) -> String {
     let output = roomraft().args(words).args(["--ops", &node.ops]).env("ROOMRAFT_OPS_TOKEN", TOKEN).output();
     let ended = ended(output.unwrap());
     assert_eq!(ended.code, Some(0), "{words:?}: {}", ended.stderr);

@@ -78,7 +78,7 @@ pub(crate) struct NodeArguments {
     /// How long to keep serving after a stop signal while /readyz fails, so that load balancers notice [default: 0]
     #[arg(long, env = "ROOMRAFT_DRAIN_WAIT_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) drain_wait_ms: Option<i64>,
-    /// Data directory; on redis it only holds the node id [default: ./roomraft-data/NAME]
+    /// Data directory; on redis it only holds the node id, crash markers and lost rooms [default: ./roomraft-data/NAME]
     #[arg(long, env = "ROOMRAFT_DATA_DIR", value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
     /// File with the cluster secret (at least 16 bytes); alternatively, set `ROOMRAFT_SECRET` to the secret

@@ -1,7 +1,11 @@
 //! Raises the shard count, and moves the named rooms that no server runs to their new homes.
 #![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports this"))]
 
-use super::follow::with_siblings;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::{departure::Departure, follow::with_siblings};
 use crate::{
     adapter::AdapterResult,
     model::{RoomId, ServerId},
@@ -15,6 +19,9 @@ use crate::{
     },
     util::task::try_join_all,
 };
+
+/// Delay before a delivery is repeated.
+const RETRY: Duration = Duration::from_millis(100);
 
 /// What [`raise_shards`] has done with the named rooms that were not in their home.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -105,7 +112,8 @@ impl Raise<'_> {
     /// Fences a shard, and moves its rooms. The shards with lower numbers must be done, since rooms may arrive from there.
     async fn move_rooms_of(&mut self, shard: &ShardName) -> AdapterResult<()> {
         let fence = arguments!({ "op": "fence", "shard_count": self.count });
-        self.core.deliver(shard, self.core.shard_plain(&scripts::GROWTH, shard, fence).await?).await?;
+        self.deliver(shard, Departure::read(shard, self.core.shard_plain(&scripts::GROWTH, shard, fence).await?)?)
+            .await?;
         if !shard.has_named_rooms() {
             return Ok(());
         }
@@ -125,7 +133,21 @@ impl Raise<'_> {
             (self.progress)(&self.rooms);
         }
         // Another run may have taken a room off the list.
-        self.core.finish_departure(shard).await
+        self.deliver(shard, self.core.pending_departure(shard).await?).await
+    }
+
+    /// Repeats a delivery for as long as a single request would be repeated.
+    async fn deliver(&self, from: &ShardName, mut pending: Option<Departure>) -> AdapterResult<()> {
+        let patience = self.core.options.call_max;
+        let deadline = Instant::now() + patience;
+        while let Some(departure) = pending {
+            match self.core.deliver(&departure, patience).await {
+                Err(error) if error.is_temporary() && Instant::now() < deadline => sleep(RETRY).await,
+                outcome => return outcome,
+            }
+            pending = self.core.pending_departure(from).await?;
+        }
+        Ok(())
     }
 
     async fn move_room(&mut self, from: &ShardName, room_id: &RoomId) -> AdapterResult<()> {
@@ -136,16 +158,18 @@ impl Raise<'_> {
         let call = arguments!({
             "op": "depart", "id": room_id, "to": to.as_str(), "shard_count": self.count, "created_there": created,
         });
+        let mut has_left = false;
         loop {
             let mut answer = self.core.shard_plain(&scripts::GROWTH, from, call.clone()).await?;
             let outcome = answer.text()?;
-            self.core.deliver(from, answer).await?;
+            self.deliver(from, Departure::read(from, answer)?).await?;
+            has_left |= outcome == "leaving";
             match outcome.as_str() {
-                "busy" => continue,
-                "leaving" => self.rooms.moved += 1,
+                // A failover may have undone the departure, so ask again.
+                "busy" | "leaving" => continue,
                 "here" => self.rooms.remaining += 1,
                 "conflict" => self.rooms.conflicts.push(room_id.clone()),
-                _ => {}
+                _ => self.rooms.moved += u64::from(has_left),
             }
             return Ok(());
         }

@@ -30,7 +30,7 @@ const COMMANDS_QUEUED: usize = 1_024;
 pub(in crate::redis) struct Access {
     /// The nodes from the configured URLs.
     pub(super) endpoints: Vec<ConnectionInfo>,
-    /// Cluster nodes discovered at the last connect. A fallback in case all configured nodes are gone.
+    /// The nodes of the cluster's latest topology.
     found: Mutex<Vec<ConnectionInfo>>,
     /// The master reported by the Sentinels, if Sentinels are configured.
     master: Mutex<Option<NodeAddress>>,
@@ -126,8 +126,13 @@ impl Access {
         self.is_cluster.load(Ordering::Relaxed)
     }
 
-    /// Returns one of the nodes, chosen round-robin by `turn`.
+    /// Returns one of the nodes, chosen round-robin by `turn`. A cluster's URLs get only the first turn, since they may
+    /// lead to another cluster later.
     pub(in crate::redis) fn node(&self, turn: usize) -> ConnectionInfo {
+        let mut found = self.found();
+        if turn > 0 && !found.is_empty() {
+            return found.swap_remove((turn - 1) % found.len());
+        }
         let mut nodes = self.nodes();
         nodes.swap_remove(turn % nodes.len())
     }

@@ -1,6 +1,13 @@
 //! Discovers the nodes and slots of a Redis Cluster.
 
-use std::{collections::BTreeMap, ops::RangeInclusive};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+    sync::{
+        OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 use futures_util::future::select_ok;
 use redis::{ConnectionInfo, Value, aio::MultiplexedConnection, cluster::NodeAddress};
@@ -19,37 +26,75 @@ pub(super) enum Role {
     Replica,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Topology {
     pub(super) members: BTreeMap<NodeAddress, Role>,
     /// Ranges of slots, each with its master.
     pub(super) ranges: Vec<(RangeInclusive<u16>, NodeAddress)>,
+    pub(super) node_ids: NodeIds,
 }
 
-/// Asks the configured URLs. Discovered addresses are only a fallback, since they may have been reassigned.
+/// The ids of a cluster's nodes. Unlike their addresses, they never pass to another cluster.
+pub(super) type NodeIds = BTreeSet<String>;
+
+impl Topology {
+    /// The addresses of all nodes, masters first.
+    pub(super) fn addresses(&self) -> impl Iterator<Item = &NodeAddress> {
+        let with = |wanted| self.members.iter().filter(move |(_, role)| **role == wanted).map(|(address, _)| address);
+        with(Role::Master).chain(with(Role::Replica))
+    }
+}
+
+/// Reads the topology at the first connect. Even an outdated reply helps, since it lists the other nodes.
 pub(super) async fn discover(access: &Access) -> Result<Topology, Failure> {
-    let by_urls = ask_any(access, &access.endpoints).await;
-    let found = access.found();
-    if by_urls.is_ok() || found.is_empty() { by_urls } else { ask_any(access, &found).await }
+    ask_any(&access.endpoints, |seed| async move { Ok(ask(access, seed).await?.0) }).await
 }
 
-async fn ask_any(access: &Access, seeds: &[ConnectionInfo]) -> Result<Topology, Failure> {
-    let requests: Vec<_> = seeds.iter().map(|seed| Box::pin(ask(access, seed.clone()))).collect();
+/// Reads the topology of the cluster with the nodes `known`, from the URLs or else from the discovered addresses.
+///
+/// Any address may have passed to another cluster. Only if the known cluster answers nowhere does it count as replaced by
+/// the one behind the URLs.
+pub(super) async fn rediscover(access: &Access, known: &NodeIds) -> Result<Topology, Failure> {
+    let (has_answered, replacement) = (&AtomicBool::new(false), &OnceLock::new());
+    let ask_known = |seed, is_url: bool| async move {
+        let (topology, mut connection) = ask(access, seed).await?;
+        let is_known = known.is_empty() || !known.is_disjoint(&topology.node_ids);
+        has_answered.fetch_or(is_known, Ordering::Relaxed);
+        reject_if_cut_off(access, &mut connection).await?;
+        if is_known {
+            return Ok(topology);
+        }
+        if is_url {
+            log_limited!(warn, "a Redis URL leads to another cluster now: it is used only if the present one is gone");
+            replacement.get_or_init(|| topology);
+        }
+        Err(Failure::new(FailureKind::Temporary, "an address belongs to another Redis Cluster now".to_owned()))
+    };
+    let mut outcome = ask_any(&access.endpoints, |seed| ask_known(seed, true)).await;
+    let found = access.found();
+    if outcome.is_err() && !found.is_empty() {
+        outcome = ask_any(&found, |seed| ask_known(seed, false)).await;
+    }
+    outcome
+        .or_else(|failure| replacement.get().filter(|_| !has_answered.load(Ordering::Relaxed)).cloned().ok_or(failure))
+}
+
+async fn ask_any<F>(seeds: &[ConnectionInfo], ask: impl Fn(ConnectionInfo) -> F) -> Result<Topology, Failure>
+where
+    F: Future<Output = Result<Topology, Failure>>,
+{
+    let requests: Vec<_> = seeds.iter().map(|seed| Box::pin(ask(seed.clone()))).collect();
     Ok(select_ok(requests).await?.0)
 }
 
-async fn ask(access: &Access, seed: ConnectionInfo) -> Result<Topology, Failure> {
+async fn ask(access: &Access, seed: ConnectionInfo) -> Result<(Topology, MultiplexedConnection), Failure> {
     let mut connection = access.connect(seed.clone()).await?;
-    // At the first connect, even an outdated reply helps, since it lists the other nodes.
-    if access.is_cluster() {
-        reject_if_cut_off(access, &mut connection).await?;
-    }
     match redis::cmd("CLUSTER").arg("SLOTS").query_async::<Vec<Vec<Value>>>(&mut connection).await {
         // A node that was removed from the cluster knows no slots.
         Ok(slots) if slots.is_empty() => {
             Err(Failure::new(FailureKind::Temporary, "the Redis Cluster has no slots assigned".to_owned()))
         }
-        Ok(slots) => Ok(topology_in(&slots, &seed)),
+        Ok(slots) => Ok((topology_in(&slots, &seed), connection)),
         Err(error) => {
             // If the node is a Sentinel, this fails with a clearer error than "unknown command".
             is_cluster_node(&mut connection).await?;
@@ -90,6 +135,7 @@ fn topology_in(slots: &[Vec<Value>], asked: &ConnectionInfo) -> Topology {
     for range in slots {
         let [Value::Int(first), Value::Int(last), master, replicas @ ..] = &range[..] else { continue };
         let (Ok(first), Ok(last)) = (u16::try_from(*first), u16::try_from(*last)) else { continue };
+        topology.node_ids.extend(replicas.iter().chain([master]).filter_map(id_in));
         topology.members.extend(replicas.iter().filter_map(|node| Some((address_in(node, asked)?, Role::Replica))));
         if let Some(master) = address_in(master, asked) {
             topology.members.insert(master.clone(), Role::Master);
@@ -97,6 +143,10 @@ fn topology_in(slots: &[Vec<Value>], asked: &ConnectionInfo) -> Topology {
         }
     }
     topology
+}
+
+fn id_in(node: &Value) -> Option<String> {
+    redis::from_redis_value_ref(node.as_sequence()?.get(2)?).ok()
 }
 
 fn address_in(node: &Value, asked: &ConnectionInfo) -> Option<NodeAddress> {

@@ -49,6 +49,8 @@ impl Connection {
         if reach == Reach::All && access.nodes().len() > 1 {
             return Router::connect(access).await.map(Self::Cluster);
         }
+        // The first use of a single node may come late, so skip the turn of the URLs.
+        let turn = turn + usize::from(reach == Reach::OneNode);
         let mut connection = access.connect(access.node(turn)).await?;
         if reach == Reach::OneNode || !is_cluster_node(&mut connection).await? {
             return Ok(Self::Single(connection));
@@ -95,7 +97,7 @@ impl Connection {
 ///
 /// The command declares two keys that never exist, so neither node runs it while its slot moves: the source answers
 /// `ASK`, and the target `TRYAGAIN`. With only one key, the target would accept it before all data has arrived.
-fn script_call(command: &str, script: &str, base: &str, args: &[Vec<u8>]) -> Cmd {
+pub(super) fn script_call(command: &str, script: &str, base: &str, args: &[Vec<u8>]) -> Cmd {
     let mut call = redis::cmd(command);
     call.arg(script).arg(2).arg(base).arg(format!("{base}-")).arg(args);
     call

@@ -12,6 +12,7 @@ pub(super) mod failure;
 mod mode;
 mod node;
 pub(super) mod permissions;
+mod replicas;
 mod route;
 mod router;
 mod sentinel;
@@ -20,7 +21,7 @@ pub(super) mod settings;
 use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use redis::{Cmd, Value};
+use redis::{Cmd, RedisResult, Value};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout_at},
@@ -28,7 +29,7 @@ use tokio::{
 
 use self::{
     access::{Access, no_response},
-    connection::{Reach, Request, SharedConnection},
+    connection::{Reach, Request, SharedConnection, script_call},
     connection_thread::ConnectionThread,
     failure::{Failure, FailureKind},
     mode::reject_sentinel,
@@ -148,6 +149,21 @@ impl Link {
         may_retry: &(dyn Fn(bool) -> bool + Sync),
     ) -> AdapterResult<Value> {
         self.call(&self.inner.calls, Repeat::If(may_retry), Request::Script { script, base, args }).await
+    }
+
+    /// Runs a script that writes and returns a number, and waits until the replicas of its master have all writes so far.
+    /// Does nothing without a cluster.
+    pub(super) async fn replicated(
+        &self,
+        script: &Script,
+        base: &str,
+        args: &[Vec<u8>],
+        patience: Duration,
+    ) -> RedisResult<Option<u64>> {
+        let Some(router) = self.inner.calls.router() else { return Ok(None) };
+        let (call, patience) =
+            (script_call("EVAL", &script.code, base, args), patience.min(self.inner.access.attempt * 4 / 5));
+        replicas::write_and_wait(&router, base, &call, patience).await.map(Some)
     }
 
     /// The runtime of the connections, which no hook can block.

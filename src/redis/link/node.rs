@@ -36,6 +36,8 @@ pub(super) struct Node {
 #[derive(Default)]
 struct State {
     connection: Option<Connecting>,
+    /// An idle connection for commands that block.
+    spare: Option<MultiplexedConnection>,
     /// The time of the first failure since the last successful connect.
     down_since: Option<Instant>,
     /// The latest failure.
@@ -82,6 +84,28 @@ impl Node {
                 }
             }
         })
+    }
+
+    /// Makes the next command connect anew. Commands in flight keep their connection.
+    pub(super) fn disconnect(&self) {
+        let mut state = self.state.lock();
+        (state.connection, state.spare) = (None, None);
+    }
+
+    /// Returns a connection that no other caller uses.
+    pub(super) async fn take_spare(&self) -> RedisResult<MultiplexedConnection> {
+        if let Some(spare) = self.state.lock().spare.take() {
+            return Ok(spare);
+        }
+        let opened = self.runtime.spawn({
+            let (access, address) = (Arc::clone(&self.access), self.address.clone());
+            boxed(async move { open(&access, &address).await })
+        });
+        opened.await.map_err(|_| no_response())?.map_err(|failure| not_sent(failure.problem()))
+    }
+
+    pub(super) fn return_spare(&self, spare: MultiplexedConnection) {
+        self.state.lock().spare = Some(spare);
     }
 
     /// Fails at once while the node is down, and reconnects in the background.

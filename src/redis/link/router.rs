@@ -4,7 +4,7 @@
 //! answered, and under load it causes such redirections itself, by sending `ASKING` apart from its command.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, HashSet},
     sync::{Arc, Weak},
     time::{Duration, Instant},
 };
@@ -18,7 +18,7 @@ use tokio::{runtime::Handle, sync::Notify, time::sleep};
 
 use super::{
     access::{Access, redirection},
-    cluster::{self, Role, Topology},
+    cluster::{self, NodeIds, Role, Topology},
     failure::Failure,
     node::{Node, not_sent},
     route::Route,
@@ -49,6 +49,9 @@ struct Table {
     nodes: BTreeMap<NodeAddress, (Arc<Node>, Role)>,
     masters: HashMap<Slot, Arc<Node>>,
     refusals: HashMap<Slot, Refusals>,
+    node_ids: NodeIds,
+    /// The slots that an address has denied to serve since the last refresh.
+    denials: HashSet<(Slot, NodeAddress)>,
 }
 
 /// The times at which a slot has refused scripts, as it does during its move.
@@ -94,6 +97,13 @@ impl Router {
         })
     }
 
+    pub(super) fn master(&self, slot: Slot) -> RedisResult<Arc<Node>> {
+        self.table.lock().masters.get(&slot).cloned().ok_or_else(|| {
+            self.outdated.notify_one();
+            not_sent(&format!("{slot:?} has no master"))
+        })
+    }
+
     async fn send_script(&self, slot: Slot, command: &Cmd) -> RedisResult<Value> {
         self.table.lock().admit_script(slot)?;
         let reply = self.send_to_slot(slot, command, false).await;
@@ -102,13 +112,13 @@ impl Router {
     }
 
     async fn send_to_slot(&self, slot: Slot, command: &Cmd, follows_ask: bool) -> RedisResult<Value> {
-        let Some(mut node) = self.table.lock().masters.get(&slot).cloned() else {
-            self.outdated.notify_one();
-            return Err(not_sent(&format!("{slot:?} has no master")));
-        };
+        let mut node = self.master(slot)?;
         let mut reply = self.send_to_node(&node, command, false).await;
         for _ in 0..REDIRECTIONS_MAX {
             let Err(error) = &reply else { break };
+            if is_misrouted(error) {
+                self.table.lock().denials.insert((slot, node.address.clone()));
+            }
             let asking = error.kind() == ErrorKind::Server(ServerErrorKind::Ask);
             let target = redirection(&self.access.endpoint_at(&node.address), error);
             let Some(target) = target.filter(|_| follows_ask || !asking) else { break };
@@ -133,7 +143,6 @@ impl Router {
 
     async fn send_to_node(&self, node: &Node, command: &Cmd, asking: bool) -> RedisResult<Value> {
         let reply = node.send(command, asking).await;
-        let is_misrouted = |error: &RedisError| matches!(error.code(), Some("MOVED" | "CLUSTERDOWN" | "READONLY"));
         if reply.as_ref().is_err_and(|error| is_misrouted(error) || node.down_since().is_some()) {
             self.outdated.notify_one();
         }
@@ -146,7 +155,7 @@ impl Router {
         Arc::clone(&self.table.lock().nodes.entry(address.clone()).or_insert_with(|| (new(), Role::Master)).0)
     }
 
-    /// Replaces the map of slots. Nodes that remain keep their connections.
+    /// Replaces the map of slots. Nodes that remain keep their connections, unless they contradict it.
     fn adopt(&self, topology: &Topology) {
         let (mut nodes, mut masters) = (BTreeMap::new(), HashMap::new());
         for (address, role) in &topology.members {
@@ -156,9 +165,15 @@ impl Router {
             let master = self.node(address);
             masters.extend(slots.clone().filter_map(Slot::new).map(|slot| (slot, Arc::clone(&master))));
         }
-        self.access.set_cluster(topology.members.keys());
+        self.access.set_cluster(topology.addresses());
         let mut table = self.table.lock();
-        (table.nodes, table.masters) = (nodes, masters);
+        for (slot, address) in table.denials.drain() {
+            // The address has passed to the slot's master, but the connection still leads to its former node.
+            if let Some(master) = masters.get(&slot).filter(|master| master.address == address) {
+                master.disconnect();
+            }
+        }
+        (table.nodes, table.masters, table.node_ids) = (nodes, masters, topology.node_ids.clone());
         table.refusals.retain(|_, refusals| refusals.are_recent());
     }
 }
@@ -185,6 +200,10 @@ impl Table {
     }
 }
 
+fn is_misrouted(error: &RedisError) -> bool {
+    matches!(error.code(), Some("MOVED" | "CLUSTERDOWN" | "READONLY"))
+}
+
 fn is_refusal(error: &RedisError) -> bool {
     matches!(error.code(), Some("ASK" | "TRYAGAIN" | "CLUSTERDOWN" | "LOADING" | "BUSY"))
 }
@@ -195,11 +214,12 @@ async fn keep_refreshed(router: Weak<Router>, outdated: Arc<Notify>) {
         outdated.notified().await;
         let Some(router) = router.upgrade() else { return };
         let refresh = async {
-            let topology = cluster::discover(&router.access).await?;
+            let known = router.table.lock().node_ids.clone();
+            let topology = cluster::rediscover(&router.access, &known).await?;
             router.adopt(&topology);
             cluster::check(&router.access, &topology).await?;
             // The check may have found the host name of a new node.
-            router.access.set_cluster(topology.members.keys());
+            router.access.set_cluster(topology.addresses());
             Ok::<(), Failure>(())
         };
         if let Err(failure) = refresh.await {

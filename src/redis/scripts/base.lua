@@ -38,6 +38,20 @@ local function is_marked(clock)
   return clock and string.sub(clock, 1, #CLOCK_MARK) == CLOCK_MARK
 end
 
+-- Whether a shard's clock was last written by a release that leaves end marks: see `recovery.lua`. Those begin it with
+-- '00' in place of CLOCK_MARK, or else with '+'. Earlier releases read the same number, and drop that prefix.
+local function has_end_marks(clock)
+  return clock == '' or string.sub(clock, 1, 2) == '00' or string.sub(clock, 1, 1) == '+'
+end
+
+-- Replaces a shard's clock, which was `clock`.
+local function set_shard_clock(clock, is_indexed, digits)
+  if not has_end_marks(clock) then
+    redis.call('HSET', base .. 'ended', 'any', clock)
+  end
+  redis.call('SET', base .. 'clock', (is_indexed and '00' or '+') .. digits)
+end
+
 -- The number of this call, used for epochs, room numbers and the revisions of events. It only grows, even after
 -- a loss of all data, since it is never below the current time.
 local stamped, stamp_text, last_stamp, reserved
@@ -52,9 +66,22 @@ local function stamp()
   if clock then
     -- One write reserves a number for each call.
     reserved = shared and stamped + (#ARGV - 3) / 2 or stamped
-    redis.call('SET', base .. 'clock', (is_marked(clock) and CLOCK_MARK or '') .. (shared and text(reserved) or stamp_text))
+    local digits = shared and text(reserved) or stamp_text
+    if call.shard then
+      set_shard_clock(clock, is_marked(clock), digits)
+    else
+      redis.call('SET', base .. 'clock', digits)
+    end
   end
   return stamped
+end
+
+-- A room's epochs must go on growing, even if this master's clock is behind that of the room's former one.
+local function advance_clock(to)
+  if stamp() < to then
+    stamped, last_stamp, reserved = nil, to, nil
+    stamp()
+  end
 end
 
 local function base36(number)

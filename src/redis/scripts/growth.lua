@@ -3,6 +3,7 @@
 --   growth    hash    count       callers with a lower shard count may not create named rooms here
 --                     departure   the number of the one departure that is not delivered yet; with id, to, record, snapshot
 --                     from:SHARD  the number of the last departure that has arrived from that shard
+--                     waits       counts the waits for replicas: see `replication.lua`
 --
 -- Until a departure is delivered, `room:ID` has only the field `leaving`, so older releases see that the id is taken.
 
@@ -101,14 +102,6 @@ local function free_number(number)
     number = text(tonumber(number) + 1)
   end
   return number
-end
-
--- A room's epochs must go on growing, even if this master's clock is behind that of the room's former one.
-local function advance_clock(to)
-  if stamp() < to then
-    stamped, last_stamp = nil, to
-    stamp()
-  end
 end
 
 -- `attachment` is the snapshot. A room that is here already stays as it is: its former shard has lost the move in a failover.

@@ -118,8 +118,20 @@ macro_rules! script {
 
 script!(JOIN, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "join");
 script!(SEATS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "seat_ops");
-script!(NEW_DATA, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "room_ops");
-script!(ROOMS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "room_ops");
+script!(
+    NEW_DATA,
+    "base",
+    "fleet",
+    "metadata",
+    "attributes",
+    "rooms",
+    "seats",
+    "failures",
+    "ownership",
+    "room_ops",
+    "recovery"
+);
+script!(ROOMS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "room_ops", "recovery");
 script!(CLAIMS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "claim_ops");
 script!(COPIES, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "sleep_rules", "shard_servers");
 script!(READS, even if full, "base", "fleet", "metadata", "attributes", "rooms", "seats", "failures", "ownership", "sleep_rules", "shard_reads");
@@ -138,5 +150,6 @@ script!(SURVEY, "#!lua\n", ["base", "survey"]);
 script!(NEW_LOCK, "base", "locks");
 script!(LOCKS, even if full, "base", "locks");
 script!(PROBE, even if full, "probe");
+script!(REPLICATION, even if full, "replication");
 script!(PUBLISH, even if full, "publish");
 script!(PERMISSIONS, even if full, "permissions");

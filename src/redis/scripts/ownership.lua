@@ -15,6 +15,7 @@ local function dispose(room, reason, announcer)
     free_seat(room, entry.id, entry.seat)
   end
   remove_room(room)
+  redis.call('HSET', base .. 'ended', end_mark_of(room.id), text(stamp()))
   local owner = room.owner or room.last
   announcer = announcer or announce
   announcer('room:disposed', owner, room, reason_payload(owner, reason))
@@ -102,6 +103,8 @@ local function take_over(room, claimant_id, claimant) -- rare
     updated = now_text,
     last = false,
     since = false,
+    -- Shows a former owner whether this one got its last save.
+    began = room.snap and stamp_text .. ':' .. room.snap,
   }
   if not room.owner then
     begin_attempt(room, claimant, changes)

@@ -247,51 +247,6 @@ local function import()
   return { 'OK' }
 end
 
--- Replaces a room's seats by `call.seats`. One without a token stays as it is stored, if at all.
-local function recover_seats(room)
-  local is_taken = {}
-  for _, seat in ipairs(call.seats) do
-    is_taken[seat.id] = true
-    if seat.token ~= '' then
-      local new = { state = 'j', deadline = '0', origin = '0', token = seat.token, player = seat.player }
-      put_seat(room, seat.id, read_seat(room.id, seat.id), new)
-    end
-  end
-  for _, entry in ipairs(seats_of(room)) do
-    if not is_taken[entry.id] then
-      free_seat(room, entry.id, entry.seat)
-    end
-  end
-  keep_seats_for_next_owner(room)
-end
-
--- Parks a room that Redis has lost, with the snapshot in `attachment`, unless a newer owner has saved it.
--- See `recovery.rs`.
-local function recover()
-  note_unused(call.id)
-  local room = read_room(call.id)
-  if room and not at_most(room.epoch, call.epoch) then
-    if room.snap ~= call.outdated then
-      return { 'OK', '0' }
-    end
-    call.epoch = room.epoch
-  elseif not room then
-    check_shard_count()
-  end
-  redis.call('SET', base .. 'snap:' .. call.id, attachment)
-  call.state, call.options = 'parked', ''
-  room = room or make_room(nil, { address = '' }, call)
-  -- The record's owner may have started the outdated snapshot. It stops as after an import.
-  local payload = room.owner and '{"imported":true}' or '{}'
-  recover_seats(room)
-  leave_owner(room, 'parked', no_failure(limit_seats(room, call.max, {
-    epoch = call.epoch, lived = '1', options = '', locked = call.locked, meta = call.meta, own_max = call.own_max and '1',
-    retry_pause = false, retried_at = false, snap = call.version, snap_ttl = call.ttl_ms, snap_by = call.once,
-  })))
-  announce('room:updated', nil, room, payload)
-  return { 'OK', '1' }
-end
-
 local function delete_snapshot()
   local room = owned_room(call.room, call.epoch)
   redis.call('DEL', base .. 'snap:' .. room.id)

@@ -15,6 +15,7 @@
 --   offered:REG       zset    rooms of other servers that are offered to this registration
 --   due               zset    r<room> and s<seat><room> by their deadlines
 --   unused            zset    ids with a name key, by the time when their room ended; still reserved for this shard
+--   ended             hash    the end marks: see `recovery.lua`
 --   count:REG         hash    seats and players in the rooms of a registration
 --   totals            hash    players in all rooms
 --
@@ -257,6 +258,11 @@ local function note_unused(room_id)
   end
 end
 
+-- The field of `ended` that covers a room: one of 4,096.
+local function end_mark_of(room_id)
+  return string.sub(redis.sha1hex(room_id), 1, 3)
+end
+
 -- Removes a room whose seats are freed already.
 local function remove_room(room)
   move(room, place_of(room), {})
@@ -278,7 +284,7 @@ local function repair_attributes()
   if not (is_marked(clock) and after) then
     after = '0'
     redis.call('DEL', ATTRIBUTES, base .. 'indexing')
-    redis.call('SET', base .. 'clock', CLOCK_MARK .. text(tonumber(clock or '0')))
+    set_shard_clock(clock or '', true, text(tonumber(clock or '0')))
   end
   local members = redis.call('ZRANGEBYSCORE', base .. 'open', '(' .. after, '+inf', 'LIMIT', 0, INDEXED_CHUNK)
   for _, member in ipairs(members) do

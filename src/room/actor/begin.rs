@@ -156,6 +156,7 @@ impl RoomActor {
                     return Err(Ended::Failed(format!("its snapshot has version {found}, but {offered} was offered")));
                 }
                 self.context.saves.restored(&snapshot);
+                self.note_origin(&snapshot);
                 if self.services.standby.get().is_some() && !is_waking {
                     // Assume that a copy exists: a standby that was not queried, or did not respond, may still hold
                     // one.

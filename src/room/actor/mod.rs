@@ -89,6 +89,7 @@ use super::{
     watchdog::WatchedRoom,
 };
 use crate::{
+    adapter::RunOrigin,
     model::{PlayerId, SeatId},
     protocol::{RoomMessage, message::REQUEST},
     room::effect::{Effect, Problem},
@@ -162,6 +163,8 @@ struct Transfer {
     former_owner: Option<FormerOwner>,
     /// A migration that waits for background work to finish.
     postponed: Option<MoveOrder>,
+    /// What the room was restored from. Only set on a backend that can lose data.
+    origin: Option<RunOrigin>,
 }
 
 /// The next input of the room's loop.

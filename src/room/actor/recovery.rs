@@ -6,16 +6,25 @@ use tokio::time::{sleep, timeout};
 
 use super::{RoomActor, ending::RETRY};
 use crate::{
-    adapter::{LostRoom, RawSnapshot, unwrapped_shards},
+    adapter::{LostRoom, RawSnapshot, Recovery, RunOrigin, unwrapped_shards},
     model::{NewRoom, RoomTypeSpec},
-    room::{Player, entry::token::SessionToken},
-    util::log_limit::log_limited,
+    room::{Player, entry::token::SessionToken, services::Services},
+    util::{log_limit::log_limited, task::spawn},
 };
 
 /// How long a lost room waits for the backend.
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
+/// How long its players wait for the disk.
+const KEEPING_MAX: Duration = Duration::from_secs(1);
 
 impl RoomActor {
+    /// Call before the first hook, which may change the lock or the metadata.
+    pub(super) fn note_origin(&mut self, snapshot: &RawSnapshot) {
+        if unwrapped_shards(&*self.services.adapter).is_some() {
+            self.transfer.origin = Some(RunOrigin::of(snapshot, self.core().is_locked(), &self.core().metadata()));
+        }
+    }
+
     /// Call before the players are told, so that they find the room when they reconnect.
     pub(super) async fn recover_if_forgotten(&mut self) {
         let services = Arc::clone(&self.services);
@@ -30,9 +39,18 @@ impl RoomActor {
                 }
             }
         };
-        if let Err(error) = timeout(RECOVERY_MAX, attempts).await.unwrap_or_else(|elapsed| Err(elapsed.to_string())) {
-            log_limited!(warn, %room, error, "cannot ensure that the backend has the last snapshot of a lost room");
-        }
+        let reason = match timeout(RECOVERY_MAX, attempts).await {
+            Ok(Ok(Recovery::Needless)) => return,
+            Ok(Ok(Recovery::Stored)) => {
+                log_limited!(warn, %room, "Redis had lost a running room: it is saved again, and restarts");
+                return;
+            }
+            Ok(Ok(Recovery::Refused)) => "Redis has lost data, and the room may have gone on or ended since".to_owned(),
+            Ok(Err(error)) => error,
+            Err(_) => "Redis is unavailable".to_owned(),
+        };
+        // After a timeout, the task goes on.
+        let _ = timeout(KEEPING_MAX, spawn(report_unstored(services, lost, reason))).await;
     }
 
     /// Uses the stored state, because no hook may run any more. `None` if the room was never saved.
@@ -47,7 +65,10 @@ impl RoomActor {
         let (room_id, players) = (core.room_id.clone(), core.players());
         let token = |player: &Player| Some(SessionToken::parse(&player.session_token()?)?.1.hash());
         Some(LostRoom {
+            server_id: self.services.server_id.clone(),
             epoch: core.epoch(),
+            created_at: core.created_at,
+            origin: self.transfer.origin,
             has_own_max_players: spec.max_players != core.config.max_players || spec.metadata.queue().is_some(),
             record: NewRoom { room_id: Some(room_id.clone()), ..NewRoom::new(room_type, spec) },
             is_locked: self.record.is_locked,
@@ -63,4 +84,12 @@ impl RoomActor {
             },
         })
     }
+}
+
+/// Keeps the state as a file, and names the room in the log. No rate limit applies, since operators need every name.
+async fn report_unstored(services: Arc<Services>, lost: LostRoom, reason: String) {
+    let (room, version) = (lost.snapshot.room_id.clone(), lost.snapshot.version);
+    let kept = services.lost_rooms.keep(lost).await;
+    let file = kept.map_or_else(|error| format!("not written: {error}"), |path| path.display().to_string());
+    tracing::error!(%room, version, reason, file, "a room that ran here is not stored again: check whether its last saves are lost");
 }

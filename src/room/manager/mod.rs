@@ -114,6 +114,7 @@ use super::{
         disconnect_log::DisconnectLog,
         health::Health,
         lease_deadline::LeaseDeadline,
+        lost_rooms::LostRooms,
         panic_reports::PanicReports,
         releases::{ReleaseWriter, Releases},
         restarts::Restarts,
@@ -171,6 +172,7 @@ impl DistributedRoomManager {
             clock: options.clock.clone(),
             crash_markers: CrashMarkers::new(adapter.as_ref()),
             game_release: options.registration().metadata.release(),
+            server_id: options.server_id.clone(),
             registration: server.subscribe(),
             departures: Departures::default(),
             lease: Arc::new(LeaseDeadline::new(options.clock.clone())),
@@ -187,6 +189,7 @@ impl DistributedRoomManager {
             turns: Turns::new(options.snapshot_interval),
             restore_queue: RestoreQueue::default(),
             restarts: Restarts::default(),
+            lost_rooms: LostRooms::default(),
             panic_reports: PanicReports::default(),
             disconnect_log: DisconnectLog::default(),
             admissions: Arc::new(tokio::sync::Semaphore::new(ADMISSIONS_MAX)),
@@ -313,6 +316,11 @@ impl DistributedRoomManager {
     #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
     pub(crate) fn crash_markers(&self) -> &Arc<CrashMarkers> {
         &self.parts.local.services.crash_markers
+    }
+
+    #[cfg(feature = "cli")]
+    pub(crate) fn lost_rooms(&self) -> &LostRooms {
+        &self.parts.local.services.lost_rooms
     }
 
     /// Enables standby copies for rooms that start later. Only the first call has an effect.

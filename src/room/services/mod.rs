@@ -5,6 +5,8 @@ pub(super) mod dev_mode;
 pub(super) mod disconnect_log;
 pub(super) mod health;
 pub(super) mod lease_deadline;
+#[cfg_attr(not(feature = "cli"), allow(dead_code, reason = "only a node has a data directory"))]
+pub(super) mod lost_rooms;
 pub(super) mod panic_reports;
 pub(super) mod releases;
 pub(super) mod restarts;
@@ -33,7 +35,7 @@ use super::{calls::Caller, crash_markers::CrashMarkers, requests::Dispatcher, wa
 use crate::{
     adapter::{DistributedAdapter, unless_stalled},
     clock::Clock,
-    model::{RoomId, ServerEpoch},
+    model::{RoomId, ServerEpoch, ServerId},
 };
 
 /// The parts of the server that its rooms use.
@@ -44,6 +46,7 @@ pub(crate) struct Services {
     pub(crate) crash_markers: Arc<CrashMarkers>,
     /// The release of the game that this server runs.
     pub(crate) game_release: u64,
+    pub(crate) server_id: ServerId,
     /// This server's current registration.
     pub(crate) registration: tokio::sync::watch::Receiver<Option<ServerEpoch>>,
     pub(crate) departures: departures::Departures,
@@ -58,6 +61,7 @@ pub(crate) struct Services {
     pub(crate) turns: Turns,
     pub(crate) restore_queue: RestoreQueue,
     pub(crate) restarts: Restarts,
+    pub(crate) lost_rooms: lost_rooms::LostRooms,
     pub(crate) panic_reports: panic_reports::PanicReports,
     pub(crate) disconnect_log: disconnect_log::DisconnectLog,
     /// Limits the admission checks that run at once.

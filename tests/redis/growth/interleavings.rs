@@ -13,14 +13,10 @@ use roomraft::{
     registry::Rejection,
 };
 use test_support::redis::RedisServer;
-use tokio::{
-    io::{self, AsyncReadExt, AsyncWriteExt},
-    net::{TcpListener, TcpStream},
-    sync::{mpsc, oneshot},
-    time::timeout,
-};
+use tokio::{sync::oneshot, time::timeout};
 
 use super::guilds::{Host, guild, keys, options, raise};
+use crate::proxies::holding;
 
 const NAMES: usize = 8;
 
@@ -183,15 +179,8 @@ struct PausedRun {
 impl PausedRun {
     /// Runs the command up to its first request that has `word` as a JSON string.
     async fn before(word: &str, redis: &RedisServer, options: &RedisOptions) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let options =
-            RedisOptions { urls: vec![format!("redis://{}", listener.local_addr().unwrap())], ..options.clone() };
-        let (word, port, (report, mut reports)) = (format!("{word:?}"), redis.port, mpsc::unbounded_channel());
-        tokio::spawn(async move {
-            while let Ok((client, _)) = listener.accept().await {
-                tokio::spawn(forward(client, port, word.clone(), report.clone()));
-            }
-        });
+        let (url, mut reports) = holding(word, redis).await;
+        let options = RedisOptions { urls: vec![url], ..options.clone() };
         let mut run = async move { command(&options, 4).await }.boxed_local();
         let (sent, resume) = tokio::select! {
             () = &mut run => panic!("no room has moved"),
@@ -199,25 +188,6 @@ impl PausedRun {
         };
         Self { run, resume, number: sent.rsplit_once("guild:").unwrap().1[..1].parse().unwrap() }
     }
-}
-
-/// All that a client has sent, and the means to forward the rest.
-type Held = (String, oneshot::Sender<()>);
-
-async fn forward(client: TcpStream, port: u16, word: String, report: mpsc::UnboundedSender<Held>) -> io::Result<()> {
-    let (mut requests, mut to_client) = client.into_split();
-    let (mut replies, mut to_redis) = TcpStream::connect(("127.0.0.1", port)).await?.into_split();
-    tokio::spawn(async move { io::copy(&mut replies, &mut to_client).await });
-    let (mut sent, mut chunk) = (String::new(), vec![0; 1 << 16]);
-    while let length @ 1.. = requests.read(&mut chunk).await? {
-        sent += &String::from_utf8_lossy(&chunk[..length]);
-        let (resume, resumed) = oneshot::channel();
-        if sent.contains(&word) && report.send((sent.clone(), resume)).is_ok() && resumed.await.is_err() {
-            break;
-        }
-        to_redis.write_all(&chunk[..length]).await?;
-    }
-    Ok(())
 }
 
 /// The first run resumes after its room has ended, and after a second run was killed in the move of another room.

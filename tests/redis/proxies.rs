@@ -1,0 +1,70 @@
+//! Proxies between an adapter and Redis.
+
+use test_support::redis::RedisServer;
+use tokio::{
+    io::{self, AsyncReadExt, AsyncWriteExt},
+    net::{TcpListener, TcpStream},
+    sync::{mpsc, oneshot, watch},
+};
+
+/// Works like a DNS name: new connections go to the current target, and open connections are unaffected.
+pub struct Address {
+    pub port: u16,
+    target: watch::Sender<u16>,
+}
+
+impl Address {
+    pub async fn of(port: u16) -> Self {
+        let (listener, (target, current)) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), watch::channel(port));
+        let address = Self { port: listener.local_addr().unwrap().port(), target };
+        tokio::spawn(async move {
+            while let Ok((mut client, _)) = listener.accept().await {
+                let port = *current.borrow();
+                tokio::spawn(async move {
+                    io::copy_bidirectional(&mut client, &mut TcpStream::connect(("127.0.0.1", port)).await?).await
+                });
+            }
+        });
+        address
+    }
+
+    pub fn url(&self) -> String {
+        format!("redis://127.0.0.1:{}", self.port)
+    }
+
+    pub fn pass_to(&self, port: u16) {
+        self.target.send_replace(port);
+    }
+}
+
+/// Returns the URL of a proxy that holds requests back once one has `word` as a JSON string, until the receiver is dropped.
+pub async fn holding(word: &str, redis: &RedisServer) -> (String, mpsc::UnboundedReceiver<Held>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("redis://{}", listener.local_addr().unwrap());
+    let (word, port, (report, reports)) = (format!("{word:?}"), redis.port, mpsc::unbounded_channel());
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            tokio::spawn(forward(client, port, word.clone(), report.clone()));
+        }
+    });
+    (url, reports)
+}
+
+/// All that a client has sent, and the means to forward the rest.
+type Held = (String, oneshot::Sender<()>);
+
+async fn forward(client: TcpStream, port: u16, word: String, report: mpsc::UnboundedSender<Held>) -> io::Result<()> {
+    let (mut requests, mut to_client) = client.into_split();
+    let (mut replies, mut to_redis) = TcpStream::connect(("127.0.0.1", port)).await?.into_split();
+    tokio::spawn(async move { io::copy(&mut replies, &mut to_client).await });
+    let (mut sent, mut chunk) = (String::new(), vec![0; 1 << 16]);
+    while let length @ 1.. = requests.read(&mut chunk).await? {
+        sent += &String::from_utf8_lossy(&chunk[..length]);
+        let (resume, resumed) = oneshot::channel();
+        if sent.contains(&word) && report.send((sent.clone(), resume)).is_ok() && resumed.await.is_err() {
+            break;
+        }
+        to_redis.write_all(&chunk[..length]).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,6 @@
+//! A server returns from the losing side of a partition, and offers its rooms to the surviving Redis.
+
+mod cases;
+mod files;
+mod sequences;
+mod sides;
