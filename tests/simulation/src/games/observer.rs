@@ -48,7 +48,7 @@ pub(super) fn aborts(ctx: &RoomContext) {
         server.world.check(|rules, now_ms| {
             println!("  room {} aborts s{} at {now_ms} ms", ctx.id(), server.node);
             rules.games.service.disturbed(now_ms + AFTER_ABORT_MS);
-            rules.games.aborts.aborted(ctx.id().as_str(), now_ms)
+            rules.games.aborts.aborted(ctx.id().as_str())
         });
     }
 }
