@@ -35,21 +35,17 @@ mod shrink;
 
 use std::{env, path::PathBuf, time::Duration};
 
+use test_support::command::number_variable;
 use tokio::time::Instant;
 
 /// The length of one round.
 const ROUND: Duration = Duration::from_secs(20);
 
-fn variable(name: &str) -> Option<u64> {
-    let value = env::var(name).ok()?;
-    Some(value.parse().unwrap_or_else(|_| panic!("{name} must be a number, and is {value:?}")))
-}
-
 /// Runs one round, or as many as fit into `HISTORY_SECONDS`. `HISTORY_SEED` sets the first seed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_answer_has_a_linearization_whatever_fails() {
-    let end = Instant::now() + Duration::from_secs(variable("HISTORY_SECONDS").unwrap_or_default());
-    let first = variable("HISTORY_SEED").unwrap_or_else(|| u64::from(rand::random::<u32>()));
+    let end = Instant::now() + Duration::from_secs(number_variable("HISTORY_SECONDS").unwrap_or_default());
+    let first = number_variable("HISTORY_SEED").unwrap_or_else(|| u64::from(rand::random::<u32>()));
     for seed in first.. {
         println!("HISTORY_SEED={seed}");
         let report = round::play(seed, ROUND).await;

@@ -51,3 +51,9 @@ pub fn ended(output: Output) -> Ended {
 pub fn run_in(folder: &std::path::Path, arguments: &[&str]) -> Ended {
     ended(roomraft().current_dir(folder).args(arguments).output().expect("the built binary starts"))
 }
+
+/// Reads a number that this test was given in an environment variable.
+pub fn number_variable(name: &str) -> Option<u64> {
+    let value = std::env::var(name).ok()?;
+    Some(value.parse().unwrap_or_else(|_| panic!("{name} must be a number, and is {value:?}")))
+}

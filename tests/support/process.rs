@@ -188,14 +188,7 @@ impl Node {
 
     /// Sends a GET to the ops listener and returns the body as JSON. Fails on an error status.
     pub async fn http(&self, path: &str) -> Result<Value, String> {
-        let url = format!("http://{}{path}", self.ops);
-        tokio::task::spawn_blocking(move || {
-            let mut response = ureq::get(&url).call().map_err(|error| error.to_string())?;
-            let text = response.body_mut().read_to_string().map_err(|error| error.to_string())?;
-            Ok(serde_json::from_str(&text).unwrap_or(Value::String(text)))
-        })
-        .await
-        .expect("the request does not panic")
+        http(&self.ops, path).await
     }
 
     /// Returns the node's response to `GET /status`.
@@ -284,6 +277,18 @@ impl Drop for Node {
         }
         self.kill();
     }
+}
+
+/// Like [`Node::http`], for a task that has only the address.
+pub async fn http(ops: &str, path: &str) -> Result<Value, String> {
+    let url = format!("http://{ops}{path}");
+    tokio::task::spawn_blocking(move || {
+        let mut response = ureq::get(&url).call().map_err(|error| error.to_string())?;
+        let text = response.body_mut().read_to_string().map_err(|error| error.to_string())?;
+        Ok(serde_json::from_str(&text).unwrap_or(Value::String(text)))
+    })
+    .await
+    .expect("the request does not panic")
 }
 
 /// Nodes that share a peer list, a secret and a temporary directory.

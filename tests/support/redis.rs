@@ -171,7 +171,11 @@ pub struct RedisCluster {
 
 impl RedisCluster {
     pub fn start() -> Self {
-        let servers: Vec<RedisServer> = (0..6).map(|_| cluster_node()).collect();
+        Self::of((0..6).map(|_| cluster_node()).collect())
+    }
+
+    /// Forms a cluster of six empty servers.
+    pub fn of(servers: Vec<RedisServer>) -> Self {
         let addresses = servers.iter().map(|server| format!("127.0.0.1:{}", server.port));
         let created = Command::new("redis-cli")
             .args(["--cluster", "create"])

@@ -11,8 +11,18 @@ pub const DEADLINE: Duration = Duration::from_secs(30);
 ///
 /// # Panics
 /// After [`DEADLINE`], with the last error.
-pub async fn until<T, E: Debug>(what: &str, mut ask: impl AsyncFnMut() -> Result<T, E>) -> T {
-    let (deadline, mut last) = (Instant::now() + DEADLINE, "no answer".to_owned());
+pub async fn until<T, E: Debug>(what: &str, ask: impl AsyncFnMut() -> Result<T, E>) -> T {
+    poll(what, DEADLINE, Duration::from_millis(10), ask).await
+}
+
+/// Like [`until`], with another time limit and interval.
+pub async fn poll<T, E: Debug>(
+    what: &str,
+    limit: Duration,
+    interval: Duration,
+    mut ask: impl AsyncFnMut() -> Result<T, E>,
+) -> T {
+    let (deadline, mut last) = (Instant::now() + limit, "no answer".to_owned());
     while let Ok(answer) = tokio::time::timeout_at(deadline, ask()).await {
         match answer {
             Ok(answer) => return answer,
@@ -21,7 +31,7 @@ pub async fn until<T, E: Debug>(what: &str, mut ask: impl AsyncFnMut() -> Result
         if Instant::now() >= deadline {
             break;
         }
-        tokio::time::sleep(Duration::from_millis(10)).await;
+        tokio::time::sleep(interval).await;
     }
-    panic!("{what} did not come true in {DEADLINE:?}; last seen: {last}")
+    panic!("{what} did not come true in {limit:?}; last seen: {last}")
 }
