@@ -47,6 +47,15 @@ async fn server_reregisters_if_lease_expires_at_startup() {
     Guest::new("ann").enter(&manager).await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn join_may_be_retried_if_the_last_server_has_just_left_the_list() {
+    let (_, flaky, adapter) = flaky();
+    let manager = serving(&adapter, "s1", seats(4), &Script::default()).await;
+    flaky.lists_no_servers.store(true, Ordering::SeqCst);
+    let outcome = Guest::new("ann").enter_fails(&manager).await;
+    assert!(matches!(outcome, JoinError::Unavailable(_)), "{outcome:?}");
+}
+
 #[tokio::test]
 async fn seat_granted_in_an_old_epoch_does_not_start_a_room() {
     let (backend, flaky, adapter) = flaky();

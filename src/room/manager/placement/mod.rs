@@ -128,9 +128,22 @@ impl Placement {
             }
         }
         outcome.map_err(|error| match error {
-            AdapterError::Rejected(Rejection::NoCapacity(room_type)) => no_server(request, room_type, &servers),
+            AdapterError::Rejected(Rejection::NoCapacity(room_type)) => self.no_server(request, room_type, &servers),
             error => refusal(error),
         })
+    }
+
+    /// The error for a failed placement: no server has a place now, or none serves the type.
+    fn no_server(&self, request: &RoutingRequest, room_type: RoomType, servers: &[ServerRegistration]) -> JoinError {
+        let registered = request.room_type.as_ref().unwrap_or(&room_type);
+        // The list lacks this server if it has just stopped or lost its lease.
+        let is_unlisted = servers.iter().all(|server| server.server_id != self.local.options.server_id);
+        if servers.iter().any(|server| server.room_types.contains_key(registered))
+            || (is_unlisted && self.local.types.definition(registered).is_some())
+        {
+            return refusal(Rejection::NoCapacity(room_type).into());
+        }
+        JoinError::NotFound(format!("room type {room_type} is not served by any server"))
     }
 
     /// Builds this server's record from local state; `None` while it accepts no new rooms.
@@ -186,13 +199,4 @@ impl Placement {
         let own = (self.local.options.server_id.as_str().to_owned(), Duration::ZERO);
         self.local.adapter.round_trips().into_iter().chain([own]).collect()
     }
-}
-
-/// The error for a failed placement: all servers are full, or none serves the type.
-fn no_server(request: &RoutingRequest, room_type: RoomType, servers: &[ServerRegistration]) -> JoinError {
-    let registered = request.room_type.as_ref().unwrap_or(&room_type);
-    if servers.iter().any(|server| server.room_types.contains_key(registered)) {
-        return refusal(Rejection::NoCapacity(room_type).into());
-    }
-    JoinError::NotFound(format!("room type {room_type} is not served by any server"))
 }
