@@ -102,16 +102,27 @@ async fn store_written_before_the_last_release_shrinks_after_an_upgrade() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
 async fn purged_directory_of_the_last_release_migrates_and_rolls_back() {
+    purged_directory_migrates_and_rolls_back(Release::Last).await;
+}
+
+/// Format 7 has no packs.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the program of the release before the last"]
+async fn purged_directory_older_than_last_release_migrates_and_rolls_back() {
+    purged_directory_migrates_and_rolls_back(Release::BeforeLast).await;
+}
+
+async fn purged_directory_migrates_and_rolls_back(from: Release) {
     let mut cluster = alone("reconnect_grace_ms=600000,snapshot_interval_ms=50", &["--snapshot-log-bytes", "65536"]);
-    cluster.nodes[0].program = Some(Release::Last.program());
+    cluster.nodes[0].program = Some(from.program());
     cluster.start().await;
     let mut places = vec![save_a_room_into_a_raft_snapshot(cluster.any(), 0).await];
-    let (old, newest) = (Release::Last.format(), &*Format::NEWEST.number().to_string());
+    let (old, newest) = (from.format(), &*Format::NEWEST.number().to_string());
     let restarts = [
         (Signal::SIGTERM, None, old),
-        (Signal::SIGTERM, Some(Release::Last), old),
+        (Signal::SIGTERM, Some(from), old),
         (Signal::SIGKILL, None, old),
-        (Signal::SIGKILL, Some(Release::Last), old),
+        (Signal::SIGKILL, Some(from), old),
         (Signal::SIGTERM, None, newest),
         (Signal::SIGKILL, None, newest),
     ];
