@@ -67,6 +67,8 @@ impl Sender {
                 biased;
                 Some(outcome) = self.in_flight.next() => self.finish(outcome).await,
                 changed = role.changed() => match changed {
+                    // A follower's metrics change with each message from its leader.
+                    Ok(()) if !role.borrow_watched().state.is_leader() && self.tracker.lock().is_none() => {}
                     Ok(()) => self.urgency = Some(Urgency::Now),
                     Err(_) => return,
                 },
@@ -97,7 +99,10 @@ impl Sender {
         let (callers, timeouts) = (std::mem::take(&mut self.callers), self.timing.current());
         let is_paused = self.raft.is_leader()
             && self.tracker.lock().as_ref().is_some_and(|it| it.is_paused(timeouts.raft.election_max, self.last_round));
-        self.raft.runtime_config().heartbeat(!is_paused);
+        // Setting the switch wakes openraft, even if it stays the same.
+        if self.raft.runtime_config().is_heartbeat_enabled() == is_paused {
+            self.raft.runtime_config().heartbeat(!is_paused);
+        }
         if is_paused {
             return;
         }

@@ -126,7 +126,7 @@ impl Elections {
                 if highest > state.vote.leader_id {
                     // Adopt the highest term seen, so that the next attempt uses a later one.
                     let known = Vote { leader_id: highest, committed: false };
-                    let _ = self.voter.vote(VoteRequest::new(known, state.last)).await;
+                    let _ = self.voter.vote(VoteRequest::new(known, state.last), false).await;
                 }
                 return false;
             }

@@ -246,6 +246,12 @@ impl RaftNode {
         &self.shared.parts.raft
     }
 
+    /// Transfers leadership to `successor` if this node leads, without checking that it can take over.
+    #[cfg(feature = "internals")]
+    pub async fn transfer_leadership(&self, successor: NodeNumber) {
+        self.shared.parts.departure.leadership.transfer(successor).await;
+    }
+
     /// The member that leads, as far as this node knows.
     pub fn leader(&self) -> Option<NodeNumber> {
         self.shared.parts.raft.metrics().borrow_watched().current_leader

@@ -249,7 +249,6 @@ impl Running {
         let Signals { joined, fatal, stopping } = signals;
         let mut tasks = std::mem::take(&mut self.tasks);
         tasks.spawn(boxed(self.leadership.clone().keep_near_majority()));
-        tasks.spawn(boxed(self.leadership.clone().end_failed_transfers()));
         tasks.spawn(boxed(self.admission().run(fatal.clone())));
         tasks.spawn(boxed(self.membership.clone().maintain()));
         tasks.spawn(boxed(self.monitor().watch()));
@@ -267,7 +266,7 @@ impl Running {
                 stopping.cancelled().await;
             }
         }
-        self.leadership.hand_over().await;
+        self.leadership.hand_over_before_stop().await;
         tasks.shutdown().await;
         self.close().await;
     }

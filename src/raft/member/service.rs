@@ -14,7 +14,7 @@ use metrics::counter;
 use openraft::{
     Instant as _, TokioInstant,
     async_runtime::WatchReceiver,
-    raft::{AppendEntriesRequest, AppendEntriesResponse},
+    raft::{AppendEntriesRequest, AppendError},
 };
 use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream};
@@ -173,7 +173,7 @@ impl Service {
         Ok(())
     }
 
-    /// Replies to an empty append request as soon as openraft has seen it. openraft's own reply would wait for the
+    /// Replies to an empty append request as soon as openraft has seen it. openraft's own reply may wait for the
     /// disk.
     async fn ack_heartbeat(&self, request: AppendEntriesRequest<TypeConfig>) -> Answer<AppendAnswer> {
         let (leader, arrived) = (request.vote, TokioInstant::now());
@@ -184,7 +184,7 @@ impl Service {
             // Poll in order: the append request must reach openraft before the state query.
             biased;
             answered = self.raft.append_entries(request) => match answered {
-                Ok(AppendEntriesResponse::HigherVote(vote)) => Ok(AppendAnswer::HigherVote(vote.into())),
+                Ok(Err(AppendError::HigherVote(vote))) => Ok(AppendAnswer::HigherVote(vote.into())),
                 Ok(_) => Ok(AppendAnswer::Matching(None)),
                 Err(error) => Err(StreamRefusal::NotReady(text(error))),
             },
@@ -234,7 +234,8 @@ impl Service {
         let not_ready = |error: &dyn std::error::Error| StreamRefusal::NotReady(error.to_string());
         Ok(match request {
             PeerRequest::Vote(frame) => {
-                let voted = self.voter.vote(frame.into()).await;
+                let is_transfer = frame.leadership_transfer;
+                let voted = self.voter.vote(frame.into(), is_transfer).await;
                 PeerResponse::Vote(voted.map_err(|error| not_ready(&error))?.into())
             }
             PeerRequest::PreVote(frame) => {

@@ -26,7 +26,7 @@ pub(in crate::raft) fn openraft_settings(config: &RaftConfig) -> Config {
         // openraft uses this value as the leader lease: a leader accepts writes for this long after a quorum responds.
         election_timeout_max: millis(timing.election_max.max(heartbeat * 8)),
         install_snapshot_timeout: millis(timing.install_snapshot),
-        // A leader that restarts quickly must not resume as if its leader lease were still valid.
+        // A restarted leader must not stand for election without a pre-vote.
         enable_leader_restore: Some(false),
         // The `snapshot_trigger` module starts Raft snapshots instead, based on the log's size in bytes.
         snapshot_policy: SnapshotPolicy::Never,
@@ -36,9 +36,8 @@ pub(in crate::raft) fn openraft_settings(config: &RaftConfig) -> Config {
         purge_batch_size: 1024,
         max_payload_entries: 1024,
         max_append_entries: Some(4096),
-        api_batch_linger_ms: 0,
+        api_batch_linger_ms: Some(0),
         api_channel_size: Some(8192),
-        backoff: "20ms 40ms ...1s".to_owned(),
         ..Config::default()
     }
 }

@@ -52,13 +52,14 @@ impl Voter {
         Ok(VoteResponse::new(state.vote, state.last, granted))
     }
 
-    pub(super) async fn vote(&self, request: VoteRequest<TypeConfig>) -> Voted {
+    /// Decides a real vote. In a leadership transfer, a live leader is no reason to refuse.
+    pub(super) async fn vote(&self, request: VoteRequest<TypeConfig>, is_transfer: bool) -> Voted {
         let state = self.state().await?;
-        if self.has_leader(&state) && !request.leadership_transfer {
+        if self.has_leader(&state) && !is_transfer {
             return Ok(VoteResponse::new(state.vote, state.last, false));
         }
-        // Set `leadership_transfer` only to make openraft skip its own check for a live leader.
-        self.raft.vote(VoteRequest { leadership_transfer: true, ..request }).await
+        // Claim a transfer only to make openraft skip its own check for a live leader.
+        self.raft.vote(VoteRequest { leadership_transfer_from: Some(state.vote), ..request }).await
     }
 
     pub(super) async fn state(&self) -> Result<VoteState, Fatal<TypeConfig>> {

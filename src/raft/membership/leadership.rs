@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use openraft::{
-    LinearizerOption, async_runtime::WatchReceiver, errors::ForwardReason, raft::VoteRequest,
-    vote::leader_id_adv::LeaderId,
-};
+use openraft::{async_runtime::WatchReceiver, raft::VoteRequest, vote::leader_id_adv::LeaderId};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
@@ -47,8 +44,27 @@ pub(in crate::raft) struct Leadership {
 impl Leadership {
     /// Hands over leadership to the voter that lags least, if another voter answers.
     pub(in crate::raft) async fn hand_over(&self) {
-        if let Some((successor, _)) = self.successors().into_iter().max_by_key(|(_, matching)| *matching) {
+        if let Some(successor) = self.least_lagging() {
             self.transfer(successor).await;
+        }
+    }
+
+    /// Like [`hand_over`](Self::hand_over), but does not step down after a failure, which would wait for the disk.
+    pub(in crate::raft) async fn hand_over_before_stop(&self) {
+        if let Some(successor) = self.least_lagging() {
+            self.try_transfer(successor).await;
+        }
+    }
+
+    /// Transfers leadership, and steps down if nobody takes over in time. Must not be cancelled while the node runs on.
+    ///
+    /// openraft ends a failed transfer only with its election timer, which is off. The leader would refuse all requests
+    /// and never stand for election, even if no other node can win one.
+    pub(in crate::raft) async fn transfer(&self, successor: NodeNumber) {
+        let own = self.raft.metrics().borrow_watched().vote;
+        let leads = own.committed && own.leader_id.node_id == *self.raft.node_id();
+        if leads && !self.try_transfer(successor).await {
+            self.step_down(own).await;
         }
     }
 
@@ -67,23 +83,6 @@ impl Leadership {
                 (Some(_), None) => required = self.raft.metrics().borrow_watched().last_log_index,
                 (None, _) => {}
             }
-        }
-    }
-
-    /// Steps down when a transfer has timed out. Never returns.
-    ///
-    /// This version of openraft never aborts a transfer: the leader refuses all requests and does not stand for
-    /// election, even if no other node can win an election.
-    pub(in crate::raft) async fn end_failed_transfers(self) {
-        let mut before = None;
-        loop {
-            sleep(self.transfer_timeout()).await;
-            let now = self.term_in_transfer().await;
-            if let Some(term) = now.filter(|_| now == before) {
-                warn!(term, "no node has taken over the leadership: stepping down for an election");
-                self.step_down(term).await;
-            }
-            before = now;
         }
     }
 
@@ -116,6 +115,10 @@ impl Leadership {
         }
     }
 
+    fn least_lagging(&self) -> Option<NodeNumber> {
+        self.successors().into_iter().max_by_key(|(_, matching)| *matching).map(|(node, _)| node)
+    }
+
     /// Returns the other reachable voters, each with its last replicated index.
     fn successors(&self) -> Vec<(NodeNumber, Option<u64>)> {
         let silence_max = self.timing.current().raft.quorum_silence() / 2;
@@ -131,36 +134,29 @@ impl Leadership {
         HANDOVER_MAX + self.timing.current().round_trip * 3 + disk
     }
 
-    /// Returns the current term if this node is the leader and a leadership transfer is in progress.
-    async fn term_in_transfer(&self) -> Option<u64> {
-        let term = self.raft.is_leader().then(|| self.raft.metrics().borrow_watched().current_term)?;
-        // openraft exposes a transfer in progress only through its errors.
-        let read = self.raft.get_read_linearizer(LinearizerOption::new(None, false).with_wait_timeout(Duration::ZERO));
-        let refusal = read.await.err()?;
-        (refusal.forward_to_leader()?.reason == ForwardReason::LeadershipTransfer).then_some(term)
-    }
-
     /// Steps down by voting for the nonexistent node 0 in the next term. This vote ranks lowest, so any real candidate
-    /// of that term can replace it.
-    async fn step_down(&self, term: u64) {
+    /// of that term can replace it, and it changes nothing once an election has begun.
+    async fn step_down(&self, own: Vote) {
         let Ok(last) = self.raft.with_raft_state(|state| state.log_ids.last().copied()).await else { return };
-        let vote = Vote { leader_id: LeaderId { term: term + 1, node_id: 0 }, committed: false };
+        let vote = Vote { leader_id: LeaderId { term: own.leader_id.term + 1, node_id: 0 }, committed: false };
         // Fails only if Raft has stopped.
-        let _ = self.raft.vote(VoteRequest { leadership_transfer: true, ..VoteRequest::new(vote, last) }).await;
+        let _ = self.raft.vote(VoteRequest { vote, last_log_id: last, leadership_transfer_from: Some(own) }).await;
     }
 
-    async fn transfer(&self, successor: NodeNumber) {
+    /// Returns whether another node has taken over in time.
+    async fn try_transfer(&self, successor: NodeNumber) -> bool {
         let (own, limit) = (*self.raft.node_id(), self.transfer_timeout());
         if !matches!(timeout(limit, self.raft.trigger().transfer_leader(successor)).await, Ok(Ok(()))) {
-            return;
+            return false;
         }
         let wait = self.raft.wait(Some(limit));
         let led = wait.metrics(|metrics| metrics.current_leader.is_some_and(|leader| leader != own), "another leads");
         if led.await.is_err() {
             warn!("leadership was not handed over in time: an election follows");
-        } else {
-            info!("leadership was handed over");
+            return false;
         }
+        info!("leadership was handed over");
+        true
     }
 }
 

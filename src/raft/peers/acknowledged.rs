@@ -13,7 +13,7 @@ use std::{
 use futures_util::{Stream, StreamExt, stream::BoxStream};
 use openraft::{
     errors::{RPCError, Unreachable},
-    raft::{AppendEntriesRequest, StreamAppendError},
+    raft::{AppendEntriesRequest, AppendError},
 };
 use parking_lot::Mutex;
 
@@ -45,8 +45,8 @@ impl Acknowledged {
         let check = move |answer: Item| {
             match (&answer, vote.get()) {
                 (Ok(Ok(matching)), Some(vote)) => acknowledged.record(node, *vote, *matching),
-                (Ok(Err(StreamAppendError::Conflict(entry))), Some(vote))
-                    if acknowledged.covers(node, *vote, *entry) =>
+                (Ok(Err(AppendError::Conflict { log_id, .. })), Some(vote))
+                    if acknowledged.covers(node, *vote, *log_id) =>
                 {
                     return Err(lost_entries(&address));
                 }

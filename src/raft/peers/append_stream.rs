@@ -20,7 +20,7 @@ use futures_util::{StreamExt, stream};
 use openraft::{
     base::BoxStream,
     errors::{NetworkError, RPCError},
-    raft::{AppendEntriesRequest, StreamAppendResult},
+    raft::{AppendEntriesRequest, AppendResult},
 };
 use quinn::{RecvStream, SendStream};
 use tokio::{sync::Notify, task::JoinHandle, time::timeout};
@@ -48,7 +48,7 @@ const PIPELINE_DELAY: Duration = Duration::from_millis(5);
 const PIPELINE_FRAMES: u64 = 64;
 
 type Requests = BoxStream<'static, AppendEntriesRequest<TypeConfig>>;
-pub(super) type Item = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+pub(super) type Item = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// How many frames were sent and answered.
 #[derive(Debug, Default)]
@@ -146,7 +146,7 @@ impl Answers {
     /// Turns the response into an error if the follower lags so far that it blocks a log purge. openraft keeps all
     /// entries that an open stream may still send. The error ends the stream. openraft then purges the entries and
     /// sends the follower a Raft snapshot.
-    fn unless_too_slow(&self, answer: StreamAppendResult<TypeConfig>) -> Item {
+    fn unless_too_slow(&self, answer: AppendResult<TypeConfig>) -> Item {
         match &answer {
             Ok(Some(matching)) if matching.index < self.links.log_required() => {
                 Err(network_error(&"it is too slow for the log's limit, and gets a Raft snapshot"))

@@ -1,6 +1,14 @@
 //! Sends openraft's requests to other nodes.
 
-use std::{future::Future, io, time::Duration};
+use std::{
+    future::Future,
+    io, iter,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use futures_util::{Stream, StreamExt, stream};
 use openraft::{
@@ -9,7 +17,7 @@ use openraft::{
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::{Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption},
     raft::{
-        AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
         VoteRequest, VoteResponse,
     },
 };
@@ -36,8 +44,9 @@ use crate::{
     },
 };
 
-/// How long to wait after a stream to a follower could not be opened.
-const REOPEN_PAUSE: Duration = Duration::from_millis(20);
+/// The first and the longest delay before replication to a follower is tried again.
+const BACKOFF_MIN: Duration = Duration::from_millis(20);
+const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// Creates a [`NodeClient`] for each other node.
 #[derive(Debug, Clone)]
@@ -73,6 +82,7 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
             address,
             snapshot_time: self.snapshot_time,
             for_heartbeats: false,
+            is_offline: Arc::default(),
             known: KnownPrefix::Unchecked,
             acknowledged: self.acknowledged.clone(),
         }
@@ -93,6 +103,8 @@ pub(in crate::raft) struct NodeClient {
     address: String,
     snapshot_time: Duration,
     for_heartbeats: bool,
+    /// Whether the last append stream could not be opened.
+    is_offline: Arc<AtomicBool>,
     known: KnownPrefix,
     acknowledged: Acknowledged,
 }
@@ -134,8 +146,14 @@ fn rpc_error(error: &LinkError) -> RPCError<TypeConfig> {
 }
 
 impl NetBackoff<TypeConfig> for NodeClient {
+    /// The delay doubles, but not while the follower is offline: a quorum may depend on its return.
     fn backoff(&self) -> Option<Backoff> {
-        None
+        let (is_offline, mut delay) = (Arc::clone(&self.is_offline), Duration::ZERO);
+        Some(Backoff::new(iter::repeat_with(move || {
+            let longest = if is_offline.load(Ordering::Relaxed) { BACKOFF_MIN } else { BACKOFF_MAX };
+            delay = (delay * 2).clamp(BACKOFF_MIN, longest);
+            delay
+        })))
     }
 }
 
@@ -177,7 +195,7 @@ impl NetStreamAppend<TypeConfig> for NodeClient {
         &'s mut self,
         mut input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<TypeConfig>>>>>
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<AppendResult<TypeConfig>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
@@ -195,20 +213,15 @@ impl NetStreamAppend<TypeConfig> for NodeClient {
             let input = stream::iter(first).chain(input);
             let (links, timing, target) = (self.links.clone(), self.timing.clone(), self.target);
             let opened = self.links.open(&self.address(), self.target, StreamKind::Append, option.hard_ttl()).await;
-            let streams = match opened {
-                Ok(streams) => streams,
-                Err(error) => {
-                    // openraft backs off only when `input` is polled. Sleep here to avoid a tight retry loop.
-                    sleep(REOPEN_PAUSE).await;
-                    return Err(rpc_error(&error));
-                }
-            };
+            self.is_offline.store(opened.is_err(), Ordering::Relaxed);
+            let streams = opened.map_err(|error| rpc_error(&error))?;
             if self.for_heartbeats {
                 // Send two frames. The first is empty, so its response does not wait for the follower's disk. The
                 // second carries the commit index for a follower that was offline; its response is ignored.
                 let input = input.flat_map(|request| stream::iter([empty_append(request.vote), request]));
                 let answers = append_stream::replicate(streams, input.boxed(), links, timing, target);
-                return Ok(Box::pin(answers.take(1)) as BoxStream<'s, _>);
+                // openraft sends no further heartbeat until this stream ends.
+                return Ok(answers.take(1).take_until(sleep(option.hard_ttl())).boxed());
             }
             let replicate = |input| append_stream::replicate(streams, input, links, timing, target);
             Ok(self.acknowledged.guard(target, self.address(), input, replicate))

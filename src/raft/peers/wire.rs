@@ -6,7 +6,7 @@
 use openraft::{
     Membership,
     raft::{
-        AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError, TransferLeaderRequest,
+        AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
     vote::leader_id_adv::LeaderId,
@@ -76,10 +76,10 @@ impl From<&Membership<NodeNumber, Member>> for WireMembership {
 }
 
 impl WireMembership {
-    /// Converts to openraft's membership. Returns `None` if a voter has no address, or there are nodes but no voters.
+    /// Converts to openraft's membership. Returns `None` if a voter has no address, or a set of voters is empty.
     fn into_membership(self) -> Option<Membership<NodeNumber, Member>> {
-        if self.voters.is_empty() && self.nodes.is_empty() {
-            return Some(Membership::<NodeNumber, Member>::default());
+        if self.voters.iter().any(Vec::is_empty) {
+            return None;
         }
         let voters = self.voters.into_iter().map(|set| set.into_iter().collect()).collect();
         let nodes: std::collections::BTreeMap<_, _> = self.nodes.into_iter().gather();
@@ -165,22 +165,22 @@ pub(in crate::raft) enum AppendAnswer {
     HigherVote(WireVote),
 }
 
-impl From<StreamAppendResult<TypeConfig>> for AppendAnswer {
-    fn from(result: StreamAppendResult<TypeConfig>) -> Self {
+impl From<AppendResult<TypeConfig>> for AppendAnswer {
+    fn from(result: AppendResult<TypeConfig>) -> Self {
         match result {
             Ok(matching) => Self::Matching(matching.map(Into::into)),
-            Err(StreamAppendError::Conflict(id)) => Self::Conflict(id.into()),
-            Err(StreamAppendError::HigherVote(vote)) => Self::HigherVote(vote.into()),
+            Err(AppendError::Conflict { log_id, .. }) => Self::Conflict(log_id.into()),
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote.into()),
         }
     }
 }
 
-impl From<AppendAnswer> for StreamAppendResult<TypeConfig> {
+impl From<AppendAnswer> for AppendResult<TypeConfig> {
     fn from(answer: AppendAnswer) -> Self {
         match answer {
             AppendAnswer::Matching(matching) => Ok(matching.map(Into::into)),
-            AppendAnswer::Conflict(id) => Err(StreamAppendError::Conflict(id.into())),
-            AppendAnswer::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote.into())),
+            AppendAnswer::Conflict(id) => Err(AppendError::Conflict { log_id: id.into(), hint: None }),
+            AppendAnswer::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
         }
     }
 }
@@ -190,20 +190,22 @@ impl From<AppendAnswer> for StreamAppendResult<TypeConfig> {
 pub(in crate::raft) struct VoteFrame {
     vote: WireVote,
     last: Option<WireLogId>,
-    leadership_transfer: bool,
+    /// Whether a leader has told the candidate to take over.
+    pub(in crate::raft) leadership_transfer: bool,
 }
 
 impl From<VoteRequest<TypeConfig>> for VoteFrame {
     fn from(request: VoteRequest<TypeConfig>) -> Self {
-        let VoteRequest { vote, last_log_id, leadership_transfer } = request;
+        let VoteRequest { vote, last_log_id, leadership_transfer_from } = request;
+        let leadership_transfer = leadership_transfer_from.is_some();
         Self { vote: vote.into(), last: last_log_id.map(Into::into), leadership_transfer }
     }
 }
 
+/// Leaves out the transfer, because the frame does not name its leader.
 impl From<VoteFrame> for VoteRequest<TypeConfig> {
     fn from(frame: VoteFrame) -> Self {
-        let VoteFrame { vote, last, leadership_transfer } = frame;
-        Self { vote: vote.into(), last_log_id: last.map(Into::into), leadership_transfer }
+        Self::new(frame.vote.into(), frame.last.map(Into::into))
     }
 }
 
@@ -373,6 +375,22 @@ mod tests {
         let bytes = codec::encode(&SnapshotFrame::new(vote, &meta, 77)).expect("plain data");
         let frame = codec::decode::<SnapshotFrame>(&bytes).expect("whole");
         assert_eq!((frame.length, frame.into_parts()), (77, Some((vote, meta))));
+    }
+
+    #[test]
+    fn vote_frame_carries_a_transfer_as_one_flag() {
+        let bytes = |leadership_transfer_from| {
+            let request = VoteRequest { vote: Vote::new(4, 2), last_log_id: None, leadership_transfer_from };
+            codec::encode(&VoteFrame::from(request)).expect("plain data")
+        };
+        assert_eq!(bytes(None), [1, 4, 2, 0, 0, 0]);
+        assert_eq!(bytes(Some(Vote::new_committed(3, 1))), [1, 4, 2, 0, 0, 1]);
+    }
+
+    #[test]
+    fn empty_set_of_voters_is_rejected() {
+        let wrong = WireMembership { voters: vec![vec![]], nodes: vec![(1, member("a"))] };
+        assert_eq!(wrong.into_membership(), None);
     }
 
     #[test]

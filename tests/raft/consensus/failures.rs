@@ -62,8 +62,21 @@ async fn leader_is_reelected_after_a_failed_transfer() {
     let node = place.joined().await;
     write(&[&node]).await;
     let term = node.status().term;
-    node.raft().trigger().transfer_leader(7).await.expect("consensus runs");
+    node.transfer_leadership(7).await;
     until("an election", &node, |status| status.term > term).await;
     write(&[&node]).await;
     node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn writes_resume_after_a_transfer_to_a_stopped_voter() {
+    let places = places(3);
+    let mut nodes = start_all(&places).await;
+    let leader = nodes.remove(leader_of(&nodes).await);
+    let (successor, other) = (nodes.remove(0), nodes.remove(0));
+    let stopped = *successor.raft().node_id();
+    successor.stop().await;
+    leader.transfer_leadership(stopped).await;
+    write(&[&leader, &other]).await;
+    stop_all(vec![leader, other]).await;
 }
