@@ -4,12 +4,13 @@ use std::fs;
 
 use serde_json::json;
 use test_support::{
-    player::Player, process::Cluster, redis::RedisServer, releases::Release, snapshots::until_saved, wait::until,
+    command::roomraft, player::Player, process::Cluster, redis::RedisServer, releases::Release, snapshots::until_saved,
+    wait::until,
 };
 
 use crate::{
     handles::until_probed,
-    nodes::{nodes, write},
+    nodes::{TOKEN, nodes, write},
     proxies::Address,
     redis_update::order,
 };
@@ -59,8 +60,14 @@ async fn kept_state_can_be_imported() {
     let node = &cluster.nodes[0];
     let file = fs::read_dir(node.data_dir.join("lost-rooms")).unwrap().next().unwrap().unwrap().path();
     assert!(line.contains(file.to_str().unwrap()), "{line}");
-    node.ready().await;
-    order(node, &["import", file.to_str().unwrap()]);
+    // The node may still be registering again.
+    until("the import", async || {
+        let mut import = roomraft();
+        import.args(["import", "--replace", "--ops", &node.ops]).arg(&file).env("ROOMRAFT_OPS_TOKEN", TOKEN);
+        let output = import.output().unwrap();
+        if output.status.success() { Ok(()) } else { Err(output) }
+    })
+    .await;
     let room = node.rooms().await.unwrap().remove(0);
     assert!(order(node, &["export", "--saved", room["roomId"].as_str().unwrap()]).contains(r#""gold": 7"#));
 }
