@@ -102,14 +102,14 @@ async fn store_written_before_the_last_release_shrinks_after_an_upgrade() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
 async fn purged_directory_of_the_last_release_migrates_and_rolls_back() {
-    purged_directory_migrates_and_rolls_back(Release::Last).await;
+    Box::pin(purged_directory_migrates_and_rolls_back(Release::Last)).await;
 }
 
 /// Format 7 has no packs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the release before the last"]
 async fn purged_directory_older_than_last_release_migrates_and_rolls_back() {
-    purged_directory_migrates_and_rolls_back(Release::BeforeLast).await;
+    Box::pin(purged_directory_migrates_and_rolls_back(Release::BeforeLast)).await;
 }
 
 async fn purged_directory_migrates_and_rolls_back(from: Release) {

@@ -139,10 +139,10 @@ impl Players {
         world.visit((0..GUILDS).map(guild).chain(tables)).await;
         let habits = HABITS.into_iter().flat_map(|(habit, count)| std::iter::repeat_n(habit, count));
         let progress = habits.map(|habit| {
-            let (progress, seen) = watch::channel(Progress::default());
+            let (progress, receiver) = watch::channel(Progress::default());
             let random = StdRng::from_rng(&mut random);
             tasks.spawn(Player { world: Arc::clone(world), habit, random, progress }.play());
-            seen
+            receiver
         });
         Self { world: Arc::clone(world), progress: progress.collect(), _tasks: tasks }
     }
@@ -228,9 +228,9 @@ impl Player {
         self.progress.send_modify(|progress| progress.room.clone_from(&seat.room));
         let deposits = if let Habit::Stays(_) = self.habit { usize::MAX } else { self.random.random_range(1..10) };
         for _ in 0..deposits {
-            let sent = Instant::now();
+            let began = Instant::now();
             seat.deposit().await?;
-            self.progress.send_modify(|progress| progress.served = Some(sent));
+            self.progress.send_modify(|progress| progress.served = Some(began));
             self.think().await;
         }
         if self.habit == Habit::EndsMatches {
