@@ -219,7 +219,8 @@ mod tests {
 
     #[test]
     fn hello_is_refused_without_a_common_format_version() {
-        let newer = Hello { version_min: 9, version_max: 12, ..identity(None).hello() };
+        let own = identity(None).hello();
+        let newer = Hello { version_min: own.version_max + 1, version_max: own.version_max + 3, ..own };
         assert!(matches!(identity(None).check(&newer, &[node_name(NodeId(7))]), Err(Refusal::Version { .. })));
     }
 }

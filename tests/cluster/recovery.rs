@@ -99,6 +99,12 @@ async fn oldest_backup_format_can_be_restored() {
     let folder = cluster.nodes[0].data_dir.clone();
     done(command(&cluster, &["restore", "--input", EARLIER, "--data-dir", text(&folder)]).await);
     cluster.start().await;
+    // A node is ready before it has taken over the rooms.
+    until("the takeover", async || {
+        let rooms = cluster.nodes[0].rooms().await?;
+        if rooms.iter().any(|room| room["state"] == "live") { Ok(()) } else { Err(format!("{rooms:?}")) }
+    })
+    .await;
     let (mut player, _) = Player::join(&cluster.nodes[0].gateway, "arena").await.expect("its third seat");
     assert_eq!(player.heard("$state").await.expect("the state")["number"], 7);
 }
