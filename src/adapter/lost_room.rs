@@ -1,6 +1,10 @@
 //! A room that a server offers to a backend which may have lost it.
 #![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports these items"))]
 
+use std::ops::Range;
+
+use tokio::time::Instant;
+
 use super::RawSnapshot;
 use crate::model::{Epoch, Metadata, NewRoom, PlayerId, SavedLogins, SeatId, ServerId, TokenHash};
 #[cfg(feature = "internals")]
@@ -15,6 +19,10 @@ pub struct LostRoom {
     pub(crate) created_at: u64,
     /// `None` if this run has created the room.
     pub(crate) origin: Option<RunOrigin>,
+    /// When the run began or took `snapshot`, whichever is later. A loss that was noticed before cannot concern it.
+    pub(crate) confirmed_at: Option<Instant>,
+    /// The latest period in which the server had no lease.
+    pub(crate) lease_gap: Option<Range<Instant>>,
     pub(crate) record: NewRoom,
     pub(crate) has_own_max_players: bool,
     pub(crate) is_locked: bool,
@@ -36,6 +44,8 @@ impl LostRoom {
             epoch: record.epoch,
             created_at: record.created_at,
             origin: origin.map(|origin| RunOrigin::of(&origin, record.is_locked, &record.metadata)),
+            confirmed_at: None,
+            lease_gap: None,
             record: NewRoom { room_id: Some(record.room_id.clone()), ..new },
             has_own_max_players: false,
             is_locked: record.is_locked,
@@ -43,6 +53,12 @@ impl LostRoom {
             snapshot: RawSnapshot::of(last).ok()?,
             logins: SavedLogins::default(),
         })
+    }
+
+    /// For tests: the same run, with the time of its last save and a period without a lease.
+    #[must_use]
+    pub fn with_times(self, confirmed_at: Option<Instant>, lease_gap: Option<Range<Instant>>) -> Self {
+        Self { confirmed_at, lease_gap, ..self }
     }
 }
 

@@ -7,6 +7,8 @@ use tokio::time::Instant;
 
 /// Signs of a loss that follow each other within this time share one line of the log.
 const SAME_LOSS: Duration = Duration::from_secs(5);
+/// How long a loss makes a lost room doubt its last save. Every server compares its rooms with the registry in that time.
+const RECENT: Duration = Duration::from_mins(1);
 
 #[derive(Debug, Default)]
 pub(super) struct DataLoss {
@@ -20,7 +22,35 @@ pub(super) struct Counter {
     pub(super) count: u64,
     /// When the last answered probe was sent.
     pub(super) probed_at: Option<Instant>,
-    pub(super) lost_at: Option<Instant>,
+    /// When Redis answered it, by Redis's clock.
+    pub(super) answered_ms: u64,
+    pub(super) loss: Loss,
+}
+
+/// What probes have found of the latest loss in one or more slots.
+#[derive(Debug, Default, Clone, Copy)]
+pub(super) struct Loss {
+    /// When this server noticed it.
+    pub(super) noticed_at: Option<Instant>,
+    /// The lost history went on at least until this time, as any server has reported.
+    pub(super) lasted_until: Option<Instant>,
+}
+
+impl Loss {
+    pub(super) fn merge(self, other: Self) -> Self {
+        Self {
+            noticed_at: self.noticed_at.max(other.noticed_at),
+            lasted_until: self.lasted_until.max(other.lasted_until),
+        }
+    }
+
+    pub(super) fn is_recent(self) -> bool {
+        self.was_noticed_within(RECENT)
+    }
+
+    pub(super) fn was_noticed_within(self, period: Duration) -> bool {
+        self.noticed_at.is_some_and(|time| time.elapsed() < period)
+    }
 }
 
 impl DataLoss {

@@ -2,6 +2,7 @@
 //!
 //! Each server regularly increments a counter of its own, in a cluster one for each shard. If a counter has not grown
 //! since the last reply, Redis was flushed, has loaded an older dump, or has failed over to a replica that lagged.
+//! The server then leaves the time of that reply in Redis, which tells the others how long the lost history went on.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -9,6 +10,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{
     core::Core,
+    data_loss::Loss,
     fleet::view::PART_MAX,
     keys::{ShardName, servers_base, shard_base},
     scripts::{self, arguments::number},
@@ -22,8 +24,6 @@ use crate::{
 
 /// How long Redis keeps a counter after its last increment. A server relies on half of that.
 const COUNTER_TTL: Duration = Duration::from_hours(24);
-/// How long a loss makes a lost room doubt its last save. Every server compares its rooms with the registry in that time.
-const RECENT: Duration = Duration::from_mins(1);
 /// How long the servers of a small fleet need to notice a loss and store their rooms again.
 const RECOVERY_TIME: Duration = Duration::from_secs(4);
 
@@ -35,20 +35,24 @@ impl Core {
         self.probe_reachable(bases).await;
     }
 
-    /// Whether a shard has recently lost data.
-    pub(super) async fn has_lost_data(&self, shard: &ShardName) -> AdapterResult<bool> {
+    pub(super) async fn loss_in(&self, shard: &ShardName) -> AdapterResult<Loss> {
         self.probe(&self.counter_base(shard)).await
     }
 
-    /// Whether any of these shards has recently lost data. Skips those that do not answer.
-    pub(super) async fn has_any_lost_data(&self, shards: &[ShardName]) -> bool {
+    /// Skips the shards that do not answer.
+    pub(super) async fn loss_in_any(&self, shards: &[ShardName]) -> Loss {
         let bases = shards.iter().map(|shard| self.counter_base(shard)).gather();
         self.probe_reachable(bases).await
     }
 
     /// Whether a loss is so recent that some servers may not have stored their rooms again yet.
     pub(super) fn is_recovering(&self) -> bool {
-        self.data_loss.age().is_some_and(|age| age < RECOVERY_TIME + self.census().comparison_interval() / 3)
+        self.data_loss.age().is_some_and(|age| age < self.recovery_time())
+    }
+
+    /// Servers notice a loss in the first half of this time.
+    pub(super) fn recovery_time(&self) -> Duration {
+        RECOVERY_TIME + self.census().comparison_interval() / 3
     }
 
     /// The key prefix of the counter that covers a shard.
@@ -57,32 +61,36 @@ impl Core {
         if is_cluster { shard_base(&self.options.prefix, shard) } else { servers_base(&self.options.prefix) }
     }
 
-    async fn probe_reachable(&self, bases: BTreeSet<String>) -> bool {
-        let Ok(link) = self.link() else { return false };
+    async fn probe_reachable(&self, bases: BTreeSet<String>) -> Loss {
+        let Ok(link) = self.link() else { return Loss::default() };
         let probes = bases.iter().map(|base| timeout(PART_MAX, link.unless_stalled(base, Box::pin(self.probe(base)))));
-        join_all(probes).await.iter().any(|probe| matches!(probe, Ok(Ok(true))))
+        join_all(probes).await.into_iter().flatten().flatten().fold(Loss::default(), Loss::merge)
     }
 
-    /// Returns whether the slot of `base` has recently lost data. Concurrent callers share a probe.
-    async fn probe(&self, base: &str) -> AdapterResult<bool> {
+    /// Concurrent callers share a probe.
+    async fn probe(&self, base: &str) -> AdapterResult<Loss> {
         let asked_at = Instant::now();
         let counter = Arc::clone(self.data_loss.counters.lock().entry(base.to_owned()).or_default());
         let mut counter = counter.lock().await;
         if counter.probed_at <= Some(asked_at) {
             let sent_at = Instant::now();
-            let count = self.increment(base).await?;
-            if count <= counter.count && counter.probed_at.is_some_and(|time| time.elapsed() < COUNTER_TTL / 2) {
-                counter.lost_at = Some(Instant::now());
+            let is_kept = counter.probed_at.is_some_and(|time| time.elapsed() < COUNTER_TTL / 2);
+            let known = if is_kept { counter.count } else { 0 };
+            let (count, now_ms, lasted_until_ms) = self.increment(base, known, counter.answered_ms).await?;
+            if count <= known {
+                counter.loss.noticed_at = Some(Instant::now());
                 self.data_loss.report(&format!("a write to {base} is undone"));
             }
-            (counter.count, counter.probed_at) = (count, Some(sent_at));
+            let age = Duration::from_millis(now_ms.saturating_sub(lasted_until_ms));
+            counter.loss.lasted_until = Instant::now().checked_sub(age).filter(|_| lasted_until_ms > 0);
+            (counter.count, counter.probed_at, counter.answered_ms) = (count, Some(sent_at), now_ms);
         }
-        Ok(counter.lost_at.is_some_and(|time| time.elapsed() < RECENT))
+        Ok(counter.loss)
     }
 
-    async fn increment(&self, base: &str) -> AdapterResult<u64> {
-        let args = [self.options.node_id.0, millis(COUNTER_TTL)].map(|value| number(value).into_bytes());
-        let reply = self.link()?.script(&scripts::PROBE, base, &args).await?;
+    async fn increment(&self, base: &str, count: u64, answered_ms: u64) -> AdapterResult<(u64, u64, u64)> {
+        let args = [self.options.node_id.0, millis(COUNTER_TTL), count, answered_ms];
+        let reply = self.link()?.script(&scripts::PROBE, base, &args.map(|value| number(value).into_bytes())).await?;
         redis::from_redis_value(reply).map_err(|error| AdapterError::Damaged(format!("a counter in Redis: {error}")))
     }
 }

@@ -34,6 +34,12 @@ impl Core {
         room: &NewRoom,
         creator: Creator,
     ) -> AdapterResult<RoomRegistration> {
+        if room.room_type.kind().has_fixed_id() && self.is_recovering() {
+            // An empty room under this id would keep out the one that its last owner is about to store again.
+            return Err(AdapterError::Unavailable(
+                "Redis has just lost data, and rooms are being recovered".to_owned(),
+            ));
+        }
         let mut call = new_room_arguments("register", server, room)?;
         call.insert("for_join".to_owned(), (creator == Creator::Join).into());
         let (shard, mut answer) = self.create_in_shard(room, self.usual_shard(server, room), &mut call, &[]).await?;

@@ -6,6 +6,9 @@
 //! The owner may come from the losing side of a partition, while the room has gone on without it. A higher epoch or
 //! version then means nothing. So a recovery writes only where it provably undoes nothing: `remains` decides that, and
 //! the script checks that the room has not changed since.
+//!
+//! A missing room may also have gone on in the history that Redis has lost. The run's lease rules that out, unless it
+//! had expired before that history ended.
 
 mod remains;
 
@@ -16,6 +19,7 @@ use serde_json::{Value, json};
 use self::remains::Remains;
 use super::{
     core::Core,
+    data_loss::Loss,
     keys::ShardName,
     scripts::{
         self,
@@ -34,10 +38,14 @@ impl Core {
         let room_id = &lost.snapshot.room_id;
         let shards = possible_shards(lost, self.shard_count());
         let (shard, remains) = self.find_remains(lost, &shards).await?;
+        let loss = self.loss_in(&shard).await?.merge(self.loss_in_any(&shards).await);
         if remains.show_loss(lost) {
             self.data_loss.report(&format!("a write to room {room_id} is undone"));
-        } else if !self.has_lost_data(&shard).await? && !self.has_any_lost_data(&shards).await {
+        } else if !loss.is_recent() || loss.noticed_at < lost.confirmed_at {
             return Ok(Recovery::Needless);
+        }
+        if remains.is_missing() && self.may_have_had_successor(lost, loss)? {
+            return Ok(Recovery::Refused);
         }
         let stored = self.snapshot_bytes(room_id).await?;
         let stored = stored.map(|bytes| RawSnapshot::decode(room_id, &bytes)).transpose()?.map(|(stored, _)| stored);
@@ -46,6 +54,15 @@ impl Core {
             return Err(AdapterError::Unavailable(format!("room {room_id} has changed during its recovery")));
         }
         Ok(recovery)
+    }
+
+    /// Whether the lost history went on while the run had no lease. Another server may then have saved or ended the room.
+    fn may_have_had_successor(&self, lost: &LostRoom, loss: Loss) -> AdapterResult<bool> {
+        let (Some(gap), Some(lasted_until)) = (&lost.lease_gap, loss.lasted_until) else { return Ok(false) };
+        if lasted_until < gap.start && loss.was_noticed_within(self.recovery_time() / 2) {
+            return Err(AdapterError::Unavailable("other servers may not have reported the loss yet".to_owned()));
+        }
+        Ok(gap.contains(&lasted_until))
     }
 
     /// Returns the shard that has the room, or else the one that would get it. It may have ended in any of `shards`.

@@ -32,6 +32,10 @@ impl Remains {
         })
     }
 
+    pub(super) fn is_missing(&self) -> bool {
+        self.record.is_none()
+    }
+
     /// The record, unless it is that of another room with the same id.
     pub(super) fn own_record(&self, lost: &LostRoom) -> Option<&RoomRegistration> {
         self.record.as_ref().filter(|record| record.created_at == lost.created_at)

@@ -163,8 +163,8 @@ struct Transfer {
     former_owner: Option<FormerOwner>,
     /// A migration that waits for background work to finish.
     postponed: Option<MoveOrder>,
-    /// What the room was restored from. Only set on a backend that can lose data.
-    origin: Option<RunOrigin>,
+    /// What the room was restored from, and when. Only set on a backend that can lose data.
+    origin: Option<(RunOrigin, Instant)>,
 }
 
 /// The next input of the room's loop.

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{RoomActor, ending::RETRY};
 use crate::{
@@ -21,7 +21,8 @@ impl RoomActor {
     /// Call before the first hook, which may change the lock or the metadata.
     pub(super) fn note_origin(&mut self, snapshot: &RawSnapshot) {
         if unwrapped_shards(&*self.services.adapter).is_some() {
-            self.transfer.origin = Some(RunOrigin::of(snapshot, self.core().is_locked(), &self.core().metadata()));
+            let origin = RunOrigin::of(snapshot, self.core().is_locked(), &self.core().metadata());
+            self.transfer.origin = Some((origin, Instant::now()));
         }
     }
 
@@ -64,11 +65,16 @@ impl RoomActor {
         let spec = RoomTypeSpec { max_players: core.max_players(), metadata: core.metadata(), ..core.config.spec() };
         let (room_id, players) = (core.room_id.clone(), core.players());
         let token = |player: &Player| Some(SessionToken::parse(&player.session_token()?)?.1.hash());
+        let ago = |age| Instant::now().checked_sub(age);
+        let of_boot = |time| ago(core.clock.boot().saturating_sub(time));
+        let saved_at = ago(Duration::from_millis(core.clock.wall_ms().saturating_sub(id.timestamp)));
         Some(LostRoom {
             server_id: self.services.server_id.clone(),
             epoch: core.epoch(),
             created_at: core.created_at,
-            origin: self.transfer.origin,
+            origin: self.transfer.origin.map(|(origin, _)| origin),
+            confirmed_at: saved_at.max(self.transfer.origin.map(|(_, restored_at)| restored_at)),
+            lease_gap: self.services.lease.last_gap().and_then(|gap| Some(of_boot(gap.start)?..of_boot(gap.end)?)),
             has_own_max_players: spec.max_players != core.config.max_players || spec.metadata.queue().is_some(),
             record: NewRoom { room_id: Some(room_id.clone()), ..NewRoom::new(room_type, spec) },
             is_locked: self.record.is_locked,

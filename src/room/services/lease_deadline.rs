@@ -1,6 +1,7 @@
 //! How long this server may act as the owner of its rooms.
 
 use std::{
+    ops::Range,
     sync::atomic::{AtomicBool, AtomicU64, Ordering},
     time::Duration,
 };
@@ -24,6 +25,8 @@ pub(crate) struct LeaseDeadline {
     extended: Notify,
     /// Heartbeats sent before this time do not extend the lease. The mutex also guards changes of `deadline`.
     revoked_at: Mutex<Duration>,
+    /// The latest period without a lease that has ended.
+    gap: Mutex<Option<Range<Duration>>>,
     /// Whether the rooms are paused to simulate a stopped process.
     is_held: AtomicBool,
 }
@@ -32,8 +35,8 @@ const NO_LEASE: u64 = u64::MAX;
 
 impl LeaseDeadline {
     pub(crate) fn new(clock: Clock) -> Self {
-        let (extended, revoked_at, is_held) = Default::default();
-        Self { clock, deadline: AtomicU64::new(NO_LEASE), extended, revoked_at, is_held }
+        let (extended, revoked_at, gap, is_held) = Default::default();
+        Self { clock, deadline: AtomicU64::new(NO_LEASE), extended, revoked_at, gap, is_held }
     }
 
     /// Whether the lease is still valid.
@@ -56,6 +59,8 @@ impl LeaseDeadline {
         // Use only 90% of the lease, as a margin for clock drift between machines.
         let until = u64::try_from((sent + lease / 10 * 9).as_nanos()).unwrap_or(NO_LEASE - 1);
         let later = |deadline| (deadline == NO_LEASE || deadline < until).then_some(until);
+        let mut gap = self.gap.lock();
+        *gap = self.present_gap().or(gap.take());
         if self.deadline.fetch_update(Ordering::AcqRel, Ordering::Acquire, later).is_ok() {
             self.extended.notify_waiters();
         }
@@ -68,6 +73,12 @@ impl LeaseDeadline {
         if self.deadline().is_some() {
             self.deadline.fetch_min(u64::try_from(revoked_at.as_nanos()).unwrap_or(NO_LEASE - 1), Ordering::AcqRel);
         }
+    }
+
+    /// Returns the latest period without a lease, on the boot clock. One that has not ended is cut off now.
+    pub(crate) fn last_gap(&self) -> Option<Range<Duration>> {
+        let gap = self.gap.lock();
+        self.present_gap().or(gap.clone())
     }
 
     /// Waits until the lease has been expired for `patience`. Never returns before the first lease.
@@ -94,6 +105,10 @@ impl LeaseDeadline {
         }
     }
 
+    fn present_gap(&self) -> Option<Range<Duration>> {
+        Some(self.deadline()?..self.clock.boot()).filter(|gap| !gap.is_empty())
+    }
+
     fn deadline(&self) -> Option<Duration> {
         let deadline = self.deadline.load(Ordering::Acquire);
         (deadline != NO_LEASE).then(|| Duration::from_nanos(deadline))
@@ -116,6 +131,19 @@ mod tests {
         assert!(!lease.may_act());
         lease.extend(Duration::from_secs(10), Duration::from_millis(500));
         assert!(!lease.may_act(), "an older heartbeat shortens nothing and lengthens nothing");
+    }
+
+    #[test]
+    fn last_gap_outlasts_renewals() {
+        let (clock, seconds) = (Clock::manual(10_000), Duration::from_secs);
+        let (lease, began) = (LeaseDeadline::new(clock.clone()), clock.boot());
+        let gaps = [1, 20, 1].map(|pause| {
+            lease.extend(clock.boot(), seconds(10));
+            clock.advance(seconds(pause));
+            lease.last_gap()
+        });
+        let gap = Some(began + seconds(10)..began + seconds(21));
+        assert_eq!(gaps, [None, gap.clone(), gap]);
     }
 
     #[test]

@@ -58,8 +58,9 @@ impl Folder {
             return Err(io::Error::other(format!("{} is full: remove its files", self.path.display())));
         }
         let (partial, path) = (self.path.join("partial"), self.path.join(name));
-        create_file(&partial)?.write_all(bytes)?;
-        fs::rename(partial, &path)?;
+        let mut file = create_file(&partial)?;
+        let written = file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&partial, &path));
+        written.inspect_err(|_| drop(fs::remove_file(&partial)))?;
         *used = needed;
         Ok(path)
     }

@@ -4,10 +4,12 @@ use roomraft::{
     adapter::Recovery::{self, Needless, Refused, Stored},
     redis::RedisOptions,
 };
+use tokio::time::Instant;
 
 use super::sides::{
     Side,
     Step::{self, End, Lock, Park, Save, Start},
+    probe, recover,
 };
 use crate::{growth::guilds::raise, handles::connected, proxies::holding};
 
@@ -25,7 +27,7 @@ async fn split(shared: &[Step], kept: &[Step], lost: &[Step]) -> (Side, Side) {
 
 async fn assert_recovery(expected: Recovery, (loser, survivor): (Side, Side)) {
     let (run, before) = (loser.last_run(0), survivor.stored(0).await);
-    assert_eq!(run.offer(&survivor.host.adapter).await.unwrap(), expected);
+    assert_eq!(run.offer(&survivor.returned).await.unwrap(), expected);
     let after = survivor.stored(0).await;
     if expected == Stored {
         assert_eq!(after.1, run.last);
@@ -56,6 +58,19 @@ async fn room_that_redis_never_saw_is_stored() {
 #[ignore = "needs redis-server"]
 async fn ordinary_takeover_needs_no_recovery() {
     assert_recovery(Needless, split(&[Start, Save], &[Park, Start, Save], &[]).await).await;
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn loss_before_the_last_save_does_not_concern_the_run() {
+    let (loser, survivor) = split(&[Start, Save], &[Park, Start, Save], &[]).await;
+    let offer =
+        async |saved_at| recover(&survivor.returned, &loser.last_run(0).lost().with_times(saved_at, None)).await;
+    let before = Instant::now();
+    survivor.notice_loss().await;
+    probe(&survivor.returned).await;
+    assert_eq!(offer(Some(before)).await.unwrap(), Refused);
+    assert_eq!(offer(Some(Instant::now())).await.unwrap(), Needless);
 }
 
 #[tokio::test]

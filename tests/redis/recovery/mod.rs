@@ -2,5 +2,6 @@
 
 mod cases;
 mod files;
+mod flushes;
 mod sequences;
 mod sides;

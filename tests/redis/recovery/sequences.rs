@@ -32,7 +32,7 @@ async fn step(side: &mut Side, number: usize, step: Step, ended: &mut Vec<u64>) 
 
 async fn offer(run: &Run, survivor: &Side, number: usize, ended: &[u64]) -> Recovery {
     let before = survivor.stored(number).await;
-    let recovery = run.offer(&survivor.host.adapter).await.unwrap();
+    let recovery = run.offer(&survivor.returned).await.unwrap();
     let (after, story) = (survivor.stored(number).await, format!("{recovery:?}: {run:?} over {before:?}"));
     if recovery == Recovery::Stored {
         assert_eq!(after.1, run.last);

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use roomraft::{
     adapter::{AdapterResult, DistributedAdapter, LostRoom, Recovery, internal_registry},
-    model::{RoomClaim, RoomRegistration, RoomSnapshot, RoomState, RoomUpdate},
+    model::{NodeId, RoomClaim, RoomRegistration, RoomSnapshot, RoomState, RoomUpdate},
     redis::{RedisAdapter, RedisOptions},
 };
 use test_support::redis::RedisServer;
@@ -13,6 +13,8 @@ use crate::{
     growth::guilds::{Host, guild, options, snapshot},
     handles::connected,
 };
+
+const RETURNED: NodeId = NodeId(7);
 
 /// What a side's server does with a room. A step that does not apply does nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,10 +36,21 @@ pub struct Run {
 }
 
 impl Run {
-    pub async fn offer(&self, adapter: &RedisAdapter) -> AdapterResult<Recovery> {
-        let lost = LostRoom::of_run(&self.record, self.origin.as_ref(), self.last.as_ref().unwrap()).unwrap();
-        internal_registry(adapter).unwrap().sharded().unwrap().recover_room(&lost).await
+    pub fn lost(&self) -> LostRoom {
+        LostRoom::of_run(&self.record, self.origin.as_ref(), self.last.as_ref().unwrap()).unwrap()
     }
+
+    pub async fn offer(&self, adapter: &RedisAdapter) -> AdapterResult<Recovery> {
+        recover(adapter, &self.lost()).await
+    }
+}
+
+pub async fn recover(adapter: &RedisAdapter, lost: &LostRoom) -> AdapterResult<Recovery> {
+    internal_registry(adapter).unwrap().sharded().unwrap().recover_room(lost).await
+}
+
+pub async fn probe(adapter: &RedisAdapter) {
+    internal_registry(adapter).unwrap().sharded().unwrap().check_for_loss(&[]).await;
 }
 
 /// A room's state is the list of all its saves, so it begins with the state of each ancestor.
@@ -47,6 +60,8 @@ pub fn saves(snapshot: Option<&RoomSnapshot>) -> &str {
 
 pub struct Side {
     pub host: Host,
+    /// The adapter of a server that has come back to this side.
+    pub returned: RedisAdapter,
     pub options: RedisOptions,
     pub redis: RedisServer,
     /// All runs of each room on this side's server.
@@ -57,7 +72,12 @@ impl Side {
     pub async fn start() -> Self {
         let redis = RedisServer::start(&["--repl-diskless-sync", "no"]);
         let options = options(&redis);
-        Self { host: Host::start("a", options.clone()).await, options, redis, runs: BTreeMap::new() }
+        Self::of(Host::start("a", options.clone()).await, options, redis).await
+    }
+
+    async fn of(host: Host, options: RedisOptions, redis: RedisServer) -> Self {
+        let returned = connected(RedisOptions { node_id: RETURNED, ..options.clone() }).await;
+        Self { host, returned, options, redis, runs: BTreeMap::new() }
     }
 
     /// Promotes a replica, for another server.
@@ -67,13 +87,13 @@ impl Side {
         redis.wait_for(&["info", "replication"], "master_link_status:up");
         redis.cli(&["replicaof", "no", "one"]);
         let options = RedisOptions { urls: vec![redis.url()], ..self.options.clone() };
-        Self { host: Host { adapter: connected(options.clone()).await, server }, options, redis, runs: BTreeMap::new() }
+        Self::of(Host { adapter: connected(options.clone()).await, server }, options, redis).await
     }
 
-    /// Lets the adapter's probe find a loss, as that of a returning server does.
+    /// Lets the next probe of the returned server find a loss.
     pub async fn notice_loss(&self) {
-        internal_registry(&self.host.adapter).unwrap().sharded().unwrap().check_for_loss(&[]).await;
-        self.redis.cli(&["del", &format!("dist:{{servers}}:probe:{}", self.options.node_id.0)]);
+        probe(&self.returned).await;
+        self.redis.cli(&["del", &format!("dist:{{servers}}:probe:{}", RETURNED.0)]);
     }
 
     pub fn tick(&self) {
