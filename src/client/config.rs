@@ -21,7 +21,8 @@ pub struct ClientConfig {
     pub join_deadline: Duration,
     /// How long the client tries to reconnect. A value above the room's grace period does not help. Default 60 s.
     pub reconnect_deadline: Duration,
-    /// Maximum number of consecutive redirects. Default 8; 0 follows none.
+    /// Maximum number of consecutive redirects. The client then starts over, until its deadline. Default 8; 0 follows
+    /// none, and fails at once.
     pub hops_max: u32,
     /// The initial backoff after every known address has failed. The backoff doubles each time they all fail again, up
     /// to a quarter of the time spent trying so far. Default 100 ms.

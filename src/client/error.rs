@@ -35,7 +35,7 @@ pub enum ClientError {
         /// The server's message.
         message: String,
     },
-    /// The client was redirected too many times in a row.
+    /// The client was still redirected too many times in a row when its deadline passed.
     #[error(
         "redirected more than {hops_max} times in a row: the servers disagree about where the room is, so try again in a few seconds"
     )]

@@ -83,7 +83,13 @@ pub(crate) struct Journey {
     unreachable: Option<String>,
     started: Duration,
     /// The last failure, reported when the deadline passes.
-    problem: String,
+    problem: Problem,
+}
+
+#[derive(Debug)]
+enum Problem {
+    Redirects,
+    Other(String),
 }
 
 impl Journey {
@@ -101,7 +107,7 @@ impl Journey {
             sent_to: None,
             unreachable: None,
             started: now,
-            problem: "nothing was tried".to_owned(),
+            problem: Problem::Other("nothing was tried".to_owned()),
         }
     }
 
@@ -129,7 +135,9 @@ impl Journey {
     /// Follows a redirect.
     pub(crate) fn follow(&mut self, address: String, now: Duration) -> Step {
         if self.hops >= self.limits.hops_max {
-            return Step::GiveUp(ClientError::TooManyRedirects { hops_max: self.limits.hops_max });
+            let error = ClientError::TooManyRedirects { hops_max: self.limits.hops_max };
+            // A server that has replaced a dead one at the same address redirects to itself until that lease has ended.
+            return if self.hops == 0 { Step::GiveUp(error) } else { self.retry_after(Problem::Redirects, now) };
         }
         if let Some(give_up) = self.check_deadline(now) {
             return give_up;
@@ -177,9 +185,13 @@ impl Journey {
         }
     }
 
-    /// Handles a failed attempt: discards any redirect and retries the original call.
     pub(crate) fn on_lost(&mut self, problem: &str, now: Duration) -> Step {
-        problem.clone_into(&mut self.problem);
+        self.retry_after(Problem::Other(problem.to_owned()), now)
+    }
+
+    /// Handles a failed attempt: discards any redirect and retries the original call.
+    fn retry_after(&mut self, problem: Problem, now: Duration) -> Step {
+        self.problem = problem;
         if let Some(give_up) = self.check_deadline(now) {
             return give_up;
         }
@@ -225,7 +237,11 @@ impl Journey {
 
     fn check_deadline(&self, now: Duration) -> Option<Step> {
         let after = now.saturating_sub(self.started);
-        (now >= self.end()).then(|| Step::GiveUp(ClientError::DeadlinePassed { after, problem: self.problem.clone() }))
+        let error = || match &self.problem {
+            Problem::Redirects => ClientError::TooManyRedirects { hops_max: self.limits.hops_max },
+            Problem::Other(problem) => ClientError::DeadlinePassed { after, problem: problem.clone() },
+        };
+        (now >= self.end()).then(|| Step::GiveUp(error()))
     }
 }
 

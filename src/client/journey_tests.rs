@@ -63,6 +63,23 @@ fn original_join_is_retried_after_a_redirect_fails() {
 }
 
 #[test]
+fn redirect_loop_is_retried_until_the_deadline() {
+    let mut journey = journey(join());
+    let _ = journey.dial();
+    let mut go_round = || (0..9).fold(None, |_, _| Some(journey.on_answered(redirect("c"), Duration::ZERO)));
+    assert_eq!(go_round(), Some(Step::Dial("b".to_owned())));
+    assert!(matches!(go_round(), Some(Step::Pause(_))));
+    assert_eq!(journey.on_paused(journey.end()), Step::GiveUp(ClientError::TooManyRedirects { hops_max: 8 }));
+}
+
+#[test]
+fn client_that_follows_no_redirect_fails_at_once() {
+    let mut journey = Journey::new(vec!["a".to_owned()], join(), Limits { hops_max: 0, ..limits() }, Duration::ZERO);
+    let step = journey.on_answered(redirect("c"), Duration::ZERO);
+    assert_eq!(step, Step::GiveUp(ClientError::TooManyRedirects { hops_max: 0 }));
+}
+
+#[test]
 fn reconnect_sends_the_same_session_token_after_a_redirect() {
     let mut journey = journey(Ask::reconnect("token".to_owned()));
     let _ = (journey.dial(), journey.on_answered(redirect("c"), Duration::ZERO));

@@ -163,20 +163,23 @@ async fn redirected_join_keeps_reservation_and_data() {
 }
 
 #[tokio::test]
-async fn redirect_loop_returns_an_error() {
+async fn join_outlasts_a_redirect_loop() {
     let server = Scripted::start().await;
     let play = async {
         for _ in 0..9 {
             let redirect = json!({ "redirect": server.address, "roomId": "arena-1" });
             server.accept().await.answer("JoinRoom", redirect).await;
         }
+        let mut connection = server.accept().await;
+        connection.seat("JoinRoom").await;
+        connection
     };
     let game = async {
         let (client, _events) = client(&[&server]).await;
         client.join(arena()).await
     };
-    let ((), joined) = tokio::join!(play, game);
-    assert_eq!(joined, Err(ClientError::TooManyRedirects { hops_max: 8 }));
+    let (_connection, joined) = tokio::join!(play, game);
+    assert_eq!(joined.expect("joined").session_token, "token");
 }
 
 #[tokio::test]
