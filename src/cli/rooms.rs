@@ -61,9 +61,11 @@ fn failure(room: &Value) -> String {
     let (room_id, failure) = (output::cell(&room["roomId"]), &room["failure"]);
     let reason = failure["reason"].as_str().filter(|reason| !reason.is_empty());
     let reason = printable::line(reason.unwrap_or("each server ended while it tried"));
-    let attempts = &failure["attempts"];
+    // A retry resets the count.
+    let attempts = failure["attempts"].as_u64().filter(|count| *count > 0);
+    let attempts = attempts.map(|count| format!(" in {count} attempts")).unwrap_or_default();
     format!(
-        "{room_id} could not be restored in {attempts} attempts ({reason}): it is kept and retried later. To retry now: \
+        "{room_id} could not be restored{attempts} ({reason}): it is kept and retried later. To retry now: \
          `roomraft retry {room_id}`, or `--all` of them"
     )
 }
