@@ -1,8 +1,6 @@
 //! A room that a server offers to a backend which may have lost it.
 #![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports these items"))]
 
-use std::ops::Range;
-
 use tokio::time::Instant;
 
 use super::RawSnapshot;
@@ -21,8 +19,7 @@ pub struct LostRoom {
     pub(crate) origin: Option<RunOrigin>,
     /// When the run began or took `snapshot`, whichever is later. A loss that was noticed before cannot concern it.
     pub(crate) confirmed_at: Option<Instant>,
-    /// The latest period in which the server had no lease.
-    pub(crate) lease_gap: Option<Range<Instant>>,
+    pub(crate) lease_gap: Option<LeaseGap<Instant>>,
     pub(crate) record: NewRoom,
     pub(crate) has_own_max_players: bool,
     pub(crate) is_locked: bool,
@@ -55,11 +52,20 @@ impl LostRoom {
         })
     }
 
-    /// For tests: the same run, with the time of its last save and a period without a lease.
+    /// For tests: the same run, with the time of its last save, and the time when its lease expired for good.
     #[must_use]
-    pub fn with_times(self, confirmed_at: Option<Instant>, lease_gap: Option<Range<Instant>>) -> Self {
+    pub fn with_times(self, confirmed_at: Option<Instant>, expiry: Option<Instant>) -> Self {
+        let lease_gap = expiry.map(|start| LeaseGap { start, renewed_at: None });
         Self { confirmed_at, lease_gap, ..self }
     }
+}
+
+/// The latest period in which a server had no lease.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LeaseGap<Time> {
+    pub(crate) start: Time,
+    /// `None` unless the same registration got its lease back, and so has kept its rooms.
+    pub(crate) renewed_at: Option<Time>,
 }
 
 /// Identifies what a run was restored from. Two histories can save the same version in the same millisecond.

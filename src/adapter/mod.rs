@@ -74,7 +74,7 @@ pub(crate) use internal::ClockRequest;
 pub use internal::{InternalRegistry, internal_registry};
 #[cfg(not(feature = "internals"))]
 pub(crate) use internal::{InternalRegistry, internal_registry};
-pub(crate) use lost_room::RunOrigin;
+pub(crate) use lost_room::{LeaseGap, RunOrigin};
 #[cfg(feature = "internals")]
 #[doc(hidden)]
 pub use lost_room::{LostRoom, Recovery};

@@ -7,8 +7,6 @@ use tokio::time::Instant;
 
 /// Signs of a loss that follow each other within this time share one line of the log.
 const SAME_LOSS: Duration = Duration::from_secs(5);
-/// How long a loss makes a lost room doubt its last save. Every server compares its rooms with the registry in that time.
-const RECENT: Duration = Duration::from_mins(1);
 
 #[derive(Debug, Default)]
 pub(super) struct DataLoss {
@@ -22,7 +20,7 @@ pub(super) struct Counter {
     pub(super) count: u64,
     /// When the last answered probe was sent.
     pub(super) probed_at: Option<Instant>,
-    /// When Redis answered it, by Redis's clock.
+    /// When Redis last answered a probe outside a recovery, by Redis's clock.
     pub(super) answered_ms: u64,
     pub(super) loss: Loss,
 }
@@ -34,6 +32,8 @@ pub(super) struct Loss {
     pub(super) noticed_at: Option<Instant>,
     /// The lost history went on at least until this time, as any server has reported.
     pub(super) lasted_until: Option<Instant>,
+    /// Whether any server has noticed it so recently that rooms may not be stored again yet.
+    pub(super) is_recovering: bool,
 }
 
 impl Loss {
@@ -41,11 +41,8 @@ impl Loss {
         Self {
             noticed_at: self.noticed_at.max(other.noticed_at),
             lasted_until: self.lasted_until.max(other.lasted_until),
+            is_recovering: self.is_recovering || other.is_recovering,
         }
-    }
-
-    pub(super) fn is_recent(self) -> bool {
-        self.was_noticed_within(RECENT)
     }
 
     pub(super) fn was_noticed_within(self, period: Duration) -> bool {

@@ -134,7 +134,7 @@ impl Core {
         let served = claim.room_types.iter().flat_map(|room_type| ShardName::of_type(room_type, self.shard_count()));
         let mut shards: Vec<ShardName> = served.filter(|shard| self.due_shards.lock().remove(shard)).collect();
         // In an older dump, rooms that run by now still sleep, and their timers are due.
-        if self.loss_in_any(&shards).await.is_recent() && self.is_recovering() {
+        if self.loss_in_any(&shards).await.is_recovering {
             return Ok(Vec::new());
         }
         // Shuffle, so that a shard with many rooms to wake does not starve the other shards.

@@ -76,20 +76,25 @@ impl Core {
             let sent_at = Instant::now();
             let is_kept = counter.probed_at.is_some_and(|time| time.elapsed() < COUNTER_TTL / 2);
             let known = if is_kept { counter.count } else { 0 };
-            let (count, now_ms, lasted_until_ms) = self.increment(base, known, counter.answered_ms).await?;
+            let (count, now_ms, lasted_until_ms, is_recovering) =
+                self.increment(base, known, counter.answered_ms).await?;
             if count <= known {
                 counter.loss.noticed_at = Some(Instant::now());
                 self.data_loss.report(&format!("a write to {base} is undone"));
             }
             let age = Duration::from_millis(now_ms.saturating_sub(lasted_until_ms));
             counter.loss.lasted_until = Instant::now().checked_sub(age).filter(|_| lasted_until_ms > 0);
-            (counter.count, counter.probed_at, counter.answered_ms) = (count, Some(sent_at), now_ms);
+            // If Redis fails again during a recovery, the history that had the rooms is still the one before.
+            if !is_recovering {
+                counter.answered_ms = now_ms;
+            }
+            (counter.count, counter.probed_at, counter.loss.is_recovering) = (count, Some(sent_at), is_recovering);
         }
         Ok(counter.loss)
     }
 
-    async fn increment(&self, base: &str, count: u64, answered_ms: u64) -> AdapterResult<(u64, u64, u64)> {
-        let args = [self.options.node_id.0, millis(COUNTER_TTL), count, answered_ms];
+    async fn increment(&self, base: &str, count: u64, answered_ms: u64) -> AdapterResult<(u64, u64, u64, bool)> {
+        let args = [self.options.node_id.0, millis(COUNTER_TTL), count, answered_ms, millis(self.recovery_time())];
         let reply = self.link()?.script(&scripts::PROBE, base, &args.map(|value| number(value).into_bytes())).await?;
         redis::from_redis_value(reply).map_err(|error| AdapterError::Damaged(format!("a counter in Redis: {error}")))
     }

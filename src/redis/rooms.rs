@@ -1,6 +1,6 @@
 //! Registers, changes and removes rooms, saves and loads their snapshots, and sends them messages.
 
-use std::time::Duration;
+use std::{slice, time::Duration};
 
 use bytes::Bytes;
 
@@ -34,7 +34,8 @@ impl Core {
         room: &NewRoom,
         creator: Creator,
     ) -> AdapterResult<RoomRegistration> {
-        if room.room_type.kind().has_fixed_id() && self.is_recovering() {
+        let usual = self.usual_shard(server, room);
+        if room.room_type.kind().has_fixed_id() && self.loss_in_any(slice::from_ref(&usual)).await.is_recovering {
             // An empty room under this id would keep out the one that its last owner is about to store again.
             return Err(AdapterError::Unavailable(
                 "Redis has just lost data, and rooms are being recovered".to_owned(),
@@ -42,7 +43,7 @@ impl Core {
         }
         let mut call = new_room_arguments("register", server, room)?;
         call.insert("for_join".to_owned(), (creator == Creator::Join).into());
-        let (shard, mut answer) = self.create_in_shard(room, self.usual_shard(server, room), &mut call, &[]).await?;
+        let (shard, mut answer) = self.create_in_shard(room, usual, &mut call, &[]).await?;
         let room = records::room(&answer.fields()?)?;
         if self.keeps_capacity(&shard, &call, &room).await? {
             self.name_for_rollback(&room);

@@ -43,11 +43,8 @@ impl Core {
             "row": record,
         });
         call.extend(self.known_counts());
-        let former = self.own_servers.lock().get(&server.server_id).copied();
-        if let Some(former) = former {
+        if let Some(former) = self.own_servers.lock().get(&server.server_id) {
             call.insert("former".to_owned(), number(former.0).into());
-            // If a loss has ended that registration, notice it before the first join.
-            self.probe_all(&[]).await;
         }
         let epoch = Epoch(self.servers_call(&call).await?.number()?);
         self.own_servers.lock().insert(server.server_id.clone(), epoch);

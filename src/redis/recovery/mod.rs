@@ -8,11 +8,11 @@
 //! the script checks that the room has not changed since.
 //!
 //! A missing room may also have gone on in the history that Redis has lost. The run's lease rules that out, unless it
-//! had expired before that history ended.
+//! had expired before that history ended. Only the other servers know when that was, so this part relies on their reports.
 
 mod remains;
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::{Value, json};
 
@@ -33,6 +33,9 @@ use crate::{
     util::gather::Gather,
 };
 
+/// How long a loss makes a lost room doubt its last save. Every server compares its rooms with the registry in that time.
+const RECENT: Duration = Duration::from_mins(1);
+
 impl Core {
     pub(super) async fn recover(&self, lost: &LostRoom) -> AdapterResult<Recovery> {
         let room_id = &lost.snapshot.room_id;
@@ -41,7 +44,7 @@ impl Core {
         let loss = self.loss_in(&shard).await?.merge(self.loss_in_any(&shards).await);
         if remains.show_loss(lost) {
             self.data_loss.report(&format!("a write to room {room_id} is undone"));
-        } else if !loss.is_recent() || loss.noticed_at < lost.confirmed_at {
+        } else if !loss.was_noticed_within(RECENT) || loss.noticed_at < lost.confirmed_at {
             return Ok(Recovery::Needless);
         }
         if remains.is_missing() && self.may_have_had_successor(lost, loss)? {
@@ -58,11 +61,12 @@ impl Core {
 
     /// Whether the lost history went on while the run had no lease. Another server may then have saved or ended the room.
     fn may_have_had_successor(&self, lost: &LostRoom, loss: Loss) -> AdapterResult<bool> {
-        let (Some(gap), Some(lasted_until)) = (&lost.lease_gap, loss.lasted_until) else { return Ok(false) };
+        let gap = lost.lease_gap.filter(|gap| lost.confirmed_at < Some(gap.start));
+        let (Some(gap), Some(lasted_until)) = (gap, loss.lasted_until) else { return Ok(false) };
         if lasted_until < gap.start && loss.was_noticed_within(self.recovery_time() / 2) {
             return Err(AdapterError::Unavailable("other servers may not have reported the loss yet".to_owned()));
         }
-        Ok(gap.contains(&lasted_until))
+        Ok(lasted_until >= gap.start && gap.renewed_at.is_none_or(|renewed_at| lasted_until < renewed_at))
     }
 
     /// Returns the shard that has the room, or else the one that would get it. It may have ended in any of `shards`.

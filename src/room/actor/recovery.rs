@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{RoomActor, ending::RETRY};
 use crate::{
-    adapter::{LostRoom, RawSnapshot, Recovery, RunOrigin, unwrapped_shards},
+    adapter::{LeaseGap, LostRoom, RawSnapshot, Recovery, RunOrigin, unwrapped_shards},
     model::{NewRoom, RoomTypeSpec},
     room::{Player, entry::token::SessionToken, services::Services},
     util::{log_limit::log_limited, task::spawn},
@@ -74,7 +74,9 @@ impl RoomActor {
             created_at: core.created_at,
             origin: self.transfer.origin.map(|(origin, _)| origin),
             confirmed_at: saved_at.max(self.transfer.origin.map(|(_, restored_at)| restored_at)),
-            lease_gap: self.services.lease.last_gap().and_then(|gap| Some(of_boot(gap.start)?..of_boot(gap.end)?)),
+            lease_gap: self.services.lease.last_gap().and_then(|gap| {
+                Some(LeaseGap { start: of_boot(gap.start)?, renewed_at: gap.renewed_at.and_then(of_boot) })
+            }),
             has_own_max_players: spec.max_players != core.config.max_players || spec.metadata.queue().is_some(),
             record: NewRoom { room_id: Some(room_id.clone()), ..NewRoom::new(room_type, spec) },
             is_locked: self.record.is_locked,

@@ -1,7 +1,6 @@
 //! How long this server may act as the owner of its rooms.
 
 use std::{
-    ops::Range,
     sync::atomic::{AtomicBool, AtomicU64, Ordering},
     time::Duration,
 };
@@ -9,7 +8,7 @@ use std::{
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::clock::Clock;
+use crate::{adapter::LeaseGap, clock::Clock};
 
 /// The longest time between two checks of the clock while waiting for the lease to end.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -25,8 +24,8 @@ pub(crate) struct LeaseDeadline {
     extended: Notify,
     /// Heartbeats sent before this time do not extend the lease. The mutex also guards changes of `deadline`.
     revoked_at: Mutex<Duration>,
-    /// The latest period without a lease that has ended.
-    gap: Mutex<Option<Range<Duration>>>,
+    /// The latest gap that has been recorded, on the boot clock.
+    gap: Mutex<Option<LeaseGap<Duration>>>,
     /// Whether the rooms are paused to simulate a stopped process.
     is_held: AtomicBool,
 }
@@ -59,8 +58,7 @@ impl LeaseDeadline {
         // Use only 90% of the lease, as a margin for clock drift between machines.
         let until = u64::try_from((sent + lease / 10 * 9).as_nanos()).unwrap_or(NO_LEASE - 1);
         let later = |deadline| (deadline == NO_LEASE || deadline < until).then_some(until);
-        let mut gap = self.gap.lock();
-        *gap = self.present_gap().or(gap.take());
+        self.record_gap(Some(self.clock.boot()));
         if self.deadline.fetch_update(Ordering::AcqRel, Ordering::Acquire, later).is_ok() {
             self.extended.notify_waiters();
         }
@@ -75,10 +73,13 @@ impl LeaseDeadline {
         }
     }
 
-    /// Returns the latest period without a lease, on the boot clock. One that has not ended is cut off now.
-    pub(crate) fn last_gap(&self) -> Option<Range<Duration>> {
-        let gap = self.gap.lock();
-        self.present_gap().or(gap.clone())
+    /// Call when the registration is over. The next lease then does not count as a renewal.
+    pub(crate) fn end_registration(&self) {
+        self.record_gap(None);
+    }
+
+    pub(crate) fn last_gap(&self) -> Option<LeaseGap<Duration>> {
+        self.expired_at().map(|start| LeaseGap { start, renewed_at: None }).or_else(|| *self.gap.lock())
     }
 
     /// Waits until the lease has been expired for `patience`. Never returns before the first lease.
@@ -105,8 +106,16 @@ impl LeaseDeadline {
         }
     }
 
-    fn present_gap(&self) -> Option<Range<Duration>> {
-        Some(self.deadline()?..self.clock.boot()).filter(|gap| !gap.is_empty())
+    fn record_gap(&self, renewed_at: Option<Duration>) {
+        let Some(start) = self.expired_at() else { return };
+        let mut gap = self.gap.lock();
+        if gap.is_none_or(|known| known.start != start) {
+            *gap = Some(LeaseGap { start, renewed_at });
+        }
+    }
+
+    fn expired_at(&self) -> Option<Duration> {
+        self.deadline().filter(|deadline| *deadline <= self.clock.boot())
     }
 
     fn deadline(&self) -> Option<Duration> {
@@ -134,16 +143,21 @@ mod tests {
     }
 
     #[test]
-    fn last_gap_outlasts_renewals() {
-        let (clock, seconds) = (Clock::manual(10_000), Duration::from_secs);
-        let (lease, began) = (LeaseDeadline::new(clock.clone()), clock.boot());
-        let gaps = [1, 20, 1].map(|pause| {
-            lease.extend(clock.boot(), seconds(10));
+    fn only_the_same_registration_closes_a_gap() {
+        let (clock, seconds) = (Clock::manual(0), Duration::from_secs);
+        let lease = LeaseDeadline::new(clock.clone());
+        let gap_after = |pause, ends_registration| {
             clock.advance(seconds(pause));
-            lease.last_gap()
-        });
-        let gap = Some(began + seconds(10)..began + seconds(21));
-        assert_eq!(gaps, [None, gap.clone(), gap]);
+            if ends_registration {
+                lease.end_registration();
+            }
+            lease.extend(clock.boot(), seconds(10));
+            lease.last_gap().map(|gap| (gap.start.as_secs(), gap.renewed_at.map(|time| time.as_secs())))
+        };
+        assert_eq!(gap_after(1, false), None);
+        assert_eq!(gap_after(20, false), Some((10, Some(21))));
+        assert_eq!(gap_after(1, true), Some((10, Some(21))));
+        assert_eq!(gap_after(20, true), Some((31, None)));
     }
 
     #[test]

@@ -14,6 +14,7 @@ use super::sides::{
     probe, recover,
 };
 use crate::{
+    growth::guilds::{Host, options},
     handles::until_probed,
     nodes::{nodes, write},
     redis_update::order,
@@ -26,7 +27,7 @@ async fn silent_run(side: &mut Side) -> (LostRoom, Instant) {
     side.play(0, &[Start, Save]).await;
     probe(&side.returned).await;
     let expiry = Instant::now() + LEASE;
-    (side.last_run(0).lost().with_times(None, Some(expiry..expiry + Duration::from_hours(1))), expiry)
+    (side.last_run(0).lost().with_times(None, Some(expiry)), expiry)
 }
 
 #[tokio::test]
@@ -47,11 +48,25 @@ async fn run_whose_lease_ended_before_the_flush_is_refused() {
 #[ignore = "needs redis-server"]
 async fn run_whose_lease_ended_after_the_flush_is_stored_before_a_new_room() {
     let mut side = Side::start().await;
-    probe(&side.host.adapter).await;
     let (run, _) = silent_run(&mut side).await;
     side.redis.cli(&["flushall"]);
-    probe(&side.host.adapter).await;
     assert!(side.host.create(0).await.unwrap_err().to_string().contains("has just lost data"));
+    let started_since = Host::start("b", options(&side.redis)).await;
+    assert!(started_since.create(0).await.unwrap_err().to_string().contains("has just lost data"));
+    assert_eq!(until("the recovery", async || recover(&side.returned, &run).await).await, Recovery::Stored);
+    until("a new room", async || started_since.create(1).await).await;
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn second_loss_during_a_recovery_costs_no_room() {
+    let mut side = Side::start().await;
+    let (run, expiry) = silent_run(&mut side).await;
+    sleep_until(expiry + Duration::from_millis(10)).await;
+    for _ in 0..2 {
+        side.redis.cli(&["flushall"]);
+        probe(&side.returned).await;
+    }
     assert_eq!(until("the recovery", async || recover(&side.returned, &run).await).await, Recovery::Stored);
 }
 

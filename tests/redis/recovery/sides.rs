@@ -120,6 +120,8 @@ impl Side {
         let (Host { adapter, server }, runs) = (&self.host, self.runs.entry(number).or_default());
         let Some(record) = record else {
             if step == Step::Start {
+                // Skips the pause after a loss.
+                self.redis.cli(&["del", "dist:{servers}:recovering"]);
                 runs.push(Run { record: self.host.create(number).await.unwrap(), origin: None, last: None });
             }
             return;
