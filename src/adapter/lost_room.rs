@@ -15,7 +15,7 @@ pub struct LostRoom {
     pub(crate) server_id: ServerId,
     pub(crate) epoch: Epoch,
     pub(crate) created_at: u64,
-    /// `None` if this run has created the room.
+    /// `None` if this run has created the room, or has not finished its restore and so may not know the seats.
     pub(crate) origin: Option<RunOrigin>,
     /// When the run began or took `snapshot`, whichever is later. A loss that was noticed before cannot concern it.
     pub(crate) confirmed_at: Option<Instant>,

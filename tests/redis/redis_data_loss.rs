@@ -17,6 +17,7 @@ use test_support::{
     redis::{RedisCluster, RedisServer},
     wait::{DEADLINE, until},
 };
+use tokio::sync::Notify;
 
 use crate::{
     growth::guilds::{Host, options},
@@ -41,6 +42,17 @@ impl RoomHooks for Guild {
     async fn restore(&mut self, _: &mut RoomContext, state: Value) -> Result<(), RoomError> {
         self.starts = state.as_u64().unwrap() + 1;
         Ok(())
+    }
+}
+
+/// Announces its restore, which never ends.
+struct Stuck(Arc<Notify>);
+
+#[async_trait]
+impl RoomHooks for Stuck {
+    async fn restore(&mut self, _: &mut RoomContext, _: Value) -> Result<(), RoomError> {
+        self.0.notify_one();
+        std::future::pending().await
     }
 }
 
@@ -105,6 +117,30 @@ async fn room_that_woke_since_the_dump_keeps_its_saves() {
     redis.kill();
     redis.restart();
     assert_eq!(restarted(&manager, &room).await, 3);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn unfinished_restore_is_not_stored_over_its_origin() {
+    let mut redis = RedisServer::start(&[]);
+    let first = manager(vec![redis.url()]).await;
+    put_to_sleep(&first).await;
+    first.stop(false).await.expect("stopped");
+    let adapter = Arc::new(RedisAdapter::new(RedisOptions::new([redis.url()])));
+    let (manager, began) = (DistributedRoomManager::new(adapter, ManagerOptions::default()), Arc::new(Notify::new()));
+    let announces = Arc::clone(&began);
+    manager.define_named("guild", RoomConfig::new(), move || Stuck(Arc::clone(&announces))).unwrap();
+    manager.start().await.expect("registered");
+    let record = async || manager.adapter().room(&guild(), Consistency::Linearizable).await.expect("an answer");
+    let (in_the_dump, room_id) = (record().await, guild());
+    redis.cli(&["save"]);
+    let (restored, ()) = tokio::join!(manager.restore_from_snapshot(&room_id), async {
+        began.notified().await;
+        redis.kill();
+        redis.restart();
+    });
+    assert!(restored.is_err());
+    assert_eq!(record().await, in_the_dump);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

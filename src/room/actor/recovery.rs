@@ -72,7 +72,7 @@ impl RoomActor {
             server_id: self.services.server_id.clone(),
             epoch: core.epoch(),
             created_at: core.created_at,
-            origin: self.transfer.origin.map(|(origin, _)| origin),
+            origin: self.transfer.origin.filter(|_| self.has_state).map(|(origin, _)| origin),
             confirmed_at: saved_at.max(self.transfer.origin.map(|(_, restored_at)| restored_at)),
             lease_gap: self.services.lease.last_gap().and_then(|gap| {
                 Some(LeaseGap { start: of_boot(gap.start)?, renewed_at: gap.renewed_at.and_then(of_boot) })
