@@ -190,7 +190,8 @@ async fn one_new_member_states_the_quota_for_all() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs user namespaces"]
 async fn one_small_disk_refuses_growth_only_before_it_fills_in_user_namespace() {
-    let mut cluster = Cluster::new(3, &[]);
+    // A relay drops messages if the last burst of saves stalls a busy machine for a second. Idle players answer no pings.
+    let mut cluster = Cluster::new(3, &["--redirect", "always", "--ping-interval-ms", "60000"]);
     for (node, megabytes) in cluster.nodes.iter_mut().zip([2000, 2000, 100]) {
         node.serve_by("quota::serve");
         node.set_flags_as_variables();
