@@ -41,13 +41,13 @@ impl Core {
         let room_id = &lost.snapshot.room_id;
         let shards = possible_shards(lost, self.shard_count());
         let (shard, remains) = self.find_remains(lost, &shards).await?;
-        let loss = self.loss_in(&shard).await?.merge(self.loss_in_any(&shards).await);
+        let probed = self.loss_in(&shard).await?.merge(self.loss_in_any(&shards).await);
         if remains.show_loss(lost) {
             self.data_loss.report(&format!("a write to room {room_id} is undone"));
-        } else if !loss.was_noticed_within(RECENT) || loss.noticed_at < lost.confirmed_at {
+        } else if !probed.was_noticed_within(RECENT) || probed.noticed_at < lost.confirmed_at {
             return Ok(Recovery::Needless);
         }
-        if remains.is_missing() && self.may_have_had_successor(lost, loss)? {
+        if remains.is_missing() && self.may_have_had_successor(lost, probed)? {
             return Ok(Recovery::Refused);
         }
         let stored = self.snapshot_bytes(room_id).await?;
@@ -60,10 +60,10 @@ impl Core {
     }
 
     /// Whether the lost history went on while the run had no lease. Another server may then have saved or ended the room.
-    fn may_have_had_successor(&self, lost: &LostRoom, loss: Loss) -> AdapterResult<bool> {
+    fn may_have_had_successor(&self, lost: &LostRoom, probed: Loss) -> AdapterResult<bool> {
         let gap = lost.lease_gap.filter(|gap| lost.confirmed_at < Some(gap.start));
-        let (Some(gap), Some(lasted_until)) = (gap, loss.lasted_until) else { return Ok(false) };
-        if lasted_until < gap.start && loss.was_noticed_within(self.recovery_time() / 2) {
+        let (Some(gap), Some(lasted_until)) = (gap, probed.lasted_until) else { return Ok(false) };
+        if lasted_until < gap.start && probed.was_noticed_within(self.recovery_time() / 2) {
             return Err(AdapterError::Unavailable("other servers may not have reported the loss yet".to_owned()));
         }
         Ok(lasted_until >= gap.start && gap.renewed_at.is_none_or(|renewed_at| lasted_until < renewed_at))
