@@ -52,11 +52,16 @@ impl LostRoom {
         })
     }
 
-    /// For tests: the same run, with the time of its last save, and the time when its lease expired for good.
+    /// For tests: the same run, with the time of its last save.
     #[must_use]
-    pub fn with_times(self, confirmed_at: Option<Instant>, expiry: Option<Instant>) -> Self {
-        let lease_gap = expiry.map(|start| LeaseGap { start, renewed_at: None });
-        Self { confirmed_at, lease_gap, ..self }
+    pub fn confirmed_at(self, confirmed_at: Option<Instant>) -> Self {
+        Self { confirmed_at, ..self }
+    }
+
+    /// For tests: the same run, whose lease has expired at `start`.
+    #[must_use]
+    pub fn with_lease_gap(self, start: Instant, renewed_at: Option<Instant>) -> Self {
+        Self { lease_gap: Some(LeaseGap { start, renewed_at }), ..self }
     }
 }
 

@@ -20,8 +20,8 @@ pub(super) struct Counter {
     pub(super) count: u64,
     /// When the last answered probe was sent.
     pub(super) probed_at: Option<Instant>,
-    /// When Redis last answered a probe outside a recovery, by Redis's clock.
-    pub(super) answered_ms: u64,
+    /// When the last probe was sent that found no loss, and no recovery from one.
+    pub(super) intact_at: Option<Instant>,
     pub(super) loss: Loss,
 }
 
@@ -30,17 +30,18 @@ pub(super) struct Counter {
 pub(super) struct Loss {
     /// When this server noticed it.
     pub(super) noticed_at: Option<Instant>,
-    /// The lost history went on at least until this time, as any server has reported.
-    pub(super) lasted_until: Option<Instant>,
+    /// It happened after this time.
+    pub(super) intact_at: Option<Instant>,
     /// Whether any server has noticed it so recently that rooms may not be stored again yet.
     pub(super) is_recovering: bool,
 }
 
 impl Loss {
+    /// Keeps its own `intact_at`.
     pub(super) fn merge(self, other: Self) -> Self {
         Self {
             noticed_at: self.noticed_at.max(other.noticed_at),
-            lasted_until: self.lasted_until.max(other.lasted_until),
+            intact_at: self.intact_at,
             is_recovering: self.is_recovering || other.is_recovering,
         }
     }

@@ -2,7 +2,6 @@
 //!
 //! Each server regularly increments a counter of its own, in a cluster one for each shard. If a counter has not grown
 //! since the last reply, Redis was flushed, has loaded an older dump, or has failed over to a replica that lagged.
-//! The server then leaves the time of that reply in Redis, which tells the others how long the lost history went on.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -35,8 +34,11 @@ impl Core {
         self.probe_reachable(bases).await;
     }
 
-    pub(super) async fn loss_in(&self, shard: &ShardName) -> AdapterResult<Loss> {
-        self.probe(&self.counter_base(shard)).await
+    /// Fails if `shard` does not answer, but skips the `others` that do not.
+    pub(super) async fn loss_in(&self, shard: &ShardName, others: &[ShardName]) -> AdapterResult<Loss> {
+        let own = self.counter_base(shard);
+        let others = others.iter().map(|other| self.counter_base(other)).filter(|base| *base != own).gather();
+        Ok(self.probe(&own).await?.merge(self.probe_reachable(others).await))
     }
 
     /// Skips the shards that do not answer.
@@ -45,13 +47,12 @@ impl Core {
         self.probe_reachable(bases).await
     }
 
-    /// Whether a loss is so recent that some servers may not have stored their rooms again yet.
-    pub(super) fn is_recovering(&self) -> bool {
+    /// Whether this server has seen a sign of a loss, in any slot, within the time that a recovery takes.
+    pub(super) fn has_recent_loss(&self) -> bool {
         self.data_loss.age().is_some_and(|age| age < self.recovery_time())
     }
 
-    /// Servers notice a loss in the first half of this time.
-    pub(super) fn recovery_time(&self) -> Duration {
+    fn recovery_time(&self) -> Duration {
         RECOVERY_TIME + self.census().comparison_interval() / 3
     }
 
@@ -76,25 +77,20 @@ impl Core {
             let sent_at = Instant::now();
             let is_kept = counter.probed_at.is_some_and(|time| time.elapsed() < COUNTER_TTL / 2);
             let known = if is_kept { counter.count } else { 0 };
-            let (count, now_ms, lasted_until_ms, is_recovering) =
-                self.increment(base, known, counter.answered_ms).await?;
+            let (count, is_recovering) = self.increment(base, known).await?;
             if count <= known {
-                counter.loss.noticed_at = Some(Instant::now());
+                (counter.loss.noticed_at, counter.loss.intact_at) = (Some(Instant::now()), counter.intact_at);
                 self.data_loss.report(&format!("a write to {base} is undone"));
-            }
-            let age = Duration::from_millis(now_ms.saturating_sub(lasted_until_ms));
-            counter.loss.lasted_until = Instant::now().checked_sub(age).filter(|_| lasted_until_ms > 0);
-            // If Redis fails again during a recovery, the history that had the rooms is still the one before.
-            if !is_recovering {
-                counter.answered_ms = now_ms;
+            } else if !is_recovering {
+                counter.intact_at = Some(sent_at);
             }
             (counter.count, counter.probed_at, counter.loss.is_recovering) = (count, Some(sent_at), is_recovering);
         }
         Ok(counter.loss)
     }
 
-    async fn increment(&self, base: &str, count: u64, answered_ms: u64) -> AdapterResult<(u64, u64, u64, bool)> {
-        let args = [self.options.node_id.0, millis(COUNTER_TTL), count, answered_ms, millis(self.recovery_time())];
+    async fn increment(&self, base: &str, count: u64) -> AdapterResult<(u64, bool)> {
+        let args = [self.options.node_id.0, millis(COUNTER_TTL), count, millis(self.recovery_time())];
         let reply = self.link()?.script(&scripts::PROBE, base, &args.map(|value| number(value).into_bytes())).await?;
         redis::from_redis_value(reply).map_err(|error| AdapterError::Damaged(format!("a counter in Redis: {error}")))
     }

@@ -44,7 +44,7 @@ impl ShardedRegistry for Core {
     }
 
     fn awaits_recoveries(&self) -> bool {
-        self.is_recovering()
+        self.has_recent_loss()
     }
 
     async fn recover_room(&self, room: &LostRoom) -> AdapterResult<Recovery> {

@@ -26,6 +26,7 @@ const TIMES: [&str; 6] = [
     "--room",
     "arena=relay,max_players=4,reconnect_grace_ms=60000",
 ];
+const WITH_DEFAULT_LEASE: &[&str] = TIMES.split_at(2).1;
 
 /// Waits until every server is ready, lists all the others and accepts joins.
 async fn until_healthy(cluster: &Cluster) {
@@ -57,23 +58,23 @@ async fn not_ready(node: &Node) {
 #[ignore = "needs redis-server"]
 async fn rooms_and_seats_survive_a_flush() {
     let redis = RedisServer::start(&[]);
-    let cluster = started(3, &[redis.url()], &TIMES).await;
-    let (mut player, place) = Player::join(&cluster.nodes[0].gateway, "arena").await.expect("a seat");
-    write(&mut player, "before", &json!(1)).await.expect("an acknowledged write");
-    until_saved(&cluster, &place.room_id, 1, |state| state["before"] == 1).await;
-    until_probed(&redis).await;
+    let cluster = started(3, &[redis.url()], WITH_DEFAULT_LEASE).await;
+    let (_player, place) = saved_room(&cluster, &redis).await;
     redis.cli(&["flushall"]);
     until_saved(&cluster, &place.room_id, 1, |state| state["before"] == 1).await;
     assert_survived(&cluster, &place, true).await;
 }
 
-/// Kills and restarts Redis while a player is in a room. Set `keeps` if Redis persists its data.
-async fn redis_is_killed(redis: &mut RedisServer, keeps: bool) {
-    let cluster = started(3, &[redis.url()], &TIMES).await;
+async fn saved_room(cluster: &Cluster, redis: &RedisServer) -> (Player, Place) {
     let (mut player, place) = Player::join(&cluster.nodes[0].gateway, "arena").await.expect("a seat");
     write(&mut player, "before", &json!(1)).await.expect("an acknowledged write");
-    until_saved(&cluster, &place.room_id, 1, |state| state["before"] == 1).await;
+    until_saved(cluster, &place.room_id, 1, |state| state["before"] == 1).await;
     until_probed(redis).await;
+    (player, place)
+}
+
+/// Kills Redis, and restarts it when every lease has expired.
+async fn long_outage(cluster: &Cluster, redis: &mut RedisServer) {
     redis.kill();
     for node in &cluster.nodes {
         not_ready(node).await;
@@ -87,7 +88,6 @@ async fn redis_is_killed(redis: &mut RedisServer, keeps: bool) {
         .await;
     }
     redis.restart();
-    assert_survived(&cluster, &place, !keeps).await;
 }
 
 /// Asserts that the player gets its seat and state back, and that a loss of data is reported.
@@ -116,15 +116,39 @@ async fn assert_survived(cluster: &Cluster, place: &Place, is_loss: bool) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn rooms_survive_restart_of_empty_redis() {
-    redis_is_killed(&mut RedisServer::start(&[]), false).await;
+async fn rooms_survive_restart_of_empty_redis_within_the_lease() {
+    let mut redis = RedisServer::start(&[]);
+    let cluster = started(3, &[redis.url()], WITH_DEFAULT_LEASE).await;
+    let (_player, place) = saved_room(&cluster, &redis).await;
+    redis.kill();
+    redis.restart();
+    assert_survived(&cluster, &place, true).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn rooms_become_files_if_redis_returns_empty_after_the_lease() {
+    let mut redis = RedisServer::start(&[]);
+    let cluster = started(3, &[redis.url()], &TIMES).await;
+    let (_player, place) = saved_room(&cluster, &redis).await;
+    long_outage(&cluster, &mut redis).await;
+    let names_file = |line: &str| line.contains(&place.room_id) && line.contains("lost-rooms");
+    until("the file in a log", async || {
+        let logs: String = cluster.nodes.iter().map(Node::log).collect();
+        if logs.lines().any(names_file) { Ok(()) } else { Err(logs) }
+    })
+    .await;
+    until_healthy(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
 async fn rooms_survive_restart_of_persistent_redis() {
     let mut redis = RedisServer::start(&["--appendonly", "yes", "--appendfsync", "always"]);
-    redis_is_killed(&mut redis, true).await;
+    let cluster = started(3, &[redis.url()], &TIMES).await;
+    let (_player, place) = saved_room(&cluster, &redis).await;
+    long_outage(&cluster, &mut redis).await;
+    assert_survived(&cluster, &place, false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

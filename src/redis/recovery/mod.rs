@@ -7,8 +7,8 @@
 //! version then means nothing. So a recovery writes only where it provably undoes nothing: `remains` decides that, and
 //! the script checks that the room has not changed since.
 //!
-//! A missing room may also have gone on in the history that Redis has lost. The run's lease rules that out, unless it
-//! had expired before that history ended. Only the other servers know when that was, so this part relies on their reports.
+//! A missing room may also have gone on in the history that Redis has lost. Only the run's lease rules that out, so it
+//! must have been valid for as long as that history may have lasted.
 
 mod remains;
 
@@ -19,7 +19,6 @@ use serde_json::{Value, json};
 use self::remains::Remains;
 use super::{
     core::Core,
-    data_loss::Loss,
     keys::ShardName,
     scripts::{
         self,
@@ -41,32 +40,19 @@ impl Core {
         let room_id = &lost.snapshot.room_id;
         let shards = possible_shards(lost, self.shard_count());
         let (shard, remains) = self.find_remains(lost, &shards).await?;
-        let probed = self.loss_in(&shard).await?.merge(self.loss_in_any(&shards).await);
+        let probed = self.loss_in(&shard, &shards).await?;
         if remains.show_loss(lost) {
             self.data_loss.report(&format!("a write to room {room_id} is undone"));
         } else if !probed.was_noticed_within(RECENT) || probed.noticed_at < lost.confirmed_at {
             return Ok(Recovery::Needless);
         }
-        if remains.is_missing() && self.may_have_had_successor(lost, probed)? {
-            return Ok(Recovery::Refused);
-        }
         let stored = self.snapshot_bytes(room_id).await?;
         let stored = stored.map(|bytes| RawSnapshot::decode(room_id, &bytes)).transpose()?.map(|(stored, _)| stored);
-        let recovery = remains.decide(lost, stored.as_ref());
+        let recovery = remains.decide(lost, stored.as_ref(), probed.intact_at);
         if recovery == Recovery::Stored && !self.store_again(lost, shard, &remains.revision).await? {
             return Err(AdapterError::Unavailable(format!("room {room_id} has changed during its recovery")));
         }
         Ok(recovery)
-    }
-
-    /// Whether the lost history went on while the run had no lease. Another server may then have saved or ended the room.
-    fn may_have_had_successor(&self, lost: &LostRoom, probed: Loss) -> AdapterResult<bool> {
-        let gap = lost.lease_gap.filter(|gap| lost.confirmed_at < Some(gap.start));
-        let (Some(gap), Some(lasted_until)) = (gap, probed.lasted_until) else { return Ok(false) };
-        if lasted_until < gap.start && probed.was_noticed_within(self.recovery_time() / 2) {
-            return Err(AdapterError::Unavailable("other servers may not have reported the loss yet".to_owned()));
-        }
-        Ok(lasted_until >= gap.start && gap.renewed_at.is_none_or(|renewed_at| lasted_until < renewed_at))
     }
 
     /// Returns the shard that has the room, or else the one that would get it. It may have ended in any of `shards`.

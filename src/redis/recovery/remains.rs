@@ -1,5 +1,7 @@
 //! Decides from what Redis has of a room whether a former owner may store it again. No I/O.
 
+use tokio::time::Instant;
+
 use crate::{
     adapter::{AdapterResult, LostRoom, RawSnapshot, Recovery, RunOrigin},
     model::{Epoch, RoomRegistration},
@@ -32,10 +34,6 @@ impl Remains {
         })
     }
 
-    pub(super) fn is_missing(&self) -> bool {
-        self.record.is_none()
-    }
-
     /// The record, unless it is that of another room with the same id.
     pub(super) fn own_record(&self, lost: &LostRoom) -> Option<&RoomRegistration> {
         self.record.as_ref().filter(|record| record.created_at == lost.created_at)
@@ -52,10 +50,10 @@ impl Remains {
             || self.began.is_some_and(|(epoch, version)| epoch > lost.epoch && is_older(version))
     }
 
-    /// Decides after a loss of data. `stored` is the room's snapshot in Redis.
-    pub(super) fn decide(&self, lost: &LostRoom, stored: Option<&RawSnapshot>) -> Recovery {
+    /// Decides after a loss of data that happened after `intact_at`. `stored` is the room's snapshot in Redis.
+    pub(super) fn decide(&self, lost: &LostRoom, stored: Option<&RawSnapshot>, intact_at: Option<Instant>) -> Recovery {
         let is_ancestor = match &self.record {
-            None => !self.may_have_ended,
+            None => !self.may_have_ended && !may_have_had_successor(lost, intact_at),
             Some(record) if record.created_at != lost.created_at => false,
             // Only this run has written since its claim, so these two versions can be compared.
             Some(record) if record.epoch == lost.epoch && self.runner.as_deref() == Some(lost.server_id.as_str()) => {
@@ -77,4 +75,11 @@ impl Remains {
             Recovery::Refused
         }
     }
+}
+
+/// Whether the run was without a lease while the lost history may have gone on. A renewal proves that nobody took the
+/// room over only if it belongs to that history: an older dump also has the registration.
+fn may_have_had_successor(lost: &LostRoom, intact_at: Option<Instant>) -> bool {
+    let gap = lost.lease_gap.filter(|gap| lost.confirmed_at < Some(gap.start));
+    gap.is_some_and(|gap| gap.renewed_at.is_none() || gap.renewed_at > intact_at)
 }

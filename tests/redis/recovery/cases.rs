@@ -64,8 +64,7 @@ async fn ordinary_takeover_needs_no_recovery() {
 #[ignore = "needs redis-server"]
 async fn loss_before_the_last_save_does_not_concern_the_run() {
     let (loser, survivor) = split(&[Start, Save], &[Park, Start, Save], &[]).await;
-    let offer =
-        async |saved_at| recover(&survivor.returned, &loser.last_run(0).lost().with_times(saved_at, None)).await;
+    let offer = async |saved_at| recover(&survivor.returned, &loser.last_run(0).lost().confirmed_at(saved_at)).await;
     let before = Instant::now();
     survivor.notice_loss().await;
     probe(&survivor.returned).await;

@@ -1,12 +1,10 @@
 //! A flush erases the end marks. A run that was without a lease must not undo what has happened meanwhile.
 
-use std::time::Duration;
-
 use nix::sys::signal::Signal;
 use roomraft::adapter::{LostRoom, Recovery};
 use serde_json::json;
 use test_support::{player::Player, redis::RedisServer, snapshots::until_saved, wait::until};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 
 use super::sides::{
     Side,
@@ -20,59 +18,55 @@ use crate::{
     redis_update::order,
 };
 
-const LEASE: Duration = Duration::from_secs(1);
-
-/// Returns the run of a server that has made its last probe, and when its lease expires.
-async fn silent_run(side: &mut Side) -> (LostRoom, Instant) {
+async fn saved_run(side: &mut Side) -> LostRoom {
     side.play(0, &[Start, Save]).await;
     probe(&side.returned).await;
-    let expiry = Instant::now() + LEASE;
-    (side.last_run(0).lost().with_times(None, Some(expiry)), expiry)
+    side.last_run(0).lost()
 }
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn run_whose_lease_ended_before_the_flush_is_refused() {
+async fn run_without_a_lease_is_refused() {
     let mut side = Side::start().await;
-    let (run, expiry) = silent_run(&mut side).await;
-    sleep_until(expiry + Duration::from_millis(10)).await;
-    probe(&side.host.adapter).await;
+    let run = saved_run(&mut side).await.with_lease_gap(Instant::now(), None);
     side.redis.cli(&["flushall"]);
-    assert!(recover(&side.returned, &run).await.unwrap_err().to_string().contains("not have reported"));
-    probe(&side.host.adapter).await;
     assert_eq!(recover(&side.returned, &run).await.unwrap(), Recovery::Refused);
     assert_eq!(side.stored(0).await, (None, None));
 }
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn run_whose_lease_ended_after_the_flush_is_stored_before_a_new_room() {
+async fn renewal_counts_only_if_it_came_before_the_loss() {
     let mut side = Side::start().await;
-    let (run, _) = silent_run(&mut side).await;
+    let (run, start) = (saved_run(&mut side).await, Instant::now());
+    let renewed_before = side.last_run(0).lost().with_lease_gap(start, Some(Instant::now()));
+    probe(&side.returned).await;
     side.redis.cli(&["flushall"]);
-    assert!(side.host.create(0).await.unwrap_err().to_string().contains("has just lost data"));
-    let started_since = Host::start("b", options(&side.redis)).await;
-    assert!(started_since.create(0).await.unwrap_err().to_string().contains("has just lost data"));
-    assert_eq!(until("the recovery", async || recover(&side.returned, &run).await).await, Recovery::Stored);
-    until("a new room", async || started_since.create(1).await).await;
+    let renewed_after = run.with_lease_gap(start, Some(Instant::now()));
+    for _ in 0..2 {
+        assert_eq!(recover(&side.returned, &renewed_after).await.unwrap(), Recovery::Refused);
+        probe(&side.returned).await;
+        side.redis.cli(&["flushall"]);
+    }
+    assert_eq!(recover(&side.returned, &renewed_before).await.unwrap(), Recovery::Stored);
 }
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn second_loss_during_a_recovery_costs_no_room() {
+async fn run_with_a_lease_is_stored_before_a_new_room() {
     let mut side = Side::start().await;
-    let (run, expiry) = silent_run(&mut side).await;
-    sleep_until(expiry + Duration::from_millis(10)).await;
-    for _ in 0..2 {
-        side.redis.cli(&["flushall"]);
-        probe(&side.returned).await;
-    }
-    assert_eq!(until("the recovery", async || recover(&side.returned, &run).await).await, Recovery::Stored);
+    let run = saved_run(&mut side).await;
+    side.redis.cli(&["flushall"]);
+    assert!(side.host.create(0).await.unwrap_err().to_string().contains("has just lost data"));
+    let started_since = Host::start("b", options(&side.redis)).await;
+    assert!(started_since.create(0).await.unwrap_err().to_string().contains("has just lost data"));
+    assert_eq!(recover(&side.returned, &run).await.unwrap(), Recovery::Stored);
+    until("a new room", async || started_since.create(1).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
-async fn paused_server_revives_no_room_after_a_flush() {
+async fn paused_server_revives_no_room_although_its_successor_is_silent() {
     let redis = RedisServer::start(&[]);
     let flags = ["--room", "arena=relay", "--server-ttl-ms", "2000", "--snapshot-interval-ms", "100"];
     let mut cluster = nodes(2, &[redis.url()], &flags);
@@ -83,17 +77,14 @@ async fn paused_server_revives_no_room_after_a_flush() {
     write(&mut player, "gold", &json!(7)).await.expect("an acknowledged write");
     until_saved(&cluster, &place.room_id, 1, |state| state["gold"] == 7).await;
     until_probed(&redis).await;
-    let silent = redis.cli(&["keys", "*:probe:*"]);
     paused.signal(Signal::SIGSTOP);
 
     other.start();
     until("the takeover", async || other.runs(&place.room_id).await?.then_some(()).ok_or_else(String::new)).await;
     order(&other, &["dispose", &place.room_id]);
     until("the end", async || other.rooms().await?.is_empty().then_some(()).ok_or_else(String::new)).await;
-    redis.cli(&["del", silent.trim()]);
-    until_probed(&redis).await;
+    other.signal(Signal::SIGSTOP);
     redis.cli(&["flushall"]);
-    redis.wait_for(&["keys", "*lost_history"], "lost_history");
     paused.signal(Signal::SIGCONT);
 
     until("the report", async || paused.log().contains("is not stored again").then_some(()).ok_or(paused.log())).await;

@@ -2,11 +2,12 @@
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use roomraft::adapter::Recovery;
+use tokio::time::Instant;
 
 use super::sides::{
     Run, Side,
     Step::{self, End, Park, Save, Start},
-    saves,
+    probe, recover, saves,
 };
 
 const ROOMS: usize = 150;
@@ -80,11 +81,38 @@ async fn play(mut dice: StdRng) {
     assert!([Recovery::Needless, Recovery::Stored, Recovery::Refused].iter().all(|kind| outcomes.contains(kind)));
 }
 
+/// Redis loses everything. A run that lost its room before that had no lease, which an older dump may have renewed.
+async fn play_flush(mut dice: StdRng) {
+    let (mut side, mut last_saves) = (Side::start().await, Vec::new());
+    for number in 0..ROOMS {
+        side.play(number, &steps(&mut dice)).await;
+        last_saves.push(side.stored(number).await);
+    }
+    let before_flush = Instant::now();
+    probe(&side.returned).await;
+    side.redis.cli(&["flushall"]);
+    for (number, (record, last_save)) in last_saves.into_iter().enumerate() {
+        let owned = record.filter(|record| record.server_id.is_some()).map(|record| record.room_epoch());
+        for run in side.runs.get(&number).into_iter().flatten().filter(|run| run.last.is_some()) {
+            let is_owner = owned == Some(run.record.room_epoch());
+            let lost = match (is_owner, dice.random_bool(0.5)) {
+                (true, true) => run.lost(),
+                (true, false) => run.lost().with_lease_gap(before_flush, Some(before_flush)),
+                (false, is_renewed) => run.lost().with_lease_gap(before_flush, is_renewed.then(Instant::now)),
+            };
+            let recovery = recover(&side.returned, &lost).await.unwrap();
+            assert_eq!(recovery, if is_owner { Recovery::Stored } else { Recovery::Refused }, "{run:?}");
+        }
+        assert_eq!(side.stored(number).await.1, owned.and(last_save));
+    }
+}
+
 #[tokio::test]
 #[ignore = "needs redis-server"]
 async fn recoveries_undo_nothing() {
     for seed in 0..std::env::var("PROPTEST_CASES").map_or(1, |cases| cases.parse().unwrap()) {
         println!("seed {seed}");
         Box::pin(play(StdRng::seed_from_u64(seed))).await;
+        Box::pin(play_flush(StdRng::seed_from_u64(seed))).await;
     }
 }
