@@ -11,7 +11,7 @@ use std::{
 use super::NodeFault;
 use crate::{
     model::NodeId,
-    room::crash_markers,
+    room::faults::crash_markers,
     util::private_files::{create_file, create_folder, open_lock, restrict_to_owner},
 };
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     model::{Metadata, encoding::server_keys::PARTNER},
     platform::segments,
-    room::crash_markers::table::StreamVersion,
+    room::faults::crash_markers::table::StreamVersion,
 };
 
 /// The version of the streams between partners.

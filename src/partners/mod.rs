@@ -59,7 +59,7 @@ pub use witness::{Listener, Socket};
 use crate::{
     model::ServerRegistration,
     quic::{Endpoint, Hello, Peer, StreamHandler},
-    room::{DistributedRoomManager, crash_markers::table::StreamVersion},
+    room::{DistributedRoomManager, faults::crash_markers::table::StreamVersion},
     util::task::spawn,
 };
 

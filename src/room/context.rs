@@ -14,10 +14,10 @@ use serde_json::Value;
 
 use super::{
     Connected, Connection, ConnectionId, Outgoing, Player, RoomError, RoomHooks,
-    blame::Blame,
     config::check_metadata,
     core::RoomCore,
     effect::{Effect, Effects, MessageToRoom, Problem},
+    faults::blame::Blame,
     game_release::GameRelease,
     output::packets::{binary_message, check_relayable, game_message, short_name},
     requests::{Requests, check_message_type},

@@ -16,11 +16,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Connected, Connection, ConnectionId, Outgoing, Player, RoomConfig, Way,
-    crash_markers::MarkerRef,
     effect::{Effect, Effects},
+    faults::crash_markers::MarkerRef,
     output::outbox::Outbox,
     saves::health::{SaveFailure, SaveHealth},
-    services::shared_values::SharedValues,
+    shared::shared_values::SharedValues,
 };
 use crate::{
     clock::Clock,

@@ -11,33 +11,29 @@
 //! | the game's check before a join | `admission`, `actor::admitting` |
 //! | joins, placement, takeovers | `manager` |
 //! | messages that are answered | `requests` |
-//! | requests to a game's services | `calls` |
+//! | requests to a game's services | `services` |
 //! | the timers that a game sets | `saved_timers`, `actor::game_timers` |
 //! | the tick and the numbered inputs of a room with a fixed step | `steps` |
 //! | moves to another server | `migration` |
 //! | rooms that exist once in the cluster | `single` |
 //! | the built-in room | `builtin` |
-//! | hooks that panic | `actor::after_panic`, `actor::senders`, `actor::panic_report`, `blame`, `panic_history` |
-//! | hooks that block | `watchdog`, `manager::hosting::blocked_room` |
+//! | hooks that panic, block or end the process | `faults` |
 //! | the work of `wait_for` | `work`, `actor::running_work`, `actor::ended_room` |
-//! | hooks that end the process | `crash_markers` |
-//! | what all rooms of a server share: the lease, the standby, throttling of saves and restores | `services` |
+//! | what all rooms of a server share: the lease, the standby, throttling of saves and restores | `shared` |
 
 mod actor;
 mod admission;
-mod blame;
 mod builtin;
-pub(crate) mod calls;
 mod config;
 mod context;
 mod core;
-pub(crate) mod crash_markers;
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) mod decoders;
 mod disconnect_cause;
 mod effect;
 mod entry;
 mod error;
+pub(crate) mod faults;
 mod game_release;
 mod handle;
 mod handlers;
@@ -45,27 +41,25 @@ mod hooks;
 mod manager;
 mod migration;
 mod output;
-mod panic_history;
 mod player;
 mod player_message;
 pub(crate) mod requests;
 mod sampling;
 mod saved_timers;
 mod saves;
-mod services;
+mod seat_contention;
+pub(crate) mod services;
+mod shared;
 mod single;
 mod stage;
 mod steps;
-mod takeovers;
 mod waker;
-mod watchdog;
 mod work;
 
 pub use crate::protocol::{RequestError, message::LEFT as LEFT_MESSAGE};
 pub(crate) use admission::{ADMISSION_TIMEOUT, AdmissionCheck, Way};
 pub use admission::{AdmissionError, Applicant};
 pub use builtin::RelayRoom;
-pub use calls::{ServiceError, ServiceRequest};
 pub use config::{
     FLUSH_INTERVAL_LIMIT, InvalidRoomType, MAX_PLAYERS_LIMIT, RECONNECT_GRACE_LIMIT, RoomConfig, TICK_RATE_LIMIT,
 };
@@ -82,6 +76,7 @@ pub(crate) use entry::policy::Setback;
 pub(crate) use entry::session::{SeatEnd, Session};
 pub use entry::{GroupRequest, GroupSeats, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom, Redirect, Responder};
 pub use error::{JoinError, RoomError};
+pub(crate) use faults::panic_reports::{HookInput, PanickedCall};
 pub(crate) use game_release::{CarriedFields, NewerState};
 pub use handle::RoomHandle;
 pub use handlers::MessageHandlers;
@@ -107,11 +102,11 @@ pub use requests::{Reply, RoomRequest};
 pub(crate) use sampling::Sampling;
 pub(crate) use saved_timers::SavedTimers;
 pub use saves::config::SaveConfig;
+pub use services::{ServiceError, ServiceRequest};
 #[cfg(feature = "cli")]
-pub(crate) use services::health::{Health, HealthProblem};
-pub(crate) use services::panic_reports::{HookInput, PanickedCall};
-pub(crate) use services::shared_values::SharedValues;
-pub(crate) use services::standby::{NewCopy, SnapshotId, Standby};
+pub(crate) use shared::health::{Health, HealthProblem};
+pub(crate) use shared::shared_values::SharedValues;
+pub(crate) use shared::standby::{NewCopy, SnapshotId, Standby};
 pub(crate) use stage::{Stage, connect};
 pub use steps::Step;
 pub(crate) use steps::Steps;
@@ -125,6 +120,6 @@ pub(crate) use {
 // Public only for tests. These types may change with any release.
 #[cfg(feature = "internals")]
 #[doc(hidden)]
-pub use self::{manager::HealthFinding, services::health::ProblemKind};
+pub use self::{manager::HealthFinding, shared::health::ProblemKind};
 #[cfg(all(feature = "gateway", not(feature = "internals")))]
-pub(crate) use self::{manager::HealthFinding, services::health::ProblemKind};
+pub(crate) use self::{manager::HealthFinding, shared::health::ProblemKind};

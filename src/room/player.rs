@@ -19,7 +19,7 @@ use super::{
         outbox::Outbox,
         packets::{binary_message, game_message},
     },
-    takeovers::Takeovers,
+    seat_contention::Takeovers,
 };
 use crate::{
     model::{KeptLogin, Login, PlayerId, PlayerSnapshot, RoomId, SavedLogins, SeatId},

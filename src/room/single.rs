@@ -3,7 +3,7 @@
 //! A single room's id is its name, so the registry refuses a second one. Servers list their single rooms among their
 //! room types, so any server can find a single room without defining it.
 
-use super::services::rollout;
+use super::shared::rollout;
 use crate::{
     adapter::{
         AdapterError, AdapterResult, Consistency, Creator, DistributedAdapter, Freshness, is_served, server_list,

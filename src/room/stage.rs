@@ -10,7 +10,7 @@ use super::{
     core::{Ended, RoomCore},
     effect::Effect,
     output::outbox::Outbox,
-    services::{lease_deadline::LeaseDeadline, shared_values::SharedValues},
+    shared::{lease_deadline::LeaseDeadline, shared_values::SharedValues},
 };
 use crate::{
     adapter::MemoryAdapter,

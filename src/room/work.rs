@@ -9,7 +9,7 @@ use tokio_util::{
     task::{TaskTracker, task_tracker::TaskTrackerToken},
 };
 
-use super::blame::Cause;
+use super::faults::blame::Cause;
 use crate::{model::RoomId, util::log_limit::log_limited};
 
 /// How long work goes on after its room has ended on this server, including further work that its closures start.

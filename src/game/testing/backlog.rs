@@ -6,7 +6,7 @@ use futures_util::{FutureExt, future::BoxFuture};
 
 use crate::{
     registry::ServiceCall,
-    room::{RoomContext, ServiceError, calls::retry_pause, requests::Outcome},
+    room::{RoomContext, ServiceError, requests::Outcome, services::retry_pause},
 };
 
 #[derive(Default)]

@@ -10,7 +10,7 @@ use crate::{
     model::RoomId,
     room::{
         ServiceError, ServiceRequest, SharedValues,
-        calls::{Handler, ServiceTable},
+        services::{Handler, ServiceTable},
     },
 };
 

@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::{
     game::{Room, TestCluster, define},
     model::RoomKind,
-    room::{DistributedRoomManager, InvalidRoomType, ServiceError, ServiceRequest, calls::Handler},
+    room::{DistributedRoomManager, InvalidRoomType, ServiceError, ServiceRequest, services::Handler},
 };
 
 type Define = fn(&DistributedRoomManager, &str) -> Result<(), InvalidRoomType>;

@@ -14,7 +14,7 @@ use crate::{
     adapter::{InternalRegistry, internal_registry},
     partners::{Kind, Partner, Partners, stream},
     quic::{Hello, QuicError},
-    room::crash_markers::{
+    room::faults::crash_markers::{
         CrashMarkers, PartnerSocket,
         reports::report,
         table::{MarkerTable, StreamVersion},

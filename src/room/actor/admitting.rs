@@ -88,12 +88,12 @@ impl RoomActor {
         if way == Way::Watch {
             let watching = self.core().applicants.lock().values().filter(|other| **other == way).count();
             if watching >= self.core().config.spectators as usize
-                || self.services.admissions.available_permits() <= ADMISSIONS_MAX / 2
+                || self.shared.admissions.available_permits() <= ADMISSIONS_MAX / 2
             {
                 return None;
             }
         }
-        Arc::clone(&self.services.admissions).try_acquire_owned().ok()
+        Arc::clone(&self.shared.admissions).try_acquire_owned().ok()
     }
 
     fn create_check(&self, join: &PlayerJoin, way: Way) -> Result<Option<AdmissionCheck>, AdmissionError> {

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     clock::millis,
     model::RoomUpdate,
-    room::{calls::PendingCalls, core::Ended, saves::Step},
+    room::{core::Ended, saves::Step, services::PendingCalls},
 };
 
 impl RoomActor {
@@ -50,7 +50,7 @@ impl RoomActor {
         }
         let Some(pause) = self.charge_panic() else {
             let reason = format!("it has failed too often: {reason}");
-            return match park_failed(&self.services, self.core(), reason.clone(), true).await {
+            return match park_failed(&self.shared, self.core(), reason.clone(), true).await {
                 Ended::Parked => Ended::GivenUp(reason),
                 ended => ended,
             };
@@ -68,7 +68,7 @@ impl RoomActor {
         let is_locked = Some(self.core().is_locked());
         let update = merged(RoomUpdate { is_locked, ..RoomUpdate::default() }, std::mem::take(&mut self.record.update));
         let room = self.core().room_epoch();
-        let told = self.services.adapter.update_room(&room, update);
+        let told = self.shared.adapter.update_room(&room, update);
         let _ = timeout_at(Instant::now() + LAST_MAX, told).await;
         let away_ms = millis(self.core().config.reconnect_grace.max(MOVE_GRACE));
         for player in self.core().players() {
@@ -92,7 +92,7 @@ impl RoomActor {
         {
             return false;
         }
-        matches!(is_vacant(&self.services, self.handle.core()).await, Ok(Vacancy::Free))
+        matches!(is_vacant(&self.shared, self.handle.core()).await, Ok(Vacancy::Free))
     }
 
     /// Waits for in-flight snapshots, so that the room restarts from the newest. Output held for a later save is
@@ -101,7 +101,7 @@ impl RoomActor {
         let deadline = Instant::now() + LAST_MAX;
         while self.context.saves.is_writing() {
             let Some(mut steps) = self.next_write(deadline).await else { return };
-            steps.retain(|step| matches!(step, Step::Release) && self.services.lease.may_act());
+            steps.retain(|step| matches!(step, Step::Release) && self.shared.lease.may_act());
             self.perform(steps).await;
         }
     }

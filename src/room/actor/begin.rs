@@ -14,7 +14,7 @@ use crate::{
     room::{
         RoomError,
         core::{Ended, RoomCore},
-        services::{
+        shared::{
             health::{HealthProblem, ProblemKind},
             restore_queue::Turn,
         },
@@ -59,7 +59,7 @@ pub(crate) enum Start {
 impl RoomActor {
     /// Starts the room. A slow start is a health problem, because players wait for it.
     pub(super) async fn begin(&mut self, start: Start) -> Result<(), Ended> {
-        let (health, core) = (self.services.health.clone(), self.handle.core_arc().clone());
+        let (health, core) = (self.shared.health.clone(), self.handle.core_arc().clone());
         let problem = || {
             let (kind, message) = if core.awaits_release.load(Ordering::Relaxed) {
                 (ProblemKind::WaitingRoom, "a room waits for a server of the newer release that saved it: start one")
@@ -105,7 +105,7 @@ impl RoomActor {
             self.record.change(update);
         } else {
             if self.transfer.is_restoring {
-                self.services.restore_queue.wait_for_batch(until_awaited(self.handle.core())).await;
+                self.shared.restore_queue.wait_for_batch(until_awaited(self.handle.core())).await;
             }
             tokio::try_join!(self.mark_live(update), self.save_first())?;
             self.expect_first_use();
@@ -117,7 +117,7 @@ impl RoomActor {
         (self.transfer.former_owner, self.transfer.is_restoring) = (None, false);
         self.core().begun.cancel();
         self.begin_copy_trial();
-        self.services.tally.started();
+        self.shared.tally.started();
         if self.core().player_count() == 0 {
             self.schedule_vacancy_check();
         }
@@ -157,7 +157,7 @@ impl RoomActor {
                 }
                 self.context.saves.restored(&snapshot);
                 self.note_origin(&snapshot);
-                if self.services.standby.get().is_some() && !is_waking {
+                if self.shared.standby.get().is_some() && !is_waking {
                     // Assume that a copy exists: a standby that was not queried, or did not respond, may still hold
                     // one.
                     self.context.saves.copied();
@@ -175,8 +175,8 @@ impl RoomActor {
                 if may_have_lost_changes {
                     self.note_rollback();
                 }
-                self.context.blame.history = self.services.restarts.history(&self.core().room_id);
-                self.context.is_after_panic = self.services.restarts.take_admission(&self.core().room_id);
+                self.context.blame.history = self.shared.restarts.history(&self.core().room_id);
+                self.context.is_after_panic = self.shared.restarts.take_admission(&self.core().room_id);
                 self.restore(&content.state).await
             }
         }
@@ -188,7 +188,7 @@ impl RoomActor {
         if self.transfer.former_owner.is_some() {
             core.awaited.notify_one();
         }
-        Ok(self.services.restore_queue.turn(bytes, until_awaited(core)).await)
+        Ok(self.shared.restore_queue.turn(bytes, until_awaited(core)).await)
     }
 
     /// Restores the room here, unless a server of a newer release takes it.
@@ -216,7 +216,7 @@ impl RoomActor {
     }
 
     async fn load(&mut self) -> Result<(RawSnapshot, SavedLogins), Ended> {
-        let adapter = std::sync::Arc::clone(&self.services.adapter);
+        let adapter = std::sync::Arc::clone(&self.shared.adapter);
         let room_id = self.core().room_id.clone();
         match retried(|| RawSnapshot::load(&*adapter, &room_id)).await {
             Ok(Some(snapshot)) => Ok(snapshot),
@@ -280,7 +280,7 @@ impl RoomActor {
     }
 
     fn mark_live(&self, update: RoomUpdate) -> impl Future<Output = Result<(), Ended>> + use<> {
-        let (adapter, room) = (std::sync::Arc::clone(&self.services.adapter), self.core().room_epoch());
+        let (adapter, room) = (std::sync::Arc::clone(&self.shared.adapter), self.core().room_epoch());
         let mut stop = self.receivers.stop.clone();
         async move {
             let declared = tokio::select! {

@@ -16,8 +16,8 @@ use crate::{
     room::{
         NewCopy, RoomError, SaveConfig, SnapshotId, Standby,
         core::{Ended, RoomCore},
-        services::{
-            Services,
+        shared::{
+            Shared,
             standby::{CopiedPlayer, read_copy},
         },
     },
@@ -47,9 +47,9 @@ pub(super) struct Copying {
 }
 
 impl Copying {
-    pub(super) fn new(services: &Services, core: &Arc<RoomCore>, config: SaveConfig) -> Option<Box<Self>> {
+    pub(super) fn new(shared: &Shared, core: &Arc<RoomCore>, config: SaveConfig) -> Option<Box<Self>> {
         Some(Box::new(Self {
-            standby: Arc::clone(services.standby.get()?),
+            standby: Arc::clone(shared.standby.get()?),
             core: Arc::clone(core),
             period: config.copy_period()?,
             changed_at: None,

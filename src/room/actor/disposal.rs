@@ -9,10 +9,10 @@ use super::{Hook, RoomActor, ending::RETRY, is_loss, wait_for_abandon};
 use crate::{
     room::{
         Effect, Problem, RoomError,
-        calls::PendingCall,
         core::{Ended, RoomCore},
         output::packets::left_message,
-        services::Services,
+        services::PendingCall,
+        shared::Shared,
     },
     util::log_limit::log_limited,
 };
@@ -52,9 +52,9 @@ impl RoomActor {
             self.queue_output();
         }
         let calls = self.context.with_calls(|calls| calls.unstored());
-        let is_removed = unregister_with(&self.services, self.core(), reason, &calls).await;
+        let is_removed = unregister_with(&self.shared, self.core(), reason, &calls).await;
         if is_removed {
-            self.services.restarts.forget(&self.core().room_id);
+            self.shared.restarts.forget(&self.core().room_id);
         }
         self.return_messages_if_unused(reason);
         if is_removed && (!self.gate.is_holding() || self.is_still_owner().await) {
@@ -75,7 +75,7 @@ impl RoomActor {
         self.tell_players(reason, false);
         for player in self.core().players() {
             self.core().remove(player.id());
-            self.services.sessions.remove(player.id(), self.core());
+            self.shared.sessions.remove(player.id(), self.core());
             match self.run_hook(Hook::Leave(&player, reason)).await {
                 None => return,
                 Some(Err(error)) if error.is_fatal() => {
@@ -116,16 +116,16 @@ impl RoomActor {
 
 /// Removes the room from the registry; retries until the registry answers. Returns `false` if the removal is
 /// rejected.
-pub(crate) async fn unregister(services: &Services, core: &RoomCore, reason: &str) -> bool {
-    unregister_with(services, core, reason, &[]).await
+pub(crate) async fn unregister(shared: &Shared, core: &RoomCore, reason: &str) -> bool {
+    unregister_with(shared, core, reason, &[]).await
 }
 
 /// Like [`unregister`], and stores the room's last calls of services in the same step.
-async fn unregister_with(services: &Services, core: &RoomCore, reason: &str, calls: &[Arc<PendingCall>]) -> bool {
+async fn unregister_with(shared: &Shared, core: &RoomCore, reason: &str, calls: &[Arc<PendingCall>]) -> bool {
     let room = core.room_epoch();
     loop {
-        let turn = services.turns.ending().await;
-        let answer = services.in_turn(turn, &room.room_id, pin!(services.caller.end_room(&room, reason, calls))).await;
+        let turn = shared.turns.ending().await;
+        let answer = shared.in_turn(turn, &room.room_id, pin!(shared.caller.end_room(&room, reason, calls))).await;
         match answer {
             Ok(()) => return true,
             Err(error) if error.is_temporary() => tokio::time::sleep(RETRY).await,

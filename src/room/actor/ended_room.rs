@@ -14,14 +14,14 @@ use super::{
     running_work::{RunningWork, WorkOutput, work_expired},
 };
 use crate::{
-    room::{Effect, RoomContext, RoomHooks, core::Ended, services::Services},
+    room::{Effect, RoomContext, RoomHooks, core::Ended, shared::Shared},
     util::{log_limit::log_limited, task::spawn},
 };
 
 pub(crate) struct EndedRoom {
     room: Box<dyn RoomHooks>,
     context: RoomContext,
-    services: Arc<Services>,
+    shared: Arc<Shared>,
     effects: UnboundedReceiver<Effect>,
     work: RunningWork,
     room_messages: RoomMessages,
@@ -43,7 +43,7 @@ impl RoomActor {
             is_removed: matches!(ended, Ended::Disposed(_)) && !self.gate.is_holding(),
             room: self.room,
             context: self.context,
-            services: self.services,
+            shared: self.shared,
             effects: self.receivers.effects,
             work: self.work.of_hooks,
             room_messages: self.gate.room_messages,
@@ -57,8 +57,8 @@ impl EndedRoom {
         while let Some(output) = self.work.next().await {
             tokio::select! {
                 biased;
-                () = work_expired(&self.services, &self.context.core) => return,
-                () = self.services.lease.renewed() => {}
+                () = work_expired(&self.shared, &self.context.core) => return,
+                () = self.shared.lease.renewed() => {}
             }
             self.call_closure(*output);
         }
@@ -88,11 +88,11 @@ impl EndedRoom {
                 Effect::SendToRoom(message) => self.room_messages.send(vec![message], &core.effects),
                 Effect::Request(open) => {
                     open.release();
-                    let asking = ask_in_background(&self.services, core, &open);
+                    let asking = ask_in_background(&self.shared, core, &open);
                     // Keep `open` until the answer, because a player's leave may wait for it.
                     spawn(async move { drop((asking.await, open)) });
                 }
-                Effect::Answer(answer) => self.services.dispatcher.send_answer(answer),
+                Effect::Answer(answer) => self.shared.dispatcher.send_answer(answer),
                 _ => {}
             }
         }

@@ -21,7 +21,7 @@ impl RoomActor {
             self.handle.wait_until_ended().await;
             return None;
         }
-        if !matches!(ended, Ended::Disposed(_)) && !self.services.lease.may_act() {
+        if !matches!(ended, Ended::Disposed(_)) && !self.shared.lease.may_act() {
             // Without a lease the messages of the last hook must not be sent.
             self.gate.drop_messages();
         }
@@ -38,7 +38,7 @@ impl RoomActor {
             }
             Ended::Failed(reason) | Ended::Panicked(reason) if self.transfer.is_restoring => {
                 let former_owner = self.transfer.former_owner.take();
-                leave_to_others(&self.services, self.core(), former_owner, reason).await
+                leave_to_others(&self.shared, self.core(), former_owner, reason).await
             }
             Ended::Panicked(reason) => self.after_panic(reason).await,
             other => other,
@@ -60,14 +60,14 @@ impl RoomActor {
             self.release_events();
         }
         tracing::debug!(room = %self.core().room_id, %ended, "a room has ended here");
-        self.services.tally.ended(&ended);
+        self.shared.tally.ended(&ended);
         // Set `ended` before notifying the players, so that an immediate retry sees that the room has ended.
         let _ = self.core().ended.set(ended.clone());
         match &ended {
             Ended::Disposed(reason) => self.dispose(reason).await,
             Ended::Failed(reason) => {
                 self.tell_players(reason, false);
-                unregister(&self.services, self.core(), reason).await;
+                unregister(&self.shared, self.core(), reason).await;
             }
             Ended::Moved(owner) => self.forward_to_new_owner(owner).await,
             Ended::Panicked(_) => self.tell_players("the room starts again from its last saved state", true),
@@ -81,7 +81,7 @@ impl RoomActor {
             }
         }
         self.dismiss_spectators(&ended);
-        self.receivers.mailbox.return_messages(&self.services, self.handle.core()).await;
+        self.receivers.mailbox.return_messages(&self.shared, self.handle.core()).await;
         self.forget_players();
         self.into_ended(&ended)
     }
@@ -112,7 +112,7 @@ impl RoomActor {
         let parked = RoomUpdate { state: Some(RoomState::Parked), is_locked, ..RoomUpdate::default() };
         let room = self.core().room_epoch();
         loop {
-            match self.services.adapter.update_room(&room, parked.clone()).await {
+            match self.shared.adapter.update_room(&room, parked.clone()).await {
                 Ok(()) => return Ended::Parked,
                 Err(AdapterError::Rejected(_)) => return Ended::Disposed("the server is stopping".to_owned()),
                 Err(error) if error.is_temporary() => tokio::time::sleep(RETRY).await,
@@ -151,7 +151,7 @@ impl RoomActor {
 
     fn forget_players(&self) {
         for player in self.core().players() {
-            self.services.sessions.remove(player.id(), self.core());
+            self.shared.sessions.remove(player.id(), self.core());
             self.core().remove(player.id());
         }
     }

@@ -16,7 +16,7 @@ impl RoomActor {
     /// Schedules the game's timers. Overdue timers fire before any input is handled, so that a player cannot make a
     /// move after the turn has timed out.
     pub(super) fn start_game_timers(&mut self) {
-        self.timers.overdue = self.context.timers.count_due(Now::of(&self.services.clock));
+        self.timers.overdue = self.context.timers.count_due(Now::of(&self.shared.clock));
         self.plan_game_timer();
     }
 
@@ -25,7 +25,7 @@ impl RoomActor {
     }
 
     pub(super) async fn fire_game_timer(&mut self) {
-        if !self.services.rollout.is_complete(&*self.services.adapter).await {
+        if !self.shared.rollout.is_complete(&*self.shared.adapter).await {
             (self.timers.game, self.timers.overdue) = (Some(Instant::now() + ROLLOUT_PAUSE), 0);
             return;
         }

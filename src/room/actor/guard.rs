@@ -16,7 +16,7 @@ use crate::{
     model::RoomType,
     room::{
         RoomError,
-        watchdog::{SLOW, current_room, in_hook},
+        faults::watchdog::{SLOW, current_room, in_hook},
     },
     util::log_limit::{LineLimit, PAUSE},
 };

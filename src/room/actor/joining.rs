@@ -53,12 +53,12 @@ impl RoomActor {
         }
         let was_here = self.core().player_on_seat(seat_id).is_some();
         let confirmation = SeatConfirmation { room: self.core().room_epoch(), seat_id, token: entry.token.hash() };
-        let services = std::sync::Arc::clone(&self.services);
+        let shared = std::sync::Arc::clone(&self.shared);
         self.work.push(Box::pin(async move {
             // A request to free this seat may still be queued. Cancel the request, or it could free the seat after the
             // reconnect has confirmed the seat.
-            let answer = if services.releases.cancel(seat_id).await {
-                services.adapter.confirm_seat(confirmation).await
+            let answer = if shared.seat_releases.cancel(seat_id).await {
+                shared.adapter.confirm_seat(confirmation).await
             } else {
                 Err(AdapterError::Rejected(Rejection::SeatUnknown(confirmation.room.room_id)))
             };
@@ -114,7 +114,7 @@ impl RoomActor {
             older.send(left_message(&self.core().room_id, "another connection has taken this seat", false));
             player.unseat(&older);
         }
-        self.services.sessions.enter_room(player.id(), self.handle.clone());
+        self.shared.sessions.enter_room(player.id(), self.handle.clone());
         let Some(outcome) = self.run_hook(Hook::Reconnected(&player)).await else { return };
         if is_new {
             self.watch_connection(&player, entry.connection.clone());
@@ -148,7 +148,7 @@ impl RoomActor {
         let player = core.new_player(player_id, entry.seat_id, data);
         player.connect(entry.connection.clone(), entry.token.text(&core.room_id));
         core.insert(player.clone());
-        self.services.sessions.enter_room(player.id(), self.handle.clone());
+        self.shared.sessions.enter_room(player.id(), self.handle.clone());
         player
     }
 
@@ -188,7 +188,7 @@ impl RoomActor {
     /// Refuses a player, because `on_join` returned an error.
     async fn refuse(&mut self, player: &Player, error: RoomError, entry: SeatEntry) {
         self.core().remove(player.id());
-        self.services.sessions.remove(player.id(), self.core());
+        self.shared.sessions.remove(player.id(), self.core());
         self.core().outbox.discard(entry.connection.id());
         self.free(entry.seat_id);
         let refusal = match &error {

@@ -16,7 +16,7 @@ impl RoomActor {
         let Some(player) = self.core().player(player_id).filter(|player| player.is_on(connection)) else { return };
         let cause = player.connection().and_then(|closed| closed.close_cause()).unwrap_or(DisconnectCause::Unknown);
         player.disconnect(cause);
-        self.services.disconnect_log.write(&player, cause);
+        self.shared.disconnect_log.write(&player, cause);
         let grace = self.core().config.reconnect_grace;
         if grace.is_zero() {
             return self.remove(player_id, "disconnected").await;
@@ -41,7 +41,7 @@ impl RoomActor {
             self.absent.away.remove(&seat_id);
             if let Some(player) = self.core().player_on_seat(seat_id) {
                 if let Some(cause @ DisconnectCause::RoomRestored) = player.disconnect_cause() {
-                    self.services.disconnect_log.write(&player, cause);
+                    self.shared.disconnect_log.write(&player, cause);
                 }
                 self.remove(player.id(), "did not come back in time").await;
             }
@@ -89,7 +89,7 @@ impl RoomActor {
             return;
         }
         let Some(player) = self.core().remove(player_id) else { return };
-        self.services.sessions.remove(player_id, self.core());
+        self.shared.sessions.remove(player_id, self.core());
         self.absent.away.remove(&player.seat_id());
         self.free(player.seat_id());
         self.call_hook(Hook::Leave(&player, reason)).await;
@@ -109,6 +109,6 @@ impl RoomActor {
     }
 
     pub(super) fn release(&self, seat_id: SeatId, away_ms: u64) {
-        self.services.releases.release(self.core().room_id.clone(), seat_id, away_ms);
+        self.shared.seat_releases.release(self.core().room_id.clone(), seat_id, away_ms);
     }
 }

@@ -11,7 +11,7 @@ use crate::{
     room::{
         Connection,
         output::packets::{left_message, redirect_message},
-        services::Services,
+        shared::Shared,
     },
     util::task::spawn,
 };
@@ -49,28 +49,28 @@ impl RoomActor {
         };
         let players: Vec<ConnectedPlayer> = self.core().players().into_iter().filter_map(connected).collect();
         if !players.is_empty() {
-            let (services, lost, reason) = (Arc::clone(&self.services), self.core().room_epoch(), reason.to_owned());
-            let is_side_seat = services.sessions.is_side_type(&self.core().room_type);
-            spawn(async move { notify_players(&services, &lost, &reason, &players, is_side_seat).await });
+            let (shared, lost, reason) = (Arc::clone(&self.shared), self.core().room_epoch(), reason.to_owned());
+            let is_side_seat = shared.sessions.is_side_type(&self.core().room_type);
+            spawn(async move { notify_players(&shared, &lost, &reason, &players, is_side_seat).await });
         }
     }
 }
 
 async fn notify_players(
-    services: &Services,
+    shared: &Shared,
     lost: &RoomEpoch,
     reason: &str,
     players: &[ConnectedPlayer],
     is_side_seat: bool,
 ) {
     let deadline = Instant::now() + OWNER_WAIT;
-    let mut found = locate_room(services, lost).await;
+    let mut found = locate_room(shared, lost).await;
     while matches!(found, RoomLocation::Unknown) && Instant::now() < deadline {
         tokio::time::sleep(POLL_INTERVAL).await;
-        found = locate_room(services, lost).await;
+        found = locate_room(shared, lost).await;
     }
     // Skip players who have joined another room meanwhile.
-    for player in players.iter().filter(|player| is_side_seat || services.sessions.room(&player.player_id).is_none()) {
+    for player in players.iter().filter(|player| is_side_seat || shared.sessions.room(&player.player_id).is_none()) {
         let message = match &found {
             RoomLocation::Owned(owner) => redirect_message(owner, player.session_token.clone()),
             RoomLocation::Unknown => left_message(&lost.room_id, reason, true),
@@ -80,8 +80,8 @@ async fn notify_players(
     }
 }
 
-async fn locate_room(services: &Services, lost: &RoomEpoch) -> RoomLocation {
-    match services.adapter.room(&lost.room_id, Consistency::Linearizable).await {
+async fn locate_room(shared: &Shared, lost: &RoomEpoch) -> RoomLocation {
+    match shared.adapter.room(&lost.room_id, Consistency::Linearizable).await {
         Ok(Some(room)) if room.server_id.is_some() && room.epoch > lost.epoch => RoomLocation::Owned(Box::new(room)),
         Ok(None) => RoomLocation::Gone,
         Ok(Some(_)) | Err(_) => RoomLocation::Unknown,

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc::{Receiver, error::TryRecvError};
 
 use super::RoomCommand;
-use crate::room::{core::RoomCore, services::Services, waker::log_dropped};
+use crate::room::{core::RoomCore, shared::Shared, waker::log_dropped};
 
 pub(crate) struct Mailbox(Arc<Mutex<Receiver<RoomCommand>>>);
 
@@ -51,7 +51,7 @@ impl Mailbox {
     }
 
     /// Closes the mailbox of a room that has ended here, and hands unhandled messages back for resending.
-    pub(crate) async fn return_messages(&self, services: &Services, core: &RoomCore) {
+    pub(crate) async fn return_messages(&self, shared: &Shared, core: &RoomCore) {
         self.close();
         let mut late = Vec::new();
         // `recv` also waits for sends that are in progress.
@@ -63,7 +63,7 @@ impl Mailbox {
             }
         }
         if core.returns_messages() && !late.is_empty() {
-            services.waker.send_again(&core.room_id, late);
+            shared.waker.send_again(&core.room_id, late);
         } else {
             log_dropped(&core.room_id, &late);
         }

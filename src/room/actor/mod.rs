@@ -82,11 +82,11 @@ use super::{
     RoomContext, RoomError, RoomHandle, RoomHooks, SaveConfig, Way,
     core::{Ended, RoomCore},
     error::is_loss,
+    faults::watchdog::WatchedRoom,
     output::write_batch,
     requests::{REMOTE_REQUEST, Receipts},
     saves::Reason,
-    services::Services,
-    watchdog::WatchedRoom,
+    shared::Shared,
 };
 use crate::{
     adapter::RunOrigin,
@@ -111,7 +111,7 @@ pub(crate) struct RoomActor {
     room: Box<dyn RoomHooks>,
     context: RoomContext,
     handle: RoomHandle,
-    services: Arc<Services>,
+    shared: Arc<Shared>,
     receivers: RoomReceivers,
     timers: Timers,
     gate: Gate,
@@ -181,7 +181,7 @@ impl RoomActor {
         room: Box<dyn RoomHooks>,
         context: RoomContext,
         handle: RoomHandle,
-        services: Arc<Services>,
+        shared: Arc<Shared>,
         receivers: RoomReceivers,
         watched: Arc<WatchedRoom>,
     ) -> Self {
@@ -189,14 +189,14 @@ impl RoomActor {
         // `saving` is game code and may panic.
         let saving = guard_call(HookOf(handle.room_type(), "saving"), || room.saving()).unwrap_or_default();
         Self {
-            timers: Timers::new(core.config.tick_rate, saving.snapshot_interval.unwrap_or(services.snapshot_interval)),
-            copying: Copying::new(&services, handle.core_arc(), saving),
+            timers: Timers::new(core.config.tick_rate, saving.snapshot_interval.unwrap_or(shared.snapshot_interval)),
+            copying: Copying::new(&shared, handle.core_arc(), saving),
             gate: Gate::new(core, room.shows_state()),
             record: Record { is_locked: core.is_locked(), ..Record::default() },
             absent: AbsentPlayers::default(),
             keep_empty: KeepEmpty::default(),
             transfer: Transfer::default(),
-            work: Background::new(RunningWork::new(watched, Arc::clone(&services))),
+            work: Background::new(RunningWork::new(watched, Arc::clone(&shared))),
             receipts: Receipts::default(),
             has_state: false,
             ending: None,
@@ -204,7 +204,7 @@ impl RoomActor {
             room,
             context,
             handle,
-            services,
+            shared,
             receivers,
         }
     }
@@ -222,7 +222,7 @@ impl RoomActor {
 
     /// Runs the room's loop until a stop is requested. Returns an error if the room ends for another reason.
     async fn serve(&mut self, is_new: bool) -> Result<Stop, Ended> {
-        self.timers.start(is_new, self.services.tick_origin);
+        self.timers.start(is_new, self.shared.tick_origin);
         self.start_game_timers();
         // Reuse one future: creating it on each iteration costs more than most hooks.
         let mut stop = self.receivers.stop.clone();
@@ -255,7 +255,7 @@ impl RoomActor {
                 self.handle_command(command).await;
                 self.finish_hook().await?;
             }
-            if let Err(error) = self.wait_until_idle(Instant::now() + self.services.work_patience).await {
+            if let Err(error) = self.wait_until_idle(Instant::now() + self.shared.work_patience).await {
                 self.ending.take().map_or(Ok(()), Err)?;
                 log_limited!(warn, room = %self.core().room_id, %error, "the room is parked while the work of its hooks goes on");
             }
@@ -291,7 +291,7 @@ impl RoomActor {
             if let Some(stop @ Stop::Abandon(_)) = &*self.receivers.stop.borrow() {
                 return Err(stop.clone().into());
             }
-            if self.services.lease.may_act() {
+            if self.shared.lease.may_act() {
                 if stood_still {
                     self.timers.resume_after_pause();
                 }
@@ -299,7 +299,7 @@ impl RoomActor {
             }
             stood_still = true;
             tokio::select! {
-                () = self.services.lease.renewed() => {}
+                () = self.shared.lease.renewed() => {}
                 stop = wait_for_abandon(&mut self.receivers.stop) => return Err(stop.into()),
             }
         }

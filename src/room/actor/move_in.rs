@@ -13,7 +13,7 @@ use crate::{
     room::{
         core::{Ended, RoomCore},
         migration::Forwarded,
-        services::Services,
+        shared::Shared,
     },
     util::log_limit::log_limited,
 };
@@ -49,36 +49,36 @@ impl RoomActor {
 /// Hands off a room that could not be restored here: offers it back to its former owner, or else parks it. Returns
 /// `Failed` if the room was never saved, or in `dev` mode.
 pub(crate) async fn leave_to_others(
-    services: &Services,
+    shared: &Shared,
     core: &RoomCore,
     former_owner: Option<FormerOwner>,
     reason: String,
 ) -> Ended {
-    if let Some(dev) = services.dev.get() {
+    if let Some(dev) = shared.dev.get() {
         dev.note_dropped(core.room_epoch(), &reason);
         return Ended::Failed(reason);
     }
     match former_owner {
-        Some(former_owner) => give_back(services, core, &former_owner, &reason).await,
-        None => park_failed(services, core, reason, false).await,
+        Some(former_owner) => give_back(shared, core, &former_owner, &reason).await,
+        None => park_failed(shared, core, reason, false).await,
     }
 }
 
 /// Offers the room back to its former owner, and parks the room if the offer is not taken.
-async fn give_back(services: &Services, core: &RoomCore, former_owner: &FormerOwner, reason: &str) -> Ended {
+async fn give_back(shared: &Shared, core: &RoomCore, former_owner: &FormerOwner, reason: &str) -> Ended {
     log_limited!(warn, room = %core.room_id, from = %former_owner.from, reason, "cannot restore a moved room: offering it back");
     let (room, target, version) = (core.room_epoch(), former_owner.from.clone(), former_owner.version);
     let offer = RoomOffer { room, target, version, ttl_ms: millis(OFFER) };
     let deadline = Instant::now() + OFFER;
-    let mut offered = services.adapter.offer_room(offer.clone()).await;
+    let mut offered = shared.adapter.offer_room(offer.clone()).await;
     while offered.as_ref().is_err_and(AdapterError::is_temporary) && Instant::now() < deadline {
         tokio::time::sleep(POLL_INTERVAL).await;
-        offered = services.adapter.offer_room(offer.clone()).await;
+        offered = shared.adapter.offer_room(offer.clone()).await;
     }
-    if offered.is_ok() && went_back(services, core, deadline).await {
+    if offered.is_ok() && went_back(shared, core, deadline).await {
         return Ended::Lost("it went back to the server that it came from".to_owned());
     }
-    match park_failed(services, core, reason.to_owned(), false).await {
+    match park_failed(shared, core, reason.to_owned(), false).await {
         Ended::Failed(_) => Ended::Lost("this server no longer owns it".to_owned()),
         ended => ended,
     }
@@ -86,9 +86,9 @@ async fn give_back(services: &Services, core: &RoomCore, former_owner: &FormerOw
 
 /// Parks a failed room and records the reason. If `is_final`, the pause before its next try is long. Retries until
 /// the registry answers.
-pub(crate) async fn park_failed(services: &Services, core: &RoomCore, reason: String, is_final: bool) -> Ended {
+pub(crate) async fn park_failed(shared: &Shared, core: &RoomCore, reason: String, is_final: bool) -> Ended {
     loop {
-        let (adapter, room) = (&services.adapter, core.room_epoch());
+        let (adapter, room) = (&shared.adapter, core.room_epoch());
         let parked = if is_final {
             adapter.give_up_room(&room, &reason).await
         } else {
@@ -110,10 +110,10 @@ pub(crate) async fn park_failed(services: &Services, core: &RoomCore, reason: St
 }
 
 /// Waits until another server owns the room. Returns `false` if the offer ends first.
-async fn went_back(services: &Services, core: &RoomCore, deadline: Instant) -> bool {
+async fn went_back(shared: &Shared, core: &RoomCore, deadline: Instant) -> bool {
     loop {
         let record_changed = core.record_changed.notified();
-        match services.adapter.room(&core.room_id, Consistency::Linearizable).await {
+        match shared.adapter.room(&core.room_id, Consistency::Linearizable).await {
             Ok(Some(record)) if record.epoch == core.epoch() => {
                 if record.migration.is_none() || deadline <= Instant::now() {
                     return false;

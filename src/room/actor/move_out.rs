@@ -25,7 +25,7 @@ use crate::{
         entry::token::SessionToken,
         migration::{FORWARDED, Forwarded, FrozenRoom, NextStep},
         output::packets::redirect_message,
-        services::Services,
+        shared::Shared,
     },
     util::{crash_point::crash_point, log_limit::log_limited},
 };
@@ -163,7 +163,7 @@ impl RoomActor {
         }
         self.gate.open();
         // Flush pending seat releases now: only the room's owner can release seats, and ownership is about to change.
-        self.services.releases.flush().await;
+        self.shared.seat_releases.flush().await;
         Ok(())
     }
 
@@ -188,7 +188,7 @@ impl RoomActor {
         let offer = RoomOffer { room: room.clone(), target: order.target.clone(), version, ttl_ms };
         let mut in_doubt = false;
         while Instant::now() < order.deadline {
-            match self.services.adapter.offer_room(offer.clone()).await {
+            match self.shared.adapter.offer_room(offer.clone()).await {
                 Err(error @ AdapterError::Rejected(_)) if !in_doubt => return Err(MigrationError::Refused(error)),
                 Err(AdapterError::Timeout(_)) => in_doubt = true,
                 Err(error) if error.is_temporary() => tokio::time::sleep(POLL_INTERVAL).await,
@@ -211,7 +211,7 @@ impl RoomActor {
             let record_changed = core.record_changed.notified();
             let late = order.deadline <= Instant::now();
             let frozen_room = FrozenRoom { own: &order.server.server_id, offered, version, late };
-            match self.services.adapter.room(&core.room_id, Consistency::Linearizable).await {
+            match self.shared.adapter.room(&core.room_id, Consistency::Linearizable).await {
                 Ok(record) => match (frozen_room.next_step(record.as_ref()), record) {
                     (NextStep::Wait, _) => {}
                     (NextStep::Moved, Some(owner)) => return Ok(owner),
@@ -231,7 +231,7 @@ impl RoomActor {
                 Err(error) => tracing::debug!(room = %core.room_id, %error, "not known yet where the room continues"),
             }
             tokio::select! {
-                moved = timeout(POLL_INTERVAL, moved_by_events(&self.services, &core, &frozen_room, record_changed)) => {
+                moved = timeout(POLL_INTERVAL, moved_by_events(&self.shared, &core, &frozen_room, record_changed)) => {
                     if let Ok(Some(owner)) = moved {
                         return Ok(owner);
                     }
@@ -253,7 +253,7 @@ impl RoomActor {
         late: bool,
     ) -> Result<Option<RoomRegistration>, MigrationError> {
         let claim = RoomClaim { claimant: order.server.clone(), room: room.clone() };
-        match self.services.adapter.claim_room(claim).await {
+        match self.shared.adapter.claim_room(claim).await {
             Ok(kept) if kept.snapshot_version == Some(version) => Ok(Some(kept)),
             // This server owns the room, but must restore it from the other server's newer snapshot.
             Ok(_) => Err(self.lost("another server has saved a newer state of the room".to_owned())),
@@ -287,7 +287,7 @@ impl RoomActor {
 
     async fn confirm_seat(&mut self, confirmation: SeatConfirmation) -> AdapterResult<()> {
         for _ in 0..4 {
-            match self.services.adapter.confirm_seat(confirmation.clone()).await {
+            match self.shared.adapter.confirm_seat(confirmation.clone()).await {
                 Err(error) if error.is_temporary() => tokio::time::sleep(POLL_INTERVAL).await,
                 answer => return answer.map(drop),
             }
@@ -346,7 +346,7 @@ impl RoomActor {
         player_id: Option<&crate::model::PlayerId>,
     ) {
         let room_id = &self.core().room_id;
-        if let Err(error) = self.services.adapter.send_to_room(room_id, message_type, data, player_id).await {
+        if let Err(error) = self.shared.adapter.send_to_room(room_id, message_type, data, player_id).await {
             log_limited!(warn, room = %room_id, %error, "a message could not be forwarded to its room");
         }
     }
@@ -356,7 +356,7 @@ impl RoomActor {
 /// Returns the record once the room is live elsewhere. Returns `None` on any other outcome, which the caller must
 /// confirm with a linearizable read.
 async fn moved_by_events<'a>(
-    services: &Services,
+    shared: &Shared,
     core: &'a RoomCore,
     frozen_room: &FrozenRoom<'_>,
     mut record_changed: Notified<'a>,
@@ -364,7 +364,7 @@ async fn moved_by_events<'a>(
     loop {
         record_changed.await;
         record_changed = core.record_changed.notified();
-        let record = services.adapter.room(&core.room_id, Consistency::Local).await.ok()??;
+        let record = shared.adapter.room(&core.room_id, Consistency::Local).await.ok()??;
         match frozen_room.next_step(Some(&record)) {
             NextStep::Wait => {}
             NextStep::Moved if record.epoch > frozen_room.offered.epoch => return Some(record),

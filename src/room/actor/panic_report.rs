@@ -23,7 +23,7 @@ impl RoomActor {
             let state = guard_call(HookOf(room_type, "save"), || self.room.try_save(&self.context));
             let mut report = json!(self.snapshot_of(state.flatten().ok().flatten().unwrap_or_default()));
             report["panic"] = json!(call);
-            self.services.panic_reports.insert(room, report.to_string());
+            self.shared.panic_reports.insert(room, report.to_string());
         }
     }
 }

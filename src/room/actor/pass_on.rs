@@ -20,7 +20,7 @@ use super::{MoveOrder, RoomActor, Stop};
 use crate::{
     adapter::{Freshness, server_list},
     model::{ServerEpoch, ServerId, ServerRegistration},
-    room::{NewerState, core::Ended, services::departures::RESTART_MAX},
+    room::{NewerState, core::Ended, shared::departures::RESTART_MAX},
     util::log_limit::log_limited,
 };
 
@@ -38,7 +38,7 @@ impl RoomActor {
         let began = Instant::now();
         while !matches!(*self.receivers.stop.borrow(), Some(Stop::Dispose(_))) {
             // A server's rooms can be claimed just before its departure is announced, so always look twice.
-            let expects_server = self.services.departures.expects_return() || began.elapsed() < PAUSE;
+            let expects_server = self.shared.departures.expects_return() || began.elapsed() < PAUSE;
             let has_newer_server = self.offer_to_newer_servers(state).await?;
             if !may_wait || !(expects_server || has_newer_server) || began.elapsed() >= RESTART_MAX {
                 return Ok(());
@@ -56,13 +56,13 @@ impl RoomActor {
 
     /// Ends the room here if a newer server takes it. Otherwise returns whether such a server may be online.
     async fn offer_to_newer_servers(&mut self, state: &NewerState) -> Result<bool, Ended> {
-        let services = Arc::clone(&self.services);
+        let shared = Arc::clone(&self.shared);
         let freshness = if state.needs_newer_code { Freshness::Current } else { Freshness::Cached };
-        let own = services.registration.borrow().clone();
-        let (Some(own), Ok(servers)) = (own, server_list(&*services.adapter, freshness).await) else { return Ok(true) };
+        let own = shared.registration.borrow().clone();
+        let (Some(own), Ok(servers)) = (own, server_list(&*shared.adapter, freshness).await) else { return Ok(true) };
         let is_newer = |server: &&ServerRegistration| {
             server.room_types.contains_key(&self.core().saved_type)
-                && knows_fields(server.metadata.release(), services.game_release, state.release)
+                && knows_fields(server.metadata.release(), shared.game_release, state.release)
         };
         let newer: Vec<&ServerRegistration> = servers.iter().filter(is_newer).collect();
         let former_owner = self.transfer.former_owner.as_ref().map(|former_owner| &former_owner.from);

@@ -11,7 +11,7 @@ use crate::{
     registry::Rejection,
     room::{
         core::{Ended, RoomCore},
-        services::Services,
+        shared::Shared,
     },
     util::{log_limit::log_limited, task::spawn_attached},
 };
@@ -48,9 +48,9 @@ impl RoomActor {
         }
         self.record.is_busy = true;
         let update = std::mem::take(&mut self.record.update);
-        let (services, room) = (Arc::clone(&self.services), self.core().room_epoch());
+        let (shared, room) = (Arc::clone(&self.shared), self.core().room_epoch());
         self.work.push(Box::pin(async move {
-            let answer = services.adapter.update_room(&room, update.clone()).await;
+            let answer = shared.adapter.update_room(&room, update.clone()).await;
             if answer.as_ref().is_err_and(AdapterError::is_temporary) {
                 tokio::time::sleep(RETRY).await;
             }
@@ -79,8 +79,8 @@ impl RoomActor {
             return;
         }
         self.record.is_busy = true;
-        let (services, core) = (Arc::clone(&self.services), Arc::clone(self.handle.core_arc()));
-        let ask = async move { is_vacant(&services, &core).await };
+        let (shared, core) = (Arc::clone(&self.shared), Arc::clone(self.handle.core_arc()));
+        let ask = async move { is_vacant(&shared, &core).await };
         self.work.push(Box::pin(async move { Done::Vacant(in_own_task(ask).await) }));
     }
 
@@ -112,14 +112,14 @@ pub(super) async fn in_own_task<T: Send + 'static>(
 
 /// Checks whether every seat is free. Locks the room before the final seat count, so that no player can take a seat
 /// before the room ends.
-pub(super) async fn is_vacant(services: &Services, core: &RoomCore) -> AdapterResult<Vacancy> {
-    services.releases.flush().await;
-    let turn = services.turns.ending().await;
-    services.in_turn(turn, &core.room_id, pin!(lock_if_vacant(services, core))).await
+pub(super) async fn is_vacant(shared: &Shared, core: &RoomCore) -> AdapterResult<Vacancy> {
+    shared.seat_releases.flush().await;
+    let turn = shared.turns.ending().await;
+    shared.in_turn(turn, &core.room_id, pin!(lock_if_vacant(shared, core))).await
 }
 
-async fn lock_if_vacant(services: &Services, core: &RoomCore) -> AdapterResult<Vacancy> {
-    if !seats_free(services, core).await? {
+async fn lock_if_vacant(shared: &Shared, core: &RoomCore) -> AdapterResult<Vacancy> {
+    if !seats_free(shared, core).await? {
         return Ok(Vacancy::Taken);
     }
     if core.saved_type.kind().has_fixed_id() {
@@ -127,16 +127,16 @@ async fn lock_if_vacant(services: &Services, core: &RoomCore) -> AdapterResult<V
         return Ok(Vacancy::Free);
     }
     let lock = RoomUpdate { is_locked: Some(true), ..RoomUpdate::default() };
-    services.adapter.update_room(&core.room_epoch(), lock).await?;
-    let free = seats_free(services, core).await?;
+    shared.adapter.update_room(&core.room_epoch(), lock).await?;
+    let free = seats_free(shared, core).await?;
     Ok(if free { Vacancy::Free } else { Vacancy::TakenAndLocked })
 }
 
-async fn seats_free(services: &Services, core: &RoomCore) -> AdapterResult<bool> {
-    let seats = if let Some(shards) = unwrapped_shards(&*services.adapter) {
+async fn seats_free(shared: &Shared, core: &RoomCore) -> AdapterResult<bool> {
+    let seats = if let Some(shards) = unwrapped_shards(&*shared.adapter) {
         shards.seat_count(&core.room_epoch()).await?
     } else {
-        let record = services.adapter.room(&core.room_id, Consistency::Linearizable).await?;
+        let record = shared.adapter.room(&core.room_id, Consistency::Linearizable).await?;
         record.filter(|record| record.epoch == core.epoch()).map(|record| record.seat_count)
     };
     Ok(seats.ok_or_else(|| Rejection::RoomUnknown(core.room_id.clone()))? == 0)

@@ -8,7 +8,7 @@ use super::{RoomActor, ending::RETRY};
 use crate::{
     adapter::{LeaseGap, LostRoom, RawSnapshot, Recovery, RunOrigin, unwrapped_shards},
     model::{NewRoom, RoomTypeSpec},
-    room::{Player, entry::token::SessionToken, services::Services},
+    room::{Player, entry::token::SessionToken, shared::Shared},
     util::{log_limit::log_limited, task::spawn},
 };
 
@@ -20,7 +20,7 @@ const KEEPING_MAX: Duration = Duration::from_secs(1);
 impl RoomActor {
     /// Call before the first hook, which may change the lock or the metadata.
     pub(super) fn note_origin(&mut self, snapshot: &RawSnapshot) {
-        if unwrapped_shards(&*self.services.adapter).is_some() {
+        if unwrapped_shards(&*self.shared.adapter).is_some() {
             let origin = RunOrigin::of(snapshot, self.core().is_locked(), &self.core().metadata());
             self.transfer.origin = Some((origin, Instant::now()));
         }
@@ -28,13 +28,13 @@ impl RoomActor {
 
     /// Call before the players are told, so that they find the room when they reconnect.
     pub(super) async fn recover_if_forgotten(&mut self) {
-        let services = Arc::clone(&self.services);
-        let Some(shards) = unwrapped_shards(&*services.adapter) else { return };
+        let shared = Arc::clone(&self.shared);
+        let Some(shards) = unwrapped_shards(&*shared.adapter) else { return };
         let Some(lost) = self.as_lost() else { return };
         let room = &lost.snapshot.room_id;
         let attempts = async {
             loop {
-                match services.in_turn(services.turns.ending().await, room, shards.recover_room(&lost)).await {
+                match shared.in_turn(shared.turns.ending().await, room, shards.recover_room(&lost)).await {
                     Err(error) if error.is_temporary() => sleep(RETRY).await,
                     outcome => break outcome.map_err(|error| error.to_string()),
                 }
@@ -51,7 +51,7 @@ impl RoomActor {
             Err(_) => "Redis is unavailable".to_owned(),
         };
         // After a timeout, the task goes on.
-        let _ = timeout(KEEPING_MAX, spawn(report_unstored(services, lost, reason))).await;
+        let _ = timeout(KEEPING_MAX, spawn(report_unstored(shared, lost, reason))).await;
     }
 
     /// Uses the stored state, because no hook may run any more. `None` if the room was never saved.
@@ -69,12 +69,12 @@ impl RoomActor {
         let of_boot = |time| ago(core.clock.boot().saturating_sub(time));
         let saved_at = ago(Duration::from_millis(core.clock.wall_ms().saturating_sub(id.timestamp)));
         Some(LostRoom {
-            server_id: self.services.server_id.clone(),
+            server_id: self.shared.server_id.clone(),
             epoch: core.epoch(),
             created_at: core.created_at,
             origin: self.transfer.origin.filter(|_| self.has_state).map(|(origin, _)| origin),
             confirmed_at: saved_at.max(self.transfer.origin.map(|(_, restored_at)| restored_at)),
-            lease_gap: self.services.lease.last_gap().and_then(|gap| {
+            lease_gap: self.shared.lease.last_gap().and_then(|gap| {
                 Some(LeaseGap { start: of_boot(gap.start)?, renewed_at: gap.renewed_at.and_then(of_boot) })
             }),
             has_own_max_players: spec.max_players != core.config.max_players || spec.metadata.queue().is_some(),
@@ -95,9 +95,9 @@ impl RoomActor {
 }
 
 /// Keeps the state as a file, and names the room in the log. No rate limit applies, since operators need every name.
-async fn report_unstored(services: Arc<Services>, lost: LostRoom, reason: String) {
+async fn report_unstored(shared: Arc<Shared>, lost: LostRoom, reason: String) {
     let (room, version) = (lost.snapshot.room_id.clone(), lost.snapshot.version);
-    let kept = services.lost_rooms.keep(lost).await;
+    let kept = shared.lost_rooms.keep(lost).await;
     let file = kept.map_or_else(|error| format!("not written: {error}"), |path| path.display().to_string());
     tracing::error!(%room, version, reason, file, "a room that ran here is not stored again: check whether its last saves are lost");
 }

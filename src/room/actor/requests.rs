@@ -10,7 +10,7 @@ use crate::{
     room::{
         core::{Ended, RoomCore},
         requests::{Asked, OpenRequest, RemoteAnswer},
-        services::Services,
+        shared::Shared,
     },
     util::{
         log_limit::log_limited,
@@ -21,7 +21,7 @@ use crate::{
 impl RoomActor {
     pub(super) fn send_requests_and_answers(&self, requests: Vec<OpenRequest>, answers: Vec<RemoteAnswer>) {
         for answer in answers {
-            self.services.dispatcher.send_answer(answer);
+            self.shared.dispatcher.send_answer(answer);
         }
         for open in requests {
             open.release();
@@ -54,7 +54,7 @@ impl RoomActor {
     pub(super) fn send_receipts(&mut self) {
         let stored = self.context.saves.stored_version().unwrap_or(0);
         let due = self.receipts.take_due(stored, |target| self.context.is_waiting_for(target));
-        self.services.dispatcher.send_receipts(due);
+        self.shared.dispatcher.send_receipts(due);
     }
 
     /// Waits in the background for the open requests to finish, then tells their target rooms that no request will be
@@ -64,17 +64,17 @@ impl RoomActor {
         if requests.is_empty() && receipts.is_empty() {
             return;
         }
-        let services = Arc::clone(&self.services);
+        let shared = Arc::clone(&self.shared);
         spawn(async move {
             while let Some(Done::Answered(open, asked)) = requests.next().await {
                 receipts.closed(&open.request, &asked, 0);
             }
-            services.dispatcher.send_receipts(receipts.take_due(u64::MAX, |_| false));
+            shared.dispatcher.send_receipts(receipts.take_due(u64::MAX, |_| false));
         });
     }
 
     fn send_request(&self, open: OpenRequest) {
-        let task = ask_in_background(&self.services, self.handle.core_arc(), &open);
+        let task = ask_in_background(&self.shared, self.handle.core_arc(), &open);
         self.work.requests.push(Box::pin(async move {
             let stopped = || Asked::unanswered(true, "the server is stopping".to_owned());
             Done::Answered(Box::new(open), task.await.ok().flatten().unwrap_or_else(stopped))
@@ -84,18 +84,18 @@ impl RoomActor {
 
 /// Sends a request from a separate task, which keeps running if the room is disposed of.
 pub(super) fn ask_in_background(
-    services: &Arc<Services>,
+    shared: &Arc<Shared>,
     core: &Arc<RoomCore>,
     open: &OpenRequest,
 ) -> impl Future<Output = Result<Option<Asked>, JoinError>> + use<> {
-    let (services, core) = (Arc::clone(services), Arc::clone(core));
+    let (shared, core) = (Arc::clone(shared), Arc::clone(core));
     let (request, timeout, was_sent) = (open.request.clone(), open.timeout, open.is_restored());
     let call = open.call.clone();
     spawn_detached(async move {
         let asking = async {
             match &call {
-                Some(pending) => Asked::of_service(Box::pin(services.caller.ask(pending, &core)).await),
-                None => services.dispatcher.ask(request, Some(core.room_id.clone()), timeout, was_sent).await,
+                Some(pending) => Asked::of_service(Box::pin(shared.caller.ask(pending, &core)).await),
+                None => shared.dispatcher.ask(request, Some(core.room_id.clone()), timeout, was_sent).await,
             }
         };
         let asked = tokio::select! {

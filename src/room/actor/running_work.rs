@@ -13,14 +13,14 @@ use super::guard::panicked;
 use crate::room::{
     RoomError,
     core::RoomCore,
-    services::Services,
-    watchdog::{WORK, WatchedRoom, in_hook},
+    faults::watchdog::{WORK, WatchedRoom, in_hook},
+    shared::Shared,
     work::{HookWork, Progress, WORK_AFTER_END},
 };
 
 pub(super) struct RunningWork {
     room: Arc<WatchedRoom>,
-    services: Arc<Services>,
+    shared: Arc<Shared>,
     tasks: FuturesUnordered<JoinHandle<Option<Box<WorkOutput>>>>,
 }
 
@@ -31,8 +31,8 @@ pub(super) struct WorkOutput {
 }
 
 impl RunningWork {
-    pub(super) fn new(room: Arc<WatchedRoom>, services: Arc<Services>) -> Self {
-        Self { room, services, tasks: FuturesUnordered::new() }
+    pub(super) fn new(room: Arc<WatchedRoom>, shared: Arc<Shared>) -> Self {
+        Self { room, shared, tasks: FuturesUnordered::new() }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -40,13 +40,13 @@ impl RunningWork {
     }
 
     pub(super) fn start(&self, HookWork { mut future, mut progress }: HookWork) {
-        let (core, services) = (Arc::clone(&self.room.core), Arc::clone(&self.services));
-        progress.start(&services.work);
+        let (core, shared) = (Arc::clone(&self.room.core), Arc::clone(&self.shared));
+        progress.start(&shared.work);
         let running = poll_fn(move |context| in_hook(WORK, || future.poll_unpin(context)));
         self.tasks.push(self.room.spawn(Box::pin(async move {
             let outcome = tokio::select! {
                 biased;
-                () = work_expired(&services, &core) => return None,
+                () = work_expired(&shared, &core) => return None,
                 outcome = AssertUnwindSafe(running).catch_unwind() => outcome.map_err(|panic| panicked(&*panic)),
             };
             progress.await_closure();
@@ -71,10 +71,10 @@ impl RunningWork {
 }
 
 /// Resolves when the room's work must be given up.
-pub(super) async fn work_expired(services: &Services, core: &RoomCore) {
+pub(super) async fn work_expired(shared: &Shared, core: &RoomCore) {
     let expired = async {
         core.gone.cancelled().await;
         sleep_until(*core.work_deadline.get_or_init(|| Instant::now() + WORK_AFTER_END)).await;
     };
-    services.work.cancel.run_until_cancelled(expired).await;
+    shared.work.cancel.run_until_cancelled(expired).await;
 }

@@ -104,19 +104,19 @@ impl RoomActor {
     }
 
     fn write_in_background(&self, reason: Reason, unsaved: Box<Unsaved>) {
-        let (services, core) = (Arc::clone(&self.services), Arc::clone(self.handle.core_arc()));
+        let (shared, core) = (Arc::clone(&self.shared), Arc::clone(self.handle.core_arc()));
         let logins = Player::logins(&core.players());
         core.stats.lock().state_bytes = Some(unsaved.snapshot.content.bytes());
         let calls = self.context.with_calls(|calls| calls.unstored());
         let task = async move {
             // Players wait for a requested save, so it does not queue behind other rooms' periodic saves.
             let turn = match reason {
-                Reason::Periodic => services.turns.snapshot(unsaved.snapshot.content.bytes()).await,
+                Reason::Periodic => shared.turns.snapshot(unsaved.snapshot.content.bytes()).await,
                 Reason::Requested => None,
             };
             let written = async {
                 loop {
-                    match write_new(&*services.adapter, &core, &unsaved, &logins).await {
+                    match write_new(&*shared.adapter, &core, &unsaved, &logins).await {
                         Err(error) if reason == Reason::Requested && error.is_temporary() => {
                             tokio::time::sleep(RETRY).await;
                         }
@@ -124,9 +124,9 @@ impl RoomActor {
                     }
                 }
             };
-            services.in_turn(turn, &core.room_id, pin!(written)).await?;
+            shared.in_turn(turn, &core.room_id, pin!(written)).await?;
             // After a lasting error, each call is stored once the gate has released it.
-            while services.caller.store(&calls).await.is_err_and(|error| error.is_temporary()) {
+            while shared.caller.store(&calls).await.is_err_and(|error| error.is_temporary()) {
                 tokio::time::sleep(RETRY).await;
             }
             Ok(unsaved)
@@ -141,7 +141,7 @@ impl RoomActor {
         // A room that is not live yet would be created again after a crash.
         if self.core().has_started() {
             let calls = self.context.with_calls(|calls| calls.unstored());
-            self.services.caller.store(&calls).await.map_err(RoomError::Save)?;
+            self.shared.caller.store(&calls).await.map_err(RoomError::Save)?;
         }
         Ok(version)
     }
@@ -160,7 +160,7 @@ impl RoomActor {
     pub(super) async fn void_copies(&mut self) -> Result<(), Ended> {
         let Some((version, content)) = self.context.saves.stored_again() else { return Ok(()) };
         let snapshot = snapshot_with(self.core(), content, version);
-        let (adapter, core) = (&*self.services.adapter, self.handle.core());
+        let (adapter, core) = (&*self.shared.adapter, self.handle.core());
         let logins = Player::logins(&core.players());
         let stored = async {
             while write(adapter, core, &snapshot, &logins).await.is_err_and(|error| error.is_temporary()) {

@@ -9,8 +9,10 @@ use crate::{
     protocol::message::{ERROR, REQUEST},
     room::{
         Player, RoomError,
-        blame::Origin,
-        panic_history::{Charge, Input, JOIN, Refusal, Sender},
+        faults::{
+            blame::Origin,
+            panic_history::{Charge, Input, JOIN, Refusal, Sender},
+        },
         requests::REMOTE_REQUEST,
     },
     util::log_limit::log_limited,
@@ -61,7 +63,7 @@ impl RoomActor {
     pub(super) fn charge_panic(&self) -> Option<Duration> {
         let room = &self.core().room_id;
         let Charge { sender, refusal, pause, .. } =
-            self.services.restarts.admit(room, &self.core().players(), &self.context.blame)?;
+            self.shared.restarts.admit(room, &self.core().players(), &self.context.blame)?;
         if let Some(sender) = sender {
             log_limited!(warn, %room, %sender, refused = ?refusal, "a panic is charged to its sender");
         }

@@ -47,17 +47,17 @@ impl RoomActor {
             return self.timers.sleep_at = None;
         }
         self.timers.sleep_at = Some(Instant::now() + LINGER);
-        let services = Arc::clone(&self.services);
-        if !self.is_at_rest() || !services.rollout.is_complete(&*services.adapter).await {
+        let shared = Arc::clone(&self.shared);
+        if !self.is_at_rest() || !shared.rollout.is_complete(&*shared.adapter).await {
             return;
         }
         if self.is_still_unused().await.unwrap_or(true) {
             return;
         }
-        services.releases.flush().await;
-        let turn = services.turns.ending().await;
+        shared.seat_releases.flush().await;
+        let turn = shared.turns.ending().await;
         let room_id = self.core().room_id.clone();
-        let saved = services.in_turn(turn, &room_id, pin!(self.save_now())).await;
+        let saved = shared.in_turn(turn, &room_id, pin!(self.save_now())).await;
         match saved {
             Ok(version) if self.is_at_rest() => self.fall_asleep(version).await,
             Ok(_) => {}
@@ -70,7 +70,7 @@ impl RoomActor {
     }
 
     fn is_at_rest(&mut self) -> bool {
-        if self.gate.room_messages.keeps_awake(&self.services.waker) {
+        if self.gate.room_messages.keeps_awake(&self.shared.waker) {
             return false;
         }
         self.context.expire_requests();
@@ -87,11 +87,11 @@ impl RoomActor {
     /// have succeeded and another server may already have woken the room.
     async fn fall_asleep(&mut self, version: u64) {
         self.send_receipts();
-        let (services, room) = (Arc::clone(&self.services), self.core().room_epoch());
-        let wakes_at = self.context.next_timer_in().map(|wait| services.clock.wall_ms().saturating_add(millis(wait)));
+        let (shared, room) = (Arc::clone(&self.shared), self.core().room_epoch());
+        let wakes_at = self.context.next_timer_in().map(|wait| shared.clock.wall_ms().saturating_add(millis(wait)));
         let terms = Sleep::new(wakes_at, self.saving.expire_after.map(millis));
         let is_refused = loop {
-            match services.adapter.put_to_sleep(&room, version, terms).await {
+            match shared.adapter.put_to_sleep(&room, version, terms).await {
                 Err(error) if error.is_temporary() => {}
                 // Treat lost ownership as success. An earlier attempt may have put the room to sleep, which ends this
                 // server's ownership. The registry then rejects the retry.

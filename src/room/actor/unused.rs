@@ -44,7 +44,7 @@ impl RoomActor {
     /// Records that a player has entered. The player need not wait for that, because snapshots record it too.
     pub(super) fn note_entry(&mut self) {
         if self.timers.unused.take().is_some() {
-            let (adapter, core) = (Arc::clone(&self.services.adapter), Arc::clone(self.handle.core_arc()));
+            let (adapter, core) = (Arc::clone(&self.shared.adapter), Arc::clone(self.handle.core_arc()));
             spawn(async move { _ = core.gone.run_until_cancelled(set_used(&*adapter, &core.room_epoch())).await });
         }
     }
@@ -54,14 +54,14 @@ impl RoomActor {
         self.timers.unused = None;
         let room = self.core().room_epoch();
         tokio::select! {
-            () = set_used(&*self.services.adapter, &room) => {}
+            () = set_used(&*self.shared.adapter, &room) => {}
             _ = wait_for_abandon(&mut self.receivers.stop) => {}
         }
     }
 
     /// Returns whether only joins have needed the room so far.
     pub(super) async fn is_still_unused(&mut self) -> AdapterResult<bool> {
-        if self.timers.unused.is_some() && !read_unused(&*self.services.adapter, self.handle.id()).await? {
+        if self.timers.unused.is_some() && !read_unused(&*self.shared.adapter, self.handle.id()).await? {
             self.timers.unused = None;
         }
         Ok(self.timers.unused.is_some())
@@ -70,7 +70,7 @@ impl RoomActor {
     pub(super) async fn remove_if_unused(&mut self) {
         let is_unused = matches!(self.is_still_unused().await, Ok(true));
         if is_unused && self.is_deserted() {
-            match is_vacant(&self.services, self.handle.core()).await {
+            match is_vacant(&self.shared, self.handle.core()).await {
                 Ok(Vacancy::Free) if self.is_deserted() => {
                     self.ending = Some(Ended::Disposed(REASON.to_owned()));
                 }

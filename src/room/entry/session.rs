@@ -17,7 +17,7 @@ use crate::{
         core::Ended,
         migration::FORWARDED,
         player_message::{PlayerMessage, Unhandled},
-        services::Services,
+        shared::Shared,
         waker::{IfMissing, send_internal},
     },
 };
@@ -77,7 +77,7 @@ pub(in crate::room) struct LocalSession {
 }
 
 struct Place {
-    services: Arc<Services>,
+    shared: Arc<Shared>,
     room: RoomHandle,
     player: Player,
     connection: ConnectionId,
@@ -87,13 +87,13 @@ struct Place {
 impl LocalSession {
     /// Starts the session of a player who was just admitted. `running` is the joined room, if it still runs here.
     pub(in crate::room) fn enter(
-        services: &Arc<Services>,
+        shared: &Arc<Shared>,
         running: Option<RoomHandle>,
         joined: &JoinedRoom,
         connection: &Connection,
     ) -> Self {
         let unhandled = connection.gateway_reconnects().then(|| Unhandled::new(connection.clone()));
-        Self { place: Place::find(services, running, joined, connection.id()), unhandled }
+        Self { place: Place::find(shared, running, joined, connection.id()), unhandled }
     }
 }
 
@@ -158,7 +158,7 @@ impl Session for LocalSession {
 
 impl Place {
     fn find(
-        services: &Arc<Services>,
+        shared: &Arc<Shared>,
         running: Option<RoomHandle>,
         joined: &JoinedRoom,
         connection: ConnectionId,
@@ -167,22 +167,18 @@ impl Place {
             let room = running?;
             (room.core().spectator_on(connection)?, room)
         } else {
-            let room = services.sessions.room_by_id(&joined.player_id, &joined.room_id)?;
+            let room = shared.sessions.room_by_id(&joined.player_id, &joined.room_id)?;
             (room.player(&joined.player_id)?, room)
         };
-        Some(Self { services: Arc::clone(services), room, unseated: player.unseated(connection), player, connection })
+        Some(Self { shared: Arc::clone(shared), room, unseated: player.unseated(connection), player, connection })
     }
 
     /// Sends a message to the room's new owner, if the room has moved while this connection had the seat.
     async fn forward(&self, RoomMessage { message_type, data }: RoomMessage) {
         if matches!(self.room.core().ended.get(), Some(Ended::Moved(_))) && self.player.is_on(self.connection) {
             let player_id = self.player.id().clone();
-            forward(
-                self.services.adapter.as_ref(),
-                self.room.id(),
-                Forwarded::Message { player_id, message_type, data },
-            )
-            .await;
+            forward(self.shared.adapter.as_ref(), self.room.id(), Forwarded::Message { player_id, message_type, data })
+                .await;
         }
     }
 
@@ -208,7 +204,7 @@ impl Place {
             }
         } else if !self.unseated.is_cancelled() {
             self.room.remove_player_and_wait(self.player.id(), Leaver::Seated(self.connection), reason).await;
-            self.services.releases.flush().await;
+            self.shared.seat_releases.flush().await;
         }
     }
 

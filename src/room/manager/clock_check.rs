@@ -12,7 +12,7 @@ use super::local_server::LocalServer;
 use crate::{
     adapter::{InternalRegistry, internal_registry},
     clock::{Clock, ClockReading, TOLERANCE_MS, millis},
-    room::services::health::{HealthProblem, ProblemGuard, ProblemKind},
+    room::shared::health::{HealthProblem, ProblemGuard, ProblemKind},
 };
 
 /// Interval between comparisons while the clocks agree.
@@ -76,7 +76,7 @@ impl ClockCheck {
                 format!("this server's clock {text} by {seconds} s, and timers follow the last agreed time: check NTP");
             tracing::error!("{message}");
             let problem = HealthProblem { kind: ProblemKind::WrongClock, room_id: None, message };
-            self.problem = Some((text, self.local.services.health.report(problem)));
+            self.problem = Some((text, self.local.shared.health.report(problem)));
         }
     }
 }

@@ -9,11 +9,11 @@ impl DistributedRoomManager {
     /// Enables `dev` mode: saved rooms that cannot be restored are dropped, and operators need no token.
     #[cfg(feature = "cli")]
     pub(crate) fn enter_dev_mode(&self) {
-        self.parts.local.services.dev.get_or_init(crate::room::services::dev_mode::DevMode::default);
+        self.parts.local.shared.dev.get_or_init(crate::room::shared::dev_mode::DevMode::default);
     }
 
     pub(crate) fn is_dev(&self) -> bool {
-        self.parts.local.services.dev.get().is_some()
+        self.parts.local.shared.dev.get().is_some()
     }
 
     /// Returns the state that a local room would save now.

@@ -21,7 +21,7 @@ use crate::{
         unless_stalled, witnessed_end,
     },
     model::{DistributedEvent, EventKind, EventPayload, RoomId, RoomKind},
-    room::{calls::SERVICE_ANSWER, requests::ANSWER},
+    room::{requests::ANSWER, services::SERVICE_ANSWER},
     util::task::spawn,
 };
 
@@ -106,7 +106,7 @@ impl Events {
         }
         self.on_server_event(event);
         self.health_reports.on_event(event, &self.local.options.server_id);
-        self.local.services.departures.note(event);
+        self.local.shared.departures.note(event);
         match (&event.kind, &event.room_id) {
             // Nothing to do: a named room is started by the join or message that created it. Reading the registry here
             // would delay room messages during a burst.
@@ -158,10 +158,10 @@ impl Events {
             }
             (EventKind::Custom(kind), _) if kind == CLAIM_REQUEST => self.hosting.claim_now.notify_one(),
             (EventKind::Custom(kind), _) if kind == ANSWER => {
-                self.local.services.dispatcher.receive_answer(&event.payload);
+                self.local.shared.dispatcher.receive_answer(&event.payload);
             }
             (EventKind::Custom(kind), _) if kind == SERVICE_ANSWER => {
-                self.local.services.caller.receive_answer(&event.payload);
+                self.local.shared.caller.receive_answer(&event.payload);
             }
             (EventKind::Custom(kind), _) if kind == START => self.hosting.on_start_event(&event.payload),
             (EventKind::Custom(kind), _) if kind == CLAIMED => self.handovers.notify(),

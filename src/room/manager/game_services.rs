@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::{DistributedRoomManager, local_server::Phase};
 use crate::{
     model::RoomId,
-    room::{InvalidRoomType, ServiceError, ServiceRequest, calls::Handler},
+    room::{InvalidRoomType, ServiceError, ServiceRequest, services::Handler},
 };
 
 impl DistributedRoomManager {
@@ -31,7 +31,7 @@ impl DistributedRoomManager {
         if local.phase() != Phase::New {
             return Err(invalid("define a service before the start"));
         }
-        local.services.caller.table.insert(id, handler);
+        local.shared.caller.table.insert(id, handler);
         Ok(())
     }
 
@@ -39,13 +39,13 @@ impl DistributedRoomManager {
     #[cfg(feature = "cli")]
     pub(crate) fn report_room_ends_to(&self, service: &str) {
         if let Ok(service) = RoomId::new(service) {
-            self.parts.local.services.caller.end_service.get_or_init(|| service);
+            self.parts.local.shared.caller.end_service.get_or_init(|| service);
         }
     }
 
     /// Fails if a single room of this name could get no requests.
     pub(super) fn check_not_a_service(&self, name: &str) -> Result<(), String> {
-        let service = RoomId::new(name).ok().and_then(|name| self.parts.local.services.caller.table.service(&name));
+        let service = RoomId::new(name).ok().and_then(|name| self.parts.local.shared.caller.table.service(&name));
         service.map_or(Ok(()), |_| Err(NAME_TAKEN.to_owned()))
     }
 }

@@ -31,7 +31,7 @@ impl DistributedRoomManager {
     /// The server then installs a handler of SIGABRT for the whole process. It runs after any earlier handler, and
     /// ends the process as usual. Does nothing on Windows.
     pub fn detect_aborts(&self) {
-        self.parts.local.services.crash_markers.detect_aborts();
+        self.parts.local.shared.crash_markers.detect_aborts();
     }
 
     /// Connects the backend, registers this server and begins to take players. Does nothing if it already runs.
@@ -50,7 +50,7 @@ impl DistributedRoomManager {
         let _again = ResetPhaseGuard(local);
         local.adapter.connect().await?;
         // Report before registering, which hands the previous process's rooms to new owners.
-        local.services.crash_markers.report_previous_process(&local.adapter, &local.options.server_id).await;
+        local.shared.crash_markers.report_previous_process(&local.adapter, &local.options.server_id).await;
         // Subscribe first: once this server is registered, it may be assigned rooms and receive their messages.
         let subscription = own_events(local.adapter.as_ref()).await;
         let mut clock_check = ClockCheck::new(Arc::clone(local));
@@ -78,7 +78,7 @@ impl DistributedRoomManager {
         local.spawn_until_stopped(keep_declared(Arc::clone(local)));
         local.spawn_until_stopped(retry_old_failures(Arc::clone(local)));
         spawn(summarise_rooms(Arc::clone(local)));
-        local.services.caller.start(&local.services.health).await;
+        local.shared.caller.start(&local.shared.health).await;
         Ok(())
     }
 
@@ -111,18 +111,18 @@ impl DistributedRoomManager {
             }
             self.parts.hosting.dispose_rooms().await;
         }
-        local.services.work.finish(local.services.work_patience).await;
+        local.shared.work.finish(local.shared.work_patience).await;
         tokio::select! {
             biased;
-            () = local.services.caller.finish(local.services.work_patience) => {}
+            () = local.shared.caller.finish(local.shared.work_patience) => {}
             () = local.lease_lost() => {}
         }
-        local.services.caller.stopped.cancel();
-        if let kib @ 1.. = local.services.waker.waiting_kib() {
+        local.shared.caller.stopped.cancel();
+        if let kib @ 1.. = local.shared.waker.waiting_kib() {
             tracing::warn!(kib, "messages still wait for their rooms to wake: they are lost when this process ends");
         }
         let server = local.registration();
-        local.services.releases.flush().await;
+        local.shared.seat_releases.flush().await;
         local.cancel.cancel();
         let outcome = match server {
             // Unregistering a server deletes the snapshots of its rooms. If this server still owns rooms, stay
@@ -151,9 +151,9 @@ impl Drop for ResetPhaseGuard<'_> {
 /// Logs each second how many rooms have started and ended, if any have.
 async fn summarise_rooms(local: Arc<LocalServer>) {
     while local.cancel.run_until_cancelled(tokio::time::sleep(log_limit::PAUSE)).await.is_some() {
-        local.services.tally.summarise();
+        local.shared.tally.summarise();
     }
-    local.services.tally.summarise();
+    local.shared.tally.summarise();
 }
 
 impl Hosting {

@@ -15,7 +15,7 @@ use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, ServerList, server_list},
     model::{DistributedEvent, EventKind, EventPayload, NewServer, ServerEpoch, ServerStatus, ServerUpdate},
     registry::Rejection,
-    room::{JoinError, entry::policy::SENDINGS_MAX, services::Services},
+    room::{JoinError, entry::policy::SENDINGS_MAX, shared::Shared},
     util::task::spawn,
 };
 
@@ -44,7 +44,7 @@ pub(crate) enum Phase {
 pub(crate) struct LocalServer {
     pub(super) adapter: Arc<dyn DistributedAdapter>,
     pub(super) options: ManagerOptions,
-    pub(super) services: Arc<Services>,
+    pub(super) shared: Arc<Shared>,
     pub(super) types: RoomTypes,
     pub(super) phase: Mutex<Phase>,
     /// This server's current registration; `None` while it is not registered.
@@ -65,7 +65,7 @@ impl LocalServer {
     }
 
     pub(crate) fn is_serving(&self) -> bool {
-        self.phase() == Phase::Running && self.registered.borrow().is_some() && self.services.lease.may_act()
+        self.phase() == Phase::Running && self.registered.borrow().is_some() && self.shared.lease.may_act()
     }
 
     /// Sets the phase to `to` if it is `from`; returns whether it did.
@@ -105,15 +105,15 @@ impl LocalServer {
     pub(crate) async fn require_serving(&self) -> Result<ServerEpoch, JoinError> {
         tokio::select! {
             biased;
-            () = self.services.lease.renewed() => {}
-            () = self.services.lease.over_for(LEASE_PATIENCE) => {}
+            () = self.shared.lease.renewed() => {}
+            () = self.shared.lease.over_for(LEASE_PATIENCE) => {}
         }
         let refuse = |why: &str| Err(JoinError::Unavailable(why.to_owned()));
         match self.phase() {
             Phase::New | Phase::Starting => refuse("this server has not started yet: try again shortly"),
             Phase::Stopping | Phase::Stopped => refuse("this server is stopping: connect to another one"),
             Phase::Running | Phase::Draining => match self.registration() {
-                Some(server) if self.services.lease.may_act() => Ok(server),
+                Some(server) if self.shared.lease.may_act() => Ok(server),
                 _ => refuse(NO_LEASE),
             },
         }
@@ -130,12 +130,12 @@ impl LocalServer {
     /// Waits until this server's lease has been expired for longer than an election takes. At that point the cluster
     /// has no quorum or is unreachable, so waiting longer does not help.
     pub(crate) async fn lease_lost(&self) {
-        self.services.lease.over_for(LEASE_LOST_AFTER).await;
+        self.shared.lease.over_for(LEASE_LOST_AFTER).await;
     }
 
     /// Pauses the rooms until a new heartbeat is sent and acknowledged.
     pub(crate) fn pause_until_confirmed(&self) {
-        self.services.lease.revoke();
+        self.shared.lease.revoke();
         self.heartbeat_now.notify_one();
     }
 
@@ -154,7 +154,7 @@ impl LocalServer {
         let mut answer = ask().await;
         for _ in 1..SENDINGS_MAX {
             // Without a lease a retry would fail as well: the player should try another server.
-            if !matches!(answer, Err(AdapterError::Timeout(_))) || !self.services.lease.may_act() {
+            if !matches!(answer, Err(AdapterError::Timeout(_))) || !self.shared.lease.may_act() {
                 break;
             }
             match ask().await {

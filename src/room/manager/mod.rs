@@ -105,21 +105,19 @@ pub use self::{
 use super::{
     InvalidRoomType, RoomConfig, RoomHandle, RoomHooks,
     admission::ADMISSIONS_MAX,
-    calls::Caller,
-    crash_markers::CrashMarkers,
+    faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
     requests::{Dispatcher, check_message_type},
-    services::{
-        Services,
+    services::Caller,
+    shared::{
+        Shared,
         departures::Departures,
         disconnect_log::DisconnectLog,
         health::Health,
         lease_deadline::LeaseDeadline,
         lost_rooms::LostRooms,
-        panic_reports::PanicReports,
-        releases::{ReleaseWriter, Releases},
-        restarts::Restarts,
         restore_queue::RestoreQueue,
         rollout::Rollout,
+        seat_releases::{ReleaseWriter, SeatReleases},
         seated::Sessions,
         tally::RoomTally,
         turns::Turns,
@@ -160,14 +158,14 @@ impl DistributedRoomManager {
     /// Creates a manager on a backend. It does nothing before [`start`](Self::start).
     pub fn new(adapter: Arc<dyn DistributedAdapter>, mut options: ManagerOptions) -> Self {
         // The backend wakes rooms for their timers, so both must use the time that the cluster has agreed on.
-        let shared = internal_registry(&*adapter).map(InternalRegistry::backend_clock);
-        if let Some(clock) = shared.filter(|clock| clock.reading().is_some() && options.clock.is_real()) {
+        let agreed = internal_registry(&*adapter).map(InternalRegistry::backend_clock);
+        if let Some(clock) = agreed.filter(|clock| clock.reading().is_some() && options.clock.is_real()) {
             options.clock = clock.clone();
         }
         let server = watch::Sender::new(None);
-        let (releases, release_writer) = Releases::new(Arc::clone(&adapter), server.subscribe());
+        let (seat_releases, release_writer) = SeatReleases::new(Arc::clone(&adapter), server.subscribe());
         let waker = Arc::new(Waker::new(Arc::clone(&adapter)));
-        let services = Services {
+        let shared = Shared {
             adapter: Arc::clone(&adapter),
             clock: options.clock.clone(),
             crash_markers: CrashMarkers::new(adapter.as_ref()),
@@ -177,7 +175,7 @@ impl DistributedRoomManager {
             departures: Departures::default(),
             lease: Arc::new(LeaseDeadline::new(options.clock.clone())),
             sessions: Arc::new(Sessions::default()),
-            releases,
+            seat_releases,
             dispatcher: Dispatcher::new(
                 Arc::clone(&adapter),
                 Arc::clone(&waker),
@@ -197,7 +195,7 @@ impl DistributedRoomManager {
             rollout: Rollout::default(),
             health: Health::default(),
             tally: RoomTally::default(),
-            shared: Arc::default(),
+            values: Arc::default(),
             tick_origin: tokio::time::Instant::now(),
             standby: OnceLock::new(),
             dev: OnceLock::new(),
@@ -205,11 +203,11 @@ impl DistributedRoomManager {
             // Leave half of the timeout for the room's final save.
             work_patience: WORK_PATIENCE.min(options.migration_timeout / 2),
         };
-        services.shared.insert(services.caller.table.clone());
+        shared.values.insert(shared.caller.table.clone());
         let local = Arc::new(LocalServer {
             adapter,
             options,
-            services: Arc::new(services),
+            shared: Arc::new(shared),
             types: RoomTypes::default(),
             phase: Mutex::new(Phase::New),
             registered: server,
@@ -267,7 +265,7 @@ impl DistributedRoomManager {
     /// Shares a value, such as a database, with all rooms. Hooks read it with
     /// [`RoomContext::shared`](super::RoomContext::shared). Replaces any earlier value of the same type.
     pub fn share<T: Send + Sync + 'static>(&self, value: T) {
-        self.parts.local.services.shared.insert(value);
+        self.parts.local.shared.values.insert(value);
     }
 
     /// The options that this manager was created with.
@@ -287,13 +285,13 @@ impl DistributedRoomManager {
 
     /// Pauses or resumes all rooms, to simulate a stopped process.
     pub(crate) fn hold(&self, held: bool) {
-        self.parts.local.services.lease.hold(held);
+        self.parts.local.shared.lease.hold(held);
     }
 
     /// Cancels the background work of all rooms, to simulate a killed process.
     pub(crate) fn cancel_work(&self) {
-        self.parts.local.services.work.cancel.cancel();
-        self.parts.local.services.caller.stopped.cancel();
+        self.parts.local.shared.work.cancel.cancel();
+        self.parts.local.shared.caller.stopped.cancel();
     }
 
     /// This server's current registration; `None` while it is not registered.
@@ -315,18 +313,18 @@ impl DistributedRoomManager {
 
     #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
     pub(crate) fn crash_markers(&self) -> &Arc<CrashMarkers> {
-        &self.parts.local.services.crash_markers
+        &self.parts.local.shared.crash_markers
     }
 
     #[cfg(feature = "cli")]
     pub(crate) fn lost_rooms(&self) -> &LostRooms {
-        &self.parts.local.services.lost_rooms
+        &self.parts.local.shared.lost_rooms
     }
 
     /// Enables standby copies for rooms that start later. Only the first call has an effect.
     #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
     pub(crate) fn set_standby(&self, standby: Arc<dyn super::Standby>) {
-        self.parts.local.services.standby.get_or_init(|| standby);
+        self.parts.local.shared.standby.get_or_init(|| standby);
     }
 
     /// The servers that are online.
@@ -364,7 +362,7 @@ impl DistributedRoomManager {
     }
 
     pub(crate) fn sessions(&self) -> &Sessions {
-        &self.parts.local.services.sessions
+        &self.parts.local.shared.sessions
     }
 
     /// Sends a message to a room on any server. The room's `on_remote_message` gets it at most once. If the room
@@ -377,7 +375,7 @@ impl DistributedRoomManager {
         player_id: Option<&PlayerId>,
     ) -> AdapterResult<()> {
         check_message_type(message_type)?;
-        self.parts.local.services.waker.send(room_id, &(message_type.to_owned(), data, player_id.cloned())).await
+        self.parts.local.shared.waker.send(room_id, &(message_type.to_owned(), data, player_id.cloned())).await
     }
 
     /// Like `send_to_remote_room`, but allows internal message types and room ids.

@@ -90,7 +90,7 @@ impl DistributedRoomManager {
     /// Returns the [report](crate::guide::faulty_hooks#repeat-a-panic) of the room's last panic on this server. It
     /// contains players' data.
     pub fn panic_report(&self, room_id: &RoomId) -> Option<Value> {
-        self.parts.local.services.panic_reports.report(room_id)
+        self.parts.local.shared.panic_reports.report(room_id)
     }
 
     /// Sends an operator's command to a room on any server, and waits until the registry shows the result.

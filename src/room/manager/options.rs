@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use crate::{
     clock::Clock,
     model::{InvalidId, Metadata, NewServer, Place, ServerId, encoding::server_keys::RELEASE},
-    room::services::rollout,
+    room::shared::rollout,
     routing::{LoadBalancedRouter, Router},
 };
 

@@ -53,7 +53,7 @@ impl DistributedRoomManager {
     pub(crate) async fn displace(&self, player_id: &PlayerId, connection: ConnectionId, except: Option<&RoomId>) {
         if let Some(room) = self.sessions().room(player_id).filter(|room| Some(room.id()) != except) {
             room.remove_player_and_wait(player_id, Leaver::Newcomer(connection), "joined another room").await;
-            self.parts.local.services.releases.flush().await;
+            self.parts.local.shared.seat_releases.flush().await;
         }
     }
 

@@ -42,14 +42,14 @@ impl DistributedRoomManager {
 pub(super) fn carry_out(local: &Arc<LocalServer>, request: &EventPayload) {
     let EventPayload::Json(fields) = request else { return };
     let Some(Ok(player_id)) = fields["playerId"].as_str().map(PlayerId::new) else { return };
-    let Some(room) = local.services.sessions.room(&player_id) else { return };
+    let Some(room) = local.shared.sessions.room(&player_id) else { return };
     let (local, request) = (Arc::clone(local), request.clone());
     spawn(async move {
         // A connection that asks to leave is not sent `$left`. Make the request from a dummy connection, so that the
         // player's real connection does receive `$left`.
         let (caller, _) = Connection::new(1);
         room.remove_player_and_wait(&player_id, Leaver::Newcomer(caller.id()), "left").await;
-        local.services.releases.flush().await;
+        local.shared.seat_releases.flush().await;
         if let Err(error) = local.publish(LEFT, request).await {
             tracing::debug!(%error, "a freed seat could not be reported");
         }

@@ -12,7 +12,7 @@ use crate::{
     model::{DistributedEvent, EventPayload, PlayerId, RoomId},
     room::{
         actor::MAILBOX_CAPACITY,
-        crash_markers::reports::persistently,
+        faults::crash_markers::reports::persistently,
         migration::FORWARDED,
         requests::ORDER,
         waker::{Message, log_dropped},
@@ -84,7 +84,7 @@ impl RoomMessages {
         messages.retain(|(kind, data, player_id)| !self.hand_over(room_id, kind, data, player_id.as_ref()));
         drop(waiting);
         if !messages.is_empty() && self.hosting.table.returns_messages(room_id) {
-            self.hosting.local.services.waker.send_again(room_id, messages);
+            self.hosting.local.shared.waker.send_again(room_id, messages);
         } else {
             log_dropped(room_id, &messages);
         }

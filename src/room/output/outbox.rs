@@ -14,7 +14,7 @@ use std::{
 use parking_lot::Mutex;
 
 use super::join_output::JoinAttempt;
-use crate::room::{Connection, ConnectionId, Outgoing, services::lease_deadline::LeaseDeadline};
+use crate::room::{Connection, ConnectionId, Outgoing, shared::lease_deadline::LeaseDeadline};
 
 /// Maximum number of messages buffered during a hook. Above the limit, the messages are sent while the hook still runs.
 /// A room with synchronized state instead sends the messages as soon as the hook returns.

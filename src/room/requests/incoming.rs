@@ -19,8 +19,8 @@ use crate::{
     },
     room::{
         Effect, Outgoing, Player, Problem, RoomContext, RoomError,
+        faults::panic_history,
         output::{packets::written_message, unsafe_integers},
-        panic_history,
     },
     util::log_limit::log_limited,
 };

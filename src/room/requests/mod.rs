@@ -32,7 +32,7 @@ pub(crate) use outgoing::{OpenRequest, Request, RestoredAnswer};
 pub(crate) use receipts::{Receipt, Receipts};
 pub use room_request::RoomRequest;
 
-use super::{RoomContext, RoomError, calls::PendingCalls};
+use super::{RoomContext, RoomError, services::PendingCalls};
 use crate::protocol::{RequestError, read_answer};
 
 /// An answer as JSON text, or the error. Text is cheap to measure and copy, and adds no nesting depth to a snapshot.

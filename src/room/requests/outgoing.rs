@@ -13,7 +13,7 @@ use crate::{
     registry::CallContent,
     room::{
         Effect, RoomContext, Then,
-        calls::{PendingCall, PendingCalls, Service, ServiceTable},
+        services::{PendingCall, PendingCalls, Service, ServiceTable},
     },
 };
 

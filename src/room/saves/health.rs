@@ -6,7 +6,7 @@ use crate::{
     adapter::AdapterError,
     model::RoomId,
     registry::Rejection,
-    room::services::health::{Health, HealthProblem, ProblemGuard, ProblemKind},
+    room::shared::health::{Health, HealthProblem, ProblemGuard, ProblemKind},
     util::log_limit::LineLimit,
 };
 

@@ -1,99 +1,30 @@
-//! The services that all rooms of a server share.
+//! Calls of a game's services: requests whose target is an async function, and which outlive their room.
+//!
+//! ```text
+//! ctx.request ─► snapshot stored ─► backlog ─► claimed by any server ─► handler ─► removed
+//! last hooks ──► room removed ─────────┘                                   └─► answer, if the room still waits
+//! ```
+//!
+//! A call enters the registry's backlog only after a snapshot that lists it, or in one step with its room's removal. So
+//! no crash can undo the history that made it. The room's output waits for both writes.
+//!
+//! | to understand | read |
+//! |---|---|
+//! | what a game writes | `handler` |
+//! | the services of a server | `table` |
+//! | the calls that a room waits for | `pending` |
+//! | from a room to the backlog, and the answer's way back | `caller` |
+//! | from the backlog to the handler | `worker`, `claim` |
 
-pub(super) mod departures;
-pub(super) mod dev_mode;
-pub(super) mod disconnect_log;
-pub(super) mod health;
-pub(super) mod lease_deadline;
-#[cfg_attr(not(feature = "cli"), allow(dead_code, reason = "only a node has a data directory"))]
-pub(super) mod lost_rooms;
-pub(super) mod panic_reports;
-pub(super) mod releases;
-pub(super) mod restarts;
-pub(super) mod restore_queue;
-pub(super) mod rollout;
-pub(super) mod seated;
-pub(super) mod shared_values;
-#[cfg_attr(not(feature = "gateway"), allow(dead_code, reason = "without a relay, no copy is sent"))]
-pub(super) mod standby;
-pub(super) mod tally;
-pub(super) mod turns;
+mod caller;
+mod claim;
+mod handler;
+mod pending;
+mod table;
+mod worker;
 
-use std::{
-    sync::{Arc, OnceLock},
-    time::Duration,
-};
-
-use tokio::sync::SemaphorePermit;
-
-use self::{
-    dev_mode::DevMode, health::Health, lease_deadline::LeaseDeadline, releases::Releases, restarts::Restarts,
-    restore_queue::RestoreQueue, rollout::Rollout, seated::Sessions, shared_values::SharedValues, standby::Standby,
-    tally::RoomTally, turns::Turns,
-};
-use super::{calls::Caller, crash_markers::CrashMarkers, requests::Dispatcher, waker::Waker, work::ServerWork};
-use crate::{
-    adapter::{DistributedAdapter, unless_stalled},
-    clock::Clock,
-    model::{RoomId, ServerEpoch, ServerId},
-};
-
-/// The parts of the server that its rooms use.
-#[derive(Debug)]
-pub(crate) struct Services {
-    pub(crate) adapter: Arc<dyn DistributedAdapter>,
-    pub(crate) clock: Clock,
-    pub(crate) crash_markers: Arc<CrashMarkers>,
-    /// The release of the game that this server runs.
-    pub(crate) game_release: u64,
-    pub(crate) server_id: ServerId,
-    /// This server's current registration.
-    pub(crate) registration: tokio::sync::watch::Receiver<Option<ServerEpoch>>,
-    pub(crate) departures: departures::Departures,
-    /// The common origin of all rooms' tick schedules.
-    pub(crate) tick_origin: tokio::time::Instant,
-    pub(crate) lease: Arc<LeaseDeadline>,
-    pub(crate) sessions: Arc<Sessions>,
-    pub(crate) releases: Releases,
-    pub(crate) dispatcher: Dispatcher,
-    pub(crate) caller: Arc<Caller>,
-    pub(crate) waker: Arc<Waker>,
-    pub(crate) turns: Turns,
-    pub(crate) restore_queue: RestoreQueue,
-    pub(crate) restarts: Restarts,
-    pub(crate) lost_rooms: lost_rooms::LostRooms,
-    pub(crate) panic_reports: panic_reports::PanicReports,
-    pub(crate) disconnect_log: disconnect_log::DisconnectLog,
-    /// Limits the admission checks that run at once.
-    pub(crate) admissions: Arc<tokio::sync::Semaphore>,
-    pub(crate) work: ServerWork,
-    pub(crate) rollout: Rollout,
-    pub(crate) health: Health,
-    pub(crate) tally: RoomTally,
-    pub(crate) shared: Arc<SharedValues>,
-    /// Sends copies of rooms to the standby server. Unset if this server has no relay.
-    pub(crate) standby: OnceLock<Arc<dyn Standby>>,
-    /// State of development mode. Set only by the `dev` command.
-    pub(crate) dev: OnceLock<DevMode>,
-    /// Time between periodic snapshots; zero = none.
-    pub(crate) snapshot_interval: Duration,
-    /// How long a room waits for its background work before it is parked, and a server before it stops.
-    pub(crate) work_patience: Duration,
-}
-
-impl Services {
-    /// Holds one of the [`Turns`] during `work`. Gives it up early if the room's shard stalls, since other rooms need it.
-    pub(crate) async fn in_turn<T>(
-        &self,
-        turn: Option<SemaphorePermit<'_>>,
-        room_id: &RoomId,
-        mut work: impl Future<Output = T> + Unpin,
-    ) -> T {
-        if let Some(_turn) = turn
-            && let Some(output) = unless_stalled(&*self.adapter, room_id, &mut work).await
-        {
-            return output;
-        }
-        work.await
-    }
-}
+pub(super) use caller::{Caller, SERVICE_ANSWER};
+pub(crate) use handler::{Handler, retry_pause};
+pub use handler::{ServiceError, ServiceRequest};
+pub(crate) use pending::{PendingCall, PendingCalls};
+pub(crate) use table::{Service, ServiceTable};

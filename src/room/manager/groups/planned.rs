@@ -188,7 +188,7 @@ impl Attempt<'_> {
         grants.retain(|grant| running.as_ref().is_none_or(|room| room.player(&grant.seat.player_id).is_none()));
         // The registry marks local seats as joined at once. Mark them as away until their players connect.
         for grant in grants.iter().filter(|grant| is_joined_here(grant, &caller)) {
-            local.services.releases.release(room_id.clone(), grant.seat.seat_id, *hold_ms);
+            local.shared.seat_releases.release(room_id.clone(), grant.seat.seat_id, *hold_ms);
         }
         let failure: Option<AdapterError> = outcomes.into_iter().find_map(Result::err);
         match failure {

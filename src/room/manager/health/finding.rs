@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     model::{RoomId, RoomType, ServerId},
     registry::ROOMS_NAMED_MAX,
-    room::services::health::ProblemKind,
+    room::shared::health::ProblemKind,
 };
 
 /// All problems of one kind and room type. The JSON form is part of `GET /status`, and is sent between servers.

@@ -20,7 +20,7 @@ use self::finding::{HealthFinding, merge};
 use super::DistributedRoomManager;
 use crate::{
     adapter::{AdapterResult, Freshness, StoreStatus, internal_registry, server_list},
-    room::services::health::ProblemKind,
+    room::shared::health::ProblemKind,
 };
 
 impl DistributedRoomManager {
@@ -53,7 +53,7 @@ impl DistributedRoomManager {
     /// The problems that this server itself has found.
     #[cfg(feature = "cli")]
     pub(crate) fn own_health(&self) -> &crate::room::Health {
-        &self.parts.local.services.health
+        &self.parts.local.shared.health
     }
 
     async fn registry_findings(&self) -> AdapterResult<Vec<HealthFinding>> {

@@ -18,7 +18,7 @@ use crate::{
     registry::limits,
     room::{
         manager::local_server::LocalServer,
-        services::health::{HealthProblem, ProblemKind},
+        shared::health::{HealthProblem, ProblemKind},
     },
 };
 
@@ -86,7 +86,7 @@ pub(crate) async fn publish_problems(local: Arc<LocalServer>) {
 
 /// Returns this server's own problems.
 pub(super) fn own(local: &LocalServer) -> Vec<HealthFinding> {
-    let problems = local.services.health.problems().into_iter().chain(local.services.restarts.problems());
+    let problems = local.shared.health.problems().into_iter().chain(local.shared.restarts.problems());
     let store = internal_registry(&*local.adapter).and_then(InternalRegistry::store_status);
     let problems = problems.chain(store.iter().flat_map(storage_problems)).chain(data_loss(local));
     let findings = problems.map(|problem| HealthFinding {

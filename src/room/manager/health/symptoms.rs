@@ -7,7 +7,7 @@ use crate::{
     adapter::{StoreStatus, Totals},
     model::{RoomId, RoomKind, RoomType, ServerRegistration},
     registry::{BacklogSummary, RoomGroup, RoomSurvey, StoreLevel},
-    room::{manager::hosting::orphans::is_reserved, services::health::ProblemKind},
+    room::{manager::hosting::orphans::is_reserved, shared::health::ProblemKind},
     util::gather::Gather,
 };
 

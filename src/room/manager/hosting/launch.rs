@@ -20,12 +20,11 @@ use crate::{
         JoinError, RoomContext, RoomHandle,
         actor::{FormerOwner, MAILBOX_CAPACITY, Mailbox, RoomActor, RoomReceivers, Start, leave_to_others, unregister},
         core::{Ended, RoomCore},
-        crash_markers::reports::persistently,
+        faults::{crash_markers::reports::persistently, watchdog::in_hook},
         manager::room_types::Definition,
         output::outbox::Outbox,
         saves::health::SaveHealth,
-        services::Services,
-        watchdog::in_hook,
+        shared::Shared,
     },
     util::log_limit::log_limited,
 };
@@ -94,24 +93,23 @@ impl Hosting {
         definition: Definition,
         launch: Launch,
     ) -> (RoomHandle, impl FnOnce() -> AbortHandle + use<>) {
-        let services = Arc::clone(&self.local.services);
+        let shared = Arc::clone(&self.local.shared);
         let (mailbox_sender, mailbox) = mpsc::channel(MAILBOX_CAPACITY);
         let (effects_sender, effects) = mpsc::unbounded_channel();
         let (stop_sender, stop) = watch::channel(None);
-        let outbox = Arc::new(Outbox::new(Arc::clone(&services.lease)));
-        let (clock, shared) = (services.clock.clone(), Arc::clone(&services.shared));
-        let core = RoomCore::new(&launch.record, definition.config, clock, shared, outbox, effects_sender);
-        let bytes_max = internal_registry(&*services.adapter).map(InternalRegistry::snapshot_bytes_max);
-        *core.save_health.lock() = SaveHealth::new(services.health.clone(), bytes_max);
+        let outbox = Arc::new(Outbox::new(Arc::clone(&shared.lease)));
+        let (clock, values) = (shared.clock.clone(), Arc::clone(&shared.values));
+        let core = RoomCore::new(&launch.record, definition.config, clock, values, outbox, effects_sender);
+        let bytes_max = internal_registry(&*shared.adapter).map(InternalRegistry::snapshot_bytes_max);
+        *core.save_health.lock() = SaveHealth::new(shared.health.clone(), bytes_max);
         let core = Arc::new(core);
         let handle = RoomHandle::new(Arc::clone(&core), mailbox_sender, Arc::new(stop_sender));
-        let mut context =
-            RoomContext::new(Arc::clone(&core), Arc::clone(&services.adapter), Arc::clone(&services.waker));
-        context.release.own = Some(services.game_release);
+        let mut context = RoomContext::new(Arc::clone(&core), Arc::clone(&shared.adapter), Arc::clone(&shared.waker));
+        context.release.own = Some(shared.game_release);
         let receivers = RoomReceivers { mailbox: Mailbox::new(mailbox), effects, stop };
         let watched = self.watch(&handle, &receivers.mailbox);
         let closed = self.local.types.check_creation(&launch.record.room_type).err();
-        let admitted = Box::pin(launch.admit(Arc::clone(&services), Arc::clone(&core), closed));
+        let admitted = Box::pin(launch.admit(Arc::clone(&shared), Arc::clone(&core), closed));
         let exit = ExitGuard { table: Arc::clone(&self.table), core };
         let (task_handle, task_watched) = (handle.clone(), Arc::clone(&watched));
         let factory = definition.factory;
@@ -122,7 +120,7 @@ impl Hosting {
                 Ok(start) => start,
                 Err(ended) => {
                     let _ = exit.core.ended.set(ended);
-                    receivers.mailbox.return_messages(&services, &exit.core).await;
+                    receivers.mailbox.return_messages(&shared, &exit.core).await;
                     return hosting.upgrade().map_or((), |hosting| hosting.compare_soon());
                 }
             };
@@ -130,23 +128,23 @@ impl Hosting {
                 let reason = "its factory panicked".to_owned();
                 let ended = match start {
                     Start::Restore { former_owner, .. } => {
-                        leave_to_others(&services, &exit.core, former_owner, reason.clone()).await
+                        leave_to_others(&shared, &exit.core, former_owner, reason.clone()).await
                     }
                     Start::Create { .. } => Ended::Failed(reason.clone()),
                 };
                 let is_kept = !matches!(ended, Ended::Failed(_));
                 let _ = exit.core.ended.set(ended);
-                receivers.mailbox.return_messages(&services, &exit.core).await;
+                receivers.mailbox.return_messages(&shared, &exit.core).await;
                 if is_kept {
                     return;
                 }
-                if let Err(error) = services.adapter.unregister_room(&exit.core.room_epoch(), &reason).await {
+                if let Err(error) = shared.adapter.unregister_room(&exit.core.room_epoch(), &reason).await {
                     log_limited!(error, room = %exit.core.room_id, %error, "a failed room could not be unregistered");
                 }
                 return;
             };
             let ended_room =
-                RoomActor::new(room, context, task_handle, services, receivers, task_watched).run(start).await;
+                RoomActor::new(room, context, task_handle, shared, receivers, task_watched).run(start).await;
             let starts_again = matches!(exit.core.ended.get(), Some(Ended::Panicked(_)));
             let is_orderly =
                 matches!(exit.core.ended.get(), Some(Ended::Disposed(_) | Ended::Moved(_) | Ended::Asleep));
@@ -170,33 +168,33 @@ impl Launch {
     /// Decides how the room starts, or ends it before any game code has run. `closed` says why no join may create it.
     async fn admit(
         mut self,
-        services: Arc<Services>,
+        shared: Arc<Shared>,
         core: Arc<RoomCore>,
         closed: Option<JoinError>,
     ) -> Result<Start, Ended> {
         // A gateway that does not define the type cannot know that it is closed.
         if let Some(closed) = closed.filter(|_| self.record.state == RoomState::Creating)
-            && is_created_by_join(&services, &core).await?
+            && is_created_by_join(&shared, &core).await?
         {
-            unregister(&services, &core, &closed.to_string()).await;
+            unregister(&shared, &core, &closed.to_string()).await;
             return Err(Ended::Failed(closed.to_string()));
         }
-        let read = timeout(READ_LIMIT, claim_details(&services, &self.record)).await;
+        let read = timeout(READ_LIMIT, claim_details(&shared, &self.record)).await;
         if let Some((failure, details)) = read.map_err(|_| Ended::Lost("its record could not be read".to_owned()))? {
             self.record.failure = failure;
             if let Some(max_players) = details.settings.shrinks_to {
                 core.set_max_players(max_players);
             }
             if let Some(probation) = &details.probation {
-                probation::admit(&services, &core, &self.record, probation).await?;
+                probation::admit(&shared, &core, &self.record, probation).await?;
             }
         }
         Ok(how_to_start(&self.record, self.snapshot, self.has_run))
     }
 }
 
-async fn is_created_by_join(services: &Services, core: &RoomCore) -> Result<bool, Ended> {
-    let Some(registry) = internal_registry(services.adapter.as_ref()) else { return Ok(false) };
+async fn is_created_by_join(shared: &Shared, core: &RoomCore) -> Result<bool, Ended> {
+    let Some(registry) = internal_registry(shared.adapter.as_ref()) else { return Ok(false) };
     match timeout(READ_LIMIT, persistently(|| registry.room_details(&core.room_id, Consistency::Linearizable))).await {
         Ok(Ok(details)) => Ok(details.is_some_and(|details| details.is_unused)),
         _ => Err(Ended::Lost("its record could not be read".to_owned())),
@@ -205,12 +203,12 @@ async fn is_created_by_join(services: &Services, core: &RoomCore) -> Result<bool
 
 /// Reads what the record of a claimed room may lack. A new room costs no read. After a lasting error, the room's own
 /// calls fail too, and end it.
-async fn claim_details(services: &Services, record: &RoomRegistration) -> Option<ClaimDetails> {
-    let may_lack_failure = services.adapter.remote_registry().is_none() && record.updated_at != record.created_at;
+async fn claim_details(shared: &Shared, record: &RoomRegistration) -> Option<ClaimDetails> {
+    let may_lack_failure = shared.adapter.remote_registry().is_none() && record.updated_at != record.created_at;
     if record.state == RoomState::Creating && record.failure.is_none() && !may_lack_failure {
         return None;
     }
-    let (registry, room) = (internal_registry(services.adapter.as_ref())?, record.room_epoch());
+    let (registry, room) = (internal_registry(shared.adapter.as_ref())?, record.room_epoch());
     persistently(|| registry.claim_details(&room)).await.ok()?
 }
 

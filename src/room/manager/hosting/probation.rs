@@ -10,8 +10,8 @@ use crate::{
     registry::{Evidence, Probation, Verdict},
     room::{
         core::{Ended, RoomCore},
-        crash_markers::{Marker, reports::persistently},
-        services::Services,
+        faults::crash_markers::{Marker, reports::persistently},
+        shared::Shared,
     },
     util::task::spawn,
 };
@@ -24,34 +24,29 @@ const PROBATION: Duration = Duration::from_mins(10);
 /// # Errors
 /// How the room has ended, if it must not run.
 pub(super) async fn admit(
-    services: &Arc<Services>,
+    shared: &Arc<Shared>,
     core: &Arc<RoomCore>,
     record: &RoomRegistration,
     probation: &Probation,
 ) -> Result<(), Ended> {
-    let Some(registry) = internal_registry(services.adapter.as_ref()) else { return Ok(()) };
+    let Some(registry) = internal_registry(shared.adapter.as_ref()) else { return Ok(()) };
     // A migrating room was running until now, and its former owner waits for it.
     if record.migration.is_none()
         && let Some(verdict) = probation.verdict()
     {
-        return Err(park(services, registry, record, verdict).await);
+        return Err(park(shared, registry, record, verdict).await);
     }
     let is_suspect = probation.runs.iter().any(|(_, evidence)| *evidence != Evidence::Innocent);
-    if let Some(marker) = services.crash_markers.add(core.room_epoch(), is_suspect).await {
+    if let Some(marker) = shared.crash_markers.add(core.room_epoch(), is_suspect).await {
         core.crash_marker.set(&marker);
-        spawn(supervise(Arc::clone(services), Arc::clone(core), marker));
+        spawn(supervise(Arc::clone(shared), Arc::clone(core), marker));
         // The marker opens at the task's next poll.
         tokio::task::yield_now().await;
     }
     Ok(())
 }
 
-async fn park(
-    services: &Services,
-    registry: &dyn InternalRegistry,
-    record: &RoomRegistration,
-    verdict: Verdict,
-) -> Ended {
+async fn park(shared: &Shared, registry: &dyn InternalRegistry, record: &RoomRegistration, verdict: Verdict) -> Ended {
     let (room, run) = (&record.room_id, record.room_epoch());
     let reason = match verdict {
         Verdict::Aborts => format!(
@@ -69,7 +64,7 @@ async fn park(
         persistently(|| registry.park_crashing_room(&run, &reason, verdict.pause_ms())).await.map(|()| Ended::Parked)
     } else {
         tracing::error!(%room, reason, "a room is disposed of because it may crash servers");
-        persistently(|| services.adapter.unregister_room(&run, &reason)).await.map(|()| Ended::Failed(reason.clone()))
+        persistently(|| shared.adapter.unregister_room(&run, &reason)).await.map(|()| Ended::Failed(reason.clone()))
     };
     metrics::counter!("roomraft_rooms_failed_total").increment(outcome.is_ok().into());
     outcome.unwrap_or_else(|error| Ended::Lost(error.to_string()))
@@ -77,8 +72,8 @@ async fn park(
 
 /// Keeps a room's marker until the room ends here or has completed its probation. A call that fails only prolongs the
 /// probation.
-async fn supervise(services: Arc<Services>, core: Arc<RoomCore>, _marker: Arc<Marker>) {
-    let Some(registry) = internal_registry(services.adapter.as_ref()) else { return };
+async fn supervise(shared: Arc<Shared>, core: Arc<RoomCore>, _marker: Arc<Marker>) {
+    let Some(registry) = internal_registry(shared.adapter.as_ref()) else { return };
     if timeout(PROBATION, core.gone.cancelled()).await.is_err() {
         let run = core.room_epoch();
         let _ = persistently(|| registry.end_probation(&run)).await;

@@ -17,7 +17,7 @@ use crate::{
         JoinError, RequestError, RoomError,
         manager::refusal::refusal,
         requests::{Outcome, RemoteAnswer, ReturnAddress},
-        services::rollout::answers_starts,
+        shared::rollout::answers_starts,
     },
     util::backoff::Backoff,
 };
@@ -56,7 +56,7 @@ impl Hosting {
         room: &RoomRegistration,
         milestone: Milestone,
     ) -> Result<(), JoinError> {
-        let (address, mut answers, _waiting) = self.local.services.dispatcher.expect_answer();
+        let (address, mut answers, _waiting) = self.local.shared.dispatcher.expect_answer();
         let (room_id, began) = (&room.room_id, Instant::now());
         let (mut record, mut is_gone, mut round) = (room.clone(), false, 0);
         while began.elapsed() < START_MAX {
@@ -119,7 +119,7 @@ impl Hosting {
             if let Ok(started) = timeout(START_MAX, hosting.start_here(&room, needs_save)).await
                 && let Some(outcome) = started.or_else(refused)
             {
-                hosting.local.services.dispatcher.send_answer(RemoteAnswer { address, outcome, wants_receipt: false });
+                hosting.local.shared.dispatcher.send_answer(RemoteAnswer { address, outcome, wants_receipt: false });
             }
         });
     }

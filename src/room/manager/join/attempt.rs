@@ -135,7 +135,7 @@ impl Joins {
         }
         // Use the ids from the grant: a seat that was held earlier keeps its original seat id and player id.
         let (player_id, token) = (grant.seat.player_id.clone(), token.on_seat(grant.seat.seat_id));
-        if player_id != seat.player_id && self.local.services.sessions.room(&player_id).is_some() {
+        if player_id != seat.player_id && self.local.shared.sessions.room(&player_id).is_some() {
             self.seats.give_back(grant.room.room_id, grant.seat.seat_id);
             return Err(in_a_room(&player_id).into());
         }

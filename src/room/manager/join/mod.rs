@@ -35,7 +35,7 @@ use crate::{
             session::LocalSession,
             token::SessionToken,
         },
-        services::seated::{Joining, Occupied},
+        shared::seated::{Joining, Occupied},
     },
     util::task::spawn_detached,
 };
@@ -231,19 +231,15 @@ impl Joins {
             && let Some(joined) = room.reply(answer).await
         {
             let joined = joined?;
-            let session = LocalSession::enter(
-                &self.local.services,
-                self.hosting.table.room(&joined.room_id),
-                &joined,
-                connection,
-            );
+            let session =
+                LocalSession::enter(&self.local.shared, self.hosting.table.room(&joined.room_id), &joined, connection);
             return Ok(Entered::Seated(joined, Arc::new(session)));
         }
         // Wait for the room's task to end. Otherwise the next attempt could find the same room in the registry.
         if timeout(END_LIMIT, room.wait_until_ended()).await.is_err() {
             return Err(JoinError::Unavailable("the room is ending: try again".to_owned()).into());
         }
-        let is_dropped = self.local.services.dev.get().is_some_and(|dev| dev.has_dropped(&room.core().room_epoch()));
+        let is_dropped = self.local.shared.dev.get().is_some_and(|dev| dev.has_dropped(&room.core().room_epoch()));
         match room.core().ended.get() {
             Some(Ended::Failed(reason)) if !is_dropped => {
                 Err(JoinError::Internal(format!("the room could not be started: {reason}")).into())
@@ -271,7 +267,7 @@ impl Joins {
         if !excludes_others {
             return Ok(round(server, None, false));
         }
-        match self.local.services.sessions.begin(player_id) {
+        match self.local.shared.sessions.begin(player_id) {
             Ok(joining) => Ok(round(server, Some(joining), false)),
             Err(Occupied::Joining) => {
                 Err(JoinError::Unavailable(format!("player {player_id} is just joining: try again")))
@@ -296,12 +292,12 @@ impl Joins {
             self.seats.give_back(room_id.clone(), token.seat_id());
         }
         if round.is_rejoin || was_refused {
-            self.local.services.releases.flush().await;
+            self.local.shared.seat_releases.flush().await;
         }
     }
 
     async fn gives_side_seat(&self, room_id: Option<&RoomId>, room_type: Option<&RoomType>) -> Result<bool, JoinError> {
-        let sessions = &self.local.services.sessions;
+        let sessions = &self.local.shared.sessions;
         let room_type = match room_id {
             _ if !sessions.has_side_types() => None,
             None => room_type.cloned(),

@@ -70,7 +70,7 @@ impl Joins {
             return None;
         }
         // Skip the shortcut if the player is in a local room or is joining one. The normal path refuses the join.
-        let _joining = self.local.services.sessions.begin(player_id).ok()?;
+        let _joining = self.local.shared.sessions.begin(player_id).ok()?;
         let own = self.local.require_accepting().await.ok()?.server_id;
         let servers = self.local.adapter.servers(Consistency::Local).await.ok()?;
         if servers.iter().map(|server| u64::from(server.room_count)).sum::<u64>() > ROOMS_MAX {

@@ -143,7 +143,7 @@ impl LeaseKeeper {
     async fn renew(&self, server: &ServerEpoch) -> AdapterResult<Lease> {
         let sent = self.local.options.clock.boot();
         let lease = self.local.adapter.heartbeat(server).await?;
-        self.local.services.lease.extend(sent, lease.length);
+        self.local.shared.lease.extend(sent, lease.length);
         Ok(lease)
     }
 
@@ -155,7 +155,7 @@ impl LeaseKeeper {
                 tracing::warn!(server = %server.server_id, "this server's registration is over: its rooms stop, and it registers again");
                 counter!("roomraft_registrations_lost_total").increment(1);
                 self.local.registered.send_replace(None);
-                self.local.services.lease.end_registration();
+                self.local.shared.lease.end_registration();
                 self.abandon_rooms("this server is no longer registered in the cluster");
                 self.register_again().await
             }

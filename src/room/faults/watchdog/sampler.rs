@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 
 use super::{Activity, SLOW, WORK, WatchedRoom, Worker, own_time::OwnTime};
 use crate::{
-    room::services::health::{HealthProblem, ProblemGuard, ProblemKind},
+    room::shared::health::{HealthProblem, ProblemGuard, ProblemKind},
     util::task::spawn,
 };
 

@@ -5,13 +5,15 @@ use std::collections::{BTreeMap, HashSet, VecDeque};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::health::{HealthProblem, ProblemKind};
+use super::{
+    blame::Blame,
+    panic_history::{Charge, PERIOD, PanicHistory},
+};
 use crate::{
     model::RoomId,
     room::{
         Player,
-        blame::Blame,
-        panic_history::{Charge, PERIOD, PanicHistory},
+        shared::health::{HealthProblem, ProblemKind},
     },
 };
 

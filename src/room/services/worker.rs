@@ -14,7 +14,7 @@ use tokio::{
 use super::{Caller, Service, claim::Claim, table::RUNNING_MAX};
 use crate::{
     adapter::AdapterResult,
-    room::services::health::{Health, HealthProblem, ProblemGuard, ProblemKind},
+    room::shared::health::{Health, HealthProblem, ProblemGuard, ProblemKind},
     util::task::{boxed, spawn},
 };
 

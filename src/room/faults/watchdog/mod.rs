@@ -25,20 +25,20 @@ use tokio::{
 };
 
 use self::{own_time::ThreadStat, slow_hooks::SlowHooks};
-use super::{
-    core::RoomCore,
-    output::write_batch::{self, Batch},
-    services::health::Health,
-};
 use crate::{
     model::RoomId,
+    room::{
+        core::RoomCore,
+        output::write_batch::{self, Batch},
+        shared::health::Health,
+    },
     util::{task::spawn, threads},
 };
 
 /// A hook that takes longer than this is slow.
-pub(super) const SLOW: Duration = Duration::from_millis(100);
+pub(in crate::room) const SLOW: Duration = Duration::from_millis(100);
 /// The name under which the futures of `wait_for` are reported.
-pub(super) const WORK: &str = "wait_for";
+pub(in crate::room) const WORK: &str = "wait_for";
 /// The name for game code outside any hook, such as `Drop`.
 const NO_HOOK: &str = "code outside hooks";
 /// The hooks that run too often to spawn a task for each call.
@@ -50,7 +50,7 @@ thread_local! {
 }
 
 /// The server's reactions to a blocked hook. The sampler's thread calls them, so they must not block.
-pub(super) trait Supervisor: Send + Sync {
+pub(in crate::room) trait Supervisor: Send + Sync {
     /// Wakes the tasks of all rooms.
     fn wake_rooms(&self);
     /// Called repeatedly while a hook blocks the room's task. The hook cannot return during this call.
@@ -59,7 +59,7 @@ pub(super) trait Supervisor: Send + Sync {
 
 /// A room as the watchdog sees it. Spawns all tasks that run the room's game code.
 pub(crate) struct WatchedRoom {
-    pub(super) core: Arc<RoomCore>,
+    pub(in crate::room) core: Arc<RoomCore>,
     health: Health,
     runtime: Handle,
     slow_hooks: SlowHooks,
@@ -85,13 +85,16 @@ struct Activity {
 }
 
 impl WatchedRoom {
-    pub(super) fn new(core: Arc<RoomCore>, health: Health, supervisor: Box<dyn Supervisor>) -> Arc<Self> {
+    pub(in crate::room) fn new(core: Arc<RoomCore>, health: Health, supervisor: Box<dyn Supervisor>) -> Arc<Self> {
         let slow_hooks = SlowHooks::of(&core.room_type);
         Arc::new(Self { core, health, runtime: Handle::current(), slow_hooks, supervisor })
     }
 
     /// Spawns a task whose polls are attributed to this room, if they block or crash the process.
-    pub(super) fn spawn<T: Send + 'static>(self: &Arc<Self>, mut task: BoxFuture<'static, T>) -> JoinHandle<T> {
+    pub(in crate::room) fn spawn<T: Send + 'static>(
+        self: &Arc<Self>,
+        mut task: BoxFuture<'static, T>,
+    ) -> JoinHandle<T> {
         let room = Arc::clone(self);
         spawn(poll_fn(move |context| {
             let _marker = room.core.crash_marker.open();
@@ -107,7 +110,7 @@ impl WatchedRoom {
 }
 
 /// Runs one call or poll of a hook under the hook's name.
-pub(super) fn in_hook<T>(hook: &'static str, call: impl FnOnce() -> T) -> T {
+pub(in crate::room) fn in_hook<T>(hook: &'static str, call: impl FnOnce() -> T) -> T {
     let guard = HookGuard::enter(hook);
     if !guard.is_isolated {
         return call();
@@ -140,7 +143,7 @@ impl Drop for RoomSwap {
 }
 
 /// The room that this thread is polling.
-pub(super) fn current_room() -> Option<RoomId> {
+pub(in crate::room) fn current_room() -> Option<RoomId> {
     with_activity(|activity| Some(activity.room.as_ref()?.core.room_id.clone())).flatten()
 }
 

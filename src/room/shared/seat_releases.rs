@@ -37,11 +37,11 @@ enum Order {
 
 /// Queues the seat releases of all rooms. Cheap to clone; the writer task ends when the last clone is dropped.
 #[derive(Debug, Clone)]
-pub(crate) struct Releases {
+pub(crate) struct SeatReleases {
     orders: mpsc::UnboundedSender<Order>,
 }
 
-impl Releases {
+impl SeatReleases {
     /// Creates the queue of seats to free, and its writer. `server` identifies this server in the registry writes.
     pub(crate) fn new(
         adapter: Arc<dyn DistributedAdapter>,
@@ -149,7 +149,7 @@ pub(crate) struct ReleaseWriter {
 }
 
 impl ReleaseWriter {
-    /// Runs until the last [`Releases`] is dropped.
+    /// Runs until the last [`SeatReleases`] is dropped.
     pub(crate) async fn run(mut self) {
         loop {
             tokio::select! {

@@ -20,9 +20,9 @@ use tokio::time::Instant;
 use crate::model::{PlayerId, RoomId};
 
 /// The input type of a join.
-pub(super) const JOIN: &str = "on_join";
+pub(in crate::room) const JOIN: &str = "on_join";
 /// How long a panic is remembered.
-pub(super) const PERIOD: Duration = Duration::from_mins(10);
+pub(in crate::room) const PERIOD: Duration = Duration::from_mins(10);
 /// Delays of the restarts that count against the room; one more parks it. They give a dependency, such as a database,
 /// time to recover.
 const PAUSES: [Duration; 3] = [Duration::ZERO, Duration::from_secs(2), Duration::from_secs(10)];
@@ -50,13 +50,13 @@ pub(crate) enum Sender {
 
 /// The hashes of an input's type and data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Input {
+pub(in crate::room) struct Input {
     kind: u64,
     data: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Refusal {
+pub(in crate::room) enum Refusal {
     Nothing,
     SameInput,
     SameType,
@@ -64,33 +64,38 @@ pub(super) enum Refusal {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Charge {
+pub(in crate::room) struct Charge {
     until: Instant,
-    pub(super) sender: Option<Sender>,
+    pub(in crate::room) sender: Option<Sender>,
     input: Option<Input>,
-    pub(super) refusal: Refusal,
+    pub(in crate::room) refusal: Refusal,
     is_against_room: bool,
     /// The delay before the room restarts.
-    pub(super) pause: Duration,
+    pub(in crate::room) pause: Duration,
 }
 
 impl PanicHistory {
-    pub(super) fn new(members: BTreeSet<PlayerId>) -> Self {
+    pub(in crate::room) fn new(members: BTreeSet<PlayerId>) -> Self {
         Self { members, charges: Vec::new() }
     }
 
-    pub(super) fn is_member(&self, player_id: &PlayerId) -> bool {
+    pub(in crate::room) fn is_member(&self, player_id: &PlayerId) -> bool {
         self.members.contains(player_id)
     }
 
     /// Drops old panics. Returns whether any are left.
-    pub(super) fn retain_recent(&mut self, now: Instant) -> bool {
+    pub(in crate::room) fn retain_recent(&mut self, now: Instant) -> bool {
         self.charges.retain(|charge| now < charge.until);
         !self.charges.is_empty()
     }
 
     /// Records a panic. Returns `None` if the room must be parked.
-    pub(super) fn charge(&mut self, sender: Option<Sender>, input: Option<Input>, now: Instant) -> Option<Charge> {
+    pub(in crate::room) fn charge(
+        &mut self,
+        sender: Option<Sender>,
+        input: Option<Input>,
+        now: Instant,
+    ) -> Option<Charge> {
         let own: Vec<&Charge> = sender.iter().flat_map(|sender| self.charges_of(sender)).collect();
         let refusal = REFUSALS.get(own.len()).copied();
         let is_against_room = refusal.is_none() || !own.iter().any(|charge| charge.is_against_room);
@@ -102,7 +107,7 @@ impl PanicHistory {
     }
 
     /// Whether the room refuses this input. No refusal counts as wider than `widest`.
-    pub(super) fn refuses(&self, sender: &Sender, input: Input, widest: Refusal) -> bool {
+    pub(in crate::room) fn refuses(&self, sender: &Sender, input: Input, widest: Refusal) -> bool {
         self.charges_of(sender).any(|charge| match charge.refusal.min(widest) {
             Refusal::Nothing => false,
             Refusal::SameInput => charge.input == Some(input),
@@ -112,7 +117,7 @@ impl PanicHistory {
     }
 
     /// Returns the latest group of senders whose refusal can hit innocent ones.
-    pub(super) fn refused_group(&self) -> Option<&Sender> {
+    pub(in crate::room) fn refused_group(&self) -> Option<&Sender> {
         let is_wide = |charge: &&Charge| {
             let is_join = charge.input.is_some_and(|input| input.kind == hash(JOIN));
             charge.refusal >= if is_join { Refusal::SameInput } else { Refusal::SameType }
@@ -127,7 +132,7 @@ impl PanicHistory {
 }
 
 impl Input {
-    pub(super) fn new(kind: &str, data: impl Hash) -> Self {
+    pub(in crate::room) fn new(kind: &str, data: impl Hash) -> Self {
         Self { kind: hash(kind), data: hash(data) }
     }
 }

@@ -5,10 +5,8 @@ use std::hash::Hash;
 use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use super::{
-    HookInput, PanickedCall, Player, RoomError,
-    panic_history::{Charge, Input, PanicHistory, Refusal, Sender},
-};
+use super::panic_history::{Charge, Input, PanicHistory, Refusal, Sender};
+use crate::room::{HookInput, PanickedCall, Player, RoomError};
 
 /// A client chooses the type of its message, so only this many bytes are recorded.
 const KIND_BYTES_MAX: usize = 128;
@@ -16,7 +14,7 @@ const KIND_BYTES_MAX: usize = 128;
 #[derive(Debug, Default)]
 pub(crate) struct Blame {
     /// `None` unless the room has panicked recently. Only then are inputs hashed.
-    pub(super) history: Option<Box<PanicHistory>>,
+    pub(in crate::room) history: Option<Box<PanicHistory>>,
     /// The cause of the last hook. It is also charged for a panic in the `view` or `save` that follows.
     cause: Option<Cause>,
     /// The argument of the running hook, for the report of a panic.
@@ -37,7 +35,7 @@ pub(crate) struct Cause {
 }
 
 #[derive(Debug, Clone)]
-pub(super) enum Origin {
+pub(in crate::room) enum Origin {
     Player(Player),
     Remote(Sender),
 }
@@ -49,11 +47,16 @@ impl Blame {
     }
 
     /// Like [`admit`](Self::admit), for the input of a room or program.
-    pub(super) fn admit_remote(&mut self, sender: Sender, kind: &str, data: impl Hash) -> Result<(), RoomError> {
+    pub(in crate::room) fn admit_remote(
+        &mut self,
+        sender: Sender,
+        kind: &str,
+        data: impl Hash,
+    ) -> Result<(), RoomError> {
         self.screen(Origin::Remote(sender), kind, Refusal::Everything, &|| Input::new(kind, &data))
     }
 
-    pub(super) fn screen(
+    pub(in crate::room) fn screen(
         &mut self,
         origin: Origin,
         message_type: &str,
@@ -79,7 +82,7 @@ impl Blame {
     }
 
     /// Makes the player's leave wait for the work of the next hook.
-    pub(super) fn delay_leave(&mut self, player: &Player) {
+    pub(in crate::room) fn delay_leave(&mut self, player: &Player) {
         if let Some(cause) = &mut self.cause {
             cause.leave_work = Some(player.leave_work_token());
         }
@@ -94,7 +97,7 @@ impl Blame {
         self.hook_input = self.history.is_some().then(input);
     }
 
-    pub(super) fn hook_ended(&mut self, hook: &'static str, outcome: &Result<(), RoomError>) {
+    pub(in crate::room) fn hook_ended(&mut self, hook: &'static str, outcome: &Result<(), RoomError>) {
         self.panicked_hook = outcome.as_ref().is_err_and(RoomError::is_fatal).then_some(hook);
         if self.panicked_hook.is_none() {
             self.hook_input = None;
@@ -104,7 +107,7 @@ impl Blame {
         }
     }
 
-    pub(super) fn take_panicked_call(&mut self, error: &RoomError) -> PanickedCall {
+    pub(in crate::room) fn take_panicked_call(&mut self, error: &RoomError) -> PanickedCall {
         let player = match &self.cause {
             Some(Cause { origin: Origin::Player(player), .. }) => Some(player),
             _ => None,
@@ -119,7 +122,7 @@ impl Blame {
         }
     }
 
-    pub(super) fn cause(&self) -> Option<Cause> {
+    pub(in crate::room) fn cause(&self) -> Option<Cause> {
         self.cause.clone()
     }
 
@@ -130,12 +133,12 @@ impl Blame {
     }
 
     /// Keeps the current cause, whichever hooks still run.
-    pub(super) fn panicked(&mut self) {
+    pub(in crate::room) fn panicked(&mut self) {
         self.has_panicked = true;
     }
 
     /// Charges the panic to its cause. Returns `None` if the room must be parked.
-    pub(super) fn charge(&self, history: &mut PanicHistory, now: Instant) -> Option<Charge> {
+    pub(in crate::room) fn charge(&self, history: &mut PanicHistory, now: Instant) -> Option<Charge> {
         let sender = self.cause.as_ref().map(|cause| cause.origin.sender(history));
         history.charge(sender, self.cause.as_ref().and_then(|cause| cause.input), now)
     }

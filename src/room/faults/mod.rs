@@ -1,0 +1,14 @@
+//! Limits the harm of a game's bugs.
+//!
+//! | hooks that | read |
+//! |---|---|
+//! | panic | `blame`, `panic_history`, `restarts`, `panic_reports`; in the room's task, `actor::after_panic` |
+//! | block their thread | `watchdog`, `manager::hosting::blocked_room` |
+//! | end the process | `crash_markers` |
+
+pub(super) mod blame;
+pub(crate) mod crash_markers;
+pub(super) mod panic_history;
+pub(super) mod panic_reports;
+pub(super) mod restarts;
+pub(super) mod watchdog;
