@@ -44,7 +44,6 @@ enum Source {
     Runtime(tokio::time::Instant),
     Manual(Arc<AtomicU64>),
     /// Another clock, with a wrapping offset to its wall-clock time.
-    #[cfg(feature = "internals")]
     Shifted(Arc<Clock>, Arc<AtomicU64>),
 }
 
@@ -77,7 +76,6 @@ impl Clock {
 
     /// Returns a clock that follows this one and counts as a system clock, and a function that sets its error in
     /// milliseconds. Only for tests.
-    #[cfg(feature = "internals")]
     #[doc(hidden)]
     pub fn shifted(self) -> (Self, impl Fn(i64)) {
         let offset = Arc::new(AtomicU64::new(0));
@@ -122,7 +120,6 @@ impl Clock {
 
     fn unchecked_ms(&self) -> u64 {
         match &self.source {
-            #[cfg(feature = "internals")]
             Source::Shifted(base, offset) => base.wall_ms().wrapping_add(offset.load(Ordering::SeqCst)),
             Source::Manual(manual) => manual.load(Ordering::SeqCst),
             Source::Runtime(start) => millis(RUNTIME_START + start.elapsed()),
@@ -152,7 +149,6 @@ impl Clock {
             Source::Manual(manual) => Duration::from_millis(manual.load(Ordering::SeqCst)),
             Source::Runtime(start) => RUNTIME_START + start.elapsed(),
             Source::System => crate::platform::boot_time(),
-            #[cfg(feature = "internals")]
             Source::Shifted(base, _) => base.boot(),
         }
     }

@@ -2,8 +2,6 @@
 //!
 //! A wrapper may transform snapshots, for example encrypt them. So an import calls `save_snapshot`, and the backend looks
 //! up in `wrapping` that this save is an import.
-#![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports this"))]
-#![cfg_attr(not(feature = "gateway"), allow(dead_code, reason = "only the ops listener imports rooms"))]
 
 use super::{
     AdapterError, AdapterResult, DistributedAdapter, Support,

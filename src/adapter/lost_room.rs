@@ -1,11 +1,9 @@
 //! A room that a server offers to a backend which may have lost it.
-#![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports these items"))]
 
 use tokio::time::Instant;
 
 use super::RawSnapshot;
 use crate::model::{Epoch, Metadata, NewRoom, PlayerId, SavedLogins, SeatId, ServerId, TokenHash};
-#[cfg(feature = "internals")]
 use crate::model::{RoomRegistration, RoomSnapshot, RoomTypeSpec};
 
 /// What a server still knows of a room whose ownership it has lost.
@@ -30,7 +28,6 @@ pub struct LostRoom {
     pub(crate) logins: SavedLogins,
 }
 
-#[cfg(feature = "internals")]
 impl LostRoom {
     /// For tests: the run that got `record` and `origin`, and has saved `last`. `None` if the record has no owner.
     pub fn of_run(record: &RoomRegistration, origin: Option<&RoomSnapshot>, last: &RoomSnapshot) -> Option<Self> {

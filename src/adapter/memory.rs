@@ -20,8 +20,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     AdapterError, AdapterResult, Consistency, EventHub, Lease, Sealed, Support,
-    backend::{RegistryBackend, SnapshotTerms},
     leases::LeaseTable,
+    registry_backend::{RegistryBackend, SnapshotTerms},
 };
 use crate::{
     clock::{Clock, millis},

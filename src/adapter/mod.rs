@@ -6,41 +6,35 @@
 //!
 //! To wrap an adapter, see [`DistributedAdapter::forward_defaults_to`].
 
-mod backend;
 mod carry_over;
 mod creator;
-mod death_report;
+pub(crate) mod death_report;
 mod error;
 mod events;
 mod former_paths;
-mod import;
-mod internal;
+pub(crate) mod import;
+pub(crate) mod internal;
 mod leases;
-mod lost_room;
+pub(crate) mod lost_room;
 mod memory;
 mod outcome;
 mod raw_snapshot;
+mod registry_backend;
+mod registry_calls;
 mod remote;
 mod sharded;
 mod store_status;
-mod support;
+pub(crate) mod support;
 mod wrapping;
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
 use async_trait::async_trait;
 
-pub use backend::{RegistryBackend, SnapshotTerms};
-#[cfg(feature = "redis")]
-pub(crate) use backend::{decode_snapshot, decode_with_logins, encode_snapshot};
 #[cfg(feature = "cli")]
 pub(crate) use carry_over::Carrier;
 pub use carry_over::{CarriedOver, carry_over};
-// Exported only for tests; this type may change with any release.
-#[cfg(feature = "internals")]
-#[doc(hidden)]
-pub use death_report::DeathReport;
-#[cfg(not(feature = "internals"))]
+pub(crate) use creator::Creator;
 pub(crate) use death_report::DeathReport;
 #[cfg(any(feature = "raft", feature = "redis"))]
 pub(crate) use death_report::WITNESSED;
@@ -57,31 +51,20 @@ pub use former_paths::{RaftAdapter, RaftOptions};
 #[cfg(feature = "redis")]
 #[doc(no_inline)]
 pub use former_paths::{RedisAdapter, RedisOptions, RedisTls};
-#[cfg(feature = "raft")]
-pub(crate) use leases::LeaseTable;
-pub(crate) use store_status::StoreStatus;
-// Exported only for tests; these items may change with any release.
-pub(crate) use creator::Creator;
-#[cfg(feature = "internals")]
-#[doc(hidden)]
-pub use import::import_room;
-#[cfg(all(feature = "gateway", not(feature = "internals")))]
+#[cfg(feature = "gateway")]
 pub(crate) use import::import_room;
 pub(crate) use internal::ClaimDetails;
 pub(crate) use internal::ClockRequest;
-#[cfg(feature = "internals")]
-#[doc(hidden)]
-pub use internal::{InternalRegistry, internal_registry};
-#[cfg(not(feature = "internals"))]
 pub(crate) use internal::{InternalRegistry, internal_registry};
+#[cfg(feature = "raft")]
+pub(crate) use leases::LeaseTable;
 pub(crate) use lost_room::{LeaseGap, RunOrigin};
-#[cfg(feature = "internals")]
-#[doc(hidden)]
-pub use lost_room::{LostRoom, Recovery};
-#[cfg(not(feature = "internals"))]
 pub(crate) use lost_room::{LostRoom, Recovery};
 pub use memory::{MemoryAdapter, MemoryOptions};
 pub(crate) use raw_snapshot::{RawSnapshot, SnapshotContent};
+pub use registry_backend::{RegistryBackend, SnapshotTerms};
+#[cfg(feature = "redis")]
+pub(crate) use registry_backend::{decode_snapshot, decode_with_logins, encode_snapshot};
 #[cfg(feature = "redis")]
 pub(crate) use remote::own_events_filter;
 pub(crate) use remote::{
@@ -91,6 +74,7 @@ pub(crate) use remote::{
 #[cfg(feature = "gateway")]
 pub(crate) use remote::{own_events_since, server_record};
 pub(crate) use sharded::{ShardedRegistry, sharded_registry, unless_stalled, unwrapped_shards};
+pub(crate) use store_status::StoreStatus;
 pub(crate) use support::{Sealed, Support, log_missing_features};
 use wrapping::{PendingSave, innermost, with_recipient};
 pub(crate) use wrapping::{SaveArguments, save_arguments, take_recipient};

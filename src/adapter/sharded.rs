@@ -1,5 +1,4 @@
 //! The calls of a backend whose shards can fail or lose data, one at a time. Only Redis has them.
-#![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports these items"))]
 
 use std::time::Duration;
 

@@ -43,7 +43,6 @@ impl Game {
     }
 
     /// Like `from_args`, with an explicit command line. For tests only; may change in any release.
-    #[cfg(feature = "internals")]
     #[doc(hidden)]
     pub fn from_command_line(words: &[OsString]) -> Self {
         Self::from_words(words)

@@ -12,8 +12,7 @@ use crate::{
     protocol::message::{ERROR, REQUEST, STEP},
     room::{
         AdmissionCheck, Applicant, DistributedRoomManager, HookInput, InvalidRoomType, Player, Problem, RoomContext,
-        RoomError, RoomHooks, SaveConfig, StateCheck, Then,
-        requests::{REMOTE_REQUEST, RestoredAnswer},
+        RoomError, RoomHooks, SaveConfig, StateCheck, Then, requests::RestoredAnswer, reserved::REMOTE_REQUEST,
     },
     util::log_limit::log_limited,
 };

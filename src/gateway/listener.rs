@@ -15,6 +15,7 @@ use super::{
     Authenticator, DuplicateJoinPolicy, GatewayConfig, Hooks, RedirectPolicy,
     accept::{accept_all, address_limit::AddressLimit, certificate::Certificate, foreign_origins::ForeignOrigins},
     calls::{budget::CallBudget, room_quota::RoomQuota},
+    error::GatewayError,
     other_servers::OtherServers,
     room_lists::RoomLists,
     shared::{ENDINGS_MAX, Shared},
@@ -36,29 +37,6 @@ const RETURN_MAX: Duration = Duration::from_secs(2);
 const STOP_MAX: Duration = Duration::from_secs(3);
 /// The TCP listen backlog. The OS may cap it (`net.core.somaxconn`).
 const BACKLOG: u32 = 4096;
-
-/// Why a gateway could not be started. No socket stays open.
-#[derive(Debug, thiserror::Error)]
-pub enum GatewayError {
-    /// The gateway cannot listen on the address.
-    #[error("cannot listen on {address} for players: {source}: give --gateway another address, or stop what uses it")]
-    Bind {
-        /// The address that could not be bound.
-        address: SocketAddr,
-        /// The underlying error.
-        source: io::Error,
-    },
-    /// The certificate or its key cannot be used.
-    #[error("cannot use {certificate} and {key} for wss://: {source}: check --gateway-tls-cert and --gateway-tls-key")]
-    Tls {
-        /// The certificate file.
-        certificate: String,
-        /// The key file.
-        key: String,
-        /// The underlying error.
-        source: io::Error,
-    },
-}
 
 /// A gateway that is bound but not yet serving, so that its address can be registered before the first player joins.
 pub struct BoundGateway {

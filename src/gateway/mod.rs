@@ -22,6 +22,7 @@ mod config;
 mod connection;
 #[cfg(feature = "internals")]
 pub(crate) mod decoders;
+mod error;
 mod listener;
 mod login;
 mod other_servers;
@@ -34,7 +35,8 @@ mod standby_warning;
 pub use accept::address::AddressRange;
 pub use accept::web_origin::WebOrigin;
 pub use config::{DuplicateJoinPolicy, GatewayConfig, GatewayTls, RedirectPolicy};
-pub use listener::{BoundGateway, Gateway, GatewayError};
+pub use error::GatewayError;
+pub use listener::{BoundGateway, Gateway};
 pub use login::signed_tokens::{InvalidKey, SignedTokens};
 pub use login::{AuthError, AuthRequest, Authenticator, NoLogin, User};
 pub(crate) use other_servers::publish_as_public;

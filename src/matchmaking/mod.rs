@@ -22,10 +22,8 @@
 //! server starts a new session and sends all its tickets and matches. Only rooms and seats are written to the registry.
 
 mod deposit;
+pub(crate) mod entrance;
 mod gateway_side;
-#[cfg(feature = "internals")]
-#[doc(hidden)]
-pub mod internals;
 mod matcher;
 mod owner;
 mod queue;
@@ -33,6 +31,7 @@ mod queue_room;
 mod queues;
 mod resume;
 mod skill_matcher;
+mod team_size;
 mod ticket;
 mod wire;
 
@@ -41,9 +40,10 @@ pub(crate) use gateway_side::{Presence, QueueClient, TicketGuard};
 pub use matcher::{Match, Matcher, Pool, RunningMatch, Teams};
 #[cfg(feature = "cli")]
 pub(crate) use queue::SEATS_MAX;
-pub use queue::{Entrant, InvalidQueue, Party, Queue, TeamSize};
+pub use queue::{Entrant, InvalidQueue, Party, Queue};
 pub(crate) use queues::Queues;
 pub use skill_matcher::SkillMatcher;
+pub use team_size::TeamSize;
 pub use ticket::Ticket;
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) use wire::DECODERS;

@@ -6,7 +6,7 @@ use futures_util::{FutureExt, future::BoxFuture};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Matcher, SkillMatcher, Teams};
+use super::{Matcher, SkillMatcher, Teams, team_size::TeamSize};
 use crate::{
     model::{Metadata, Place, PlayerId, RoomId, RoomType, RoundTrips},
     protocol::check_stored_size,
@@ -49,13 +49,6 @@ pub(super) struct DefinedQueue {
     pub(super) room_id: RoomId,
     pub(super) match_type: RoomType,
     pub(super) manager: DistributedRoomManager,
-}
-
-/// A number of players, such as `4`, or a range, such as `2..=8`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct TeamSize {
-    pub(super) min: usize,
-    pub(super) max: usize,
 }
 
 /// A player who wants to enter a queue. All fields except `player_id` and `profile` come from the client.
@@ -209,18 +202,6 @@ impl Party {
     /// A party of `size` players who share `code`.
     pub fn new(code: impl Into<String>, size: usize) -> Self {
         Self { code: code.into(), size }
-    }
-}
-
-impl From<usize> for TeamSize {
-    fn from(players: usize) -> Self {
-        Self { min: players, max: players }
-    }
-}
-
-impl From<RangeInclusive<usize>> for TeamSize {
-    fn from(players: RangeInclusive<usize>) -> Self {
-        Self { min: *players.start(), max: *players.end() }
     }
 }
 

@@ -240,6 +240,16 @@ impl<'de> Deserialize<'de> for SeatId {
     }
 }
 
+/// A room id with an ownership epoch. The owner sends it with each write, so that writes from earlier owners are
+/// rejected.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct RoomEpoch {
+    /// The room.
+    pub room_id: RoomId,
+    /// The epoch of the ownership.
+    pub epoch: Epoch,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -26,8 +26,10 @@ mod seat;
 mod server;
 mod snapshot;
 
+pub(crate) use encoding::sleep::Sleep;
 pub(crate) use encoding::{kind::RoomKind, match_seat::MATCH_LABEL, sleep::RoomPhase};
 pub use event::{DistributedEvent, EventKind, EventPayload, InvalidEvent, Revision};
+pub use ids::RoomEpoch;
 pub use ids::{Epoch, InvalidId, LockToken, NodeId, PlayerId, RoomId, RoomType, SeatId, ServerId};
 pub use login::Login;
 pub(crate) use login::{KeptLogin, SavedLogins};
@@ -37,7 +39,7 @@ pub(crate) use numbers::{SAFE_INTEGER_MAX, safe_integer};
 pub use place::{Coordinates, InvalidPlace, Place, REGION_BYTES_MAX};
 pub(crate) use public::{InternalName, Names, Public};
 pub use query::RoomQuery;
-pub use room::{NewRoom, RoomEpoch, RoomFailure, RoomRegistration, RoomState, RoomUpdate};
+pub use room::{NewRoom, RoomFailure, RoomRegistration, RoomState, RoomUpdate};
 pub(crate) use room_file::RoomFile;
 #[cfg(feature = "gateway")]
 pub(crate) use round_trips::bare as bare_address;
@@ -48,10 +50,4 @@ pub use seat::{
     TokenHash,
 };
 pub use server::{NewServer, RoomTypeSpec, ServerEpoch, ServerRegistration, ServerStatus, ServerUpdate};
-// Public only for tests. This type may change with any release.
-#[cfg(feature = "internals")]
-#[doc(hidden)]
-pub use encoding::sleep::Sleep;
-#[cfg(not(feature = "internals"))]
-pub(crate) use encoding::sleep::Sleep;
 pub use snapshot::{PlayerSnapshot, RoomSnapshot};

@@ -4,7 +4,9 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(test)]
 use super::NewServer;
-use super::{Epoch, Metadata, RoomId, RoomMigration, RoomType, RoomTypeSpec, ServerId, ServerRegistration};
+use super::{
+    Epoch, Metadata, RoomId, RoomMigration, RoomType, RoomTypeSpec, ServerId, ServerRegistration, ids::RoomEpoch,
+};
 
 /// The state of a room.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -134,16 +136,6 @@ impl RoomRegistration {
         let owner = ServerRegistration::new(&server, Epoch(1), 0);
         Self::new(RoomId::new(room_id).expect("a valid id"), &room, &owner, Epoch(epoch), 0)
     }
-}
-
-/// A room id with an ownership epoch. The owner sends it with each write, so that writes from earlier owners are
-/// rejected.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct RoomEpoch {
-    /// The room.
-    pub room_id: RoomId,
-    /// The epoch of the ownership.
-    pub epoch: Epoch,
 }
 
 /// A request to register a room.

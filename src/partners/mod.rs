@@ -11,10 +11,6 @@
 //! | the copies of rooms that a partner keeps | `copies` |
 //! | one partner; the streams to it | `partner`; `stream` |
 //! | how partners notice the end of a process | `witness` |
-#![cfg_attr(
-    not(feature = "internals"),
-    allow(unreachable_pub, dead_code, reason = "the simulation gets this module by the feature `internals`")
-)]
 
 mod attribute;
 mod choice;
@@ -53,7 +49,6 @@ pub use stream::Kind;
 pub(crate) use witness::DECODERS as WITNESS_DECODERS;
 use witness::OpenPort;
 pub use witness::Tcp;
-#[cfg(feature = "internals")]
 pub use witness::{Listener, Socket};
 
 use crate::{

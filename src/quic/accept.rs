@@ -5,13 +5,14 @@ use std::{
     time::{Duration, Instant},
 };
 
+use async_trait::async_trait;
 use metrics::counter;
-use quinn::{Connection, ConnectionError, Incoming, ServerConfig, TransportErrorCode, VarInt};
+use quinn::{Connection, ConnectionError, Incoming, RecvStream, SendStream, ServerConfig, TransportErrorCode, VarInt};
 use tokio::{sync::watch, time::timeout};
 use tracing::{debug, warn};
 
 use super::{
-    Hello, Identity, QuicError, Refusal, StreamHandler,
+    Hello, Identity, QuicError, Refusal,
     certificates::Certificates,
     frame::{read_frame, write_message},
     handshakes::Handshakes,
@@ -29,6 +30,13 @@ use crate::{
 const HANDSHAKES_FREE: usize = 32;
 /// Minimum interval between log lines about refused connections.
 const LOG_PAUSE: Duration = Duration::from_secs(5);
+
+/// Serves the streams that other nodes open.
+#[async_trait]
+pub trait StreamHandler: Send + Sync + 'static {
+    /// Serves one stream from the node that `from` identifies. Runs in its own task.
+    async fn handle(&self, from: Hello, send: SendStream, receive: RecvStream);
+}
 
 /// Accepts connections from other nodes. Closes them when a certificate authority is removed from the trusted set.
 pub(super) async fn accept_all(

@@ -2,17 +2,17 @@
 
 use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use quinn::{
-    AsyncUdpSocket, ConnectionId, ConnectionIdGenerator, EndpointConfig, IdleTimeout, MtuDiscoveryConfig, RecvStream,
-    Runtime, SendStream, TransportConfig, VarInt,
+    AsyncUdpSocket, ConnectionId, ConnectionIdGenerator, EndpointConfig, IdleTimeout, MtuDiscoveryConfig, Runtime,
+    TransportConfig, VarInt,
 };
 use ring::hmac;
 use tokio::time::timeout;
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use super::{
-    ClusterSecurity, Hello, Identity, QuicError, TlsError, accept,
+    ClusterSecurity, Identity, QuicError, TlsError,
+    accept::{self, StreamHandler},
     certificates::{Certificates, follow},
     congestion::CongestionControl,
     socket,
@@ -27,13 +27,6 @@ const ROUND_TRIP_GUESS: Duration = Duration::from_millis(30);
 /// stay within UDP's limit of 65,507 bytes.
 const DATAGRAM_BYTES_MAX: u16 = 6500;
 const ID_BYTES: usize = 8;
-
-/// Serves the streams that other nodes open.
-#[async_trait]
-pub trait StreamHandler: Send + Sync + 'static {
-    /// Serves one stream from the node that `from` identifies. Runs in its own task.
-    async fn handle(&self, from: Hello, send: SendStream, receive: RecvStream);
-}
 
 /// The limits of an endpoint's connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -58,7 +58,7 @@ pub(crate) async fn write_message<T: Serialize>(stream: &mut SendStream, message
 }
 
 /// Reads one frame and decodes it; `None` at the end of the stream.
-#[cfg(any(feature = "raft", feature = "gateway", feature = "internals"))]
+#[cfg(any(feature = "raft", feature = "gateway"))]
 pub(crate) async fn read_message<T: serde::de::DeserializeOwned>(
     stream: &mut quinn::RecvStream,
 ) -> Result<Option<T>, QuicError> {

@@ -21,10 +21,11 @@ mod secret;
 mod socket;
 mod tls;
 
-pub use endpoint::{Endpoint, EndpointError, LinkLimits, StreamHandler};
+pub use accept::StreamHandler;
+pub use endpoint::{Endpoint, EndpointError, LinkLimits};
 pub use error::QuicError;
 pub use frame::{FRAME_BYTES_MAX, read_frame, write_frame};
-#[cfg(any(feature = "raft", feature = "gateway", feature = "internals"))]
+#[cfg(any(feature = "raft", feature = "gateway"))]
 pub(crate) use frame::{read_message, write_message};
 pub use hello::{ClusterId, FORMAT_MAX, Hello, Identity, Refusal};
 #[cfg(feature = "raft")]

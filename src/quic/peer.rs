@@ -74,7 +74,7 @@ impl Peer {
     }
 
     /// How many dials have failed since the last connection.
-    #[cfg(any(feature = "gateway", feature = "internals"))]
+    #[cfg(feature = "gateway")]
     pub(crate) fn failed_dials(&self) -> u32 {
         self.shared.link.state.lock().failures
     }

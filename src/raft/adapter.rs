@@ -177,7 +177,6 @@ impl RaftAdapter {
     }
 
     /// Returns the running node, for use in consensus tests.
-    #[cfg(feature = "internals")]
     #[doc(hidden)]
     pub fn node(&self) -> Option<RaftNode> {
         self.running()

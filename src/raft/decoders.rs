@@ -22,7 +22,7 @@ use super::{
 use crate::codec::{self, Decoder};
 
 /// The decoders, by name.
-pub const DECODERS: &[(&str, Decoder)] = &[
+pub(crate) const DECODERS: &[(&str, Decoder)] = &[
     ("raft-request", request),
     ("raft-entries", entries),
     ("raft-answer", value::<Answer<PeerResponse>>),

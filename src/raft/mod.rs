@@ -17,17 +17,13 @@
 //! | backups, and how a lost cluster comes back | `recovery` |
 //! | what an entry of the log holds | `batch` |
 //! | the parts that are replaced in cluster simulations | `machine` |
-#![cfg_attr(
-    not(feature = "internals"),
-    allow(unreachable_pub, dead_code, reason = "what only tests use is exported by the feature `internals`")
-)]
 
 mod adapter;
 mod batch;
 mod calls;
 mod config;
-#[cfg(feature = "internals")]
-mod decoders;
+#[cfg(all(feature = "internals", feature = "cli"))]
+pub(crate) mod decoders;
 mod heartbeats;
 mod machine;
 mod member;
@@ -55,13 +51,10 @@ pub(crate) use recovery::{
 #[cfg(feature = "cli")]
 pub(crate) use timing::FixedTimeouts;
 
-/// Internals for the storage and consensus tests. Not a stable API.
-#[cfg(feature = "internals")]
-#[doc(hidden)]
-pub mod internals {
+/// What the storage and consensus tests use.
+pub(crate) mod internals {
     pub use super::{
         batch::{Batch, Proposal},
-        decoders::DECODERS,
         machine::Machine,
         member::{RaftNode, parts::RaftNodeError},
         storage::{
@@ -73,5 +66,4 @@ pub mod internals {
         },
         types::{Entry, EntryPayload, LogId, SnapshotMeta, TypeConfig, Vote},
     };
-    pub use crate::util::threads::do_everything_here;
 }

@@ -47,8 +47,8 @@ openraft::declare_raft_types!(
 
 /// Identifies a log entry by term, leader and index.
 pub type LogId = openraft::alias::LogIdOf<TypeConfig>;
-/// A node's vote.
-pub type Vote = openraft::alias::VoteOf<TypeConfig>;
+/// A node's vote. Not `VoteOf`, since the compiler may take an `impl From` for that projection to overlap with others.
+pub type Vote = openraft::Vote<openraft::alias::LeaderIdOf<TypeConfig>>;
 /// One entry of the log.
 pub type Entry = openraft::alias::EntryOf<TypeConfig>;
 /// An entry's payload: blank, a [`Batch`], or a membership.

@@ -27,7 +27,7 @@ mod core;
 mod data_loss;
 mod events;
 mod fleet;
-mod growth;
+pub(crate) mod growth;
 mod internal;
 mod keys;
 mod link;
@@ -53,11 +53,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use tokio_util::task::AbortOnDropHandle;
 
-// Exported only for tests; these items may change with any release.
-#[cfg(all(feature = "cli", feature = "internals"))]
-#[doc(hidden)]
-pub use self::growth::raise::{MovedRooms, raise_shards};
-#[cfg(all(feature = "cli", not(feature = "internals")))]
+#[cfg(feature = "cli")]
 pub(crate) use self::growth::raise::{MovedRooms, raise_shards};
 pub use self::options::{RedisOptions, RedisTls};
 use self::{

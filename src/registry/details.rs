@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Probation, Registry, Reply, RetryBackoff,
+    Registry, Reply,
     effects::{Effects, Outcome},
 };
-use crate::model::{RoomEpoch, RoomId};
+use crate::model::{Epoch, RoomEpoch, RoomId};
 
 /// A room's private record. Before [`Format::Eighth`](super::Format::Eighth) it keeps its default value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,7 +17,7 @@ pub struct RoomDetails {
     pub probation: Option<Box<Probation>>,
     /// Whether a join has created the room, and its owner has not reported a player, a message or a request since.
     pub is_unused: bool,
-    pub(crate) settings: super::settings::RoomSettings,
+    pub(crate) settings: RoomSettings,
 }
 
 /// The part of a room's private record that follows the room to another backend. Epochs and times mean nothing there.
@@ -55,4 +55,53 @@ impl Registry {
     pub(crate) fn room_details(&self, room_id: &RoomId) -> Option<&RoomDetails> {
         self.room_record(room_id).map(|room| &room.details)
     }
+}
+
+/// The record of a room on probation.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Probation {
+    /// When the room last lost its server, in milliseconds of cluster time.
+    pub lost_at: u64,
+    /// The latest runs, oldest first.
+    pub runs: Vec<(Epoch, Evidence)>,
+    /// The epoch at which the room was last parked for crashes, or else put on probation.
+    pub judged: Epoch,
+    /// The pause of the last verdict in milliseconds; 0 if the pauses start afresh.
+    pub pause_ms: u64,
+    /// The newest release of the game that has tried to restore the room during its probation.
+    pub release: u64,
+}
+
+/// What a room was doing when its run ended. A later variant replaces an earlier one. Stored by position.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Evidence {
+    /// The server was lost, and nobody has reported its crash markers. Verdicts ignore this.
+    Unknown,
+    /// The process ended while the room's code was not running.
+    Innocent,
+    /// The process ended while the room's code was running.
+    Running,
+    /// The process aborted while the room's code was running. Servers of format 8 also report this for any death
+    /// during the room's first polls.
+    Aborted,
+}
+
+/// The backoff of a failed room.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RetryBackoff {
+    /// The current or next pause in milliseconds, without jitter; 0 if the room has never failed.
+    pub pause_ms: u64,
+    /// The time of the last automatic retry, in milliseconds of cluster time; 0 if there was none.
+    pub retried_at: u64,
+}
+
+/// How a room's settings differ from those of its type.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RoomSettings {
+    /// Whether `max_players` was set for this room.
+    pub(crate) has_own_max_players: bool,
+    /// The reconnect grace in milliseconds, if it was set for this room.
+    pub(crate) own_grace_ms: Option<u64>,
+    /// The type's `max_players`, while more seats than that are taken. The room's limit falls with each freed seat.
+    pub(crate) shrinks_to: Option<u32>,
 }

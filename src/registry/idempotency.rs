@@ -1,7 +1,6 @@
 //! The idempotency keys of a web backend's calls. `idempotency.lua` has the same rules, without the size limit.
 //!
 //! A key first holds its call's plan and then its response. For each of the two, the first write wins.
-#![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports these items"))]
 
 use std::sync::Arc;
 

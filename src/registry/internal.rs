@@ -1,5 +1,4 @@
 //! Operations that are not part of the public [`Operation`], which cannot gain variants.
-#![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports these items"))]
 
 use std::sync::Arc;
 
@@ -8,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Applied, CallUpdate, CarriedDetails, CommandId, Evidence, Format, KeyEntry, Operation, Registry, Rejection, Reply,
-    RoomImport, SleepRule, StoreQuota, StoredCall,
+    RoomImport, SleepRule, StoredCall,
     effects::{Effects, Outcome},
 };
 use crate::model::{NewRoom, RoomEpoch, RoomId, RoomType, ServerEpoch};
@@ -140,4 +139,13 @@ impl Registry {
             }
         }
     }
+}
+
+/// The limit on the bytes that a registry stores.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoreQuota {
+    /// The limit.
+    pub bytes: u64,
+    /// Whether an operator has chosen the limit. Otherwise it is derived from the disks.
+    pub is_stated: bool,
 }

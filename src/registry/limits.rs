@@ -1,5 +1,7 @@
 //! Limits on what a registry accepts, and their checks.
 
+use serde_json::Value;
+
 use std::io;
 
 use super::Rejection;
@@ -170,5 +172,23 @@ impl io::Write for ByteCounter {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+pub(super) fn metadata_bytes(metadata: &Metadata) -> u64 {
+    metadata.entries().iter().map(entry_bytes).sum()
+}
+
+pub(super) fn entry_bytes((key, value): (&String, &Value)) -> u64 {
+    key.len() as u64 + 3 + value_bytes(value)
+}
+
+/// Approximates the length of a value's JSON. The exact length differs between versions of `serde_json`.
+pub(super) fn value_bytes(value: &Value) -> u64 {
+    3 + match value {
+        Value::Null | Value::Bool(_) | Value::Number(_) => 5,
+        Value::String(text) => text.len() as u64,
+        Value::Array(items) => items.iter().map(value_bytes).sum::<u64>(),
+        Value::Object(entries) => entries.iter().map(entry_bytes).sum::<u64>(),
     }
 }

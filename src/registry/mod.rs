@@ -17,23 +17,23 @@
 mod attributes;
 mod backlog;
 mod command;
-mod details;
+pub(crate) mod details;
 mod effects;
 mod expiry;
 mod failures;
 mod format;
 mod handover;
-mod idempotency;
+pub(crate) mod idempotency;
 mod image;
-mod import;
+pub(crate) mod import;
 mod index;
-mod internal;
+pub(crate) mod internal;
 pub(crate) mod limits;
 mod locks;
 mod offers;
 mod ownership;
 mod placement;
-mod probation;
+pub(crate) mod probation;
 mod proposers;
 mod query;
 mod quota;
@@ -46,10 +46,10 @@ mod rooms;
 mod seat_records;
 mod seats;
 mod servers;
-mod service_call;
+pub(crate) mod service_call;
 pub(crate) mod settings;
 mod sleep;
-mod sleep_rules;
+pub(crate) mod sleep_rules;
 mod snapshots;
 mod survey;
 mod unused;
@@ -98,29 +98,12 @@ pub(crate) use self::{
 };
 use crate::model::{RoomId, RoomType, SeatId, ServerId, Sleep};
 
-// Public only for tests. These types may change with any release.
-#[cfg(feature = "internals")]
-#[doc(hidden)]
-pub use self::{
-    details::{CarriedDetails, RoomDetails},
-    idempotency::KeyEntry,
-    import::RoomImport,
-    internal::{AnyCommand, AnyOperation, InternalOperation},
-    probation::{Evidence, Probation, Verdict},
-    quota::StoreQuota,
-    retries::RetryBackoff,
-    service_call::{BacklogSummary, CallChange, CallContent, CallUpdate, ServiceCall, StoredCall},
-    sleep_rules::SleepRule,
-};
-#[cfg(not(feature = "internals"))]
 pub(crate) use self::{
-    details::{CarriedDetails, RoomDetails},
+    details::{CarriedDetails, Evidence, Probation, RetryBackoff, RoomDetails},
     idempotency::KeyEntry,
     import::RoomImport,
-    internal::{AnyCommand, AnyOperation, InternalOperation},
-    probation::{Evidence, Probation, Verdict},
-    quota::StoreQuota,
-    retries::RetryBackoff,
+    internal::{AnyCommand, AnyOperation, InternalOperation, StoreQuota},
+    probation::Verdict,
     service_call::{BacklogSummary, CallChange, CallContent, CallUpdate, ServiceCall, StoredCall},
     sleep_rules::SleepRule,
 };

@@ -3,13 +3,12 @@
 //! The loss of its server puts a room on probation. The registry then records what the room was doing at each further
 //! death. It never takes a room from a live owner: the next owner reads the [`Verdict`] before it runs any game code.
 
-use serde::{Deserialize, Serialize};
-
 use super::{
     Format, Registry, Rejection, Reply,
+    details::{Evidence, Probation, RetryBackoff},
     effects::{Effects, Outcome},
     records::{Room, RoomNumber},
-    retries::{GIVEN_UP_PAUSES_MS, RESTORE_PAUSES_MS, RetryBackoff},
+    retries::{GIVEN_UP_PAUSES_MS, RESTORE_PAUSES_MS},
 };
 use crate::model::{Epoch, RoomEpoch, RoomState};
 
@@ -20,35 +19,6 @@ pub(crate) const PROBATION_MAX_MS: u64 = 7 * 86_400_000;
 /// With jitter, the first three pauses end before a client gives up.
 const DEATHS_PAUSE_MS: u64 = 4_000;
 const ABORTS_PAUSE_MS: u64 = *GIVEN_UP_PAUSES_MS.start();
-
-/// What a room was doing when its run ended. A later variant replaces an earlier one. Stored by position.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Evidence {
-    /// The server was lost, and nobody has reported its crash markers. Verdicts ignore this.
-    Unknown,
-    /// The process ended while the room's code was not running.
-    Innocent,
-    /// The process ended while the room's code was running.
-    Running,
-    /// The process aborted while the room's code was running. Servers of format 8 also report this for any death
-    /// during the room's first polls.
-    Aborted,
-}
-
-/// The record of a room on probation.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Probation {
-    /// When the room last lost its server, in milliseconds of cluster time.
-    pub lost_at: u64,
-    /// The latest runs, oldest first.
-    pub runs: Vec<(Epoch, Evidence)>,
-    /// The epoch at which the room was last parked for crashes, or else put on probation.
-    pub judged: Epoch,
-    /// The pause of the last verdict in milliseconds; 0 if the pauses start afresh.
-    pub pause_ms: u64,
-    /// The newest release of the game that has tried to restore the room during its probation.
-    pub release: u64,
-}
 
 /// The decision to park a room instead of running it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -110,7 +80,6 @@ impl Probation {
 
 impl Registry {
     /// Returns a room's probation, for tests.
-    #[cfg(feature = "internals")]
     #[doc(hidden)]
     pub fn probation(&self, room_id: &crate::model::RoomId) -> Option<&Probation> {
         self.room_details(room_id)?.probation.as_deref()

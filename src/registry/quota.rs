@@ -2,16 +2,14 @@
 //!
 //! Every node must refuse the same commands, so the sizes here are part of the data format. They depend on no disk and
 //! on no encoder.
-#![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports these items"))]
-
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::{
     Registry, Rejection, RoomImport,
+    internal::StoreQuota,
+    limits::metadata_bytes,
     records::{Room, RoomSizes},
 };
-use crate::model::{Metadata, RoomType, ServerStatus};
+use crate::model::{RoomType, ServerStatus};
 
 /// Approximate size of a room's record, without its id and metadata.
 const ROOM_BYTES: u64 = 224;
@@ -23,15 +21,6 @@ const RECORD_WEIGHT: u64 = 4;
 const GROWTH_UNIT: u64 = 1024;
 /// The least space for matches under a derived quota, which one voter's full disk can bring close to zero.
 const MARGIN_MIN: u64 = 16 * 1024 * 1024;
-
-/// The limit on the bytes that a registry stores.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StoreQuota {
-    /// The limit.
-    pub bytes: u64,
-    /// Whether an operator has chosen the limit. Otherwise it is derived from the disks.
-    pub is_stated: bool,
-}
 
 /// How much of a quota is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -86,7 +75,6 @@ impl Registry {
     }
 
     /// Returns the bytes that count against the quota. This method may change with any release.
-    #[cfg(feature = "internals")]
     #[doc(hidden)]
     pub fn quota_usage(&self) -> u64 {
         self.stored_bytes()
@@ -178,22 +166,4 @@ fn admit_if(fits: bool) -> Result<(), Rejection> {
 
 fn snapshot_size(room: &Room) -> u64 {
     room.snapshot.as_ref().map_or(0, |snapshot| snapshot.size)
-}
-
-pub(super) fn metadata_bytes(metadata: &Metadata) -> u64 {
-    metadata.entries().iter().map(entry_bytes).sum()
-}
-
-fn entry_bytes((key, value): (&String, &Value)) -> u64 {
-    key.len() as u64 + 3 + value_bytes(value)
-}
-
-/// Approximates the length of a value's JSON. The exact length differs between versions of `serde_json`.
-fn value_bytes(value: &Value) -> u64 {
-    3 + match value {
-        Value::Null | Value::Bool(_) | Value::Number(_) => 5,
-        Value::String(text) => text.len() as u64,
-        Value::Array(items) => items.iter().map(value_bytes).sum::<u64>(),
-        Value::Object(entries) => entries.iter().map(entry_bytes).sum::<u64>(),
-    }
 }

@@ -4,10 +4,9 @@
 
 use std::ops::RangeInclusive;
 
-use serde::{Deserialize, Serialize};
-
 use super::{
     Format, Registry,
+    details::RetryBackoff,
     effects::Effects,
     records::{Room, RoomNumber},
 };
@@ -21,15 +20,6 @@ pub(crate) const GIVEN_UP_PAUSES_MS: RangeInclusive<u64> = 600_000..=86_400_000;
 pub(crate) const PAUSE_GROWTH: u64 = 3;
 /// A room that fails this long after its last retry starts again with the shortest pause.
 pub(crate) const PAUSE_RESET_MS: u64 = 3_600_000;
-
-/// The backoff of a failed room.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RetryBackoff {
-    /// The current or next pause in milliseconds, without jitter; 0 if the room has never failed.
-    pub pause_ms: u64,
-    /// The time of the last automatic retry, in milliseconds of cluster time; 0 if there was none.
-    pub retried_at: u64,
-}
 
 impl Registry {
     /// Sets the pause of a room that has just been parked with a failure.

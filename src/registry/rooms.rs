@@ -7,10 +7,10 @@ use serde_json::json;
 
 use super::{
     Format, Registry, Rejection, Reply, RoomDetails,
+    details::RoomSettings,
     effects::{Effects, Outcome, Refusal},
     limits,
     records::{Room, RoomNumber, Server},
-    settings::RoomSettings,
 };
 use crate::model::{
     Epoch, EventKind, EventPayload, NewRoom, RoomEpoch, RoomId, RoomRegistration, RoomState, RoomType, RoomUpdate,

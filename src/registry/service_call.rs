@@ -1,11 +1,13 @@
 //! A stored request to a game's service, and what can happen to it.
-#![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports these items"))]
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{limits, quota::metadata_bytes, rooms::base36};
+use super::{
+    limits::{self, metadata_bytes},
+    rooms::base36,
+};
 use crate::model::{Metadata, RoomId, RoomKind, RoomRegistration, RoomType, ServerId};
 
 /// What each call counts for, besides its sender and its content.

@@ -1,25 +1,13 @@
 //! A room takes `max_players` and the reconnect grace from each new owner, so that old rooms follow the running game.
 //! `seats.lua` and `ownership.lua` have the same rules.
 
-use serde::{Deserialize, Serialize};
-
 use super::{
     Registry,
+    details::RoomSettings,
     effects::Effects,
     records::{Room, RoomNumber, Server},
 };
 use crate::model::NewRoom;
-
-/// How a room's settings differ from those of its type.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RoomSettings {
-    /// Whether `max_players` was set for this room.
-    pub(crate) has_own_max_players: bool,
-    /// The reconnect grace in milliseconds, if it was set for this room.
-    pub(crate) own_grace_ms: Option<u64>,
-    /// The type's `max_players`, while more seats than that are taken. The room's limit falls with each freed seat.
-    pub(crate) shrinks_to: Option<u32>,
-}
 
 impl RoomSettings {
     pub(super) fn of_new(room: &NewRoom, owner: &Server) -> Self {

@@ -1,5 +1,4 @@
 //! Summarizes the rooms without an owner, for health checks. `redis/scripts/survey.lua` does the same.
-#![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports these items"))]
 
 use imbl::OrdSet;
 

@@ -6,7 +6,10 @@ use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{Player, RoomContext, core::RoomCore};
+use super::{
+    Player, RoomContext,
+    core::{RoomCore, Way},
+};
 use crate::model::{KeptLogin, Login, Metadata, PlayerId, RoomId, SeatId};
 
 /// Shorter than the 10 s for which clients wait for a join.
@@ -23,15 +26,6 @@ pub struct Applicant {
     player: Player,
     room: Arc<RoomCore>,
     way: Way,
-}
-
-/// How an applicant enters.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Way {
-    Join,
-    /// With the session token of a seat that is reserved, or whose join a crash has undone.
-    Token,
-    Watch,
 }
 
 /// Why an [`Applicant`] is not admitted. `?` converts any other error to [`unavailable`](Self::unavailable).

@@ -13,14 +13,15 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{
-    Connected, Connection, ConnectionId, Outgoing, Player, RoomError, RoomHooks,
+    Connected, Connection, ConnectionId, Outgoing, Player, RoomError,
     config::check_metadata,
     core::RoomCore,
     effect::{Effect, Effects, MessageToRoom, Problem},
     faults::blame::Blame,
     game_release::GameRelease,
     output::packets::{binary_message, check_relayable, game_message, short_name},
-    requests::{Requests, check_message_type},
+    requests::Requests,
+    reserved::check_message_type,
     saved_timers::{Kind, Now, SavedTimers},
     saves::Saves,
     steps::Steps,
@@ -308,20 +309,6 @@ impl RoomContext {
     /// If no value of this type was shared.
     pub fn shared<T: Send + Sync + 'static>(&self) -> Arc<T> {
         self.core.shared.required()
-    }
-
-    /// Saves the room's current state (`ctx.save_now(self).await`). Returns the snapshot's version once
-    /// the backend has stored it: on the raft backend, on a majority's disks. An unchanged state is
-    /// not written again. Tell a player that its purchase or score counts only after this succeeds:
-    /// after an error the state may be saved or not. If another server has taken over the room, the
-    /// state is not saved, and the room ends here once the hook has returned.
-    ///
-    /// # Errors
-    /// [`RoomError::NothingToSave`], [`RoomError::Save`].
-    pub fn save_now<R: RoomHooks>(&mut self, room: &R) -> impl Future<Output = Result<u64, RoomError>> + Send {
-        // The state is taken before the first await, so that a room need not be `Sync`.
-        let state = room.save().map(|state| serde_json::to_string(&state)).transpose();
-        async move { self.save_state(state?).await }
     }
 
     /// Sends the same message to several connections.

@@ -15,7 +15,7 @@ use tokio::sync::{Notify, mpsc::UnboundedSender};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Connected, Connection, ConnectionId, Outgoing, Player, RoomConfig, Way,
+    Connected, Connection, ConnectionId, Outgoing, Player, RoomConfig,
     effect::{Effect, Effects},
     faults::crash_markers::MarkerRef,
     output::outbox::Outbox,
@@ -29,6 +29,15 @@ use crate::{
 
 /// Maximum number of former players that a match remembers.
 pub(crate) const FORMER_PLAYERS_MAX: usize = 128;
+
+/// How an applicant enters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Way {
+    Join,
+    /// With the session token of a seat that is reserved, or whose join a crash has undone.
+    Token,
+    Watch,
+}
 
 /// The shared state of one room on this server.
 #[derive(Debug)]

@@ -44,20 +44,22 @@ mod output;
 mod player;
 mod player_message;
 pub(crate) mod requests;
+pub(crate) mod reserved;
 mod sampling;
 mod saved_timers;
 mod saves;
 mod seat_contention;
 pub(crate) mod services;
-mod shared;
+pub(crate) mod shared;
 mod single;
 mod stage;
 mod steps;
 mod waker;
 mod work;
 
+pub(crate) use self::core::Way;
 pub use crate::protocol::{RequestError, message::LEFT as LEFT_MESSAGE};
-pub(crate) use admission::{ADMISSION_TIMEOUT, AdmissionCheck, Way};
+pub(crate) use admission::{ADMISSION_TIMEOUT, AdmissionCheck};
 pub use admission::{AdmissionError, Applicant};
 pub use builtin::RelayRoom;
 pub use config::{
@@ -83,7 +85,7 @@ pub use handlers::MessageHandlers;
 pub use hooks::RoomHooks;
 pub(crate) use hooks::StateCheck;
 pub use manager::{DistributedRoomManager, ManagerOptions, OrderError, RoomOrder};
-#[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
+#[cfg(feature = "gateway")]
 pub(crate) use manager::{ServerChange, ServerChanges};
 pub(crate) use migration::Forwarded;
 pub use migration::{DrainReport, DrainedRoom, MigrationError, RoomFate, RoomMoved};
@@ -117,9 +119,5 @@ pub(crate) use {
     manager::{GroupPlan, ImportOptions, NewMatch, Seed, StartedMatch},
 };
 
-// Public only for tests. These types may change with any release.
-#[cfg(feature = "internals")]
-#[doc(hidden)]
-pub use self::{manager::HealthFinding, shared::health::ProblemKind};
-#[cfg(all(feature = "gateway", not(feature = "internals")))]
-pub(crate) use self::{manager::HealthFinding, shared::health::ProblemKind};
+#[cfg(feature = "gateway")]
+pub(crate) use shared::{health::ProblemKind, health_finding::HealthFinding};

@@ -27,7 +27,6 @@ thread_local! {
 }
 
 /// Makes the current thread run blocking work and background tasks itself. For simulations and tests only.
-#[cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "exported only for simulations"))]
 pub fn do_everything_here() {
     EVERYTHING_HERE.set(true);
 }

@@ -4,12 +4,12 @@ use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use roomraft::{
-    adapter::internal_registry,
     async_trait,
     game::hosted,
+    internals::{ProblemKind, internal_registry},
     ops::{ClusterStatus, NodeControl, NodeView, OpsListener, OpsState, OpsToken},
     prelude::*,
-    room::{DrainReport, ProblemKind},
+    room::DrainReport,
 };
 use test_support::{ports::free_address, wait::until};
 use tokio::{sync::mpsc, time::timeout};

@@ -4,11 +4,11 @@
 use std::{sync::Arc, time::Duration};
 
 use roomraft::{
-    adapter::{DistributedAdapter, EventFilter, EventItem, MemoryAdapter, MemoryOptions, import_room},
+    adapter::{DistributedAdapter, EventFilter, EventItem, MemoryAdapter, MemoryOptions},
     clock::Clock,
     contract::{self, Backend},
+    internals::{RoomImport, import_room},
     model::{DistributedEvent, EventKind, EventPayload, RoomSnapshot, RoomTypeSpec},
-    registry::RoomImport,
     room::{DistributedRoomManager, ManagerOptions, RoomConfig, RoomHooks},
 };
 use test_support::wait::{DEADLINE, until};

@@ -2,8 +2,8 @@
 
 use roomraft::{
     codec::{self, Decoder},
+    internals::Attribute,
     model::{DistributedEvent, PlayerSnapshot},
-    partners::Attribute,
     quic::Hello,
     registry::{Command, Record, Registry},
 };
@@ -24,7 +24,7 @@ pub(crate) fn decoders() -> Vec<(&'static str, Decoder)> {
         ("partner-attribute", json::<Attribute>),
         ("copy-content", json::<(serde_json::Value, Vec<PlayerSnapshot>, bool)>),
     ];
-    roomraft::decoders().chain(public).collect()
+    roomraft::internals::decoders().chain(public).collect()
 }
 
 /// Runs a decoder on `bytes`.

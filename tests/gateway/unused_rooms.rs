@@ -171,7 +171,7 @@ impl RoomHooks for SlowToEnd {
 
 #[tokio::test(start_paused = true)]
 async fn message_or_join_during_the_removal_creates_the_room_again() {
-    roomraft::raft::internals::do_everything_here();
+    roomraft::internals::do_everything_here();
     let manager = DistributedRoomManager::new(Arc::new(MemoryAdapter::default()), ManagerOptions::default());
     manager.define_named("club", RoomConfig::new(), || SlowToEnd).unwrap();
     manager.start().await.unwrap();
@@ -200,7 +200,7 @@ async fn save_of_an_older_release_counts_as_use_on_redis() {
     let room_id = id("club:loading");
     is_refused(&manager, JoinTarget::Room(room_id.clone())).await;
     manager.save_snapshot(&room_id).await.unwrap();
-    let registry = roomraft::adapter::internal_registry(&**manager.adapter()).unwrap();
+    let registry = roomraft::internals::internal_registry(&**manager.adapter()).unwrap();
     let is_unused = async || registry.room_details(&room_id, Consistency::Local).await.unwrap().unwrap().is_unused;
     assert!(is_unused().await);
 

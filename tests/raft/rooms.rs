@@ -4,11 +4,11 @@ use std::{io, path::Path};
 
 use bytes::Bytes;
 use roomraft::{
+    internals::{Batch, Proposal},
     model::{
         Epoch, Metadata, NewRoom, NewServer, RoomEpoch, RoomId, RoomState, RoomType, RoomTypeSpec, ServerEpoch,
         ServerId,
     },
-    raft::internals::{Batch, Proposal},
     registry::{Format, Operation, SnapshotMeta},
 };
 

@@ -5,11 +5,12 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use roomraft::{
     adapter::Consistency,
+    internals::{ProblemKind, raise_shards},
     model::{PlayerId, RoomEpoch, RoomId},
-    redis::{RedisAdapter, RedisOptions, raise_shards},
+    redis::{RedisAdapter, RedisOptions},
     room::{
-        Connection, DistributedRoomManager, JoinRequest, JoinTarget, ManagerOptions, ProblemKind, RoomConfig,
-        RoomContext, RoomError, RoomHandle, RoomHooks, SaveConfig,
+        Connection, DistributedRoomManager, JoinRequest, JoinTarget, ManagerOptions, RoomConfig, RoomContext,
+        RoomError, RoomHandle, RoomHooks, SaveConfig,
     },
 };
 use serde_json::{Value, json};

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use roomraft::{
-    adapter::{Consistency, DeathReport, DistributedAdapter, EventFilter},
+    adapter::{Consistency, DistributedAdapter, EventFilter},
+    internals::DeathReport,
     model::{EventKind, RoomQuery, ServerEpoch, ServerStatus},
     redis::RedisOptions,
     room::{DistributedRoomManager, ManagerOptions},

@@ -4,8 +4,9 @@
 use std::fmt::Write;
 
 use roomraft::{
+    internals::{InternalOperation, SleepRule},
     model::{Metadata, NodeId, RoomOffer, SeatTarget},
-    registry::{Command, CommandId, Format, InternalOperation, Operation, ProposerId, Record, Registry, SleepRule},
+    registry::{Command, CommandId, Format, Operation, ProposerId, Record, Registry},
 };
 
 use crate::{

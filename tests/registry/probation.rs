@@ -2,12 +2,13 @@
 
 use proptest::prelude::*;
 use roomraft::{
-    model::{RoomClaim, RoomEpoch, RoomRegistration, RoomState, SeatTarget, ServerEpoch, ServerStatus, ServerUpdate},
-    registry::{
+    internals::{
         AnyCommand, AnyOperation,
         Evidence::{self, Aborted, Innocent, Running, Unknown},
-        Format, InternalOperation, Operation, Probation, Registry, Reply, RoomImport, Verdict,
+        InternalOperation, Probation, RoomImport, Verdict,
     },
+    model::{RoomClaim, RoomEpoch, RoomRegistration, RoomState, SeatTarget, ServerEpoch, ServerStatus, ServerUpdate},
+    registry::{Format, Operation, Registry, Reply},
 };
 
 use crate::support::{World, new_room};

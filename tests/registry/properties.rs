@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use roomraft::{
+    internals::{AnyCommand, AnyOperation},
     model::{
         Epoch, MigrationStage, RoomId, RoomQuery, RoomRegistration, RoomState, SeatState, SeatTarget, ServerId,
         ServerStatus,
     },
-    registry::{AnyCommand, AnyOperation, Applied, Operation, Record, RecordKind, Registry, Reply},
+    registry::{Applied, Operation, Record, RecordKind, Registry, Reply},
 };
 
 use crate::{

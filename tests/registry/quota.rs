@@ -1,11 +1,9 @@
 //! A full store refuses growth, and nothing else.
 
 use roomraft::{
+    internals::{AnyCommand, AnyOperation, InternalOperation, RoomImport, SleepRule, StoreQuota},
     model::{NewRoom, RoomRegistration, RoomType, RoomTypeSpec, SeatTarget, ServerEpoch, ServerStatus, ServerUpdate},
-    registry::{
-        AnyCommand, AnyOperation, InternalOperation, Operation, Registry, Rejection, Reply, RoomImport, SleepRule,
-        StoreQuota,
-    },
+    registry::{Operation, Registry, Rejection, Reply},
 };
 
 use crate::{

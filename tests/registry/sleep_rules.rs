@@ -1,11 +1,12 @@
 //! The rule that the running servers declare decides when sleeping rooms expire.
 
 use roomraft::{
-    model::{RoomState, ServerEpoch},
-    registry::{
-        AnyCommand, AnyOperation, Format, InternalOperation, Operation, Registry, Reply,
+    internals::{
+        AnyCommand, AnyOperation, InternalOperation,
         SleepRule::{self, ExpireAfter, Keep, StayAwake},
     },
+    model::{RoomState, ServerEpoch},
+    registry::{Format, Operation, Registry, Reply},
 };
 
 use crate::{

@@ -2,16 +2,16 @@
 
 use proptest::prelude::*;
 use roomraft::{
+    internals::{
+        AnyCommand, AnyOperation, CallChange, CallContent, CallUpdate, CarriedDetails, Evidence, InternalOperation,
+        KeyEntry, RoomImport, ServiceCall, SleepRule, StoreQuota, StoredCall,
+    },
     model::{
         Epoch, LockToken, Metadata, NewRoom, NewServer, NodeId, OrphanClaim, PlayerId, RoomClaim, RoomEpoch, RoomId,
         RoomOffer, RoomQuery, RoomState, RoomType, RoomTypeSpec, RoomUpdate, SeatConfirmation, SeatId, SeatRelease,
         SeatRequest, SeatTarget, ServerEpoch, ServerId, ServerStatus, ServerUpdate, TokenHash,
     },
-    registry::{
-        AnyCommand, AnyOperation, CallChange, CallContent, CallUpdate, CarriedDetails, CommandId, Evidence, Format,
-        InternalOperation, KeyEntry, Operation, ProposerId, Registry, RoomImport, ServiceCall, SleepRule, StoreQuota,
-        StoredCall,
-    },
+    registry::{CommandId, Format, Operation, ProposerId, Registry},
 };
 
 use crate::sleep::{to_sleep, to_sleep_with_timer};

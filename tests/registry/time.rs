@@ -1,8 +1,9 @@
 //! Deadlines and cluster time.
 
 use roomraft::{
+    internals::{InternalOperation, StoredCall},
     model::LockToken,
-    registry::{Command, InternalOperation, LockRecord, Operation, Rejection, Reply, StoredCall},
+    registry::{Command, LockRecord, Operation, Rejection, Reply},
 };
 
 use crate::{

@@ -10,9 +10,10 @@ use std::{
 
 use roomraft::{
     game::hosted,
+    internals::ProblemKind,
     model::RoomState,
     prelude::*,
-    room::{ProblemKind, RoomFate, RoomHandle},
+    room::{RoomFate, RoomHandle},
 };
 use tokio::runtime::Runtime;
 

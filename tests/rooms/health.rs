@@ -9,10 +9,10 @@ use roomraft::{
     adapter::{DistributedAdapter, MemoryAdapter, MemoryOptions},
     clock::Clock,
     game::TestGame,
-    model::{NewRoom, NewServer, RoomEpoch, RoomId, RoomSnapshot, RoomState, RoomTypeSpec, ServerEpoch, Sleep},
+    internals::{HealthFinding, ProblemKind, Sleep, do_everything_here},
+    model::{NewRoom, NewServer, RoomEpoch, RoomId, RoomSnapshot, RoomState, RoomTypeSpec, ServerEpoch},
     prelude::{Deserialize, Room, RoomContext, SaveConfig, Serialize},
-    raft::internals::do_everything_here,
-    room::{DistributedRoomManager, HealthFinding, ManagerOptions, ProblemKind, RoomConfig},
+    room::{DistributedRoomManager, ManagerOptions, RoomConfig},
 };
 use serde_json::{Value, json};
 use test_support::wait::until;

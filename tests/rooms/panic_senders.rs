@@ -10,8 +10,9 @@ use std::{
 
 use roomraft::{
     game::{TestCluster, TestGame, TestPlayer},
+    internals::ProblemKind,
     prelude::*,
-    room::{JoinError, ProblemKind, Step},
+    room::{JoinError, Step},
 };
 use tokio::time::sleep;
 

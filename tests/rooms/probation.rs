@@ -6,9 +6,9 @@ use std::{
 };
 
 use roomraft::{
-    adapter::{Consistency, DistributedAdapter, InternalRegistry, internal_registry},
+    adapter::{Consistency, DistributedAdapter},
+    internals::{Evidence, InternalRegistry, Probation, internal_registry},
     model::{RoomClaim, RoomId, RoomRegistration, RoomState},
-    registry::{Evidence, Probation},
     room::{DistributedRoomManager, RoomConfig, RoomOrder},
 };
 use serde_json::Value;

@@ -8,10 +8,10 @@ use std::{
 
 use parking_lot::Mutex;
 use roomraft::{
-    adapter::{carry_over, internal_registry},
+    adapter::carry_over,
     game::{TestCluster, TestGame, TestRoom, hosted},
+    internals::{BacklogSummary, CallChange, CallContent, ServiceCall, StoredCall, internal_registry},
     prelude::*,
-    registry::{BacklogSummary, CallChange, CallContent, ServiceCall, StoredCall},
     room::RoomOrder,
 };
 use tokio::time::{Instant, sleep};

@@ -6,13 +6,12 @@ use std::{
 };
 
 use roomraft::{
-    adapter::{Consistency, import_room},
+    adapter::Consistency,
     game::hosted,
+    internals::{Attribute, Partners, RoomImport, import_room},
     model::{NewServer, NodeId, RoomSnapshot, RoomTypeSpec},
-    partners::{Attribute, Partners},
     prelude::*,
     quic::{Endpoint, Identity},
-    registry::RoomImport,
     room::{Connection, JoinRequest, JoinTarget},
 };
 use tokio::{

@@ -2,11 +2,11 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
+use super::server::{Server, Servers};
 use crate::{
     adapter::{DistributedAdapter, MemoryAdapter, MemoryOptions},
     clock::Clock,
@@ -61,16 +61,6 @@ pub struct TestCluster {
     clock: Clock,
     game: TestGame,
     servers: Servers,
-}
-
-pub(in crate::game) type Servers = Arc<Mutex<Vec<Server>>>;
-
-#[derive(Clone)]
-pub(in crate::game) struct Server {
-    pub(in crate::game) manager: DistributedRoomManager,
-    handle: Arc<MemoryAdapter>,
-    /// Cancelled when the server dies, which disconnects its players.
-    pub(super) dead: CancellationToken,
 }
 
 impl TestCluster {
@@ -240,5 +230,15 @@ fn any_room(room_type: &str) -> JoinTarget {
 impl fmt::Debug for TestCluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TestCluster").field("game", &self.game).finish_non_exhaustive()
+    }
+}
+
+impl TestGame {
+    /// Starts a cluster of `servers` servers.
+    ///
+    /// # Panics
+    /// If a name or a room's `CONFIG` is not valid.
+    pub async fn start(self, servers: usize) -> TestCluster {
+        TestCluster::of(self, servers).await
     }
 }

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 use serde::Serialize;
 
 use crate::{
-    game::{Room, TestCluster, define},
+    game::{Room, define},
     model::RoomKind,
     room::{DistributedRoomManager, InvalidRoomType, ServiceError, ServiceRequest, services::Handler},
 };
@@ -13,7 +13,7 @@ use crate::{
 type Define = fn(&DistributedRoomManager, &str) -> Result<(), InvalidRoomType>;
 type Share = Arc<dyn Fn(&DistributedRoomManager) + Send + Sync>;
 
-/// The room types of a [`TestCluster`], declared as for a `Game`:
+/// The room types of a [`TestCluster`](crate::game::TestCluster), declared as for a `Game`:
 /// `TestGame::new().room::<Tag>("tag").single::<Hall>("hall").start(3).await`.
 #[derive(Clone, Default)]
 #[must_use = "it does nothing before `start`"]
@@ -42,7 +42,7 @@ impl TestGame {
     }
 
     /// Adds a type of [named rooms](crate::guide::named_rooms), replacing any with the same name. Players join with
-    /// [`TestCluster::join_room`].
+    /// [`TestCluster::join_room`](crate::game::TestCluster::join_room).
     pub fn named<R: Room>(self, room_type: &str) -> Self {
         self.with(room_type, |manager, name| define::<R>(manager, name, RoomKind::Named))
     }
@@ -62,14 +62,6 @@ impl TestGame {
     ) -> Self {
         self.services.push((name.to_owned(), Handler::new(handler)));
         self
-    }
-
-    /// Starts a cluster of `servers` servers.
-    ///
-    /// # Panics
-    /// If a name or a room's `CONFIG` is not valid.
-    pub async fn start(self, servers: usize) -> TestCluster {
-        TestCluster::of(self, servers).await
     }
 
     pub(super) fn define_on(&self, manager: &DistributedRoomManager) -> Result<(), InvalidRoomType> {

@@ -11,6 +11,7 @@ mod requests;
 pub(super) mod room;
 mod saved;
 mod seen;
+mod server;
 mod steps;
 mod warnings;
 mod work;

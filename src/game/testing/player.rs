@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::{
-    cluster::{Server, Servers},
     seen::Seen,
+    server::{Server, Servers},
 };
 use crate::{
     model::{KeptLogin, PlayerId, RoomId},

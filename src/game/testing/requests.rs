@@ -93,7 +93,7 @@ impl<R: Room> TestRoom<R> {
 
     /// The room's own unanswered requests, oldest first. They time out in [`advance`](Self::advance).
     pub fn open_requests(&self) -> Vec<RoomRequest> {
-        self.requests.open.iter().map(|(open, _)| open.for_hook(self.context())).collect()
+        self.requests.open.iter().map(|(open, _)| open.for_hook(self.context().id())).collect()
     }
 
     /// Answers the room's oldest open request of this type.

@@ -12,7 +12,7 @@ pub(crate) const RESERVED: &str = "$reserved";
 #[cfg(feature = "gateway")]
 pub(crate) const RELAY: &str = "relay";
 /// The endpoint for partner streams. Older releases do not set it, so they never receive such streams.
-#[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
+#[cfg(feature = "gateway")]
 pub(crate) const PARTNER: &str = "partner";
 /// Marks the server's address as public. Servers with a relay state this under [`RELAY`] instead.
 #[cfg(feature = "gateway")]

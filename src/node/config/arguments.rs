@@ -3,23 +3,15 @@
 //! All fields are optional, so that the three sources can be merged. Defaults and range checks are applied afterwards,
 //! in `manager_options` and [`super::NodeConfig`].
 
-use std::{path::PathBuf, sync::Arc};
+use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, Command};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ConfigError, Dev, HOUR_MS,
-    environment::unless_service_link,
-    manager,
-    redis::RedisUrl,
-    values::{number, one_or_many, time, whole_number},
-};
-use crate::{
-    clock::millis,
-    gateway::GatewayConfig,
-    model::ServerId,
-    room::{FLUSH_INTERVAL_LIMIT, ManagerOptions},
+    Dev,
+    names::unless_service_link,
+    values::{RedisUrl, one_or_many, whole_number},
 };
 
 /// Runs one game server in the foreground.
@@ -319,49 +311,8 @@ pub(crate) struct NodeArguments {
     pub(crate) dev: Option<Dev>,
 }
 
-impl NodeArguments {
-    /// Validates the room manager's flags and builds its options.
-    pub(super) fn manager_options(
-        &self,
-        server_id: ServerId,
-        gateway: &GatewayConfig,
-    ) -> Result<ManagerOptions, ConfigError> {
-        let default = ManagerOptions::default();
-        let interval = |name, given, default, least| time(name, given, default, least..=24 * HOUR_MS);
-        Ok(ManagerOptions {
-            server_id,
-            server_address: manager::public_host(self, gateway)?,
-            server_port: number("public-port", self.public_port, default.server_port, 1..=u16::MAX)?,
-            heartbeat_interval: interval(
-                "heartbeat-interval-ms",
-                self.heartbeat_interval_ms,
-                default.heartbeat_interval,
-                10,
-            )?,
-            snapshot_interval: interval(
-                "snapshot-interval-ms",
-                self.snapshot_interval_ms,
-                default.snapshot_interval,
-                0,
-            )?,
-            flush_interval: time(
-                "flush-interval-ms",
-                self.flush_interval_ms,
-                default.flush_interval,
-                0..=millis(FLUSH_INTERVAL_LIMIT),
-            )?,
-            migration_timeout: interval(
-                "migration-timeout-ms",
-                self.migration_timeout_ms,
-                default.migration_timeout,
-                100,
-            )?,
-            enable_failover: self.enable_failover.unwrap_or(default.enable_failover),
-            capacity: number("capacity", self.capacity, default.capacity, 1..=1_000_000)?,
-            release: number("game-release", self.game_release, default.release, 0..=crate::model::SAFE_INTEGER_MAX)?,
-            place: manager::place(self)?,
-            router: Arc::new(manager::router(self)?),
-            ..default
-        })
-    }
+/// The flags of `node`, without the dashes in front.
+pub(super) fn flag_names() -> Vec<String> {
+    let node = NodeArguments::augment_args(Command::new("node"));
+    node.get_arguments().filter_map(|flag| flag.get_long().map(str::to_owned)).collect()
 }

@@ -118,7 +118,7 @@ fn own_data_dir(given: Option<&Path>, program: &Path) -> PathBuf {
 mod tests {
     use std::fs;
 
-    use super::{super::environment::flag_names, *};
+    use super::{super::arguments::flag_names, *};
 
     #[test]
     fn each_program_gets_its_own_data_directory_under_cargo_target() {

@@ -2,12 +2,13 @@
 
 use std::{env, num::NonZeroUsize};
 
-use clap::{Args, Command};
-
-use super::{ConfigError, NodeArguments, SettingFlaw, secret};
+use super::{
+    ConfigError, SettingFlaw,
+    arguments::flag_names,
+    names::{PREFIX, is_service_link, leading_name, variable_of},
+    secret,
+};
 use crate::util::saved_text::flaw::{self, is_invisible};
-
-const PREFIX: &str = "ROOMRAFT_";
 
 /// Returns warnings about suspicious or ignored environment variables, for commands other than `node`.
 pub(crate) fn variable_warnings() -> Vec<String> {
@@ -55,28 +56,6 @@ pub(super) fn ignored_variables() -> Vec<String> {
     warnings.collect()
 }
 
-/// The flags of `node`, without the dashes in front.
-pub(super) fn flag_names() -> Vec<String> {
-    let node = NodeArguments::augment_args(Command::new("node"));
-    node.get_arguments().filter_map(|flag| flag.get_long().map(str::to_owned)).collect()
-}
-
-pub(super) fn variable_of(flag: &str) -> String {
-    format!("{PREFIX}{}", flag.to_uppercase().replace('-', "_"))
-}
-
-/// Returns `name`, or `None` if Kubernetes generated that variable. For example, Kubernetes sets `ROOMRAFT_PUBLIC_PORT`
-/// for a service called `roomraft-public`.
-pub(super) fn unless_service_link(name: &'static str) -> Option<&'static str> {
-    (!env::var(name).is_ok_and(|value| is_service_link(name, &value))).then_some(name)
-}
-
-/// Returns the flag or variable name at the start of `text`. The rest is dropped, because it may contain a password if
-/// the `=` was mistyped.
-pub(super) fn leading_name(text: &str) -> &str {
-    text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != '-').next().unwrap_or_default()
-}
-
 fn unknown(name: &str, value: &str, known: &[String]) -> Option<String> {
     let visible = name.replace(is_invisible, "");
     let shown = leading_name(visible.trim_start_matches([' ', '"', '\'']).trim_start_matches("export "));
@@ -91,14 +70,4 @@ fn unknown(name: &str, value: &str, known: &[String]) -> Option<String> {
         _ => "see `roomraft node --help`".to_owned(),
     };
     Some(format!("the unknown variable {shown} is ignored: {hint}"))
-}
-
-/// Whether `name` is a variable that Kubernetes sets for each service in a pod's namespace.
-fn is_service_link(name: &str, value: &str) -> bool {
-    let is_address = ["tcp://", "udp://", "sctp://"].iter().any(|scheme| value.starts_with(scheme));
-    let names_port = name.split("_PORT_").skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
-    name.ends_with("_SERVICE_HOST")
-        || name.contains("_SERVICE_PORT")
-        || names_port
-        || (name.ends_with("_PORT") && is_address)
 }

@@ -4,7 +4,7 @@ use std::{fmt::Display, path::Path};
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-use super::environment::{leading_name, variable_of};
+use super::names::{leading_name, variable_of};
 use crate::util::saved_text::flaw;
 
 /// Why a configuration cannot be used, in one line: which flag or key, what is wrong with it, and how to fix it.

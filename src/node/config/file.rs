@@ -6,10 +6,7 @@ use serde::{Deserialize, de::value::MapDeserializer};
 use serde_json::{Map, Value};
 use toml::de::DeTable;
 
-use super::{
-    ConfigError, NodeArguments,
-    environment::{flag_names, leading_name},
-};
+use super::{ConfigError, NodeArguments, arguments::flag_names, names::leading_name};
 use crate::util::saved_text::{flaw::is_invisible, text_file};
 
 /// Merges the `--config` file, if any, with the flags. Flags take precedence.

@@ -1,18 +1,69 @@
 //! Parses the flags for redirects and room placement.
 
+use std::sync::Arc;
+
 use super::{
-    ConfigError, NodeArguments,
-    values::{number, parsed_or_default},
+    ConfigError, HOUR_MS, NodeArguments,
+    values::{number, parsed_or_default, time},
 };
 use crate::{
+    clock::millis,
     gateway::GatewayConfig,
-    model::{Coordinates, Place},
+    model::{Coordinates, Place, ServerId},
+    room::{FLUSH_INTERVAL_LIMIT, ManagerOptions},
     routing::{LoadBalancedRouter, Strategy},
 };
 
+impl NodeArguments {
+    /// Validates the room manager's flags and builds its options.
+    pub(super) fn manager_options(
+        &self,
+        server_id: ServerId,
+        gateway: &GatewayConfig,
+    ) -> Result<ManagerOptions, ConfigError> {
+        let default = ManagerOptions::default();
+        let interval = |name, given, default, least| time(name, given, default, least..=24 * HOUR_MS);
+        Ok(ManagerOptions {
+            server_id,
+            server_address: public_host(self, gateway)?,
+            server_port: number("public-port", self.public_port, default.server_port, 1..=u16::MAX)?,
+            heartbeat_interval: interval(
+                "heartbeat-interval-ms",
+                self.heartbeat_interval_ms,
+                default.heartbeat_interval,
+                10,
+            )?,
+            snapshot_interval: interval(
+                "snapshot-interval-ms",
+                self.snapshot_interval_ms,
+                default.snapshot_interval,
+                0,
+            )?,
+            flush_interval: time(
+                "flush-interval-ms",
+                self.flush_interval_ms,
+                default.flush_interval,
+                0..=millis(FLUSH_INTERVAL_LIMIT),
+            )?,
+            migration_timeout: interval(
+                "migration-timeout-ms",
+                self.migration_timeout_ms,
+                default.migration_timeout,
+                100,
+            )?,
+            enable_failover: self.enable_failover.unwrap_or(default.enable_failover),
+            capacity: number("capacity", self.capacity, default.capacity, 1..=1_000_000)?,
+            release: number("game-release", self.game_release, default.release, 0..=crate::model::SAFE_INTEGER_MAX)?,
+            place: place(self)?,
+            router: Arc::new(router(self)?),
+            ..default
+        })
+    }
+}
+
 /// Returns the host that players are redirected to, with a scheme if the gateway uses TLS. Returns an empty string
 /// without `--public-address`.
-pub(super) fn public_host(given: &NodeArguments, gateway: &GatewayConfig) -> Result<String, ConfigError> {
+fn public_host(given: &NodeArguments, gateway: &GatewayConfig) -> Result<String, ConfigError> {
     let Some(host) = given.public_address.as_deref().map(public_address).transpose()? else { return Ok(String::new()) };
     let plain = gateway.tls.is_none() || host.contains("://");
     Ok(if plain { host } else { format!("wss://{host}") })
@@ -29,7 +80,7 @@ fn public_address(given: &str) -> Result<String, ConfigError> {
     Err(ConfigError::flag("public-address", format!("{given:?} is not a host"), fix))
 }
 
-pub(super) fn place(given: &NodeArguments) -> Result<Place, ConfigError> {
+fn place(given: &NodeArguments) -> Result<Place, ConfigError> {
     let coordinates = given.coordinates.as_deref().map(|text| {
         let fix = "write degrees north and east, such as 50.11,8.68";
         let numbers = text.split_once(',').map(|(north, east)| (north.trim().parse(), east.trim().parse()));
@@ -42,7 +93,7 @@ pub(super) fn place(given: &NodeArguments) -> Result<Place, ConfigError> {
     place.map_err(|error| ConfigError::new(&format!("--region: {error}")))
 }
 
-pub(super) fn router(given: &NodeArguments) -> Result<LoadBalancedRouter, ConfigError> {
+fn router(given: &NodeArguments) -> Result<LoadBalancedRouter, ConfigError> {
     let strategy: Strategy = parsed_or_default("strategy", given.strategy.as_deref())?;
     let percent = number("local-preference-percent", given.local_preference_percent, 80_u8, 0..=100)?;
     let router = LoadBalancedRouter::new(strategy).prefer_local(given.prefer_local.unwrap_or(true));

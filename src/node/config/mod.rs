@@ -12,6 +12,7 @@ mod findings;
 mod log_format;
 mod login;
 mod manager;
+mod names;
 mod redis;
 mod redis_arguments;
 mod secret;
@@ -41,8 +42,7 @@ pub(crate) use self::{
 };
 use self::{
     findings::Findings,
-    redis::RedisUrl,
-    values::{choice, number, parsed, parsed_or_default, player_data_share, rooms, socket, time},
+    values::{RedisUrl, choice, number, parsed, parsed_or_default, player_data_share, rooms, socket, time},
 };
 use crate::{
     adapter::MemoryOptions,

@@ -1,9 +1,5 @@
 //! Configuration of the Redis backend.
 
-use std::fmt;
-
-use serde::Serialize;
-
 use super::{
     ConfigError, Findings, HOUR_MS, NodeArguments, pair,
     secret::redis_password,
@@ -16,30 +12,6 @@ use crate::{
 
 /// Maximum TTL: about a hundred years.
 const KEPT_MAX_MS: u64 = 100 * 365 * 24 * HOUR_MS;
-
-/// A Redis URL. Its `Debug` output is redacted, because the URL may contain a password.
-#[derive(Clone, Serialize)]
-#[serde(transparent)]
-pub(crate) struct RedisUrl(String);
-
-impl RedisUrl {
-    /// Whether the URL is set. A blank value counts as unset.
-    pub(super) fn is_given(&self) -> bool {
-        !self.0.trim().is_empty()
-    }
-}
-
-impl From<String> for RedisUrl {
-    fn from(text: String) -> Self {
-        Self(text)
-    }
-}
-
-impl fmt::Debug for RedisUrl {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("RedisUrl(…)")
-    }
-}
 
 /// Builds the adapter's options. The node id is set later.
 pub(super) fn redis(given: &NodeArguments, findings: &mut Findings) -> Result<RedisOptions, ConfigError> {
@@ -101,7 +73,7 @@ fn tls(given: &NodeArguments, findings: &mut Findings) -> Result<RedisTls, Confi
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::values::RedisUrl, *};
 
     #[test]
     fn debug_output_hides_the_url_password() {

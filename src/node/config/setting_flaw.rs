@@ -6,7 +6,7 @@ use std::{fmt, path::Path};
 
 use serde_json::Value;
 
-use super::{Backend, NodeArguments, environment::variable_of, file::given_values};
+use super::{Backend, NodeArguments, file::given_values, names::variable_of};
 use crate::util::saved_text::flaw;
 
 /// Settings whose parsers ignore white space around the value or its items.

@@ -1,8 +1,15 @@
 //! Parses and checks single values of the configuration; each error says how to fix the value.
 
-use std::{collections::BTreeMap, fmt::Display, net::SocketAddr, ops::RangeInclusive, str::FromStr, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fmt::{self, Display},
+    net::SocketAddr,
+    ops::RangeInclusive,
+    str::FromStr,
+    time::Duration,
+};
 
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::ConfigError;
 use crate::{model::RoomType, room::SaveConfig};
@@ -190,6 +197,30 @@ where
         OneOrMany::Many(many) => many,
     });
     Ok(given.map(|texts| texts.into_iter().map(T::from).collect()))
+}
+
+/// A Redis URL. Its `Debug` output is redacted, because the URL may contain a password.
+#[derive(Clone, Serialize)]
+#[serde(transparent)]
+pub(crate) struct RedisUrl(pub(super) String);
+
+impl RedisUrl {
+    /// Whether the URL is set. A blank value counts as unset.
+    pub(super) fn is_given(&self) -> bool {
+        !self.0.trim().is_empty()
+    }
+}
+
+impl From<String> for RedisUrl {
+    fn from(text: String) -> Self {
+        Self(text)
+    }
+}
+
+impl fmt::Debug for RedisUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("RedisUrl(…)")
+    }
 }
 
 #[cfg(test)]

@@ -95,7 +95,6 @@ impl Partners {
     }
 
     /// Returns the room states that this server stores as a standby. Used by the simulation.
-    #[cfg(feature = "internals")]
     pub fn copied_states(&self) -> Vec<(RoomId, serde_json::Value)> {
         let state = |content: &[u8]| Some(serde_json::from_slice::<serde_json::Value>(content).ok()?.get(0)?.clone());
         let store = self.inner.copies.store.lock();

@@ -130,7 +130,6 @@ impl Store {
     }
 
     /// Returns the unreserved copies.
-    #[cfg(feature = "internals")]
     pub(super) fn contents(&self) -> impl Iterator<Item = (&RoomId, &Bytes)> {
         let free = self.copies.iter().filter(|(_, kept)| kept.reserved_for.is_none());
         free.map(|(room_id, kept)| (room_id, &kept.content))

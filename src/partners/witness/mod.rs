@@ -34,5 +34,4 @@ mod witness_count;
 pub(crate) use messages::DECODERS;
 pub(super) use port::OpenPort;
 pub use tcp::Tcp;
-#[cfg(feature = "internals")]
 pub use tcp::{Listener, Socket};

@@ -69,7 +69,6 @@ pub trait Socket: Send + Sync {
 
 impl Partners {
     /// Replaces the system's TCP. It must be called before the server registers.
-    #[cfg(feature = "internals")]
     pub fn use_tcp(&self, tcp: Arc<dyn Tcp>) {
         self.inner.tcp.get_or_init(|| tcp);
     }

@@ -247,7 +247,6 @@ impl RaftNode {
     }
 
     /// Transfers leadership to `successor` if this node leads, without checking that it can take over.
-    #[cfg(feature = "internals")]
     pub async fn transfer_leadership(&self, successor: NodeNumber) {
         self.shared.parts.departure.leadership.transfer(successor).await;
     }

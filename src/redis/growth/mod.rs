@@ -17,4 +17,4 @@ mod departure;
 pub(super) mod follow;
 mod homes;
 #[cfg(feature = "cli")]
-pub(super) mod raise;
+pub(crate) mod raise;

@@ -1,5 +1,4 @@
 //! Raises the shard count, and moves the named rooms that no server runs to their new homes.
-#![cfg_attr(not(feature = "internals"), allow(unreachable_pub, reason = "the feature `internals` exports this"))]
 
 use std::time::Duration;
 

@@ -15,7 +15,7 @@ use crate::{
         RoomType, RoomTypeSpec, Seat, SeatGrant, SeatId, SeatState, ServerRegistration, ServerStatus, TokenHash,
     },
     protocol::check_readable,
-    registry::{Evidence, Probation, Rejection, RetryBackoff, RoomDetails, settings::RoomSettings},
+    registry::{Evidence, Probation, Rejection, RetryBackoff, RoomDetails, details::RoomSettings},
 };
 
 fn damaged(what: &str, problem: impl std::fmt::Display) -> AdapterError {

@@ -17,7 +17,8 @@ use crate::{
     model::PlayerId,
     room::{
         AdmissionError, Connection, JoinError, Player,
-        admission::{ADMISSION_TIMEOUT, ADMISSIONS_MAX, AdmissionCheck, Way},
+        admission::{ADMISSION_TIMEOUT, ADMISSIONS_MAX, AdmissionCheck},
+        core::Way,
     },
     util::log_limit::log_limited,
 };

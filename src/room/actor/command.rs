@@ -1,14 +1,17 @@
 //! Inputs of a room's task: commands, results of background work and stop requests.
 
-use serde_json::Value;
-use tokio::sync::oneshot;
+use std::time::Duration;
 
-use super::{WorkOutput, move_out::MoveOrder};
+use serde_json::Value;
+use tokio::{sync::oneshot, time::Instant};
+use tokio_util::sync::CancellationToken;
+
+use super::WorkOutput;
 use crate::{
     adapter::AdapterResult,
-    model::{Epoch, PlayerId, RoomUpdate, SeatGrant, SeatId},
+    model::{Epoch, PlayerId, RoomUpdate, SeatGrant, SeatId, ServerEpoch, ServerId},
     room::{
-        AdmissionError, Connection, ConnectionId, JoinError, JoinedRoom, Responder, RoomError, Way,
+        AdmissionError, Connection, ConnectionId, JoinError, JoinedRoom, MigrationError, Responder, RoomError, Way,
         entry::token::SessionToken,
         migration::Forwarded,
         player_message::PlayerMessage,
@@ -16,6 +19,9 @@ use crate::{
         saves::{Reason, Unsaved},
     },
 };
+
+/// Capacity of a room's mailbox. Senders wait while it is full.
+pub(crate) const MAILBOX_CAPACITY: usize = 1_024;
 
 /// One item of a room's mailbox.
 pub(crate) enum RoomCommand {
@@ -126,4 +132,18 @@ pub(crate) enum Stop {
     Park,
     /// Stop without further writes, because this server no longer owns the room.
     Abandon(String),
+}
+
+/// A request to move a room to another server.
+pub(crate) struct MoveOrder {
+    /// The registration of this server, the source of the migration.
+    pub(crate) server: ServerEpoch,
+    pub(crate) target: ServerId,
+    /// The migration's deadline, after which the room resumes on this server if possible.
+    pub(crate) deadline: Instant,
+    /// When to freeze the room even if background work is still running. Set when the migration is postponed.
+    pub(crate) forced_at: Option<Instant>,
+    /// Cancelled when the migration has to wait for background work.
+    pub(crate) awaits_work: CancellationToken,
+    pub(crate) reply: oneshot::Sender<Result<Duration, MigrationError>>,
 }

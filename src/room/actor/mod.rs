@@ -63,7 +63,8 @@ use tokio::{
 use background::Background;
 pub(crate) use begin::Start;
 use command::Done;
-pub(crate) use command::{Leaver, PlayerJoin, RoomCommand, SeatEntry, Stop};
+pub(crate) use command::MoveOrder;
+pub(crate) use command::{Leaver, MAILBOX_CAPACITY, PlayerJoin, RoomCommand, SeatEntry, Stop};
 use copying::Copying;
 pub(crate) use disposal::unregister;
 use ended_room::EndedRoom;
@@ -73,7 +74,6 @@ pub(crate) use hook::HOOK_LIMIT;
 use hook::Hook;
 pub(crate) use mailbox::{Mailbox, WeakMailbox};
 pub(crate) use move_in::{FormerOwner, leave_to_others, park_failed};
-pub(crate) use move_out::MoveOrder;
 use record::Record;
 use running_work::{RunningWork, WorkOutput};
 use timers::{Timer, Timers};
@@ -84,7 +84,8 @@ use super::{
     error::is_loss,
     faults::watchdog::WatchedRoom,
     output::write_batch,
-    requests::{REMOTE_REQUEST, Receipts},
+    requests::Receipts,
+    reserved::REMOTE_REQUEST,
     saves::Reason,
     shared::Shared,
 };
@@ -95,9 +96,6 @@ use crate::{
     room::effect::{Effect, Problem},
     util::log_limit::log_limited,
 };
-
-/// Capacity of a room's mailbox. Senders wait while it is full.
-pub(crate) const MAILBOX_CAPACITY: usize = 1_024;
 
 /// The receiving ends of a room's channels.
 pub(crate) struct RoomReceivers {

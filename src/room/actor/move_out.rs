@@ -7,24 +7,24 @@
 use std::{sync::Arc, time::Duration};
 
 use tokio::{
-    sync::{futures::Notified, oneshot},
+    sync::futures::Notified,
     time::{Instant, timeout, timeout_at},
 };
-use tokio_util::sync::CancellationToken;
 
-use super::{Leaver, RoomActor, RoomCommand, is_loss, wait_for_abandon};
+use super::{Leaver, RoomActor, RoomCommand, command::MoveOrder, is_loss, wait_for_abandon};
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency},
     clock::millis,
-    model::{RoomClaim, RoomEpoch, RoomOffer, RoomRegistration, RoomUpdate, SeatConfirmation, ServerEpoch, ServerId},
+    model::{RoomClaim, RoomEpoch, RoomOffer, RoomRegistration, RoomUpdate, SeatConfirmation},
     protocol::RoomMessage,
     registry::Rejection,
     room::{
         MigrationError, RoomError,
         core::{Ended, RoomCore},
         entry::token::SessionToken,
-        migration::{FORWARDED, Forwarded, FrozenRoom, NextStep},
+        migration::{Forwarded, FrozenRoom, NextStep},
         output::packets::redirect_message,
+        reserved::FORWARDED,
         shared::Shared,
     },
     util::{crash_point::crash_point, log_limit::log_limited},
@@ -39,20 +39,6 @@ const FROZEN_FOR_WORK_MAX: Duration = Duration::from_millis(500);
 const FROZEN_WHEN_FORCED_MAX: Duration = Duration::from_secs(2);
 /// How long a frozen room waits for answers to its requests. Unanswered requests are resent after the migration.
 const FROZEN_FOR_ANSWERS_MAX: Duration = Duration::from_millis(400);
-
-/// A request to move a room to another server.
-pub(crate) struct MoveOrder {
-    /// The registration of this server, the source of the migration.
-    pub(crate) server: ServerEpoch,
-    pub(crate) target: ServerId,
-    /// The migration's deadline, after which the room resumes on this server if possible.
-    pub(crate) deadline: Instant,
-    /// When to freeze the room even if background work is still running. Set when the migration is postponed.
-    pub(crate) forced_at: Option<Instant>,
-    /// Cancelled when the migration has to wait for background work.
-    pub(crate) awaits_work: CancellationToken,
-    pub(crate) reply: oneshot::Sender<Result<Duration, MigrationError>>,
-}
 
 impl MoveOrder {
     fn is_forced(&self) -> bool {

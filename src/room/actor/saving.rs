@@ -17,7 +17,7 @@ use crate::{
     model::{RoomSnapshot, SavedLogins},
     registry::Rejection,
     room::{
-        Player, RoomContext, RoomError,
+        Player, RoomContext, RoomError, RoomHooks,
         core::{Ended, RoomCore},
         effect::{Effect, Problem},
         saves::{Awaited, Reason, Step, Unsaved, health::SaveFailure},
@@ -185,6 +185,20 @@ impl RoomActor {
 }
 
 impl RoomContext {
+    /// Saves the room's current state (`ctx.save_now(self).await`). Returns the snapshot's version once
+    /// the backend has stored it: on the raft backend, on a majority's disks. An unchanged state is
+    /// not written again. Tell a player that its purchase or score counts only after this succeeds:
+    /// after an error the state may be saved or not. If another server has taken over the room, the
+    /// state is not saved, and the room ends here once the hook has returned.
+    ///
+    /// # Errors
+    /// [`RoomError::NothingToSave`], [`RoomError::Save`].
+    pub fn save_now<R: RoomHooks>(&mut self, room: &R) -> impl Future<Output = Result<u64, RoomError>> + Send {
+        // The state is taken before the first await, so that a room need not be `Sync`.
+        let state = room.save().map(|state| serde_json::to_string(&state)).transpose();
+        async move { self.save_state(state?).await }
+    }
+
     /// Saves the JSON text `state` and waits for the result. Defined on the context so that hooks can call it.
     pub(in crate::room) async fn save_state(&mut self, state: Option<String>) -> Result<u64, RoomError> {
         let Self { core, adapter, saves, .. } = self;

@@ -13,7 +13,7 @@ use crate::{
             blame::Origin,
             panic_history::{Charge, Input, JOIN, Refusal, Sender},
         },
-        requests::REMOTE_REQUEST,
+        reserved::REMOTE_REQUEST,
     },
     util::log_limit::log_limited,
 };

@@ -86,7 +86,7 @@ impl Handovers {
     }
 }
 
-#[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
+#[cfg(feature = "gateway")]
 impl super::DistributedRoomManager {
     /// Routes players and new rooms away from a server until the guard is dropped or the server goes offline.
     pub(crate) fn suspect(&self, server_id: &ServerId) -> impl Drop + use<'_> {

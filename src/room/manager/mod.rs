@@ -57,7 +57,7 @@ mod room_types;
 mod seats;
 #[cfg(feature = "gateway")]
 mod seed;
-#[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
+#[cfg(feature = "gateway")]
 mod server_changes;
 mod sleep_rules;
 #[cfg(feature = "gateway")]
@@ -74,11 +74,7 @@ use serde_json::Value;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
-#[cfg(feature = "internals")]
-pub use self::health::finding::HealthFinding;
-#[cfg(all(feature = "gateway", not(feature = "internals")))]
-pub(crate) use self::health::finding::HealthFinding;
-#[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
+#[cfg(feature = "gateway")]
 pub(crate) use self::server_changes::{ServerChange, ServerChanges};
 use self::{
     events::Events,
@@ -106,7 +102,8 @@ use super::{
     InvalidRoomType, RoomConfig, RoomHandle, RoomHooks,
     admission::ADMISSIONS_MAX,
     faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
-    requests::{Dispatcher, check_message_type},
+    requests::Dispatcher,
+    reserved::check_message_type,
     services::Caller,
     shared::{
         Shared,
@@ -141,7 +138,7 @@ pub struct DistributedRoomManager {
 
 struct Parts {
     local: Arc<LocalServer>,
-    #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
+    #[cfg(feature = "gateway")]
     handovers: Arc<Handovers>,
     hosting: Arc<Hosting>,
     drain: Drain,
@@ -223,7 +220,7 @@ impl DistributedRoomManager {
             lease: Arc::new(LeaseKeeper { local: Arc::clone(&local), hosting: Arc::clone(&hosting) }),
             events: Arc::new(Events::new(Arc::clone(&hosting), Arc::clone(&handovers))),
             release_writer: Mutex::new(Some(release_writer)),
-            #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
+            #[cfg(feature = "gateway")]
             handovers,
             local,
             hosting,
@@ -300,18 +297,18 @@ impl DistributedRoomManager {
     }
 
     /// Subscribes to this server's registration, which is `None` while the server is not registered.
-    #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
+    #[cfg(feature = "gateway")]
     pub(crate) fn registrations(&self) -> watch::Receiver<Option<ServerEpoch>> {
         self.parts.local.registered.subscribe()
     }
 
     /// Pauses the rooms until a new heartbeat is sent and acknowledged.
-    #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
+    #[cfg(feature = "gateway")]
     pub(crate) fn pause_until_confirmed(&self) {
         self.parts.local.pause_until_confirmed();
     }
 
-    #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
+    #[cfg(feature = "gateway")]
     pub(crate) fn crash_markers(&self) -> &Arc<CrashMarkers> {
         &self.parts.local.shared.crash_markers
     }
@@ -322,7 +319,7 @@ impl DistributedRoomManager {
     }
 
     /// Enables standby copies for rooms that start later. Only the first call has an effect.
-    #[cfg(any(feature = "gateway", all(feature = "quic", feature = "internals")))]
+    #[cfg(feature = "gateway")]
     pub(crate) fn set_standby(&self, standby: Arc<dyn super::Standby>) {
         self.parts.local.shared.standby.get_or_init(|| standby);
     }

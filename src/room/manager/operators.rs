@@ -20,7 +20,7 @@ use crate::{
     registry::Rejection,
     room::{
         DistributedRoomManager, RoomHandle,
-        requests::ORDER,
+        reserved::ORDER,
         waker::{IfMissing, claim_anywhere, send_internal},
     },
     util::task::spawn,

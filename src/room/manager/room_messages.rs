@@ -13,8 +13,7 @@ use crate::{
     room::{
         actor::MAILBOX_CAPACITY,
         faults::crash_markers::reports::persistently,
-        migration::FORWARDED,
-        requests::ORDER,
+        reserved::{FORWARDED, ORDER},
         waker::{Message, log_dropped},
     },
     util::{log_limit::log_limited, task::spawn},

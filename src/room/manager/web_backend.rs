@@ -11,7 +11,8 @@ use crate::{
     model::{RoomId, RoomRegistration, RoomState},
     room::{
         JoinError, RequestError,
-        requests::{ORDER, Receipt, Request, read_outcome},
+        requests::{Receipt, Request, read_outcome},
+        reserved::ORDER,
         waker::{IfMissing, claim_anywhere, send_internal},
     },
     util::backoff::Backoff,

@@ -5,9 +5,6 @@ use serde_json::Value;
 
 use crate::model::PlayerId;
 
-/// Message type that carries one [`Forwarded`] item to the room's new owner. Never passed to the game's hooks.
-pub(crate) const FORWARDED: &str = "$forwarded";
-
 /// An item that a migrated room's former owner forwards from its mailbox to the new owner. If the player has already
 /// reconnected, the item would be out of order, so the new owner drops the item.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]

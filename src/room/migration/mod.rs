@@ -28,7 +28,7 @@ mod spread;
 
 use std::time::Duration;
 
-pub(crate) use forward::{FORWARDED, Forwarded};
+pub(crate) use forward::Forwarded;
 pub(crate) use frozen_room::{FrozenRoom, NextStep};
 pub use report::{DrainReport, DrainedRoom, RoomFate};
 pub(crate) use spread::{RoomToMove, spread};

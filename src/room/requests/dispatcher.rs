@@ -15,8 +15,10 @@ use tokio::{
 };
 
 use super::{
-    Outcome, Receipt, outcome_bytes,
-    outgoing::{Request, TIMEOUT_MAX, new_client},
+    Receipt,
+    answer::{Asked, RemoteAnswer, ReturnAddress, limit_answer},
+    outgoing::{TIMEOUT_MAX, new_client},
+    request::Request,
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter},
@@ -25,16 +27,12 @@ use crate::{
     protocol::RequestError,
     registry::Rejection,
     room::{
-        migration::FORWARDED,
+        reserved::REMOTE_REQUEST,
         waker::{Cause, Waker, check_target, lacks_owner},
     },
     util::{backoff::Backoff, task::spawn},
 };
 
-/// The type of the room message that carries an operator's command.
-pub(crate) const ORDER: &str = "$order";
-/// The type of the room message that carries a request. Games cannot send it themselves.
-pub(crate) const REMOTE_REQUEST: &str = "$remoteRequest";
 /// The JSON key for a [`Receipt`] in a [`REMOTE_REQUEST`] message. A receipt message has no other keys.
 pub(super) const RECEIPT: &str = "receipt";
 /// The kind of the event that carries an answer.
@@ -46,8 +44,6 @@ const REPEAT: Backoff = Backoff { first: Duration::from_millis(250), max: Durati
 /// overload.
 const UNANSWERED_STEP: usize = 128;
 const SLOWDOWN_MAX: u32 = 8;
-/// Size limit of an answer. It fits into an event on every backend, even if each byte is escaped.
-const ANSWER_BYTES_MAX: usize = 256 * 1024;
 /// Limit of unanswered requests from application code outside rooms.
 const PROGRAM_REQUESTS_MAX: usize = 1_024;
 
@@ -61,44 +57,6 @@ pub(crate) struct RemoteRequest {
     pub(crate) address: ReturnAddress,
     /// How much longer the sender may retry the request.
     pub(crate) remaining_ms: u64,
-}
-
-/// Identifies the caller that waits for an answer.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct ReturnAddress {
-    pub(crate) server: ServerId,
-    pub(crate) ticket: u64,
-}
-
-/// An answer with its destination.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct RemoteAnswer {
-    pub(crate) address: ReturnAddress,
-    pub(crate) outcome: Outcome,
-    #[serde(default, rename = "wantsReceipt")]
-    pub(crate) wants_receipt: bool,
-}
-
-/// The final result of a request.
-#[derive(Debug)]
-pub(in crate::room) struct Asked {
-    pub(in crate::room) outcome: Outcome,
-    /// Whether an attempt may still be in flight.
-    pub(super) may_arrive_again: bool,
-    pub(super) wants_receipt: bool,
-    /// Whether the room did not exist, and no attempt has reached it.
-    pub(in crate::room) found_no_room: bool,
-}
-
-impl Asked {
-    pub(in crate::room) fn of_service(outcome: Outcome) -> Self {
-        Self { outcome, may_arrive_again: false, wants_receipt: false, found_no_room: false }
-    }
-
-    pub(in crate::room) fn unanswered(may_have_arrived: bool, cause: String) -> Self {
-        let outcome = Err(RequestError::unanswered(may_have_arrived, cause));
-        Self { outcome, may_arrive_again: may_have_arrived, wants_receipt: false, found_no_room: false }
-    }
 }
 
 #[derive(Debug)]
@@ -307,24 +265,8 @@ impl Progress {
     }
 }
 
-/// Replaces an answer that is too large for an event.
-pub(in crate::room) fn limit_answer(outcome: Outcome) -> Outcome {
-    match outcome_bytes(&outcome) {
-        0..=ANSWER_BYTES_MAX => outcome,
-        bytes => Err(RequestError::BadAnswer(format!("it has {bytes} bytes, at most {ANSWER_BYTES_MAX} are allowed"))),
-    }
-}
-
 fn slowdown(unanswered: usize) -> u32 {
     u32::try_from(unanswered.div_ceil(UNANSWERED_STEP)).unwrap_or(u32::MAX).clamp(1, SLOWDOWN_MAX)
-}
-
-/// Rejects message types that are reserved for internal use, since a game may forward types chosen by players.
-pub(in crate::room) fn check_message_type(message_type: &str) -> AdapterResult<()> {
-    if [REMOTE_REQUEST, ORDER, FORWARDED].contains(&message_type) {
-        return Err(Rejection::Invalid(format!("the message type {message_type} is reserved")).into());
-    }
-    Ok(())
 }
 
 fn is_final(error: &AdapterError) -> bool {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use crate::protocol::json_bytes;
 
-use super::{Outcome, ReturnAddress, id_set::IdSet, outcome_bytes};
+use super::{Outcome, ReturnAddress, answer::outcome_bytes, id_set::IdSet};
 
 /// Maximum number of cached answers per sender.
 const ANSWERS_MAX: usize = 256;

@@ -8,10 +8,12 @@
 //! |---|---|
 //! | which requests a room has handled | `handled`, `history`, `id_set` |
 //! | from a request to its answer | `incoming` |
+//! | what travels | `request`, `answer` |
 //! | a room's own requests | `outgoing`, `actor::requests` |
 //! | when their targets may forget them | `receipts` |
 //! | transport between servers, and retries | `dispatcher` |
 
+mod answer;
 mod dispatcher;
 mod handled;
 mod history;
@@ -19,24 +21,29 @@ mod id_set;
 mod incoming;
 mod outgoing;
 mod receipts;
+mod request;
 mod room_request;
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-pub(super) use dispatcher::{ANSWER, Asked, Dispatcher, ORDER, check_message_type, limit_answer};
-pub(crate) use dispatcher::{REMOTE_REQUEST, RemoteAnswer, RemoteRequest, ReturnAddress};
+pub(super) use answer::Asked;
+pub(crate) use answer::Outcome;
+pub(crate) use answer::RemoteAnswer;
+pub(crate) use answer::ReturnAddress;
+pub(super) use answer::limit_answer;
+pub(crate) use dispatcher::RemoteRequest;
+pub(super) use dispatcher::{ANSWER, Dispatcher};
 use handled::HandledRequests;
 pub use incoming::Reply;
-pub(crate) use outgoing::{OpenRequest, Request, RestoredAnswer};
+pub(crate) use outgoing::RestoredAnswer;
 pub(crate) use receipts::{Receipt, Receipts};
+pub(crate) use request::OpenRequest;
+pub(crate) use request::Request;
 pub use room_request::RoomRequest;
 
 use super::{RoomContext, RoomError, services::PendingCalls};
 use crate::protocol::{RequestError, read_answer};
-
-/// An answer as JSON text, or the error. Text is cheap to measure and copy, and adds no nesting depth to a snapshot.
-pub(crate) type Outcome = Result<String, RequestError>;
 
 /// The request state of one room. Allocated on the first request.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -99,16 +106,4 @@ impl RoomContext {
 /// Reads an outcome as the type that the caller expects.
 pub(crate) fn read_outcome<T: DeserializeOwned>(outcome: Outcome) -> Result<T, RequestError> {
     read_answer(serde_json::from_str(&outcome?).map_err(|error| RequestError::BadAnswer(error.to_string()))?)
-}
-
-fn outcome_bytes(outcome: &Outcome) -> usize {
-    match outcome {
-        Ok(text)
-        | Err(
-            RequestError::Refused(text)
-            | RequestError::TimedOut(text)
-            | RequestError::NotHandled(text)
-            | RequestError::BadAnswer(text),
-        ) => text.len(),
-    }
 }

@@ -1,27 +1,28 @@
 //! A room's outgoing requests. Each is part of the room's saved state until its outcome is known.
 
-use std::{any::Any, fmt, future::ready, sync::Arc, time::Duration};
+use std::{any::Any, future::ready, sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use super::{Outcome, RoomRequest, read_outcome};
+use super::{
+    Outcome, RoomRequest, read_outcome,
+    request::{Callback, OpenRequest, Request},
+};
 use crate::{
     clock::millis,
-    model::{PlayerId, RoomId},
-    protocol::{RequestError, check_readable},
+    model::RoomId,
+    protocol::RequestError,
     registry::CallContent,
     room::{
         Effect, RoomContext, Then,
-        services::{PendingCall, PendingCalls, Service, ServiceTable},
+        services::{PendingCalls, Service, ServiceTable},
     },
 };
 
 /// Default request timeout. Longer than a failover with the default lease of any backend.
 const TIMEOUT: Duration = Duration::from_mins(1);
 pub(super) const TIMEOUT_MAX: Duration = Duration::from_hours(1);
-/// Size limit of a request's type and data together.
-const REQUEST_BYTES_MAX: usize = 64 * 1024;
 /// Per-room limits on the number and total size of unanswered requests.
 const OPEN_MAX: usize = 256;
 const OPEN_BYTES_MAX: usize = 128 * 1024;
@@ -30,37 +31,6 @@ const OPEN_BYTES_MAX: usize = 128 * 1024;
 /// cannot block the others.
 const RESERVED: usize = 4;
 const RESERVED_BYTES: usize = 4 * 1024;
-
-/// An outgoing request from a room or from code outside any room, in the form that is sent and saved.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Request {
-    pub(super) client: String,
-    pub(super) id: u64,
-    /// The id of the sender's oldest unanswered request to this target, at the time this request was made.
-    pub(super) oldest: u64,
-    /// The id of the sender's previous request to this target that is still unanswered, or 0 if there is none. A room
-    /// uses one id sequence for all targets, so each target sees gaps. This value tells the target which missing ids
-    /// may still arrive.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) previous: Option<u64>,
-    pub(super) target: RoomId,
-    #[serde(rename = "type")]
-    kind: String,
-    /// The request's data, as JSON text.
-    data: String,
-    /// The player whose message caused the request.
-    #[serde(skip)]
-    cause: Option<PlayerId>,
-    /// Whether the request must not create a single or named room.
-    #[serde(skip)]
-    pub(in crate::room) is_for_existing: bool,
-    /// Whether the request has an idempotency key. Its target then saves, and keeps its id as long as the key lasts.
-    #[serde(default, rename = "keyed", skip_serializing_if = "std::ops::Not::not")]
-    pub(super) is_keyed: bool,
-    /// When the target was created. A later room of the same name ignores the request, which may have ended the first.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) target_created_at: Option<u64>,
-}
 
 /// A room's unanswered requests.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -72,19 +42,6 @@ pub(super) struct Sent {
     #[serde(skip)]
     client: Option<(String, u64)>,
 }
-
-/// A request for the room's task to send.
-pub(crate) struct OpenRequest {
-    pub(in crate::room) request: Request,
-    pub(crate) timeout: Duration,
-    /// Set if the target is a service.
-    pub(crate) call: Option<Arc<PendingCall>>,
-    /// The callback for the request's outcome; `None` if the request was made before the room was restored.
-    then: Option<Callback>,
-}
-
-/// Converts an outcome into the argument of `on_work_done`.
-type Callback = Box<dyn FnOnce(Outcome) -> Box<dyn Any + Send> + Send>;
 
 /// The argument of `on_work_done` for a restored request, which has no callback.
 pub(crate) struct RestoredAnswer(pub(crate) RoomRequest, pub(crate) Result<Value, RequestError>);
@@ -158,7 +115,9 @@ impl RoomContext {
         let wall_ms = self.clock().wall_ms();
         if let Some(service) = self.service(&request.target) {
             let content = CallContent::Request(request.kind.clone(), request.data.as_str().into());
-            let pending = self.with_requests(|requests| requests.calls.add(self, &service, content, timeout))?;
+            let call = service.new_call(self.id(), wall_ms, content)?;
+            let (cause, has_ended) = (self.acting_player.clone(), self.core.ended.get().is_some());
+            let pending = self.with_requests(|requests| requests.calls.add(call, cause, timeout, has_ended))?;
             self.save();
             return Ok(OpenRequest { request, timeout: pending.timeout(wall_ms), call: Some(pending), then: None });
         }
@@ -191,7 +150,7 @@ impl RoomContext {
         }
         match open.then {
             Some(then) => then(outcome),
-            None => Box::new(RestoredAnswer(open.for_hook(self), read_outcome(outcome))),
+            None => Box::new(RestoredAnswer(open.for_hook(self.id()), read_outcome(outcome))),
         }
     }
 
@@ -218,65 +177,6 @@ impl RoomContext {
                 then: None,
             })));
         }
-    }
-}
-
-impl Request {
-    /// Creates a request. Its client name and id are assigned later.
-    pub(crate) fn new(
-        target: &str,
-        request_type: &str,
-        data: &(impl Serialize + ?Sized),
-    ) -> Result<Self, RequestError> {
-        let target = RoomId::new(target).map_err(|error| RequestError::NotHandled(error.to_string()))?;
-        let unwritable = |problem| RequestError::NotHandled(format!("its data cannot be sent as JSON: {problem}"));
-        let data = serde_json::to_string(data).map_err(|error| unwritable(error.to_string()))?;
-        check_readable(data.as_bytes()).map_err(unwritable)?;
-        let request = Self::unnumbered(target, request_type.to_owned(), data);
-        match request.bytes() {
-            0..=REQUEST_BYTES_MAX => Ok(request),
-            bytes => {
-                Err(RequestError::NotHandled(format!("it has {bytes} bytes, at most {REQUEST_BYTES_MAX} are allowed")))
-            }
-        }
-    }
-
-    fn unnumbered(target: RoomId, kind: String, data: String) -> Self {
-        let client = String::new();
-        Self {
-            client,
-            id: 0,
-            oldest: 0,
-            previous: None,
-            target,
-            kind,
-            data,
-            cause: None,
-            is_for_existing: false,
-            is_keyed: false,
-            target_created_at: None,
-        }
-    }
-
-    pub(crate) fn numbered(self, client: String, id: u64, oldest: u64) -> Self {
-        Self { client, id, oldest, ..self }
-    }
-
-    /// Makes this the only request of the client that stands for an idempotency key.
-    #[cfg(feature = "gateway")]
-    pub(in crate::room) fn keyed(self, client: String, target_created_at: Option<u64>) -> Self {
-        let is_for_existing = target_created_at.is_some();
-        Self { is_keyed: true, is_for_existing, target_created_at, ..self.numbered(client, 1, 1) }
-    }
-
-    pub(super) fn for_hook(&self, sender: Option<RoomId>) -> RoomRequest {
-        // `new` has checked that the data parses.
-        let data = serde_json::from_str(&self.data).unwrap_or_default();
-        RoomRequest { sender, target: self.target.clone(), request_type: self.kind.clone(), data }
-    }
-
-    fn bytes(&self) -> usize {
-        self.kind.len() + self.data.len()
     }
 }
 
@@ -321,30 +221,6 @@ impl Sent {
 /// Returns the number of requests and their total size in bytes.
 fn size<'a>(requests: impl Iterator<Item = &'a Request>) -> (usize, usize) {
     requests.fold((0, 0), |(count, bytes), request| (count + 1, bytes + request.bytes()))
-}
-
-impl OpenRequest {
-    /// Records that the gate has released the request.
-    pub(in crate::room) fn release(&self) {
-        if let Some(pending) = &self.call {
-            pending.committed.cancel();
-        }
-    }
-
-    /// Whether the request was made before the room was restored, and so may have been sent already.
-    pub(crate) fn is_restored(&self) -> bool {
-        self.then.is_none()
-    }
-
-    pub(crate) fn for_hook(&self, ctx: &RoomContext) -> RoomRequest {
-        self.request.for_hook(Some(ctx.id().clone()))
-    }
-}
-
-impl fmt::Debug for OpenRequest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("OpenRequest").field("request", &self.request).finish_non_exhaustive()
-    }
 }
 
 /// Generates a random client name, which scopes a sequence of request ids.

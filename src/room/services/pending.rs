@@ -12,14 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::Service;
-use crate::{
-    clock::millis,
-    model::PlayerId,
-    protocol::RequestError,
-    registry::{CallContent, ServiceCall},
-    room::{RoomContext, requests::Outcome},
-};
+use crate::{clock::millis, model::PlayerId, protocol::RequestError, registry::ServiceCall, room::requests::Outcome};
 
 /// Size limit of a room's pending calls, which its snapshot must hold.
 const PENDING_BYTES_MAX: u64 = 256 * 1024;
@@ -88,28 +81,24 @@ impl PendingCalls {
 
     pub(in crate::room) fn add(
         &mut self,
-        ctx: &RoomContext,
-        service: &Service,
-        content: CallContent,
+        call: ServiceCall,
+        cause: Option<PlayerId>,
         mut timeout: Option<Duration>,
+        has_room_ended: bool,
     ) -> Result<Arc<PendingCall>, RequestError> {
-        let (id, created_ms) = (format!("{:032x}", rand::random::<u128>()).into(), ctx.clock().wall_ms());
-        let call = ServiceCall { id, service: service.name.clone(), sender: ctx.id().clone(), created_ms, content };
         let earlier_bytes = self.bytes(|_| true);
-        let bytes_max = self.bytes_max(ctx, &call);
-        if service.is_full.load(Ordering::Relaxed) {
-            return Err(RequestError::NotHandled("the service's backlog is full".to_owned()));
-        } else if earlier_bytes + call.bytes() > bytes_max {
+        let bytes_max = if has_room_ended { LAST_BYTES_MAX } else { self.bytes_max(cause.as_ref(), &call) };
+        if earlier_bytes + call.bytes() > bytes_max {
             let problem = format!("a room may have {bytes_max} bytes of unanswered requests to services");
             return Err(RequestError::NotHandled(problem));
         } else if earlier_bytes > PATIENT_BYTES_MAX {
             timeout = Some(timeout.unwrap_or(BRIEF_WAIT).min(BRIEF_WAIT));
         }
         let pending = Arc::new(PendingCall {
+            deadline_ms: timeout.map(|timeout| call.created_ms + millis(timeout)),
             call,
-            deadline_ms: timeout.map(|timeout| created_ms + millis(timeout)),
             is_stored: AtomicBool::new(false),
-            cause: ctx.acting_player.clone(),
+            cause,
             is_new: true,
             committed: CancellationToken::new(),
             room_is_idle: CancellationToken::new(),
@@ -119,11 +108,8 @@ impl PendingCalls {
         Ok(pending)
     }
 
-    fn bytes_max(&self, ctx: &RoomContext, call: &ServiceCall) -> u64 {
-        if ctx.core.ended.get().is_some() {
-            return LAST_BYTES_MAX;
-        }
-        let own_bytes = self.bytes(|pending| pending.cause == ctx.acting_player) + call.bytes();
+    fn bytes_max(&self, cause: Option<&PlayerId>, call: &ServiceCall) -> u64 {
+        let own_bytes = self.bytes(|pending| pending.cause.as_ref() == cause) + call.bytes();
         if own_bytes <= RESERVED_BYTES { 2 * PENDING_BYTES_MAX } else { PENDING_BYTES_MAX }
     }
 

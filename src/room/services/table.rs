@@ -3,7 +3,10 @@
 use std::{
     collections::BTreeMap,
     pin::pin,
-    sync::{Arc, atomic::AtomicBool},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -17,7 +20,7 @@ use super::{Handler, ServiceError};
 use crate::{
     model::RoomId,
     protocol::RequestError,
-    registry::ServiceCall,
+    registry::{CallContent, ServiceCall},
     room::requests::Outcome,
     util::{log_limit::log_limited, threads},
 };
@@ -70,6 +73,20 @@ impl ServiceTable {
 }
 
 impl Service {
+    /// Fails if the service's backlog is full.
+    pub(in crate::room) fn new_call(
+        &self,
+        sender: &RoomId,
+        created_ms: u64,
+        content: CallContent,
+    ) -> Result<ServiceCall, RequestError> {
+        if self.is_full.load(Ordering::Relaxed) {
+            return Err(RequestError::NotHandled("the service's backlog is full".to_owned()));
+        }
+        let id = format!("{:032x}", rand::random::<u128>()).into();
+        Ok(ServiceCall { id, service: self.name.clone(), sender: sender.clone(), created_ms, content })
+    }
+
     /// Calls the handler once. A panic or a timeout is an error like any other, since a later release may fix it.
     pub(super) async fn attempt(&self, call: &ServiceCall, attempt: u32) -> Result<Outcome, ServiceError> {
         let _permit = self.running.acquire().await;

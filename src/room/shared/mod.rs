@@ -3,7 +3,8 @@
 pub(super) mod departures;
 pub(super) mod dev_mode;
 pub(super) mod disconnect_log;
-pub(super) mod health;
+pub(crate) mod health;
+pub(crate) mod health_finding;
 pub(super) mod lease_deadline;
 #[cfg_attr(not(feature = "cli"), allow(dead_code, reason = "only a node has a data directory"))]
 pub(super) mod lost_rooms;

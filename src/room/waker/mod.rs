@@ -26,7 +26,7 @@ pub(super) use self::{
     target::IfMissing,
     unqueued::{claim_anywhere, send_internal},
 };
-use super::requests::check_message_type;
+use super::reserved::check_message_type;
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, server_list},
     model::{Names, PlayerId, RoomId, RoomType},

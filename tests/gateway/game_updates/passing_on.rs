@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
-use roomraft::{prelude::*, room::ProblemKind};
+use roomraft::{internals::ProblemKind, prelude::*};
 use test_support::wait::until;
 use tokio::time::{Instant, sleep};
 

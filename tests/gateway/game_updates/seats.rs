@@ -2,7 +2,8 @@
 
 use futures_util::future::join_all;
 use roomraft::{
-    adapter::{Consistency, carry_over, internal_registry},
+    adapter::{Consistency, carry_over},
+    internals::internal_registry,
     model::{NewRoom, NewServer, RoomClaim, RoomSnapshot, RoomState, RoomType, RoomTypeSpec, RoomUpdate, ServerEpoch},
     prelude::*,
 };

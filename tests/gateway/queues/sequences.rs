@@ -7,12 +7,9 @@ use roomraft::{
     adapter::{MemoryAdapter, MemoryOptions},
     clock::Clock,
     game::hosted,
-    matchmaking::{
-        Party, Queue,
-        internals::{QueueEntrance, Search},
-    },
+    internals::{QueueEntrance, Search, do_everything_here},
+    matchmaking::{Party, Queue},
     model::{PlayerId, RoomId, SeatId},
-    raft::internals::do_everything_here,
     room::{
         Connection, DistributedRoomManager, JoinOutcome, JoinRequest, JoinTarget, ManagerOptions, Outgoing, Player,
         RoomConfig, RoomContext, RoomError, RoomHandle, SendQueue,

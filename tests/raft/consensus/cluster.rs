@@ -8,12 +8,10 @@ use std::{
 
 use roomraft::{
     adapter::EventHub,
+    internals::{Batch, RaftHandle, RaftNode},
     model::ServerId,
     quic::{ClusterSecret, ClusterSecurity},
-    raft::{
-        RaftConfig, RaftStatus,
-        internals::{Batch, RaftHandle, RaftNode},
-    },
+    raft::{RaftConfig, RaftStatus},
     registry::Operation,
 };
 use tempfile::TempDir;

@@ -3,7 +3,7 @@
 use std::{fs, io, time::Duration};
 
 use roomraft::{
-    raft::internals::{IncomingSnapshot, do_everything_here},
+    internals::{IncomingSnapshot, do_everything_here},
     registry::{Format, Operation},
 };
 use tokio::time::timeout;

@@ -1,6 +1,6 @@
 //! Node failures and restarts.
 
-use roomraft::raft::internals::{LogId, Snapshot, SnapshotMeta, StateView, Vote};
+use roomraft::internals::{LogId, Snapshot, SnapshotMeta, StateView, Vote};
 use test_support::ports::free_address;
 
 use super::cluster::{DEADLINE, Place, leader_of, places, start_all, stop_all, until, write};

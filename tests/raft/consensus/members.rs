@@ -2,7 +2,7 @@
 
 use std::{fs, time::Duration};
 
-use roomraft::raft::internals::{RaftNode, RaftNodeError};
+use roomraft::internals::{RaftNode, RaftNodeError};
 
 use super::cluster::{Place, leader_of, places, start_all, stop_all, until, write};
 

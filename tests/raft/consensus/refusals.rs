@@ -103,7 +103,7 @@ async fn bind_failure_reports_the_port_and_keeps_the_clean_shutdown_marker() {
     assert!(mark.exists(), "it was stopped in order");
     let taken = UdpSocket::bind(place.config.listen).expect("free");
     let started =
-        roomraft::raft::internals::RaftNode::start(place.config.clone(), roomraft::adapter::EventHub::default()).await;
+        roomraft::internals::RaftNode::start(place.config.clone(), roomraft::adapter::EventHub::default()).await;
     let error = started.expect_err("the port is taken").to_string();
     assert!(error.contains(&place.config.listen.to_string()), "{error}");
     assert!(mark.exists(), "the store is still known to be whole");

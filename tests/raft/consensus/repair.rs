@@ -3,10 +3,8 @@
 use std::{fs, io, time::Duration};
 
 use roomraft::{
-    raft::{
-        check_backup,
-        internals::{OutgoingSnapshot, RaftNode, do_everything_here},
-    },
+    internals::{OutgoingSnapshot, RaftNode, do_everything_here},
+    raft::check_backup,
     registry::Format,
 };
 use test_support::ports::free_address;

@@ -3,11 +3,9 @@
 use std::path::Path;
 
 use roomraft::{
+    internals::{Batch, Proposal, RaftNode},
     model::Metadata,
-    raft::{
-        RaftConfig,
-        internals::{Batch, Proposal, RaftNode},
-    },
+    raft::RaftConfig,
     registry::{CommandId, Format, Operation, ProposerId},
 };
 

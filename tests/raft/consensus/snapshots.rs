@@ -18,7 +18,7 @@ use futures_util::{
 use openraft::RaftMetrics;
 use quinn::{AsyncUdpSocket, Runtime};
 use roomraft::{
-    raft::internals::{Batch, Machine, Proposal, RaftNode, TypeConfig},
+    internals::{Batch, Machine, Proposal, RaftNode, TypeConfig},
     registry::Operation,
 };
 

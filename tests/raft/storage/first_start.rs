@@ -3,7 +3,7 @@
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
-use roomraft::raft::internals::StorageError;
+use roomraft::internals::StorageError;
 
 use super::helpers::{open, run};
 use crate::files::{copy, files};

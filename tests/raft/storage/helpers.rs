@@ -12,13 +12,13 @@ use openraft::{
 };
 use roomraft::{
     adapter::EventHub,
+    internals::{
+        Batch, Entry, EntryPayload, IncomingSnapshot, LogId, OutgoingSnapshot, Proposal, Storage, StorageError,
+        TypeConfig, Vote,
+    },
     model::{
         Epoch, Metadata, NewRoom, NewServer, NodeId, RoomEpoch, RoomId, RoomState, RoomType, RoomTypeSpec, ServerEpoch,
         ServerId,
-    },
-    raft::internals::{
-        Batch, Entry, EntryPayload, IncomingSnapshot, LogId, OutgoingSnapshot, Proposal, Storage, StorageError,
-        TypeConfig, Vote,
     },
     registry::{Command, CommandId, Format, Operation, ProposerId, Record},
 };

@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 use openraft::{RaftLogReader, storage::RaftLogStorage};
 use roomraft::{
     adapter::EventHub,
-    raft::internals::{Storage, StorageError},
+    internals::{Storage, StorageError},
     registry::Record,
 };
 use tempfile::TempDir;

@@ -5,8 +5,8 @@ use std::path::Path;
 use openraft::storage::RaftLogStorage;
 use roomraft::{
     adapter::EventHub,
+    internals::{Entry, EntryPayload, Storage, do_everything_here},
     model::Metadata,
-    raft::internals::{Entry, EntryPayload, Storage, do_everything_here},
     registry::{Format, Operation},
 };
 use tempfile::TempDir;

@@ -3,7 +3,7 @@
 use openraft::testing::log::{StoreBuilder, Suite};
 use roomraft::{
     adapter::EventHub,
-    raft::internals::{LogStore, StateMachine, Storage, TypeConfig},
+    internals::{LogStore, StateMachine, Storage, TypeConfig},
 };
 
 /// Creates the suite's stores under one directory, which outlives them.

@@ -1,10 +1,10 @@
 //! What `raise-shards` refuses, and what it does when Redis fails.
 
 use roomraft::{
-    adapter::{Consistency, DistributedAdapter, import_room, internal_registry},
+    adapter::{Consistency, DistributedAdapter},
+    internals::{RoomImport, SleepRule, import_room, internal_registry},
     model::{RoomClaim, RoomQuery, RoomTypeSpec},
     redis::RedisOptions,
-    registry::{RoomImport, SleepRule},
 };
 use test_support::{command::run, redis::RedisServer, wait::until};
 

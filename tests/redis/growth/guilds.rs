@@ -5,11 +5,12 @@ use std::time::Duration;
 use roomraft::{
     adapter::{AdapterResult, Consistency, DistributedAdapter},
     clock::Clock,
+    internals::{MovedRooms, Sleep, raise_shards},
     model::{
         NewRoom, NewServer, OrphanClaim, RoomId, RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomTypeSpec,
-        ServerEpoch, ServerId, Sleep,
+        ServerEpoch, ServerId,
     },
-    redis::{MovedRooms, RedisAdapter, RedisOptions, raise_shards},
+    redis::{RedisAdapter, RedisOptions},
 };
 use test_support::redis::RedisServer;
 

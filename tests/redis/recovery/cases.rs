@@ -1,7 +1,7 @@
 //! Which rooms are stored again.
 
 use roomraft::{
-    adapter::Recovery::{self, Needless, Refused, Stored},
+    internals::Recovery::{self, Needless, Refused, Stored},
     redis::RedisOptions,
 };
 use tokio::time::Instant;

@@ -1,7 +1,7 @@
 //! A flush erases the end marks. A run that was without a lease must not undo what has happened meanwhile.
 
 use nix::sys::signal::Signal;
-use roomraft::adapter::{LostRoom, Recovery};
+use roomraft::internals::{LostRoom, Recovery};
 use serde_json::json;
 use test_support::{player::Player, redis::RedisServer, snapshots::until_saved, wait::until};
 use tokio::time::Instant;

@@ -1,7 +1,7 @@
 //! Whatever both sides have done, a recovery undoes no save, stops no owner and revives no room.
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
-use roomraft::adapter::Recovery;
+use roomraft::internals::Recovery;
 use tokio::time::Instant;
 
 use super::sides::{

@@ -3,7 +3,8 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use roomraft::{
-    adapter::{AdapterResult, DistributedAdapter, LostRoom, Recovery, internal_registry},
+    adapter::{AdapterResult, DistributedAdapter},
+    internals::{LostRoom, Recovery, internal_registry},
     model::{NodeId, RoomClaim, RoomRegistration, RoomSnapshot, RoomState, RoomUpdate},
     redis::{RedisAdapter, RedisOptions},
 };

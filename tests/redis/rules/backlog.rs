@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use roomraft::{
-    adapter::{DistributedAdapter, InternalRegistry, MemoryAdapter, MemoryOptions, internal_registry},
+    adapter::{DistributedAdapter, MemoryAdapter, MemoryOptions},
     clock::Clock,
+    internals::{
+        CallChange, CallContent, CallUpdate, InternalRegistry, KeyEntry, ServiceCall, StoredCall, internal_registry,
+    },
     model::{NewRoom, NewServer, RoomId, RoomState, RoomTypeSpec, ServerEpoch},
     redis::{RedisAdapter, RedisOptions},
-    registry::{CallChange, CallContent, CallUpdate, KeyEntry, ServiceCall, StoredCall},
 };
 use test_support::{redis::RedisServer, wait::until};
 

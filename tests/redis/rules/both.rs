@@ -4,11 +4,9 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::future::try_join_all;
 use roomraft::{
-    adapter::{
-        Consistency, DistributedAdapter, EventFilter, EventItem, EventStream, MemoryAdapter, MemoryOptions,
-        internal_registry,
-    },
+    adapter::{Consistency, DistributedAdapter, EventFilter, EventItem, EventStream, MemoryAdapter, MemoryOptions},
     clock::Clock,
+    internals::internal_registry,
     model::{
         DistributedEvent, EventKind, EventPayload, Metadata, RoomQuery, RoomRegistration, ServerRegistration,
         ServerStatus,

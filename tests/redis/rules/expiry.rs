@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use roomraft::{
-    adapter::{Consistency, DistributedAdapter, internal_registry},
+    adapter::{Consistency, DistributedAdapter},
     clock::Clock,
-    model::{NewRoom, NewServer, OrphanClaim, RoomClaim, RoomEpoch, RoomState, RoomTypeSpec, ServerEpoch, Sleep},
+    internals::{Sleep, SleepRule, internal_registry},
+    model::{NewRoom, NewServer, OrphanClaim, RoomClaim, RoomEpoch, RoomState, RoomTypeSpec, ServerEpoch},
     redis::{RedisAdapter, RedisOptions},
-    registry::SleepRule,
 };
 use test_support::{redis::RedisServer, wait::until};
 

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use roomraft::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter},
+    internals::Sleep,
     model::{
         Metadata, NewRoom, NewServer, NodeId, RoomEpoch, RoomId, RoomState, RoomType, RoomTypeSpec, SeatGrant, SeatId,
-        SeatRequest, SeatTarget, ServerEpoch, Sleep, TokenHash,
+        SeatRequest, SeatTarget, ServerEpoch, TokenHash,
     },
     redis::{RedisAdapter, RedisOptions},
     registry::Rejection,

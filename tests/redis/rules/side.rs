@@ -3,15 +3,13 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use roomraft::{
-    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, import_room, internal_registry},
+    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter},
+    internals::{CarriedDetails, RoomImport, Sleep, import_room, internal_registry},
     model::{
         Epoch, Metadata, NewRoom, NewServer, OrphanClaim, PlayerId, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery,
         RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomTypeSpec, RoomUpdate, SeatConfirmation, SeatGrant,
-        SeatId, SeatRelease, SeatRequest, SeatTarget, ServerEpoch, ServerId, ServerStatus, ServerUpdate, Sleep,
-        TokenHash,
+        SeatId, SeatRelease, SeatRequest, SeatTarget, ServerEpoch, ServerId, ServerStatus, ServerUpdate, TokenHash,
     },
-    registry::CarriedDetails,
-    registry::RoomImport,
 };
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! Generates random sequences of steps. Servers, rooms and seats have few ids, so that steps often hit the same ones.
 
 use proptest::prelude::*;
-use roomraft::registry::{Evidence, SleepRule};
+use roomraft::internals::{Evidence, SleepRule};
 
 /// The clock's initial time.
 pub const START_MS: u64 = 1_700_000_000_000;

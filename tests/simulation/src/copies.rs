@@ -47,7 +47,7 @@ pub(crate) fn before_fault(cluster: &Cluster, fault: &Fault, all: &[(usize, Faul
     {
         let others = cluster.nodes.iter().filter(|other| other.number != node);
         let standbys = others.filter_map(|other| other.server()?.partners.as_ref());
-        copies.extend(standbys.flat_map(roomraft::partners::Partners::copied_states));
+        copies.extend(standbys.flat_map(roomraft::internals::Partners::copied_states));
         copies.retain(|(room_id, _)| owner.manager.room(room_id).is_some());
     }
     cluster.world.rules(|rules| {

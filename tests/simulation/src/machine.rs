@@ -15,7 +15,7 @@ use futures_util::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 use quinn::AsyncUdpSocket;
 use rand::{Rng, rngs::StdRng};
-use roomraft::raft::internals::Machine as Seam;
+use roomraft::internals::Machine as Seam;
 
 use crate::network::{Network, address};
 

@@ -139,7 +139,7 @@ fn run(options: Run) -> bool {
         first.lock().get_or_insert_with(|| panic.to_string());
     }));
     let played = std::thread::spawn(move || {
-        roomraft::raft::internals::do_everything_here();
+        roomraft::internals::do_everything_here();
         match (layout, death, bad_links, redials) {
             (Some(layout), ..) => layouts::run(seed, layout),
             (_, Some(scenario), ..) => deaths::run(seed, scenario),

@@ -14,11 +14,10 @@ use parking_lot::Mutex;
 use roomraft::{
     adapter::{AdapterError, DistributedAdapter, EventFilter, EventItem},
     clock::Clock,
-    matchmaking::internals::QueueEntrance,
+    internals::{Attribute, Partners, QueueEntrance, RaftNode},
     model::{DistributedEvent, EventKind, EventPayload, Metadata, NodeId, RoomId, ServerId},
-    partners::{Attribute, Partners},
     quic::{ClusterSecurity, Endpoint, Identity},
-    raft::{RaftAdapter, RaftConfig, RaftOptions, SnapshotLimits, internals::RaftNode},
+    raft::{RaftAdapter, RaftConfig, RaftOptions, SnapshotLimits},
     room::{DistributedRoomManager, ManagerOptions, RoomConfig},
 };
 use tokio::sync::Notify;

@@ -12,7 +12,7 @@ use std::{
 
 use parking_lot::Mutex;
 use rand::{Rng, rngs::StdRng};
-use roomraft::{async_trait, partners};
+use roomraft::{async_trait, internals};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::{

@@ -2,12 +2,7 @@
 //!
 //! The status, the operators' page and the metrics all show this one result. It has two sources: `symptoms` reads the
 //! registry when somebody asks, and `reports` collects the problems that only one server can see.
-#![cfg_attr(
-    not(any(feature = "gateway", feature = "internals")),
-    allow(dead_code, reason = "without an ops listener, a server only reports to the others")
-)]
 
-pub(super) mod finding;
 pub(super) mod reports;
 mod symptoms;
 
@@ -16,16 +11,17 @@ use std::time::Duration;
 use futures_util::future::{try_join, try_join3};
 use tokio::time::timeout;
 
-use self::finding::{HealthFinding, merge};
 use super::DistributedRoomManager;
 use crate::{
     adapter::{AdapterResult, Freshness, StoreStatus, internal_registry, server_list},
-    room::shared::health::ProblemKind,
+    room::shared::{
+        health::ProblemKind,
+        health_finding::{HealthFinding, merge},
+    },
 };
 
 impl DistributedRoomManager {
     /// Returns the problems that `GET /status` shows. This method may change with any release.
-    #[cfg(feature = "internals")]
     #[doc(hidden)]
     pub async fn health(&self) -> Vec<HealthFinding> {
         self.health_within(Duration::from_secs(3)).await

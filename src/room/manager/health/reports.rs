@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::finding::{HealthFinding, merge};
 use crate::{
     adapter::{InternalRegistry, StoreStatus, internal_registry, sharded_registry},
     clock::millis,
@@ -18,7 +17,10 @@ use crate::{
     registry::limits,
     room::{
         manager::local_server::LocalServer,
-        shared::health::{HealthProblem, ProblemKind},
+        shared::{
+            health::{HealthProblem, ProblemKind},
+            health_finding::{HealthFinding, merge},
+        },
     },
 };
 

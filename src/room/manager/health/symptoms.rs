@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::finding::HealthFinding;
 use crate::{
     adapter::{StoreStatus, Totals},
     model::{RoomId, RoomKind, RoomType, ServerRegistration},
     registry::{BacklogSummary, RoomGroup, RoomSurvey, StoreLevel},
-    room::{manager::hosting::orphans::is_reserved, shared::health::ProblemKind},
+    room::{
+        manager::hosting::orphans::is_reserved,
+        shared::{health::ProblemKind, health_finding::HealthFinding},
+    },
     util::gather::Gather,
 };
 

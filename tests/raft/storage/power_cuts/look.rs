@@ -7,7 +7,7 @@ use openraft::{
     storage::{RaftLogStorage, RaftStateMachine},
 };
 use roomraft::{
-    raft::internals::{EntryPayload, Storage, StorageError},
+    internals::{EntryPayload, Storage, StorageError},
     registry::{Record, Registry},
 };
 

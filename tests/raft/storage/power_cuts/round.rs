@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 use rand::{Rng, rngs::StdRng};
-use roomraft::raft::internals::StorageError;
+use roomraft::internals::StorageError;
 
 use super::{
     cuts::Moment,

@@ -15,7 +15,7 @@ use openraft::{
 };
 use roomraft::{
     adapter::EventHub,
-    raft::internals::{Entry, LogId, Storage, StorageError, TypeConfig, Vote},
+    internals::{Entry, LogId, Storage, StorageError, TypeConfig, Vote},
 };
 use serde::{Deserialize, Serialize};
 

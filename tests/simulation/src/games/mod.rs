@@ -28,7 +28,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use roomraft::{matchmaking::internals::QueueEntrance, room::DistributedRoomManager};
+use roomraft::{internals::QueueEntrance, room::DistributedRoomManager};
 use tokio::{
     runtime::{Builder, Runtime},
     sync::mpsc,

@@ -6,7 +6,8 @@ use futures_util::{StreamExt, future::join_all, stream::FuturesUnordered};
 use rand::Rng;
 use roomraft::{
     game::hosted,
-    matchmaking::{Party, internals::QueueEntrance},
+    internals::QueueEntrance,
+    matchmaking::Party,
     model::SeatId,
     prelude::*,
     room::{JoinTarget, RoomHandle},

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use futures_util::FutureExt;
 use roomraft::{
+    internals::RaftNode,
     model::{RoomId, RoomQuery, RoomRegistration, RoomState, SeatState, ServerId},
-    raft::internals::RaftNode,
     registry::Registry,
 };
 use serde::Deserialize;

@@ -1,4 +1,4 @@
-//! A queue without the gateway's WebSockets, for the simulation. This API may change with any release.
+//! A queue without the gateway's WebSockets, for the simulation.
 
 use std::{
     fmt,

@@ -1,0 +1,203 @@
+//! The [`InternalRegistry`] of all backends that run a [`Registry`].
+
+use std::{collections::BTreeMap, path::Path, time::Duration};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use tokio::time::{Instant, timeout_at};
+
+use super::{
+    AdapterError, AdapterResult, ClaimDetails, ClockRequest, Consistency, InternalRegistry, RawSnapshot,
+    RegistryBackend, Sealed, StoreStatus, Support, outcome, registry_backend::encode_snapshot,
+};
+use crate::{
+    clock::{Clock, millis},
+    model::{Epoch, NewRoom, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, ServerEpoch},
+    registry::{
+        BacklogSummary, CallContent, CallUpdate, CarriedDetails, Evidence, InternalOperation, KeyEntry, Operation,
+        Registry, Reply, RoomDetails, RoomImport, RoomSurvey, SleepRule, StoredCall, limits,
+    },
+};
+
+/// How long a node waits to apply its own claim, before it asks the leader for its progress.
+const APPLY_WAIT: Duration = Duration::from_millis(50);
+
+/// Proposes an internal operation. Checks the format first, because older nodes stop at an entry that they cannot read.
+async fn propose(backend: &impl RegistryBackend, operation: InternalOperation) -> AdapterResult<Reply> {
+    backend.look(Consistency::Local, Registry::check_internal_operations).await??;
+    backend.roomraft_propose_internal(Sealed, operation).await
+}
+
+/// Returns the consistency with which a read sees the caller's own claim.
+async fn wait_until_applied(backend: &impl RegistryBackend, claim: Epoch) -> AdapterResult<Consistency> {
+    // A follower applies the claim shortly after it gets the reply. Waiting for that saves a round trip.
+    let is_behind = |registry: &Registry| registry.last_index() < claim.0;
+    let (mut published, deadline) = (backend.hub().publications(), Instant::now() + APPLY_WAIT);
+    let mut consistency = Consistency::Local;
+    while consistency == Consistency::Local && backend.look(consistency, is_behind).await? {
+        // A node calls `publish` after each entry that it applies.
+        if !matches!(timeout_at(deadline, published.changed()).await, Ok(Ok(()))) {
+            consistency = Consistency::Linearizable;
+        }
+    }
+    Ok(consistency)
+}
+
+fn with_wall_time(backend: &impl RegistryBackend, mut stored: StoredCall) -> StoredCall {
+    if matches!(stored.call.content, CallContent::RoomEnded(..)) {
+        stored.call.created_ms = backend.wall_ms_of(stored.call.created_ms);
+    }
+    stored
+}
+
+#[async_trait]
+impl<B: RegistryBackend> InternalRegistry for B {
+    async fn takes_writes(&self) -> AdapterResult<bool> {
+        let has_format = self.look(Consistency::Local, Registry::check_internal_operations).await?.is_ok();
+        Ok(has_format && self.roomraft_backend_support(Sealed) == Support::BuiltIn)
+    }
+
+    async fn import_room(&self, import: RoomImport, snapshot: &RoomSnapshot) -> AdapterResult<()> {
+        let bytes = encode_snapshot(snapshot, &SavedLogins::default(), self.snapshot_terms().bytes_max)?;
+        outcome::done(propose(self, InternalOperation::ImportRoom { import, version: snapshot.version, bytes }).await?)
+    }
+
+    async fn survey(&self) -> AdapterResult<Vec<RoomSurvey>> {
+        let registry = self.view(Consistency::Local).await?;
+        Ok(registry.survey(self.now_ms(registry.now_ms()), self.clock().wall_ms()))
+    }
+
+    async fn add_calls(&self, calls: Vec<StoredCall>) -> AdapterResult<()> {
+        outcome::done(propose(self, InternalOperation::AddCalls(calls)).await?)
+    }
+
+    async fn end_room(&self, room: &RoomEpoch, reason: &str, calls: Vec<StoredCall>) -> AdapterResult<()> {
+        outcome::done(propose(self, InternalOperation::EndRoom(room.clone(), limits::reason(reason), calls)).await?)
+    }
+
+    async fn claim_calls(&self, service: &RoomId, limit: u32) -> AdapterResult<Vec<StoredCall>> {
+        let claim = outcome::epoch(propose(self, InternalOperation::ClaimCalls(service.clone(), limit)).await?)?;
+        let calls = self.look(wait_until_applied(self, claim).await?, |registry| registry.claimed_calls(claim)).await?;
+        Ok(calls.into_iter().map(|stored| with_wall_time(self, stored)).collect())
+    }
+
+    async fn update_calls(&self, service: &RoomId, updates: Vec<CallUpdate>) -> AdapterResult<()> {
+        outcome::done(propose(self, InternalOperation::UpdateCalls(service.clone(), updates)).await?)
+    }
+
+    async fn backlogs(&self) -> AdapterResult<BTreeMap<RoomId, BacklogSummary>> {
+        let registry = self.view(Consistency::Local).await?;
+        Ok(registry.backlogs(self.now_ms(registry.now_ms())))
+    }
+
+    async fn list_calls(&self, service: &RoomId, failed: bool, limit: u32) -> AdapterResult<Vec<StoredCall>> {
+        let registry = self.view(Consistency::Linearizable).await?;
+        Ok(registry.calls_of(service, failed).take(limit as usize).map(|stored| with_wall_time(self, stored)).collect())
+    }
+
+    async fn report_room_ends(&self, service: Option<&RoomId>) -> AdapterResult<()> {
+        if self.look(Consistency::Local, |registry| registry.end_service() == service).await? {
+            return Ok(());
+        }
+        outcome::done(propose(self, InternalOperation::ReportRoomEnds(service.cloned())).await?)
+    }
+
+    async fn store_key(&self, key: &str, entry: KeyEntry) -> AdapterResult<KeyEntry> {
+        let write = outcome::epoch(propose(self, InternalOperation::StoreKey(key.into(), entry)).await?)?;
+        let stored = self.look(wait_until_applied(self, write).await?, |registry| registry.key_entry(key)).await?;
+        stored.ok_or_else(|| AdapterError::Unavailable("the idempotency key has just expired".to_owned()))
+    }
+
+    fn backend_clock(&self) -> &Clock {
+        self.clock()
+    }
+
+    fn read_other_clocks(&self) -> Vec<ClockRequest<'_>> {
+        self.roomraft_read_other_clocks(Sealed)
+    }
+
+    async fn needs_sleep_rule(&self, room_type: &RoomType, consistency: Consistency) -> AdapterResult<bool> {
+        self.look(consistency, |registry| registry.needs_sleep_rule(room_type)).await
+    }
+
+    async fn declare_sleep(&self, server: &ServerEpoch, room_type: &RoomType, rule: SleepRule) -> AdapterResult<()> {
+        outcome::done(propose(self, InternalOperation::DeclareSleep(server.clone(), room_type.clone(), rule)).await?)
+    }
+
+    fn outlives_process(&self) -> bool {
+        self.data_dir().is_some()
+    }
+
+    fn data_dir(&self) -> Option<&Path> {
+        self.roomraft_data_dir(Sealed)
+    }
+
+    fn store_status(&self) -> Option<StoreStatus> {
+        self.roomraft_store_status(Sealed)
+    }
+
+    async fn claim_details(&self, room: &RoomEpoch) -> AdapterResult<Option<ClaimDetails>> {
+        let consistency = wait_until_applied(self, room.epoch).await?;
+        let read = |registry: &Registry| {
+            let record = registry.room(&room.room_id).filter(|record| record.epoch == room.epoch)?;
+            Some((record.failure.clone(), registry.room_details(&room.room_id)?.clone()))
+        };
+        self.look(consistency, read).await
+    }
+
+    async fn report_run(&self, run: &RoomEpoch, evidence: Evidence) -> AdapterResult<()> {
+        outcome::done(propose(self, InternalOperation::ReportRun(run.clone(), evidence)).await?)
+    }
+
+    async fn end_probation(&self, room: &RoomEpoch) -> AdapterResult<()> {
+        outcome::done(propose(self, InternalOperation::EndProbation(room.clone())).await?)
+    }
+
+    async fn park_crashing_room(&self, room: &RoomEpoch, reason: &str, pause_ms: u64) -> AdapterResult<()> {
+        let operation = InternalOperation::ParkCrashingRoom { room: room.clone(), reason: reason.to_owned(), pause_ms };
+        outcome::done(propose(self, operation).await?)
+    }
+
+    async fn carry_details(&self, room: &RoomEpoch, carried: CarriedDetails) -> AdapterResult<()> {
+        outcome::done(propose(self, InternalOperation::CarryDetails(room.clone(), carried)).await?)
+    }
+
+    async fn dispose_ownerless(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
+        outcome::done(propose(self, InternalOperation::DisposeOwnerless(room.clone(), reason.to_owned())).await?)
+    }
+
+    async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>> {
+        self.look(consistency, |registry| registry.room_details(room_id).cloned()).await
+    }
+
+    async fn save_raw(&self, epoch: Epoch, snapshot: &RawSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
+        let terms = self.snapshot_terms();
+        let operation = Operation::SaveSnapshot {
+            room: RoomEpoch { room_id: snapshot.room_id.clone(), epoch },
+            version: snapshot.version,
+            bytes: snapshot.encode(logins, terms.bytes_max)?,
+            ttl_ms: millis(snapshot.ttl(terms.ttl)),
+        };
+        outcome::done(self.propose(operation).await?)
+    }
+
+    async fn load_encoded(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
+        self.snapshot_bytes(room_id).await
+    }
+
+    fn snapshot_bytes_max(&self) -> usize {
+        self.snapshot_terms().bytes_max.min(crate::registry::SNAPSHOT_BYTES_MAX)
+    }
+
+    async fn register_unused_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration> {
+        outcome::room(propose(self, InternalOperation::RegisterUnusedRoom(server.clone(), Box::new(room))).await?)
+    }
+
+    async fn set_room_used(&self, room: &RoomEpoch) -> AdapterResult<()> {
+        if !self.takes_writes().await? {
+            // A lagging node may not know the format yet, and a refusal would leave a used room to be removed.
+            self.view(Consistency::Linearizable).await?;
+        }
+        outcome::done(propose(self, InternalOperation::SetRoomUsed(room.clone())).await?)
+    }
+}

@@ -1,0 +1,50 @@
+//! Private items that the repository's tests use. Any release may change them.
+
+#[cfg(feature = "raft")]
+pub use crate::raft::internals::*;
+#[cfg(feature = "cli")]
+pub use crate::redis::growth::raise::{MovedRooms, raise_shards};
+pub use crate::{
+    adapter::{
+        death_report::DeathReport,
+        import::import_room,
+        internal::{InternalRegistry, internal_registry},
+        lost_room::{LostRoom, Recovery},
+        support::{Sealed, Support},
+    },
+    model::encoding::sleep::Sleep,
+    registry::{
+        details::{CarriedDetails, Evidence, Probation, RetryBackoff, RoomDetails},
+        idempotency::KeyEntry,
+        import::RoomImport,
+        internal::{AnyCommand, AnyOperation, InternalOperation, StoreQuota},
+        probation::Verdict,
+        service_call::{BacklogSummary, CallChange, CallContent, CallUpdate, ServiceCall, StoredCall},
+        sleep_rules::SleepRule,
+    },
+    room::shared::{health::ProblemKind, health_finding::HealthFinding},
+    util::threads::do_everything_here,
+};
+#[cfg(feature = "gateway")]
+pub use crate::{
+    matchmaking::entrance::{QueueEntrance, Search},
+    partners::{Attribute, Kind, Listener, Partner, Partners, Socket, Tcp},
+};
+
+/// Returns every decoder of untrusted input, for fuzz tests: a name, and a function that decodes and re-encodes.
+#[cfg(all(feature = "internals", feature = "cli"))]
+pub fn decoders() -> impl Iterator<Item = (&'static str, crate::codec::Decoder)> {
+    use crate::{gateway, matchmaking, node, partners, raft, relay, room};
+
+    let config: (_, fn(&[u8]) -> _) = ("configuration", node::config::decode);
+    raft::decoders::DECODERS
+        .iter()
+        .chain(gateway::decoders::DECODERS)
+        .chain(relay::DECODERS)
+        .chain(room::decoders::DECODERS)
+        .chain(matchmaking::DECODERS)
+        .chain(partners::COPY_DECODERS)
+        .chain(partners::WITNESS_DECODERS)
+        .copied()
+        .chain([config])
+}

@@ -1,0 +1,142 @@
+//! A request on its way to a room or a service.
+
+use std::{any::Any, fmt, sync::Arc, time::Duration};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Outcome, RoomRequest};
+use crate::{
+    model::{PlayerId, RoomId},
+    protocol::{RequestError, check_readable},
+    room::services::PendingCall,
+};
+
+/// Size limit of a request's type and data together.
+const REQUEST_BYTES_MAX: usize = 64 * 1024;
+
+/// An outgoing request from a room or from code outside any room, in the form that is sent and saved.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Request {
+    pub(super) client: String,
+    pub(super) id: u64,
+    /// The id of the sender's oldest unanswered request to this target, at the time this request was made.
+    pub(super) oldest: u64,
+    /// The id of the sender's previous request to this target that is still unanswered, or 0 if there is none. A room
+    /// uses one id sequence for all targets, so each target sees gaps. This value tells the target which missing ids
+    /// may still arrive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) previous: Option<u64>,
+    pub(super) target: RoomId,
+    #[serde(rename = "type")]
+    pub(super) kind: String,
+    /// The request's data, as JSON text.
+    pub(super) data: String,
+    /// The player whose message caused the request.
+    #[serde(skip)]
+    pub(super) cause: Option<PlayerId>,
+    /// Whether the request must not create a single or named room.
+    #[serde(skip)]
+    pub(in crate::room) is_for_existing: bool,
+    /// Whether the request has an idempotency key. Its target then saves, and keeps its id as long as the key lasts.
+    #[serde(default, rename = "keyed", skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_keyed: bool,
+    /// When the target was created. A later room of the same name ignores the request, which may have ended the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) target_created_at: Option<u64>,
+}
+
+impl Request {
+    /// Creates a request. Its client name and id are assigned later.
+    pub(crate) fn new(
+        target: &str,
+        request_type: &str,
+        data: &(impl Serialize + ?Sized),
+    ) -> Result<Self, RequestError> {
+        let target = RoomId::new(target).map_err(|error| RequestError::NotHandled(error.to_string()))?;
+        let unwritable = |problem| RequestError::NotHandled(format!("its data cannot be sent as JSON: {problem}"));
+        let data = serde_json::to_string(data).map_err(|error| unwritable(error.to_string()))?;
+        check_readable(data.as_bytes()).map_err(unwritable)?;
+        let request = Self::unnumbered(target, request_type.to_owned(), data);
+        match request.bytes() {
+            0..=REQUEST_BYTES_MAX => Ok(request),
+            bytes => {
+                Err(RequestError::NotHandled(format!("it has {bytes} bytes, at most {REQUEST_BYTES_MAX} are allowed")))
+            }
+        }
+    }
+
+    pub(super) fn unnumbered(target: RoomId, kind: String, data: String) -> Self {
+        let client = String::new();
+        Self {
+            client,
+            id: 0,
+            oldest: 0,
+            previous: None,
+            target,
+            kind,
+            data,
+            cause: None,
+            is_for_existing: false,
+            is_keyed: false,
+            target_created_at: None,
+        }
+    }
+
+    pub(crate) fn numbered(self, client: String, id: u64, oldest: u64) -> Self {
+        Self { client, id, oldest, ..self }
+    }
+
+    /// Makes this the only request of the client that stands for an idempotency key.
+    #[cfg(feature = "gateway")]
+    pub(in crate::room) fn keyed(self, client: String, target_created_at: Option<u64>) -> Self {
+        let is_for_existing = target_created_at.is_some();
+        Self { is_keyed: true, is_for_existing, target_created_at, ..self.numbered(client, 1, 1) }
+    }
+
+    pub(super) fn for_hook(&self, sender: Option<RoomId>) -> RoomRequest {
+        // `new` has checked that the data parses.
+        let data = serde_json::from_str(&self.data).unwrap_or_default();
+        RoomRequest { sender, target: self.target.clone(), request_type: self.kind.clone(), data }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.kind.len() + self.data.len()
+    }
+}
+
+/// A request for the room's task to send.
+pub(crate) struct OpenRequest {
+    pub(in crate::room) request: Request,
+    pub(crate) timeout: Duration,
+    /// Set if the target is a service.
+    pub(crate) call: Option<Arc<PendingCall>>,
+    /// The callback for the request's outcome; `None` if the request was made before the room was restored.
+    pub(super) then: Option<Callback>,
+}
+
+/// Converts an outcome into the argument of `on_work_done`.
+pub(super) type Callback = Box<dyn FnOnce(Outcome) -> Box<dyn Any + Send> + Send>;
+
+impl OpenRequest {
+    /// Records that the gate has released the request.
+    pub(in crate::room) fn release(&self) {
+        if let Some(pending) = &self.call {
+            pending.committed.cancel();
+        }
+    }
+
+    /// Whether the request was made before the room was restored, and so may have been sent already.
+    pub(crate) fn is_restored(&self) -> bool {
+        self.then.is_none()
+    }
+
+    pub(crate) fn for_hook(&self, sender: &RoomId) -> RoomRequest {
+        self.request.for_hook(Some(sender.clone()))
+    }
+}
+
+impl fmt::Debug for OpenRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OpenRequest").field("request", &self.request).finish_non_exhaustive()
+    }
+}
