@@ -22,6 +22,7 @@ mod raw_snapshot;
 mod registry_backend;
 mod registry_calls;
 mod remote;
+mod retry;
 mod sharded;
 mod store_status;
 pub(crate) mod support;
@@ -73,6 +74,7 @@ pub(crate) use remote::{
 };
 #[cfg(feature = "gateway")]
 pub(crate) use remote::{own_events_since, server_record};
+pub(crate) use retry::{Pauses, Retryable, retry, retry_for};
 pub(crate) use sharded::{ShardedRegistry, sharded_registry, unless_stalled, unwrapped_shards};
 pub(crate) use store_status::StoreStatus;
 pub(crate) use support::{Sealed, Support, log_missing_features};

@@ -2,7 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{adapter::AdapterError, model::RoomId, protocol::RequestError, registry::Rejection};
+use crate::{
+    adapter::{AdapterError, Retryable},
+    model::RoomId,
+    protocol::RequestError,
+    registry::Rejection,
+};
 
 /// The error type that hooks return and [`on_error`](super::RoomHooks::on_error) receives.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -108,4 +113,10 @@ pub(crate) fn is_loss(error: &AdapterError) -> bool {
             | AdapterError::Disconnected
             | AdapterError::Rejected(Rejection::RoomUnknown(_) | Rejection::ServerUnknown(_))
     )
+}
+
+impl Retryable for RoomError {
+    fn is_retryable(&self) -> bool {
+        matches!(self, Self::Save(error) if error.is_temporary())
+    }
 }

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::{FormerOwner, Hook, RoomActor, Stop, hook::BEGIN_LIMIT, is_loss, wait_for, wait_for_stop};
 use crate::{
-    adapter::{AdapterResult, RawSnapshot, Sealed, SnapshotContent},
+    adapter::{AdapterResult, RawSnapshot, Sealed, SnapshotContent, retry_for},
     model::{PlayerSnapshot, RoomState, RoomUpdate, SavedLogins},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
     room::{
@@ -22,8 +22,6 @@ use crate::{
     util::crash_point::crash_point,
 };
 
-/// Delay before retrying a registry call.
-const RETRY: Duration = Duration::from_millis(250);
 /// A start that takes longer is a health problem.
 const SLOW_START: Duration = Duration::from_secs(10);
 
@@ -218,7 +216,7 @@ impl RoomActor {
     async fn load(&mut self) -> Result<(RawSnapshot, SavedLogins), Ended> {
         let adapter = std::sync::Arc::clone(&self.shared.adapter);
         let room_id = self.core().room_id.clone();
-        match retried(|| RawSnapshot::load(&*adapter, &room_id)).await {
+        match retry_for(BEGIN_LIMIT, || RawSnapshot::load(&*adapter, &room_id)).await {
             Ok(Some(snapshot)) => Ok(snapshot),
             Ok(None) => Err(Ended::Failed("it has no snapshot to restore it from".to_owned())),
             Err(error) if error.is_temporary() => Err(Ended::Lost(error.to_string())),
@@ -284,7 +282,7 @@ impl RoomActor {
         let mut stop = self.receivers.stop.clone();
         async move {
             let declared = tokio::select! {
-                declared = retried(|| adapter.update_room(&room, update.clone())) => declared,
+                declared = retry_for(BEGIN_LIMIT, || adapter.update_room(&room, update.clone())) => declared,
                 stop = wait_for_stop(&mut stop) => return Err(stop.into()),
             };
             match declared {
@@ -302,15 +300,4 @@ async fn until_awaited(core: &RoomCore) {
     core.awaited.notified().await;
     // Keep the notification for the next call.
     core.awaited.notify_one();
-}
-
-/// Repeats a call while its error may be temporary, for [`BEGIN_LIMIT`] at most.
-async fn retried<T, F: Future<Output = AdapterResult<T>>>(mut ask: impl FnMut() -> F) -> AdapterResult<T> {
-    let give_up = Instant::now() + BEGIN_LIMIT;
-    loop {
-        match ask().await {
-            Err(error) if error.is_temporary() && Instant::now() < give_up => tokio::time::sleep(RETRY).await,
-            answer => return answer,
-        }
-    }
 }

@@ -5,8 +5,9 @@
 
 use std::{pin::pin, sync::Arc};
 
-use super::{Hook, RoomActor, ending::RETRY, is_loss, wait_for_abandon};
+use super::{Hook, RoomActor, is_loss, wait_for_abandon};
 use crate::{
+    adapter::{Pauses, retry},
     room::{
         Effect, Problem, RoomError,
         core::{Ended, RoomCore},
@@ -23,6 +24,7 @@ impl RoomActor {
     pub(super) async fn prepare_disposal(&mut self) -> Result<(), Ended> {
         self.wait_for_lease().await?;
         self.collect_last_output();
+        let mut pauses = Pauses::default();
         // Save the room, because a save succeeds only if this server is still the owner. Unregistering is no proof of
         // ownership: that call also succeeds if another server has taken over the room and ended it.
         while self.gate.is_holding() && self.core().has_started() {
@@ -33,7 +35,7 @@ impl RoomActor {
                 Ok(_) | Err(_) => break,
             }
             tokio::select! {
-                () = tokio::time::sleep(RETRY) => {}
+                () = pauses.wait() => {}
                 stop = wait_for_abandon(&mut self.receivers.stop) => return Err(stop.into()),
             }
         }
@@ -122,18 +124,16 @@ pub(crate) async fn unregister(shared: &Shared, core: &RoomCore, reason: &str) -
 
 /// Like [`unregister`], and stores the room's last calls of services in the same step.
 async fn unregister_with(shared: &Shared, core: &RoomCore, reason: &str, calls: &[Arc<PendingCall>]) -> bool {
-    let room = core.room_epoch();
-    loop {
+    let room = &core.room_epoch();
+    let ended = retry(|| async {
         let turn = shared.turns.ending().await;
-        let answer = shared.in_turn(turn, &room.room_id, pin!(shared.caller.end_room(&room, reason, calls))).await;
-        match answer {
-            Ok(()) => return true,
-            Err(error) if error.is_temporary() => tokio::time::sleep(RETRY).await,
-            Err(error) if is_loss(&error) => return false,
-            Err(error) => {
-                log_limited!(error, room = %room.room_id, %error, "the room was not unregistered");
-                return false;
-            }
+        shared.in_turn(turn, &room.room_id, pin!(shared.caller.end_room(room, reason, calls))).await
+    });
+    match ended.await {
+        Err(error) if !is_loss(&error) => {
+            log_limited!(error, room = %room.room_id, %error, "the room was not unregistered");
+            false
         }
+        ended => ended.is_ok(),
     }
 }

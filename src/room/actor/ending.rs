@@ -4,14 +4,11 @@ use std::time::Duration;
 
 use super::{EndedRoom, RoomActor, leave_to_others, unregister};
 use crate::{
-    adapter::AdapterError,
+    adapter::{AdapterError, Pauses, Retryable, retry},
     model::{RoomState, RoomUpdate},
     room::{RoomError, core::Ended, output::packets::left_message},
     util::log_limit::log_limited,
 };
-
-/// Delay before retrying a registry call.
-pub(super) const RETRY: Duration = Duration::from_millis(500);
 
 impl RoomActor {
     /// Ends the room on this server. Depending on `ended`, also unregisters or parks the room before returning.
@@ -111,18 +108,17 @@ impl RoomActor {
         let is_locked = is_changing.then(|| self.core().is_locked());
         let parked = RoomUpdate { state: Some(RoomState::Parked), is_locked, ..RoomUpdate::default() };
         let room = self.core().room_epoch();
-        loop {
-            match self.shared.adapter.update_room(&room, parked.clone()).await {
-                Ok(()) => return Ended::Parked,
-                Err(AdapterError::Rejected(_)) => return Ended::Disposed("the server is stopping".to_owned()),
-                Err(error) if error.is_temporary() => tokio::time::sleep(RETRY).await,
-                Err(error) => return Ended::Lost(error.to_string()),
-            }
+        let adapter = &*self.shared.adapter;
+        match retry(|| adapter.update_room(&room, parked.clone())).await {
+            Ok(()) => Ended::Parked,
+            Err(AdapterError::Rejected(_)) => Ended::Disposed("the server is stopping".to_owned()),
+            Err(error) => Ended::Lost(error.to_string()),
         }
     }
 
     /// Saves the final state, retrying after temporary errors.
     async fn save_final_state(&mut self) -> Result<(), RoomError> {
+        let mut pauses = Pauses::default();
         loop {
             match self.save_now().await {
                 Ok(_) => {
@@ -132,7 +128,7 @@ impl RoomActor {
                     return Ok(());
                 }
                 Err(RoomError::NothingToSave) if !self.context.saves.is_holding() => return Ok(()),
-                Err(RoomError::Save(error)) if error.is_temporary() => tokio::time::sleep(RETRY).await,
+                Err(error) if error.is_retryable() => pauses.wait().await,
                 Err(error) => return Err(error),
             }
         }

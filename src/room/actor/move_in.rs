@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::RoomActor;
 use crate::{
-    adapter::{AdapterError, Consistency},
+    adapter::{AdapterError, Consistency, retry, retry_for},
     clock::millis,
     model::{RoomOffer, ServerId},
     registry::Rejection,
@@ -70,11 +70,7 @@ async fn give_back(shared: &Shared, core: &RoomCore, former_owner: &FormerOwner,
     let (room, target, version) = (core.room_epoch(), former_owner.from.clone(), former_owner.version);
     let offer = RoomOffer { room, target, version, ttl_ms: millis(OFFER) };
     let deadline = Instant::now() + OFFER;
-    let mut offered = shared.adapter.offer_room(offer.clone()).await;
-    while offered.as_ref().is_err_and(AdapterError::is_temporary) && Instant::now() < deadline {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        offered = shared.adapter.offer_room(offer.clone()).await;
-    }
+    let offered = retry_for(OFFER, || shared.adapter.offer_room(offer.clone())).await;
     if offered.is_ok() && went_back(shared, core, deadline).await {
         return Ended::Lost("it went back to the server that it came from".to_owned());
     }
@@ -87,25 +83,18 @@ async fn give_back(shared: &Shared, core: &RoomCore, former_owner: &FormerOwner,
 /// Parks a failed room and records the reason. If `is_final`, the pause before its next try is long. Retries until
 /// the registry answers.
 pub(crate) async fn park_failed(shared: &Shared, core: &RoomCore, reason: String, is_final: bool) -> Ended {
-    loop {
-        let (adapter, room) = (&shared.adapter, core.room_epoch());
-        let parked = if is_final {
-            adapter.give_up_room(&room, &reason).await
-        } else {
-            adapter.park_failed_room(&room, &reason).await
-        };
-        match parked {
-            Ok(()) => {
-                metrics::counter!("roomraft_rooms_failed_total").increment(1);
-                let room = &core.room_id;
-                tracing::error!(%room, reason, "a room cannot go on here: it is kept, parked, with its last state");
-                return Ended::Parked;
-            }
-            Err(error) if error.is_temporary() => tokio::time::sleep(POLL_INTERVAL).await,
-            // `Failed` deletes the room, which is right only if it was never saved.
-            Err(AdapterError::Rejected(Rejection::SnapshotMissing(_))) => return Ended::Failed(reason),
-            Err(error) => return Ended::Lost(error.to_string()),
+    let (adapter, room) = (&shared.adapter, core.room_epoch());
+    let park =
+        || if is_final { adapter.give_up_room(&room, &reason) } else { adapter.park_failed_room(&room, &reason) };
+    match retry(park).await {
+        Ok(()) => {
+            metrics::counter!("roomraft_rooms_failed_total").increment(1);
+            tracing::error!(room = %room.room_id, reason, "a room cannot go on here: it is kept, parked, with its last state");
+            Ended::Parked
         }
+        // `Failed` deletes the room, which is right only if it was never saved.
+        Err(AdapterError::Rejected(Rejection::SnapshotMissing(_))) => Ended::Failed(reason),
+        Err(error) => Ended::Lost(error.to_string()),
     }
 }
 

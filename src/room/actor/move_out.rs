@@ -13,7 +13,7 @@ use tokio::{
 
 use super::{Leaver, RoomActor, RoomCommand, command::MoveOrder, is_loss, wait_for_abandon};
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency},
+    adapter::{AdapterError, AdapterResult, Consistency, retry_for},
     clock::millis,
     model::{RoomClaim, RoomEpoch, RoomOffer, RoomRegistration, RoomUpdate, SeatConfirmation},
     protocol::RoomMessage,
@@ -272,14 +272,12 @@ impl RoomActor {
     }
 
     async fn confirm_seat(&mut self, confirmation: SeatConfirmation) -> AdapterResult<()> {
-        for _ in 0..4 {
-            match self.shared.adapter.confirm_seat(confirmation.clone()).await {
-                Err(error) if error.is_temporary() => tokio::time::sleep(POLL_INTERVAL).await,
-                answer => return answer.map(drop),
-            }
+        let adapter = &*self.shared.adapter;
+        match retry_for(4 * POLL_INTERVAL, || adapter.confirm_seat(confirmation.clone())).await {
+            // The registry did not answer. Keep the player; the seat is checked on its next use.
+            Err(error) if error.is_temporary() => Ok(()),
+            answer => answer.map(drop),
         }
-        // The registry did not answer. Keep the player; the seat is checked on its next use.
-        Ok(())
     }
 
     /// Forwards the mailbox to the room's new owner, in order, then redirects the players.

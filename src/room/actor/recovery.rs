@@ -4,9 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{RoomActor, ending::RETRY};
+use super::RoomActor;
 use crate::{
-    adapter::{LeaseGap, LostRoom, RawSnapshot, Recovery, RunOrigin, unwrapped_shards},
+    adapter::{LeaseGap, LostRoom, RawSnapshot, Recovery, RunOrigin, retry, unwrapped_shards},
     model::{NewRoom, RoomTypeSpec},
     room::{Player, entry::token::SessionToken, shared::Shared},
     util::{log_limit::log_limited, task::spawn},
@@ -32,14 +32,8 @@ impl RoomActor {
         let Some(shards) = unwrapped_shards(&*shared.adapter) else { return };
         let Some(lost) = self.as_lost() else { return };
         let room = &lost.snapshot.room_id;
-        let attempts = async {
-            loop {
-                match shared.in_turn(shared.turns.ending().await, room, shards.recover_room(&lost)).await {
-                    Err(error) if error.is_temporary() => sleep(RETRY).await,
-                    outcome => break outcome.map_err(|error| error.to_string()),
-                }
-            }
-        };
+        let attempts =
+            retry(|| async { shared.in_turn(shared.turns.ending().await, room, shards.recover_room(&lost)).await });
         let reason = match timeout(RECOVERY_MAX, attempts).await {
             Ok(Ok(Recovery::Needless)) => return,
             Ok(Ok(Recovery::Stored)) => {
@@ -47,7 +41,7 @@ impl RoomActor {
                 return;
             }
             Ok(Ok(Recovery::Refused)) => "Redis has lost data, and the room may have gone on or ended since".to_owned(),
-            Ok(Err(error)) => error,
+            Ok(Err(error)) => error.to_string(),
             Err(_) => "Redis is unavailable".to_owned(),
         };
         // After a timeout, the task goes on.

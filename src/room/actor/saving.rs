@@ -13,7 +13,10 @@ use super::{
     wait_for_abandon,
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, RawSnapshot, Sealed, SnapshotContent},
+    adapter::{
+        AdapterError, AdapterResult, Consistency, DistributedAdapter, RawSnapshot, Sealed, SnapshotContent, retry,
+        retry_for,
+    },
     model::{RoomSnapshot, SavedLogins},
     registry::Rejection,
     room::{
@@ -25,8 +28,6 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// Delay before retrying an explicitly requested save.
-const RETRY: Duration = Duration::from_millis(100);
 /// Timeout for the last snapshot writes and the last registry update after a hook has panicked.
 pub(super) const LAST_MAX: Duration = Duration::from_secs(5);
 
@@ -114,21 +115,11 @@ impl RoomActor {
                 Reason::Periodic => shared.turns.snapshot(unsaved.snapshot.content.bytes()).await,
                 Reason::Requested => None,
             };
-            let written = async {
-                loop {
-                    match write_new(&*shared.adapter, &core, &unsaved, &logins).await {
-                        Err(error) if reason == Reason::Requested && error.is_temporary() => {
-                            tokio::time::sleep(RETRY).await;
-                        }
-                        answer => break answer,
-                    }
-                }
-            };
+            let limit = if reason == Reason::Requested { Duration::MAX } else { Duration::ZERO };
+            let written = retry_for(limit, || write_new(&*shared.adapter, &core, &unsaved, &logins));
             shared.in_turn(turn, &core.room_id, pin!(written)).await?;
             // After a lasting error, each call is stored once the gate has released it.
-            while shared.caller.store(&calls).await.is_err_and(|error| error.is_temporary()) {
-                tokio::time::sleep(RETRY).await;
-            }
+            let _ = retry(|| shared.caller.store(&calls)).await;
             Ok(unsaved)
         };
         self.work.push(Box::pin(async move { Done::Written(reason, in_own_task(task).await) }));
@@ -162,13 +153,8 @@ impl RoomActor {
         let snapshot = snapshot_with(self.core(), content, version);
         let (adapter, core) = (&*self.shared.adapter, self.handle.core());
         let logins = Player::logins(&core.players());
-        let stored = async {
-            while write(adapter, core, &snapshot, &logins).await.is_err_and(|error| error.is_temporary()) {
-                tokio::time::sleep(RETRY).await;
-            }
-        };
         tokio::select! {
-            () = stored => Ok(()),
+            _ = retry(|| write(adapter, core, &snapshot, &logins)) => Ok(()),
             stop = wait_for_abandon(&mut self.receivers.stop) => Err(stop.into()),
         }
     }

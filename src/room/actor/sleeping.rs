@@ -7,8 +7,9 @@ use std::{pin::pin, sync::Arc, time::Duration};
 
 use tokio::time::{Instant, sleep};
 
-use super::{RoomActor, ending::RETRY, is_loss, wait_for_abandon};
+use super::{RoomActor, is_loss, wait_for_abandon};
 use crate::{
+    adapter::retry,
     clock::millis,
     model::{RoomUpdate, Sleep},
     room::core::Ended,
@@ -90,17 +91,11 @@ impl RoomActor {
         let (shared, room) = (Arc::clone(&self.shared), self.core().room_epoch());
         let wakes_at = self.context.next_timer_in().map(|wait| shared.clock.wall_ms().saturating_add(millis(wait)));
         let terms = Sleep::new(wakes_at, self.saving.expire_after.map(millis));
-        let is_refused = loop {
-            match shared.adapter.put_to_sleep(&room, version, terms).await {
-                Err(error) if error.is_temporary() => {}
-                // Treat lost ownership as success. An earlier attempt may have put the room to sleep, which ends this
-                // server's ownership. The registry then rejects the retry.
-                answer => break answer.is_err_and(|error| !is_loss(&error)),
-            }
-            tokio::select! {
-                () = sleep(RETRY) => {}
-                _ = wait_for_abandon(&mut self.receivers.stop) => break false,
-            }
+        let is_refused = tokio::select! {
+            biased;
+            // Treat lost ownership as success: an earlier attempt may have put the room to sleep.
+            answer = retry(|| shared.adapter.put_to_sleep(&room, version, terms)) => answer.is_err_and(|error| !is_loss(&error)),
+            _ = wait_for_abandon(&mut self.receivers.stop) => false,
         };
         if is_refused {
             self.timers.sleep_at = Some(Instant::now() + PAUSE);

@@ -10,9 +10,9 @@ use std::{
 
 use tokio::time::{Instant, sleep};
 
-use super::{RoomActor, command::Vacancy, ending::RETRY, record::is_vacant, wait_for_abandon};
+use super::{RoomActor, command::Vacancy, record::is_vacant, wait_for_abandon};
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, internal_registry},
+    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, internal_registry, retry},
     model::{RoomEpoch, RoomId, RoomKind},
     room::core::Ended,
     util::task::spawn,
@@ -103,11 +103,5 @@ async fn read_unused(adapter: &dyn DistributedAdapter, room_id: &RoomId) -> Adap
 /// Records a room's use; retries until the registry answers.
 async fn set_used(adapter: &dyn DistributedAdapter, room: &RoomEpoch) {
     let Some(registry) = internal_registry(adapter) else { return };
-    while registry.set_room_used(room).await.is_err_and(|error| !is_final(&error)) {
-        sleep(RETRY).await;
-    }
-}
-
-fn is_final(error: &AdapterError) -> bool {
-    matches!(error, AdapterError::Fenced { .. } | AdapterError::Rejected(_))
+    let _ = retry(|| registry.set_room_used(room)).await;
 }

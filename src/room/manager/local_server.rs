@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{ManagerOptions, refusal::refusal, room_types::RoomTypes};
 use crate::{
-    adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, ServerList, server_list},
+    adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, ServerList, retry_for, server_list},
     model::{DistributedEvent, EventKind, EventPayload, NewServer, ServerEpoch, ServerStatus, ServerUpdate},
     registry::Rejection,
     room::{JoinError, entry::policy::SENDINGS_MAX, shared::Shared},
@@ -26,8 +26,6 @@ pub(super) const NO_LEASE: &str =
     "this server has lost its connection to the cluster: try again, or connect to another one";
 /// How long after the end of its lease a server still waits for the cluster.
 const LEASE_LOST_AFTER: Duration = Duration::from_secs(5);
-/// Time between attempts to tell the cluster that this server is draining.
-const ANNOUNCE_RETRY: Duration = Duration::from_millis(250);
 
 /// The lifecycle state of a manager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -189,19 +187,12 @@ impl LocalServer {
     /// Tells the cluster that this server is draining; tries for `migration_timeout` at most.
     pub(crate) async fn announce_draining(&self) {
         let update = ServerUpdate { status: Some(ServerStatus::Draining), ..ServerUpdate::default() };
-        let deadline = Instant::now() + self.options.migration_timeout;
-        loop {
-            let Some(server) = self.registration() else { return };
-            match self.unless_lease_lost(self.adapter.update_server(&server, update.clone())).await {
-                Ok(()) => return,
-                Err(error) if Instant::now() >= deadline => {
-                    return tracing::warn!(%error, "the cluster could not be told that this server is draining");
-                }
-                Err(_) => tokio::select! {
-                    () = tokio::time::sleep(ANNOUNCE_RETRY) => {}
-                    () = self.lease_lost() => return,
-                },
-            }
+        // A later registration announces it again.
+        let Some(server) = self.registration() else { return };
+        let announced =
+            retry_for(self.options.migration_timeout, || self.adapter.update_server(&server, update.clone()));
+        if let Err(error) = self.unless_lease_lost(announced).await {
+            tracing::warn!(%error, "the cluster could not be told that this server is draining");
         }
     }
 }

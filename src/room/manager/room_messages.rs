@@ -8,11 +8,10 @@ use tokio::{sync::Semaphore, time::timeout};
 
 use super::{hosting::Hosting, operators::carry_out};
 use crate::{
-    adapter::{AdapterResult, Consistency},
+    adapter::{AdapterResult, Consistency, retry},
     model::{DistributedEvent, EventPayload, PlayerId, RoomId},
     room::{
         actor::MAILBOX_CAPACITY,
-        faults::crash_markers::reports::persistently,
         reserved::{FORWARDED, ORDER},
         waker::{Message, log_dropped},
     },
@@ -54,7 +53,7 @@ impl RoomMessages {
         self.waiting.lock().insert(room_id.clone(), vec![message()]);
         let (messages, room_id) = (Arc::clone(self), room_id.clone());
         spawn(async move {
-            if let Ok(Err(error)) = timeout(START_LIMIT, persistently(|| messages.start(&room_id))).await {
+            if let Ok(Err(error)) = timeout(START_LIMIT, retry(|| messages.start(&room_id))).await {
                 tracing::debug!(room = %room_id, %error, "cannot start the target room of a message");
             }
             messages.hand_over_waiting(&room_id);

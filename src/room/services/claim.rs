@@ -6,7 +6,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{Caller, Service, retry_pause};
 use crate::{
-    adapter::AdapterResult,
+    adapter::{AdapterResult, retry},
     clock::millis,
     registry::{CALL_CLAIM_MS, CallChange, StoredCall},
     util::{log_limit::log_limited, task::spawn},
@@ -15,8 +15,6 @@ use crate::{
 const RENEWAL: Duration = Duration::from_millis(CALL_CLAIM_MS / 3);
 /// How long a failed attempt keeps its place, unless another one succeeds. This limits the load of an outage.
 const COOL_DOWN: Duration = Duration::from_secs(1);
-/// Delay before retrying a registry call.
-const RETRY: Duration = Duration::from_millis(250);
 
 /// A call that this server has claimed.
 pub(super) struct Claim {
@@ -63,9 +61,7 @@ impl Claim {
     }
 
     async fn record(&self, change: &CallChange) {
-        while self.update(change.clone()).await.is_err_and(|error| error.is_temporary()) {
-            sleep(RETRY).await;
-        }
+        let _ = retry(|| self.update(change.clone())).await;
     }
 
     async fn update(&self, change: CallChange) -> AdapterResult<()> {

@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{CrashMarkers, table::MarkerTable};
 use crate::{
-    adapter::{AdapterResult, DistributedAdapter, internal_registry},
+    adapter::{AdapterResult, DistributedAdapter, internal_registry, retry},
     model::ServerId,
     registry::Evidence,
     util::{
@@ -16,9 +16,6 @@ use crate::{
     },
 };
 
-const RETRY: Backoff = Backoff { first: Duration::from_millis(50), max: Duration::from_secs(1) };
-/// How long a call is repeated. The cluster may have lost its majority, until a supervisor restarts the nodes.
-const RETRY_MAX: Duration = Duration::from_mins(10);
 /// How many reports are in flight.
 const BATCH: usize = 256;
 /// How long a starting server waits for its reports. The rest follows in the background.
@@ -48,21 +45,9 @@ pub(crate) async fn report(adapter: Arc<dyn DistributedAdapter>, server: ServerI
     for batch in runs.chunks(BATCH) {
         let mut reports = Vec::new();
         for (run, evidence) in batch {
-            reports.push(persistently(move || registry.report_run(run, *evidence)));
+            reports.push(retry(move || registry.report_run(run, *evidence)));
         }
         // A rejection means that the room is gone.
         join_all(reports).await;
-    }
-}
-
-/// Repeats a call while its error is temporary, for [`RETRY_MAX`] at most.
-pub(crate) async fn persistently<T, F: Future<Output = AdapterResult<T>>>(call: impl Fn() -> F) -> AdapterResult<T> {
-    let (deadline, mut failures) = (Instant::now() + RETRY_MAX, 0);
-    loop {
-        match call().await {
-            Err(error) if error.is_temporary() && Instant::now() < deadline => sleep(RETRY.pause(failures)).await,
-            outcome => return outcome,
-        }
-        failures += 1;
     }
 }

@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Hosting;
 use crate::{
-    adapter::Consistency,
+    adapter::{Consistency, retry},
     model::{RoomId, ServerId},
     room::{
         DistributedRoomManager, DrainReport, DrainedRoom, MigrationError, RoomError, RoomFate, RoomHandle, RoomMoved,
@@ -41,8 +41,6 @@ const TURN_MAX: Duration = Duration::from_secs(1);
 const STARTED_MAX: usize = 1_024;
 /// Maximum number of servers that a room is offered to before it is parked.
 const ROUNDS: usize = 3;
-/// Delay before retrying a save that the backend did not take.
-const SAVE_RETRY: Duration = Duration::from_millis(500);
 
 impl DistributedRoomManager {
     /// Moves all rooms of this server to other servers. Returns when none is left, or reports those that stayed.
@@ -212,7 +210,7 @@ impl Drain {
     async fn park(&self, room: &RoomHandle, unsaved: UnsavedRooms) -> RoomFate {
         if unsaved == UnsavedRooms::Stay {
             // A stop cannot be taken back, so find out first whether the room can be saved.
-            let _ = timeout(self.local.options.migration_timeout / 4, save_with_retries(room)).await;
+            let _ = timeout(self.local.options.migration_timeout / 4, retry(|| room.save())).await;
             if let Some(failure) = room.core().save_failure().filter(|_| !room.has_ended()) {
                 return RoomFate::Stayed { reason: format!("it cannot be saved, and keeps running: {failure}") };
             }
@@ -220,12 +218,6 @@ impl Drain {
         room.stop(Stop::Park);
         room.wait_until_ended().await;
         fate(room)
-    }
-}
-
-async fn save_with_retries(room: &RoomHandle) {
-    while matches!(room.save().await, Err(RoomError::Save(error)) if error.is_temporary()) {
-        sleep(SAVE_RETRY).await;
     }
 }
 

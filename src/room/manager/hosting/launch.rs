@@ -14,13 +14,13 @@ use super::{
     table::{Admission, ExitGuard},
 };
 use crate::{
-    adapter::{ClaimDetails, Consistency, InternalRegistry, RawSnapshot, internal_registry},
+    adapter::{ClaimDetails, Consistency, InternalRegistry, RawSnapshot, internal_registry, retry},
     model::{MigrationStage, RoomFailure, RoomPhase, RoomRegistration, RoomState, SavedLogins, ServerEpoch},
     room::{
         JoinError, RoomContext, RoomHandle,
         actor::{FormerOwner, MAILBOX_CAPACITY, Mailbox, RoomActor, RoomReceivers, Start, leave_to_others, unregister},
         core::{Ended, RoomCore},
-        faults::{crash_markers::reports::persistently, watchdog::in_hook},
+        faults::watchdog::in_hook,
         manager::room_types::Definition,
         output::outbox::Outbox,
         saves::health::SaveHealth,
@@ -195,7 +195,7 @@ impl Launch {
 
 async fn is_created_by_join(shared: &Shared, core: &RoomCore) -> Result<bool, Ended> {
     let Some(registry) = internal_registry(shared.adapter.as_ref()) else { return Ok(false) };
-    match timeout(READ_LIMIT, persistently(|| registry.room_details(&core.room_id, Consistency::Linearizable))).await {
+    match timeout(READ_LIMIT, retry(|| registry.room_details(&core.room_id, Consistency::Linearizable))).await {
         Ok(Ok(details)) => Ok(details.is_some_and(|details| details.is_unused)),
         _ => Err(Ended::Lost("its record could not be read".to_owned())),
     }
@@ -209,7 +209,7 @@ async fn claim_details(shared: &Shared, record: &RoomRegistration) -> Option<Cla
         return None;
     }
     let (registry, room) = (internal_registry(shared.adapter.as_ref())?, record.room_epoch());
-    persistently(|| registry.claim_details(&room)).await.ok()?
+    retry(|| registry.claim_details(&room)).await.ok()?
 }
 
 /// Decides whether to create or restore a room. `has_run` is true if the room already ran under this epoch. In that

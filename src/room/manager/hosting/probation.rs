@@ -5,12 +5,12 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 
 use crate::{
-    adapter::{InternalRegistry, internal_registry},
+    adapter::{InternalRegistry, internal_registry, retry},
     model::RoomRegistration,
     registry::{Evidence, Probation, Verdict},
     room::{
         core::{Ended, RoomCore},
-        faults::crash_markers::{Marker, reports::persistently},
+        faults::crash_markers::Marker,
         shared::Shared,
     },
     util::task::spawn,
@@ -61,10 +61,10 @@ async fn park(shared: &Shared, registry: &dyn InternalRegistry, record: &RoomReg
     let has_state_or_name = record.snapshot_version.is_some() || record.room_type.kind().has_fixed_id();
     let outcome = if has_state_or_name {
         tracing::error!(%room, reason, "a room is parked because it may crash servers: it is retried after a pause");
-        persistently(|| registry.park_crashing_room(&run, &reason, verdict.pause_ms())).await.map(|()| Ended::Parked)
+        retry(|| registry.park_crashing_room(&run, &reason, verdict.pause_ms())).await.map(|()| Ended::Parked)
     } else {
         tracing::error!(%room, reason, "a room is disposed of because it may crash servers");
-        persistently(|| shared.adapter.unregister_room(&run, &reason)).await.map(|()| Ended::Failed(reason.clone()))
+        retry(|| shared.adapter.unregister_room(&run, &reason)).await.map(|()| Ended::Failed(reason.clone()))
     };
     metrics::counter!("roomraft_rooms_failed_total").increment(outcome.is_ok().into());
     outcome.unwrap_or_else(|error| Ended::Lost(error.to_string()))
@@ -76,6 +76,6 @@ async fn supervise(shared: Arc<Shared>, core: Arc<RoomCore>, _marker: Arc<Marker
     let Some(registry) = internal_registry(shared.adapter.as_ref()) else { return };
     if timeout(PROBATION, core.gone.cancelled()).await.is_err() {
         let run = core.room_epoch();
-        let _ = persistently(|| registry.end_probation(&run)).await;
+        let _ = retry(|| registry.end_probation(&run)).await;
     }
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{Placement, codes::private_id};
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, Creator, Freshness, ServerList},
+    adapter::{AdapterError, AdapterResult, Consistency, Creator, Freshness, ServerList, retry},
     model::{
         Metadata, NewRoom, PlayerId, Preferences, RoomId, RoomQuery, RoomRegistration, RoomType, RoomTypeSpec,
         RoutingRequest, ServerId,
@@ -19,8 +19,6 @@ use crate::{
     routing::{Plan, best_for_group},
 };
 
-/// Retry interval for removing an unused room.
-const REMOVAL_RETRY: Duration = Duration::from_secs(1);
 /// Maximum number of open rooms considered for a group.
 const ROOMS_MAX: usize = 1_000;
 
@@ -163,19 +161,16 @@ impl Placement {
         let (adapter, room) = (Arc::clone(&self.local.adapter), room.room_epoch());
         if adapter.unregister_room(&room, "nobody came").await.is_err_and(|error| error.is_temporary()) {
             self.local.spawn_until_stopped(async move {
-                loop {
-                    tokio::time::sleep(REMOVAL_RETRY).await;
-                    let removed = match adapter.room(&room.room_id, Consistency::Linearizable).await {
-                        Ok(Some(found)) if found.epoch == room.epoch && found.seat_count == 0 => {
+                let remove = || async {
+                    match adapter.room(&room.room_id, Consistency::Linearizable).await? {
+                        Some(found) if found.epoch == room.epoch && found.seat_count == 0 => {
                             adapter.unregister_room(&room, "nobody came").await
                         }
                         // The room is gone, or is in use after all.
-                        found => found.map(drop),
-                    };
-                    if !removed.is_err_and(|error| error.is_temporary()) {
-                        return;
+                        _ => Ok(()),
                     }
-                }
+                };
+                let _ = retry(remove).await;
             });
         }
     }
