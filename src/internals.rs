@@ -8,7 +8,7 @@ pub use crate::{
     adapter::{
         death_report::DeathReport,
         import::import_room,
-        internal::{InternalRegistry, internal_registry},
+        internal::InternalRegistry,
         lost_room::{LostRoom, Recovery},
         support::{Sealed, Support},
     },
@@ -30,6 +30,11 @@ pub use crate::{
     matchmaking::entrance::{QueueEntrance, Search},
     partners::{Attribute, Kind, Listener, Partner, Partners, Socket, Tcp},
 };
+
+/// Returns the internal calls of the backend behind any wrappers.
+pub fn internal_registry(adapter: &dyn crate::adapter::DistributedAdapter) -> Option<&dyn InternalRegistry> {
+    adapter.internal()
+}
 
 /// Returns every decoder of untrusted input, for fuzz tests: a name, and a function that decodes and re-encodes.
 #[cfg(all(feature = "internals", feature = "cli"))]

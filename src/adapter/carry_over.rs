@@ -10,7 +10,7 @@ use std::{
 
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::{AdapterError, AdapterResult, Consistency, Creator, DistributedAdapter, internal_registry};
+use super::{AdapterError, AdapterResult, Consistency, Creator, DistributedAdapter};
 use crate::{
     model::{
         NewRoom, NewServer, RoomClaim, RoomId, RoomPhase, RoomQuery, RoomRegistration, RoomSnapshot, RoomState,
@@ -55,7 +55,7 @@ pub async fn carry_over(from: &dyn DistributedAdapter, to: &dyn DistributedAdapt
     let copying = async {
         let room_types: BTreeSet<&RoomType> = parked.iter().map(|room| &room.room_type).gather();
         for room_type in room_types {
-            if let Some(source) = internal_registry(from)
+            if let Some(source) = from.internal()
                 && source.needs_sleep_rule(room_type, Consistency::Linearizable).await?
             {
                 carrier.declare_sleeping(room_type).await?;
@@ -64,14 +64,11 @@ pub async fn carry_over(from: &dyn DistributedAdapter, to: &dyn DistributedAdapt
         for room in &parked {
             let snapshot = from.load_snapshot(&room.room_id).await?;
             let snapshot = snapshot.ok_or_else(|| Rejection::SnapshotMissing(room.room_id.clone()))?;
-            let details = match internal_registry(from) {
-                Some(source) => source.room_details(&room.room_id, Consistency::Local).await?,
-                None => None,
-            };
+            let details = from.room_details(&room.room_id, Consistency::Local).await?;
             let is_new = carrier.carry(room, details.as_ref(), &snapshot).await?;
             if is_new { &mut done.carried } else { &mut done.present }.push(room.room_id.clone());
         }
-        let Some(source) = internal_registry(from) else { return Ok(()) };
+        let Some(source) = from.internal() else { return Ok(()) };
         for service in source.backlogs().await?.keys() {
             for failed in [false, true] {
                 carrier.carry_calls(&source.list_calls(service, failed, u32::MAX).await?).await?;
@@ -127,9 +124,7 @@ impl<'a> Carrier<'a> {
 
     /// Tells the new backend that a type sleeps, so that its parked rooms outlast the snapshot TTL.
     pub(crate) async fn declare_sleeping(&self, room_type: &RoomType) -> AdapterResult<()> {
-        if let Some(registry) = internal_registry(self.to)
-            && registry.takes_writes().await?
-        {
+        if let Some(registry) = self.to.writable().await? {
             registry.declare_sleep(&self.server, room_type, SleepRule::Keep).await?;
         }
         Ok(())
@@ -139,7 +134,7 @@ impl<'a> Carrier<'a> {
     pub(crate) async fn carry_calls(&self, calls: &[StoredCall]) -> AdapterResult<()> {
         let unsupported = || Rejection::Invalid("the new backend cannot keep requests to services".to_owned());
         for calls in calls.chunks(CALLS_PER_WRITE) {
-            internal_registry(self.to).ok_or_else(unsupported)?.add_calls(calls.to_vec()).await?;
+            self.to.internal().ok_or_else(unsupported)?.add_calls(calls.to_vec()).await?;
         }
         Ok(())
     }
@@ -147,7 +142,7 @@ impl<'a> Carrier<'a> {
     /// Copies idempotency keys. Their time starts again.
     #[cfg(feature = "cli")]
     pub(crate) async fn carry_keys(&self, source: &crate::registry::Registry) -> AdapterResult<()> {
-        let Some(registry) = internal_registry(self.to) else { return Ok(()) };
+        let Some(registry) = self.to.internal() else { return Ok(()) };
         for keys in source.all_keys().chunks(CALLS_PER_WRITE) {
             let writes = keys.iter().map(|(key, entry)| registry.store_key(key, entry.clone()));
             crate::util::task::try_join_all(writes).await?;
@@ -168,7 +163,7 @@ impl<'a> Carrier<'a> {
             _ => {}
         }
         let creator = if details.is_some_and(|details| details.is_unused) { Creator::Join } else { Creator::Game };
-        let copy = creator.register(self.to, &self.server, self.new_room(room, details)).await?.room_epoch();
+        let copy = self.to.register_room_for(creator, &self.server, self.new_room(room, details)).await?.room_epoch();
         crash_point("carry_over::registered").await;
         // Lock the room before saving the snapshot. A retry after a crash skips every room that has a snapshot, so the
         // opposite order could leave the room unlocked.
@@ -179,8 +174,7 @@ impl<'a> Carrier<'a> {
             self.to.update_room(&copy, update).await?;
         }
         if let Some(carried) = details.map(RoomDetails::carried).filter(|carried| *carried != CarriedDetails::default())
-            && let Some(registry) = internal_registry(self.to)
-            && registry.takes_writes().await?
+            && let Some(registry) = self.to.writable().await?
         {
             registry.carry_details(&copy, carried).await?;
         }

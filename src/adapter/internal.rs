@@ -6,10 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use super::{
-    AdapterResult, Consistency, DistributedAdapter, RawSnapshot, Sealed, ShardedRegistry, StoreStatus,
-    wrapping::innermost,
-};
+use super::{AdapterResult, Consistency, RawSnapshot, ShardedRegistry, StoreStatus};
 use crate::{
     clock::{Clock, ClockReading},
     model::{
@@ -103,9 +100,4 @@ pub trait InternalRegistry: Send + Sync {
     async fn register_unused_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration>;
     /// Clears [`RoomDetails::is_unused`].
     async fn set_room_used(&self, room: &RoomEpoch) -> AdapterResult<()>;
-}
-
-/// Returns the internal calls of the backend behind any wrappers; `None` for another crate's [`DistributedAdapter`].
-pub fn internal_registry(adapter: &dyn DistributedAdapter) -> Option<&dyn InternalRegistry> {
-    innermost(adapter).roomraft_internal_registry(Sealed)
 }

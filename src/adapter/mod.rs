@@ -6,8 +6,8 @@
 //!
 //! To wrap an adapter, see [`DistributedAdapter::forward_defaults_to`].
 
+mod backend;
 mod carry_over;
-mod creator;
 pub(crate) mod death_report;
 mod error;
 mod events;
@@ -32,10 +32,10 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 
 use async_trait::async_trait;
 
+pub(crate) use backend::{Backend, Creator};
 #[cfg(feature = "cli")]
 pub(crate) use carry_over::Carrier;
 pub use carry_over::{CarriedOver, carry_over};
-pub(crate) use creator::Creator;
 pub(crate) use death_report::DeathReport;
 #[cfg(any(feature = "raft", feature = "redis"))]
 pub(crate) use death_report::WITNESSED;
@@ -56,7 +56,7 @@ pub use former_paths::{RedisAdapter, RedisOptions, RedisTls};
 pub(crate) use import::import_room;
 pub(crate) use internal::ClaimDetails;
 pub(crate) use internal::ClockRequest;
-pub(crate) use internal::{InternalRegistry, internal_registry};
+pub(crate) use internal::InternalRegistry;
 #[cfg(feature = "raft")]
 pub(crate) use leases::LeaseTable;
 pub(crate) use lost_room::{LeaseGap, RunOrigin};
@@ -68,14 +68,9 @@ pub use registry_backend::{RegistryBackend, SnapshotTerms};
 pub(crate) use registry_backend::{decode_snapshot, decode_with_logins, encode_snapshot};
 #[cfg(feature = "redis")]
 pub(crate) use remote::own_events_filter;
-pub(crate) use remote::{
-    CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, RemoteRegistry, ServerList, is_served, own_events,
-    server_list,
-};
-#[cfg(feature = "gateway")]
-pub(crate) use remote::{own_events_since, server_record};
+pub(crate) use remote::{CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, RemoteRegistry, ServerList};
 pub(crate) use retry::{Pauses, Retryable, retry, retry_for};
-pub(crate) use sharded::{ShardedRegistry, sharded_registry, unless_stalled, unwrapped_shards};
+pub(crate) use sharded::ShardedRegistry;
 pub(crate) use store_status::StoreStatus;
 pub(crate) use support::{Sealed, Support, log_missing_features};
 use wrapping::{PendingSave, innermost, with_recipient};

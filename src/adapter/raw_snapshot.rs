@@ -8,9 +8,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::{json, value::RawValue};
 
-use super::{AdapterError, AdapterResult, DistributedAdapter, Sealed};
+use super::{AdapterError, AdapterResult};
 use crate::{
-    model::{Epoch, RoomId, RoomSnapshot, RoomType, SavedLogins},
+    model::{RoomId, RoomSnapshot, RoomType, SavedLogins},
     protocol::check_readable,
     registry::{Rejection, SNAPSHOT_BYTES_MAX},
     util::json_nesting::cut_after,
@@ -64,30 +64,6 @@ impl RawSnapshot {
         let (room_id, room_type) = (snapshot.room_id.clone(), snapshot.room_type.clone());
         let (state, players) = (text(&snapshot.state)?.into(), text(&snapshot.players)?.into());
         Ok(Self { room_id, room_type, content: SnapshotContent { state, players, was_joined }, version, timestamp })
-    }
-
-    /// Loads a room's last snapshot, and its logins.
-    pub(crate) async fn load(
-        adapter: &dyn DistributedAdapter,
-        room_id: &RoomId,
-    ) -> AdapterResult<Option<(Self, SavedLogins)>> {
-        if let Some(backend) = adapter.roomraft_internal_registry(Sealed) {
-            return backend.load_encoded(room_id).await?.map(|bytes| Self::decode(room_id, &bytes)).transpose();
-        }
-        let loaded = adapter.load_with_logins(room_id).await?;
-        loaded.map(|(snapshot, logins)| Ok((Self::of(&snapshot)?, logins))).transpose()
-    }
-
-    pub(crate) async fn save(
-        &self,
-        adapter: &dyn DistributedAdapter,
-        epoch: Epoch,
-        logins: &SavedLogins,
-    ) -> AdapterResult<()> {
-        if let Some(backend) = adapter.roomraft_internal_registry(Sealed) {
-            return backend.save_raw(epoch, self, logins).await;
-        }
-        adapter.save_with_logins(epoch, &self.parse()?, logins).await
     }
 
     pub(crate) fn parse(&self) -> AdapterResult<RoomSnapshot> {

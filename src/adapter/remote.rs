@@ -7,8 +7,8 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 
-use super::{AdapterResult, Consistency, DistributedAdapter, EventFilter, EventStream};
-use crate::model::{EventKind, Revision, RoomId, RoomType, SeatId, ServerId, ServerRegistration};
+use super::{AdapterResult, EventFilter, EventStream};
+use crate::model::{EventKind, Revision, RoomId, SeatId, ServerId, ServerRegistration};
 
 /// Event kind: a remote registry asks a server to claim ownerless rooms.
 pub(crate) const CLAIM_REQUEST: &str = "roomraft:claim";
@@ -50,57 +50,9 @@ pub trait RemoteRegistry: Send + Sync {
     async fn server_record(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>>;
 }
 
-/// Subscribes to the events that concern this server; other events may arrive too. Goes through the adapter's
-/// `subscribe`, so that a wrapping adapter can transform the events.
-pub(crate) async fn own_events(adapter: &dyn DistributedAdapter) -> AdapterResult<EventStream> {
-    own_events_since(adapter, None).await
-}
-
-/// Like [`own_events`], but begins with the buffered events after `since`.
-pub(crate) async fn own_events_since(
-    adapter: &dyn DistributedAdapter,
-    since: Option<Revision>,
-) -> AdapterResult<EventStream> {
-    let filter = if adapter.remote_registry().is_some() { own_events_filter() } else { EventFilter::All };
-    adapter.subscribe(filter, since).await
-}
-
 /// Returns a special filter. A remote backend's `subscribe` recognizes the filter and calls
 /// [`RemoteRegistry::own_events`]. In other code, such as a wrapper's [`EventHub`](super::EventHub), the filter matches
 /// every event. [`EventFilter::from_pattern`] never returns this filter.
 pub(crate) fn own_events_filter() -> EventFilter {
     EventFilter::Kind(EventKind::from_name("*"))
-}
-
-/// The servers that are online.
-pub(crate) async fn server_list(adapter: &dyn DistributedAdapter, freshness: Freshness) -> AdapterResult<ServerList> {
-    match adapter.remote_registry() {
-        Some(remote) => remote.routing_list(freshness).await,
-        None => adapter.servers(Consistency::Local).await.map(Arc::new),
-    }
-}
-
-/// Whether any server that is online runs rooms of this type.
-pub(crate) async fn is_served(
-    adapter: &dyn DistributedAdapter,
-    room_type: &RoomType,
-    freshness: Freshness,
-) -> AdapterResult<bool> {
-    Ok(server_list(adapter, freshness).await?.iter().any(|server| server.room_types.contains_key(room_type)))
-}
-
-/// Reads a server's addresses and attributes.
-#[cfg(feature = "gateway")]
-pub(crate) async fn server_record(
-    adapter: &dyn DistributedAdapter,
-    server_id: &ServerId,
-) -> AdapterResult<Option<ServerRegistration>> {
-    if let Some(remote) = adapter.remote_registry() {
-        return remote.server_record(server_id).await;
-    }
-    match adapter.servers(Consistency::Local).await?.into_iter().find(|server| server.server_id == *server_id) {
-        Some(server) => Ok(Some(server)),
-        // A local read may miss a server that has just registered.
-        None => adapter.server(server_id).await,
-    }
 }

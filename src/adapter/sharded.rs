@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use super::{AdapterResult, DistributedAdapter, LostRoom, Recovery, Sealed, wrapping::innermost};
+use super::{AdapterResult, LostRoom, Recovery};
 use crate::model::{RoomEpoch, RoomId, RoomRegistration, RoomType, SeatRelease, ServerEpoch, ServerId};
 
 /// A shard is *stalled* while it is known to take no calls. Work for several shards then goes on without it.
@@ -30,28 +30,4 @@ pub trait ShardedRegistry: Send + Sync {
     fn awaits_recoveries(&self) -> bool;
     /// Parks a room that no longer runs here, if the backend has lost it and that provably undoes nothing.
     async fn recover_room(&self, room: &LostRoom) -> AdapterResult<Recovery>;
-}
-
-/// Returns these calls of the backend behind any wrappers.
-pub(crate) fn sharded_registry(adapter: &dyn DistributedAdapter) -> Option<&dyn ShardedRegistry> {
-    unwrapped_shards(innermost(adapter))
-}
-
-/// Returns `None` for a wrapper. For the calls that replace public ones, which a wrapper expects to see.
-pub(crate) fn unwrapped_shards(adapter: &dyn DistributedAdapter) -> Option<&dyn ShardedRegistry> {
-    adapter.roomraft_internal_registry(Sealed)?.sharded()
-}
-
-/// Waits for `work`, unless the room's shard is stalled.
-pub(crate) async fn unless_stalled<T>(
-    adapter: &dyn DistributedAdapter,
-    room_id: &RoomId,
-    work: impl Future<Output = T> + Unpin,
-) -> Option<T> {
-    let Some(shards) = sharded_registry(adapter) else { return Some(work.await) };
-    tokio::select! {
-        biased;
-        output = work => Some(output),
-        () = shards.until_stalled(room_id) => None,
-    }
 }

@@ -24,20 +24,58 @@ impl Support {
     }
 }
 
-/// Logs the features that an adapter lacks, and how to get them.
+/// The features that not every adapter has: whether a wrapper, a `RegistryBackend` and a `DistributedAdapter` lack each.
+const FEATURES: [(&str, [bool; 3]); 14] = [
+    ("removal of rooms that nobody has entered", [true, true, true]),
+    ("recovery of rooms after Redis has lost data", [true, false, false]),
+    ("seat releases past a stalled shard of Redis", [true, false, false]),
+    ("fast failover", [false, true, true]),
+    ("parking of rooms that crash servers", [false, true, true]),
+    ("the stored backlog of services", [false, true, true]),
+    ("idempotency keys", [false, true, true]),
+    ("imports", [false, true, true]),
+    ("the check of a server's clock", [false, true, true]),
+    ("a changed expiry for rooms that already sleep", [false, true, true]),
+    ("sleep", [false, false, true]),
+    ("saved logins", [false, false, true]),
+    ("automatic retries of failed rooms", [false, false, true]),
+    ("held seats after a queue's failover", [false, false, true]),
+];
+
+fn missing_features(adapter: &dyn DistributedAdapter) -> Vec<&'static str> {
+    let support = Support::of(adapter);
+    let kinds =
+        [adapter.forward_defaults_to().is_some(), support == Support::CustomBackend, support == Support::CustomAdapter];
+    let lacked =
+        FEATURES.iter().filter(|(_, lacks)| kinds.iter().zip(lacks).any(|(is_kind, lacks)| *is_kind && *lacks));
+    lacked.map(|(name, _)| *name).filter(|name| adapter.is_remote() || !name.contains("Redis")).collect()
+}
+
+/// Logs the features that an adapter lacks.
 pub(crate) fn log_missing_features(adapter: &dyn DistributedAdapter) {
-    match Support::of(adapter) {
-        Support::CustomAdapter => tracing::warn!(
-            adapter = adapter.name(),
-            "this adapter lacks sleep, saved logins, fast failover, and held seats after a queue's failover. If it \
-             wraps another adapter, return that one from DistributedAdapter::forward_defaults_to. Otherwise implement \
-             RegistryBackend, which provides all but fast failover"
-        ),
-        Support::CustomBackend => tracing::info!(
-            adapter = adapter.name(),
-            "this adapter lacks fast failover: a crash is detected when the lease expires. To get it, use the Raft or \
-             Redis adapter, or wrap one in a DistributedAdapter that implements forward_defaults_to"
-        ),
-        Support::BuiltIn => {}
+    let (name, lacks) = (adapter.name(), missing_features(adapter).join("; "));
+    if Support::of(adapter) == Support::CustomAdapter {
+        tracing::warn!(
+            adapter = name,
+            lacks,
+            "this adapter lacks features. If it wraps another one, return that from \
+             DistributedAdapter::forward_defaults_to. Otherwise RegistryBackend provides more"
+        );
+    } else if !lacks.is_empty() {
+        tracing::info!(adapter = name, lacks, "this adapter lacks features of the built-in ones");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn manual_lists_the_same_missing_features() {
+        let manual = include_str!("../guide/own_adapter.md");
+        let rows = manual.lines().skip_while(|line| !line.starts_with("| Feature")).skip(2);
+        let listed: Vec<_> = rows.take_while(|line| line.starts_with('|')).collect();
+        let cells = |lacks: [bool; 3]| lacks.map(|lacks| if lacks { " lacks |" } else { " |" }).concat();
+        assert_eq!(listed, FEATURES.map(|(name, lacks)| format!("| {name} |{}", cells(lacks))));
     }
 }

@@ -7,7 +7,7 @@ use super::{
     wait::until,
 };
 use crate::{
-    adapter::{Consistency, EventFilter, internal_registry, own_events},
+    adapter::{Consistency, EventFilter},
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, KeptLogin, OrphanClaim, PlayerSnapshot, RoomEpoch, RoomId,
         RoomPhase, RoomRegistration, RoomSnapshot, RoomState, RoomUpdate, SavedLogins, SeatState, Sleep,
@@ -60,7 +60,7 @@ pub(super) async fn only_a_due_timer_wakes_a_sleeping_room(cluster: &Cluster) {
 
 pub(super) async fn last_calls_are_stored_only_with_the_removal(cluster: &Cluster) {
     let (owner, room) = saved_room(cluster).await;
-    let [registry, other] = [&owner.handle, cluster.any()].map(|handle| internal_registry(&**handle).unwrap());
+    let [registry, other] = [&owner.handle, cluster.any()].map(|handle| handle.internal().unwrap());
     let service = RoomId::new(cluster.name("service")).unwrap();
     assert_eq!(registry.list_calls(&service, false, 9).await.unwrap(), []);
     if !registry.takes_writes().await.unwrap() {
@@ -89,7 +89,7 @@ pub(super) async fn last_calls_are_stored_only_with_the_removal(cluster: &Cluste
 pub(super) async fn a_sleeping_room_expires_with_its_snapshot(cluster: &Cluster) {
     let (owner, room) = saved_room(cluster).await;
     owner.handle.put_to_sleep(&room.room_epoch(), 1, Sleep::new(None, Some(50))).await.unwrap();
-    if let Some(registry) = internal_registry(&*owner.handle) {
+    if let Some(registry) = owner.handle.internal() {
         // A Raft cluster with an older data format refuses this, and uses the room's own TTL.
         let _ = registry.declare_sleep(&owner.epoch, &room.room_type, SleepRule::ExpireAfter(50)).await;
     }
@@ -139,7 +139,7 @@ pub(super) async fn a_full_server_sees_ownerless_rooms(cluster: &Cluster) {
 
 pub(super) async fn an_event_for_one_server_reaches_it(cluster: &Cluster) {
     let (owner, room) = saved_room(cluster).await;
-    let mut events = own_events(&*owner.handle).await.unwrap();
+    let mut events = owner.handle.own_events(None).await.unwrap();
     for handle in cluster.handles() {
         let sent = custom_event(&cluster.name("answer"));
         handle.room(&room.room_id, Consistency::Linearizable).await.unwrap();

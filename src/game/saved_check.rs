@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{Room, saved};
 use crate::{
-    adapter::{AdapterResult, Consistency, DistributedAdapter, internal_registry},
+    adapter::{AdapterResult, Consistency, DistributedAdapter},
     model::{RoomId, RoomQuery, RoomSnapshot, RoomType},
     room::RoomError,
 };
@@ -84,6 +84,5 @@ impl SavedCheck {
 }
 
 async fn is_on_probation(adapter: &dyn DistributedAdapter, room_id: &RoomId) -> AdapterResult<bool> {
-    let Some(registry) = internal_registry(adapter) else { return Ok(false) };
-    Ok(registry.room_details(room_id, Consistency::Local).await?.is_some_and(|details| details.probation.is_some()))
+    Ok(adapter.room_details(room_id, Consistency::Local).await?.is_some_and(|details| details.probation.is_some()))
 }

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use rand::seq::IndexedRandom;
 
 use crate::{
-    adapter::{AdapterResult, Freshness, server_list},
+    adapter::{AdapterResult, Freshness},
     model::{
         EventKind, Metadata, Place, ServerId, ServerRegistration, ServerStatus, encoding::server_keys::PUBLIC_ADDRESS,
     },
@@ -55,7 +55,7 @@ impl OtherServers {
     }
 
     async fn read(&self, manager: &DistributedRoomManager) -> AdapterResult<usize> {
-        let servers = server_list(manager.adapter().as_ref(), Freshness::Current).await?;
+        let servers = manager.adapter().server_list(Freshness::Current).await?;
         *self.0.lock() = Addresses::of(&servers, &manager.options().server_id);
         Ok(servers.len())
     }

@@ -1,7 +1,7 @@
 //! Warns if a server in a cluster has no relay, and therefore no standby.
 
 use crate::{
-    adapter::{Freshness, server_list},
+    adapter::Freshness,
     room::{DistributedRoomManager, ServerChange},
 };
 
@@ -10,7 +10,7 @@ pub(super) async fn warn_of_no_standby(manager: DistributedRoomManager) {
     let mut changes = manager.server_changes();
     loop {
         if let ServerChange::ReadDue = changes.next().await {
-            match server_list(manager.adapter().as_ref(), Freshness::Current).await.map(|servers| servers.len()) {
+            match manager.adapter().server_list(Freshness::Current).await.map(|servers| servers.len()) {
                 Ok(2..) => break,
                 count => changes.was_read(count),
             }

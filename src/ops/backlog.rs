@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::{OpsState, failure};
 use crate::{
-    adapter::{AdapterResult, InternalRegistry, internal_registry},
+    adapter::{AdapterResult, InternalRegistry},
     model::RoomId,
     registry::{CallChange, CallUpdate, Rejection, StoredCall},
     room::ServiceRequest,
@@ -74,7 +74,7 @@ async fn change_all(
 
 fn registry(state: &OpsState) -> AdapterResult<&dyn InternalRegistry> {
     let missing = || Rejection::Invalid("this needs the memory, Raft or Redis backend".to_owned()).into();
-    internal_registry(&**state.manager.adapter()).ok_or_else(missing)
+    state.manager.adapter().internal().ok_or_else(missing)
 }
 
 fn describe(stored: &StoredCall) -> Value {

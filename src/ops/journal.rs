@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::{NodeView, Role};
 use crate::{
-    adapter::{DistributedAdapter, EventItem, own_events_since},
+    adapter::{DistributedAdapter, EventItem},
     clock::Clock,
     model::{DistributedEvent, EventKind, EventPayload, Revision, RoomId, ServerId},
 };
@@ -79,7 +79,7 @@ impl Journal {
         // After a downtime, rooms expire with the first calls to Redis, before this subscription succeeds.
         let mut since = adapter.remote_registry().map(|_| Revision::default());
         loop {
-            if let Ok(mut events) = own_events_since(adapter.as_ref(), since).await {
+            if let Ok(mut events) = adapter.own_events(since).await {
                 since = None;
                 while let Some(item) = events.next().await {
                     if let EventItem::Event(event) = item

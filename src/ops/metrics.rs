@@ -13,7 +13,7 @@ use super::{
     status::{affected, failed_rooms},
 };
 use crate::{
-    adapter::{Freshness, Totals, server_list},
+    adapter::{Freshness, Totals},
     room::ProblemKind,
 };
 
@@ -181,7 +181,7 @@ async fn refresh_node(state: &OpsState) {
 }
 
 fn refresh_store(state: &OpsState) {
-    let Some(store) = state.manager.store_status() else { return };
+    let Some(store) = state.manager.adapter().store_status() else { return };
     set("roomraft_store_bytes", store.bytes);
     gauge!("roomraft_store_quota_bytes").set(store.quota_bytes.map_or(f64::INFINITY, float));
     if let Some(bytes) = store.disk_free_bytes {
@@ -200,7 +200,7 @@ async fn refresh_sleeping(state: &OpsState) {
 /// be read.
 async fn refresh_counts(state: &OpsState) {
     let (adapter, server_id) = (state.manager.adapter().as_ref(), &state.manager.options().server_id);
-    let read = try_join(server_list(adapter, Freshness::Cached), adapter.totals(server_id));
+    let read = try_join(adapter.server_list(Freshness::Cached), adapter.totals(server_id));
     let (read, problems) = tokio::join!(timeout(READ_TIMEOUT, read), state.manager.health_within(READ_TIMEOUT));
     for kind in ProblemKind::ALL {
         gauge!("roomraft_problems", "kind" => kind.to_string()).set(float(affected(&problems, *kind)));

@@ -160,7 +160,7 @@ pub(super) async fn status(State(state): State<OpsState>) -> Response {
         failed_rooms: failed_rooms(&totals, &problems),
         problems,
         players: Players { count: players, relayed: state.node.relayed_players() },
-        store: state.manager.store_status(),
+        store: state.manager.adapter().store_status(),
         registry_error,
     })
     .into_response()

@@ -4,7 +4,7 @@ use tokio::time::Instant;
 
 use super::{Attribute, Partners, choice::Member};
 use crate::{
-    adapter::{AdapterResult, Freshness, server_list},
+    adapter::{AdapterResult, Freshness},
     model::{DistributedEvent, EventKind, EventPayload, ServerRegistration},
     room::{ServerChange, ServerChanges},
     util::task::spawn,
@@ -23,7 +23,7 @@ impl Partners {
     /// Reads the server list and updates the partners. Returns the number of servers.
     pub(super) async fn read_servers(&self) -> AdapterResult<usize> {
         let _in_order = self.inner.reading.lock().await;
-        let servers = server_list(self.inner.manager.adapter().as_ref(), Freshness::Current).await?;
+        let servers = self.inner.manager.adapter().server_list(Freshness::Current).await?;
         let members = servers.iter().filter_map(Member::of).collect();
         let older = servers.iter().filter(|server| Attribute::of(&server.metadata).is_none());
         let older = older.map(ServerRegistration::server_epoch).collect();

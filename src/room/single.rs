@@ -5,9 +5,7 @@
 
 use super::shared::rollout;
 use crate::{
-    adapter::{
-        AdapterError, AdapterResult, Consistency, Creator, DistributedAdapter, Freshness, is_served, server_list,
-    },
+    adapter::{AdapterError, AdapterResult, Consistency, Creator, DistributedAdapter, Freshness},
     model::{NewRoom, RoomId, RoomKind, RoomRegistration, RoomType, ServerRegistration, ServerStatus},
     registry::Rejection,
 };
@@ -23,7 +21,7 @@ pub(super) async fn ensure(
     let Some(room_type) = room_type else { return Ok(None) };
     let record = match adapter.room(name, Consistency::Local).await? {
         Some(record) => record,
-        None if is_served(adapter, &room_type, freshness).await? => {
+        None if adapter.is_served(&room_type, freshness).await? => {
             register(adapter, name, &room_type, Creator::Game).await?
         }
         None => return Ok(None),
@@ -38,7 +36,7 @@ pub(super) async fn register(
     room_type: &RoomType,
     creator: Creator,
 ) -> AdapterResult<RoomRegistration> {
-    let servers = server_list(adapter, Freshness::Current).await?;
+    let servers = adapter.server_list(Freshness::Current).await?;
     check_rollout(room_type, &servers)?;
     let mut servers: Vec<&ServerRegistration> =
         servers.iter().filter(|server| server.status == ServerStatus::Online).collect();
@@ -46,7 +44,7 @@ pub(super) async fn register(
     for server in servers {
         let Some(spec) = server.room_types.get(room_type) else { continue };
         let room = NewRoom { room_id: Some(name.clone()), ..NewRoom::new(room_type.clone(), spec.clone()) };
-        match creator.register(adapter, &server.server_epoch(), room).await {
+        match adapter.register_room_for(creator, &server.server_epoch(), room).await {
             Err(AdapterError::Rejected(Rejection::RoomExists(_))) => {
                 let ended = || AdapterError::Unavailable(format!("room {name} has just ended"));
                 return adapter.room(name, Consistency::Linearizable).await?.ok_or_else(ended);

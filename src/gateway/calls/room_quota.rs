@@ -195,7 +195,7 @@ impl RoomQuota {
         match adapter.room(room_id, Consistency::Local).await? {
             // The local read found no room. The room may belong to a new match whose record has not reached this node
             // yet, so check again with a linearizable read.
-            None if adapter.remote_registry().is_none() => adapter.room(room_id, Consistency::Linearizable).await,
+            None if !adapter.is_remote() => adapter.room(room_id, Consistency::Linearizable).await,
             record => Ok(record),
         }
     }

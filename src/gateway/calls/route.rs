@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Caller, seat::Seat};
 use crate::{
-    adapter::{Consistency, server_record},
+    adapter::Consistency,
     gateway::config::RedirectPolicy,
     model::{RoomFailure, RoomId},
     protocol::CallId,
@@ -110,7 +110,7 @@ impl<'c> Route<'c> {
     async fn way(&self, redirect: &Redirect) -> Option<(Relay, RelayHost)> {
         let Caller { shared, follows_redirects, .. } = &*self.caller;
         let relay = shared.relay.clone()?;
-        let server = server_record(shared.manager.adapter().as_ref(), redirect.server_id.as_ref()?).await.ok()??;
+        let server = shared.manager.adapter().server_record(redirect.server_id.as_ref()?).await.ok()??;
         let host = RelayHost::of(&server)?;
         (!shared.config.redirect.redirects(*follows_redirects, host.is_public())).then_some((relay, host))
     }
@@ -142,7 +142,7 @@ impl PlayerGateway for Route<'_> {
     async fn ask_owner(&mut self, room_id: &RoomId) -> Option<Redirect> {
         let Caller { shared, follows_redirects, player_id, .. } = &*self.caller;
         let redirect = shared.manager.redirect_to_owner(room_id).await?;
-        let owner = server_record(shared.manager.adapter().as_ref(), redirect.server_id.as_ref()?).await.ok()??;
+        let owner = shared.manager.adapter().server_record(redirect.server_id.as_ref()?).await.ok()??;
         if RelayHost::of(&owner).is_some_and(|host| !host.rejoins()) {
             return None;
         }

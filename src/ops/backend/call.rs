@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::reply::Reply;
 use crate::{
-    adapter::{AdapterError, InternalRegistry, internal_registry},
+    adapter::{AdapterError, InternalRegistry},
     ops::{
         ANSWER_TIME, OpsState,
         token::{authorize, authorize_operator},
@@ -122,12 +122,12 @@ impl Call {
 
     /// Returns the registry if it can store keys.
     async fn registry(&self) -> Result<Option<&dyn InternalRegistry>, Reply> {
-        let Some(registry) = internal_registry(self.state.manager.adapter().as_ref()) else { return Ok(None) };
-        if !registry.takes_writes().await? {
+        let adapter = self.state.manager.adapter();
+        if adapter.writable().await?.is_none() {
             // A node that has just started may not know the format yet. This read brings it up to date.
             self.state.manager.servers().await?;
         }
-        Ok(registry.takes_writes().await?.then_some(registry))
+        Ok(adapter.writable().await?)
     }
 }
 

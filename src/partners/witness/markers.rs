@@ -11,7 +11,7 @@ use tracing::{debug, info};
 
 use super::{liveness_check::Evidence, messages::Nonce, port::OpenPort};
 use crate::{
-    adapter::{InternalRegistry, internal_registry},
+    adapter::InternalRegistry,
     partners::{Kind, Partner, Partners, stream},
     quic::{Hello, QuicError},
     room::faults::crash_markers::{
@@ -36,7 +36,7 @@ impl Partners {
     /// [`request_watches`](Self::request_watches).
     pub fn send_crash_markers(&self, listen: SocketAddr) {
         let (partners, markers) = (self.clone(), Arc::clone(self.inner.manager.crash_markers()));
-        if !internal_registry(self.inner.manager.adapter().as_ref()).is_some_and(InternalRegistry::outlives_process) {
+        if !self.inner.manager.adapter().internal().is_some_and(InternalRegistry::outlives_process) {
             return;
         }
         markers.set_connecting(true);

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::{FormerOwner, Hook, RoomActor, Stop, hook::BEGIN_LIMIT, is_loss, wait_for, wait_for_stop};
 use crate::{
-    adapter::{AdapterResult, RawSnapshot, Sealed, SnapshotContent, retry_for},
+    adapter::{RawSnapshot, Sealed, SnapshotContent, retry_for},
     model::{PlayerSnapshot, RoomState, RoomUpdate, SavedLogins},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
     room::{
@@ -216,7 +216,7 @@ impl RoomActor {
     async fn load(&mut self) -> Result<(RawSnapshot, SavedLogins), Ended> {
         let adapter = std::sync::Arc::clone(&self.shared.adapter);
         let room_id = self.core().room_id.clone();
-        match retry_for(BEGIN_LIMIT, || RawSnapshot::load(&*adapter, &room_id)).await {
+        match retry_for(BEGIN_LIMIT, || adapter.load_raw(&room_id)).await {
             Ok(Some(snapshot)) => Ok(snapshot),
             Ok(None) => Err(Ended::Failed("it has no snapshot to restore it from".to_owned())),
             Err(error) if error.is_temporary() => Err(Ended::Lost(error.to_string())),

@@ -1,7 +1,5 @@
 //! Ends a room on this server.
 
-use std::time::Duration;
-
 use super::{EndedRoom, RoomActor, leave_to_others, unregister};
 use crate::{
     adapter::{AdapterError, Pauses, Retryable, retry},

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{MoveOrder, RoomActor, Stop};
 use crate::{
-    adapter::{Freshness, server_list},
+    adapter::Freshness,
     model::{ServerEpoch, ServerId, ServerRegistration},
     room::{NewerState, core::Ended, shared::departures::RESTART_MAX},
     util::log_limit::log_limited,
@@ -59,7 +59,7 @@ impl RoomActor {
         let shared = Arc::clone(&self.shared);
         let freshness = if state.needs_newer_code { Freshness::Current } else { Freshness::Cached };
         let own = shared.registration.borrow().clone();
-        let (Some(own), Ok(servers)) = (own, server_list(&*shared.adapter, freshness).await) else { return Ok(true) };
+        let (Some(own), Ok(servers)) = (own, shared.adapter.server_list(freshness).await) else { return Ok(true) };
         let is_newer = |server: &&ServerRegistration| {
             server.room_types.contains_key(&self.core().saved_type)
                 && knows_fields(server.metadata.release(), shared.game_release, state.release)

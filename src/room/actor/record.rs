@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::{Done, RoomActor, command::Vacancy, is_loss};
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, unwrapped_shards},
+    adapter::{AdapterError, AdapterResult},
     model::RoomUpdate,
     registry::Rejection,
     room::{
@@ -133,12 +133,7 @@ async fn lock_if_vacant(shared: &Shared, core: &RoomCore) -> AdapterResult<Vacan
 }
 
 async fn seats_free(shared: &Shared, core: &RoomCore) -> AdapterResult<bool> {
-    let seats = if let Some(shards) = unwrapped_shards(&*shared.adapter) {
-        shards.seat_count(&core.room_epoch()).await?
-    } else {
-        let record = shared.adapter.room(&core.room_id, Consistency::Linearizable).await?;
-        record.filter(|record| record.epoch == core.epoch()).map(|record| record.seat_count)
-    };
+    let seats = shared.adapter.seat_count(&core.room_epoch()).await?;
     Ok(seats.ok_or_else(|| Rejection::RoomUnknown(core.room_id.clone()))? == 0)
 }
 

@@ -2,11 +2,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::RoomActor;
 use crate::{
-    adapter::{LeaseGap, LostRoom, RawSnapshot, Recovery, RunOrigin, retry, unwrapped_shards},
+    adapter::{LeaseGap, LostRoom, RawSnapshot, Recovery, RunOrigin, retry},
     model::{NewRoom, RoomTypeSpec},
     room::{Player, entry::token::SessionToken, shared::Shared},
     util::{log_limit::log_limited, task::spawn},
@@ -20,7 +20,7 @@ const KEEPING_MAX: Duration = Duration::from_secs(1);
 impl RoomActor {
     /// Call before the first hook, which may change the lock or the metadata.
     pub(super) fn note_origin(&mut self, snapshot: &RawSnapshot) {
-        if unwrapped_shards(&*self.shared.adapter).is_some() {
+        if self.shared.adapter.unwrapped_shards().is_some() {
             let origin = RunOrigin::of(snapshot, self.core().is_locked(), &self.core().metadata());
             self.transfer.origin = Some((origin, Instant::now()));
         }
@@ -29,7 +29,7 @@ impl RoomActor {
     /// Call before the players are told, so that they find the room when they reconnect.
     pub(super) async fn recover_if_forgotten(&mut self) {
         let shared = Arc::clone(&self.shared);
-        let Some(shards) = unwrapped_shards(&*shared.adapter) else { return };
+        let Some(shards) = shared.adapter.unwrapped_shards() else { return };
         let Some(lost) = self.as_lost() else { return };
         let room = &lost.snapshot.room_id;
         let attempts =

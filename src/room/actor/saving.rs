@@ -258,7 +258,7 @@ async fn write(
     logins: &SavedLogins,
 ) -> AdapterResult<()> {
     let began = Instant::now();
-    let saved = snapshot.save(adapter, core.epoch(), logins).await;
+    let saved = adapter.save_raw(core.epoch(), snapshot, logins).await;
     metrics::histogram!("roomraft_room_save_seconds").record(began.elapsed());
     if let Err(error @ (AdapterError::TooLarge { .. } | AdapterError::Rejected(Rejection::Invalid(_)))) = &saved {
         report_unsavable(core, error);

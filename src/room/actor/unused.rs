@@ -8,15 +8,10 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::{RoomActor, command::Vacancy, record::is_vacant, wait_for_abandon};
-use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, internal_registry, retry},
-    model::{RoomEpoch, RoomId, RoomKind},
-    room::core::Ended,
-    util::task::spawn,
-};
+use crate::{adapter::AdapterResult, model::RoomKind, room::core::Ended, util::task::spawn};
 
 const REASON: &str = "nobody has entered it";
 /// How long a room waits for its first use.
@@ -45,7 +40,7 @@ impl RoomActor {
     pub(super) fn note_entry(&mut self) {
         if self.timers.unused.take().is_some() {
             let (adapter, core) = (Arc::clone(&self.shared.adapter), Arc::clone(self.handle.core_arc()));
-            spawn(async move { _ = core.gone.run_until_cancelled(set_used(&*adapter, &core.room_epoch())).await });
+            spawn(async move { _ = core.gone.run_until_cancelled(adapter.set_room_used(&core.room_epoch())).await });
         }
     }
 
@@ -54,14 +49,14 @@ impl RoomActor {
         self.timers.unused = None;
         let room = self.core().room_epoch();
         tokio::select! {
-            () = set_used(&*self.shared.adapter, &room) => {}
+            () = self.shared.adapter.set_room_used(&room) => {}
             _ = wait_for_abandon(&mut self.receivers.stop) => {}
         }
     }
 
     /// Returns whether only joins have needed the room so far.
     pub(super) async fn is_still_unused(&mut self) -> AdapterResult<bool> {
-        if self.timers.unused.is_some() && !read_unused(&*self.shared.adapter, self.handle.id()).await? {
+        if self.timers.unused.is_some() && !self.shared.adapter.is_room_unused(self.handle.id()).await? {
             self.timers.unused = None;
         }
         Ok(self.timers.unused.is_some())
@@ -92,16 +87,4 @@ impl RoomActor {
             !self.core().spectators().is_empty() || !self.absent.returning.is_empty() || self.core().has_applicants();
         self.is_idle() && !has_visitors && !self.context.has_open_requests() && self.receivers.mailbox.is_empty()
     }
-}
-
-async fn read_unused(adapter: &dyn DistributedAdapter, room_id: &RoomId) -> AdapterResult<bool> {
-    let Some(registry) = internal_registry(adapter) else { return Ok(false) };
-    // A local read could show an earlier room with the same id.
-    Ok(registry.room_details(room_id, Consistency::Linearizable).await?.is_some_and(|details| details.is_unused))
-}
-
-/// Records a room's use; retries until the registry answers.
-async fn set_used(adapter: &dyn DistributedAdapter, room: &RoomEpoch) {
-    let Some(registry) = internal_registry(adapter) else { return };
-    let _ = retry(|| registry.set_room_used(room)).await;
 }

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::local_server::LocalServer;
 use crate::{
-    adapter::{InternalRegistry, internal_registry},
+    adapter::InternalRegistry,
     clock::{Clock, ClockReading, TOLERANCE_MS, millis},
     room::shared::health::{HealthProblem, ProblemGuard, ProblemKind},
 };
@@ -50,7 +50,7 @@ impl ClockCheck {
     }
 
     async fn compare(&mut self) {
-        let Some(registry) = internal_registry(&*self.local.adapter) else { return };
+        let Some(registry) = self.local.adapter.internal() else { return };
         let clock = &self.local.options.clock;
         let Some(poll) = Poll::take(registry, clock).await else { return };
         if let Some(agreed_ms) = poll.agreed_ms() {

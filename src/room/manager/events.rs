@@ -17,8 +17,7 @@ use super::{
 };
 use crate::{
     adapter::{
-        AdapterResult, CLAIM_REQUEST, CLAIMED, Consistency, EventItem, EventStream, HEARTBEAT_REQUEST, own_events,
-        unless_stalled, witnessed_end,
+        AdapterResult, CLAIM_REQUEST, CLAIMED, Consistency, EventItem, EventStream, HEARTBEAT_REQUEST, witnessed_end,
     },
     model::{DistributedEvent, EventKind, EventPayload, RoomId, RoomKind},
     room::{requests::ANSWER, services::SERVICE_ANSWER},
@@ -65,7 +64,7 @@ impl Events {
                             Some(EventItem::Event(event)) => self.on_event(&event).await,
                             // Delay the reconciliation, because all servers receive `Lagged` at once after a Redis
                             // failover.
-                            Some(EventItem::Lagged) if self.local.adapter.remote_registry().is_some() => {
+                            Some(EventItem::Lagged) if self.local.adapter.is_remote() => {
                                 self.hosting.compare_soon();
                             }
                             Some(EventItem::Lagged) => self.hosting.compare_now.notify_one(),
@@ -79,7 +78,7 @@ impl Events {
                 () = self.local.cancel.cancelled() => return,
                 () = tokio::time::sleep(PERIOD) => {}
             }
-            subscription = own_events(self.local.adapter.as_ref()).await;
+            subscription = self.local.adapter.own_events(None).await;
         }
     }
 
@@ -120,7 +119,7 @@ impl Events {
                 if event.server_id.as_ref() == Some(&self.local.options.server_id) =>
             {
                 let read = self.local.adapter.room(room_id, Consistency::Local);
-                let started = match unless_stalled(&*self.local.adapter, room_id, read).await {
+                let started = match self.local.adapter.unless_stalled(room_id, read).await {
                     Some(Ok(Some(record))) => self.hosting.start_if_placed_here(&record).await,
                     Some(other) => other.map(drop),
                     None => return self.hosting.compare_soon(),
@@ -153,7 +152,7 @@ impl Events {
                 }
             }
             // Look for the offline server's rooms. On Redis, selected servers receive a claim request instead.
-            (EventKind::ServerOffline, _) if self.local.adapter.remote_registry().is_none() => {
+            (EventKind::ServerOffline, _) if !self.local.adapter.is_remote() => {
                 self.hosting.compare_now.notify_one();
             }
             (EventKind::Custom(kind), _) if kind == CLAIM_REQUEST => self.hosting.claim_now.notify_one(),

@@ -14,7 +14,7 @@ use super::{
     sleep_rules::keep_declared,
 };
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, log_missing_features, own_events},
+    adapter::{AdapterError, AdapterResult, Consistency, log_missing_features},
     model::{RoomQuery, RoomState, RoomUpdate, ServerEpoch},
     room::actor::Stop,
     util::{
@@ -52,7 +52,7 @@ impl DistributedRoomManager {
         // Report before registering, which hands the previous process's rooms to new owners.
         local.shared.crash_markers.report_previous_process(&local.adapter, &local.options.server_id).await;
         // Subscribe first: once this server is registered, it may be assigned rooms and receive their messages.
-        let subscription = own_events(local.adapter.as_ref()).await;
+        let subscription = local.adapter.own_events(None).await;
         let mut clock_check = ClockCheck::new(Arc::clone(local));
         clock_check.ensure_anchored().await;
         let granted = lease.register_first().await?;
@@ -105,7 +105,7 @@ impl DistributedRoomManager {
         if graceful {
             self.parts.hosting.abort_rooms();
         } else {
-            if self.store_status().is_some_and(|store| store.quota_warning().is_some()) {
+            if self.adapter().store_status().is_some_and(|store| store.quota_warning().is_some()) {
                 // Only a draining server may save beyond the quota.
                 local.announce_draining().await;
             }

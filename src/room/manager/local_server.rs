@@ -4,15 +4,12 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
 use parking_lot::Mutex;
-use tokio::{
-    sync::{Notify, watch},
-    time::Instant,
-};
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::{ManagerOptions, refusal::refusal, room_types::RoomTypes};
 use crate::{
-    adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, ServerList, retry_for, server_list},
+    adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, ServerList, retry_for},
     model::{DistributedEvent, EventKind, EventPayload, NewServer, ServerEpoch, ServerStatus, ServerUpdate},
     registry::Rejection,
     room::{JoinError, entry::policy::SENDINGS_MAX, shared::Shared},
@@ -165,7 +162,7 @@ impl LocalServer {
     }
 
     pub(crate) async fn server_list(&self, freshness: Freshness) -> Result<ServerList, JoinError> {
-        server_list(self.adapter.as_ref(), freshness).await.map_err(refusal)
+        self.adapter.server_list(freshness).await.map_err(refusal)
     }
 
     /// Sends an event to all servers.

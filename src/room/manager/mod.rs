@@ -123,7 +123,7 @@ use super::{
     work::ServerWork,
 };
 use crate::{
-    adapter::{AdapterResult, Consistency, DistributedAdapter, InternalRegistry, internal_registry},
+    adapter::{AdapterResult, Consistency, DistributedAdapter, InternalRegistry},
     model::{PlayerId, RoomId, RoomKind, RoomQuery, RoomRegistration, RoomType, ServerEpoch, ServerRegistration},
 };
 
@@ -155,7 +155,7 @@ impl DistributedRoomManager {
     /// Creates a manager on a backend. It does nothing before [`start`](Self::start).
     pub fn new(adapter: Arc<dyn DistributedAdapter>, mut options: ManagerOptions) -> Self {
         // The backend wakes rooms for their timers, so both must use the time that the cluster has agreed on.
-        let agreed = internal_registry(&*adapter).map(InternalRegistry::backend_clock);
+        let agreed = adapter.internal().map(InternalRegistry::backend_clock);
         if let Some(clock) = agreed.filter(|clock| clock.reading().is_some() && options.clock.is_real()) {
             options.clock = clock.clone();
         }

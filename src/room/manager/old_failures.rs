@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::local_server::LocalServer;
 use crate::{
-    adapter::{AdapterResult, Consistency, DistributedAdapter, InternalRegistry, internal_registry},
+    adapter::{AdapterResult, Consistency, DistributedAdapter, InternalRegistry},
     model::{RoomQuery, RoomRegistration, RoomState},
 };
 
@@ -17,7 +17,7 @@ const PERIOD: Duration = Duration::from_secs(2);
 
 /// Searches once, as soon as the backend stores pauses.
 pub(super) async fn retry_old_failures(local: Arc<LocalServer>) {
-    let Some(registry) = internal_registry(&*local.adapter) else { return };
+    let Some(registry) = local.adapter.internal() else { return };
     while !registry.takes_writes().await.unwrap_or(false)
         || retry_all(&*local.adapter, registry).await.is_err_and(|error| error.is_temporary())
     {

@@ -13,9 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::hosting::Hosting;
 use crate::{
-    adapter::{
-        AdapterError, AdapterResult, Consistency, EventFilter, EventItem, EventStream, internal_registry, own_events,
-    },
+    adapter::{AdapterError, AdapterResult, Consistency, EventFilter, EventItem, EventStream},
     model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomClaim, RoomId, RoomRegistration, ServerId},
     registry::Rejection,
     room::{
@@ -104,7 +102,7 @@ impl DistributedRoomManager {
         if let (None, RoomOrder::Dispose { reason }) = (&record.server_id, order) {
             return Ok(self.dispose_ownerless(record, reason).await?);
         }
-        let mut events = own_events(adapter.as_ref()).await?;
+        let mut events = adapter.own_events(None).await?;
         send_internal(adapter.as_ref(), room_id, ORDER, &json!(order), IfMissing::Fail).await?;
         let deadline = Instant::now() + ORDER_MAX;
         loop {
@@ -126,9 +124,7 @@ impl DistributedRoomManager {
     /// Disposes of an ownerless room without running it.
     async fn dispose_ownerless(&self, record: RoomRegistration, reason: &str) -> AdapterResult<()> {
         let adapter = self.adapter();
-        if let Some(registry) = internal_registry(adapter.as_ref())
-            && registry.takes_writes().await?
-        {
+        if let Some(registry) = adapter.writable().await? {
             return registry.dispose_ownerless(&record.room_epoch(), reason).await;
         }
         let claimant = self

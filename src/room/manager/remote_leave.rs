@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{DistributedRoomManager, local_server::LocalServer, operators::wait_for};
 use crate::{
-    adapter::{AdapterResult, Freshness, own_events, server_list},
+    adapter::{AdapterResult, Freshness},
     model::{EventKind, EventPayload, PlayerId},
     room::{Connection, actor::Leaver},
     util::task::spawn,
@@ -24,11 +24,11 @@ impl DistributedRoomManager {
     /// Removes a player from its room on another server, if any.
     pub(crate) async fn leave_elsewhere(&self, player_id: &PlayerId) -> AdapterResult<()> {
         let adapter = self.adapter().as_ref();
-        let servers = server_list(adapter, Freshness::Cached).await?;
+        let servers = adapter.server_list(Freshness::Cached).await?;
         if servers.iter().all(|server| server.server_id == self.options().server_id) {
             return Ok(());
         }
-        let mut events = own_events(adapter).await?;
+        let mut events = adapter.own_events(None).await?;
         let request = EventPayload::Json(json!({ "playerId": player_id, "request": rand::random::<u32>() }));
         self.parts.local.publish(LEAVE, request.clone()).await?;
         let left = EventKind::from_name(LEFT);

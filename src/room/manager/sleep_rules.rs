@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::local_server::LocalServer;
 use crate::{
-    adapter::{AdapterResult, Consistency, InternalRegistry, internal_registry},
+    adapter::{AdapterResult, Consistency, InternalRegistry},
     model::{RoomType, ServerEpoch},
     registry::SleepRule,
     util::task::join_all,
@@ -22,7 +22,7 @@ const REPEAT: Duration = Duration::from_mins(1);
 
 /// Keeps this server's rules declared. Returns only if the adapter cannot store them.
 pub(super) async fn keep_declared(local: Arc<LocalServer>) {
-    let Some(registry) = internal_registry(&*local.adapter) else { return };
+    let Some(registry) = local.adapter.internal() else { return };
     let mut registrations = local.registered.subscribe();
     loop {
         let server = registrations.borrow_and_update().clone();
@@ -78,7 +78,7 @@ impl Declarer<'_> {
 
     async fn declare(&self, room_type: &RoomType, before: Option<Progress>) -> AdapterResult<Progress> {
         let Some(definition) = self.local.types.definition(room_type) else { return Ok(Progress::NotNeeded) };
-        let is_remote = self.local.adapter.remote_registry().is_some();
+        let is_remote = self.local.adapter.is_remote();
         let consistency = if is_remote && before.is_none() { Consistency::Linearizable } else { Consistency::Local };
         let is_needed = definition.is_known_to_sleep() || matches!(before, Some(Progress::Declared(..)));
         if !is_needed && !self.registry.needs_sleep_rule(room_type, consistency).await? {

@@ -14,7 +14,7 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{PendingCall, ServiceTable, retry_pause};
 use crate::{
-    adapter::{AdapterResult, DistributedAdapter, InternalRegistry, internal_registry},
+    adapter::{AdapterResult, DistributedAdapter},
     clock::Clock,
     model::{DistributedEvent, EventKind, EventPayload, RoomEpoch, RoomId, ServerId},
     protocol::RequestError,
@@ -36,7 +36,7 @@ const BACKLOG_POLL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) struct Caller {
-    adapter: Arc<dyn DistributedAdapter>,
+    pub(super) adapter: Arc<dyn DistributedAdapter>,
     server_id: ServerId,
     clock: Clock,
     pub(in crate::room) table: ServiceTable,
@@ -64,12 +64,6 @@ impl Caller {
         }
     }
 
-    /// The backend, if it has a backlog.
-    pub(super) async fn backlog(&self) -> AdapterResult<Option<&dyn InternalRegistry>> {
-        let Some(registry) = internal_registry(&*self.adapter) else { return Ok(None) };
-        Ok(registry.takes_writes().await?.then_some(registry))
-    }
-
     /// Adds calls to the backlog, if the backend has one. A stored snapshot must list them.
     pub(in crate::room) async fn store(&self, calls: &[Arc<PendingCall>]) -> AdapterResult<()> {
         let unstored: Vec<_> = calls.iter().filter(|pending| !pending.is_stored()).cloned().collect();
@@ -83,7 +77,7 @@ impl Caller {
     }
 
     async fn add(&self, calls: &[Arc<PendingCall>]) -> AdapterResult<()> {
-        if let Some(backlog) = self.backlog().await? {
+        if let Some(backlog) = self.adapter.writable().await? {
             backlog.add_calls(self.expect_answers(calls)).await?;
             self.note_stored(calls);
         }
@@ -99,7 +93,7 @@ impl Caller {
     ) -> AdapterResult<()> {
         let unstored: Vec<_> = calls.iter().filter(|pending| !pending.is_stored()).cloned().collect();
         if !unstored.is_empty()
-            && let Some(backlog) = self.backlog().await?
+            && let Some(backlog) = self.adapter.writable().await?
         {
             backlog.end_room(room, reason, self.expect_answers(&unstored)).await?;
             self.note_stored(&unstored);
@@ -195,7 +189,7 @@ impl Caller {
     async fn wait_for_backlog(&self) {
         loop {
             sleep(BACKLOG_POLL).await;
-            if let Ok(Some(_)) = self.backlog().await {
+            if let Ok(Some(_)) = self.adapter.writable().await {
                 return;
             }
         }

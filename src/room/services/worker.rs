@@ -40,7 +40,7 @@ impl Caller {
             spawn(self.tasks.track_future(self.stopped.clone().run_until_cancelled_owned(worker.run())).map(drop));
         }
         // A server without such a service ends the reports. Any server that still has one resumes them.
-        if let Ok(Some(backlog)) = self.backlog().await
+        if let Ok(Some(backlog)) = self.adapter.writable().await
             && let Err(error) = backlog.report_room_ends(self.end_service.get()).await
         {
             tracing::warn!(%error, "the registry was not told whether to report the ends of rooms");
@@ -74,7 +74,7 @@ impl Worker {
     }
 
     async fn finish(&mut self) {
-        let is_kept = !matches!(self.caller.backlog().await, Ok(Some(backlog)) if !backlog.outlives_process());
+        let is_kept = !matches!(self.caller.adapter.writable().await, Ok(Some(backlog)) if !backlog.outlives_process());
         while self.claim().await.unwrap_or(false) && !is_kept {
             self.running.join_next().await;
         }
@@ -85,7 +85,7 @@ impl Worker {
     async fn claim(&mut self) -> AdapterResult<bool> {
         while self.running.try_join_next().is_some() {}
         let Ok(places @ 1..) = u32::try_from(RUNNING_MAX - self.running.len()) else { return Ok(true) };
-        let Some(backlog) = self.caller.backlog().await? else { return Ok(false) };
+        let Some(backlog) = self.caller.adapter.writable().await? else { return Ok(false) };
         for stored in backlog.claim_calls(&self.service.name, places).await? {
             let claim = Claim { caller: Arc::clone(&self.caller), service: Arc::clone(&self.service), stored };
             self.running.spawn(boxed(claim.run()));
@@ -95,7 +95,7 @@ impl Worker {
 
     /// Publishes the state of the backlog. Returns whether a call is due.
     async fn survey(&mut self) -> AdapterResult<bool> {
-        let Some(backlog) = self.caller.backlog().await? else {
+        let Some(backlog) = self.caller.adapter.writable().await? else {
             self.report_failures(false);
             return Ok(false);
         };

@@ -38,7 +38,7 @@ use super::{
     work::ServerWork,
 };
 use crate::{
-    adapter::{DistributedAdapter, unless_stalled},
+    adapter::DistributedAdapter,
     clock::Clock,
     model::{RoomId, ServerEpoch, ServerId},
 };
@@ -95,7 +95,7 @@ impl Shared {
         mut work: impl Future<Output = T> + Unpin,
     ) -> T {
         if let Some(_turn) = turn
-            && let Some(output) = unless_stalled(&*self.adapter, room_id, &mut work).await
+            && let Some(output) = self.adapter.unless_stalled(room_id, &mut work).await
         {
             return output;
         }

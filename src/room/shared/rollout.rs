@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::{
-    adapter::{DistributedAdapter, Freshness, server_list},
+    adapter::{DistributedAdapter, Freshness},
     model::{Metadata, ServerRegistration, encoding::server_keys::FEATURES},
     util::log_limit::log_limited,
 };
@@ -38,7 +38,7 @@ pub(crate) struct Rollout(AtomicBool);
 impl Rollout {
     pub(in crate::room) async fn is_complete(&self, adapter: &dyn DistributedAdapter) -> bool {
         if !self.0.load(Ordering::Relaxed)
-            && server_list(adapter, Freshness::Cached).await.is_ok_and(|servers| is_complete(&servers))
+            && adapter.server_list(Freshness::Cached).await.is_ok_and(|servers| is_complete(&servers))
         {
             self.0.store(true, Ordering::Relaxed);
         }

@@ -16,7 +16,7 @@ use tokio::{
 };
 
 use crate::{
-    adapter::{AdapterResult, DistributedAdapter, unwrapped_shards},
+    adapter::DistributedAdapter,
     model::{RoomId, SeatId, SeatRelease, ServerEpoch},
     util::task::until,
 };
@@ -159,7 +159,7 @@ impl ReleaseWriter {
                 },
                 () = until(self.due) => {}
             }
-            if self.adapter.remote_registry().is_some() {
+            if self.adapter.is_remote() {
                 // Each write costs Redis a script, so let the rooms that are ready add their releases first.
                 tokio::task::yield_now().await;
             }
@@ -200,7 +200,7 @@ impl ReleaseWriter {
             // This server is not registered, so the registry frees the seats of its rooms automatically.
             None => self.queue.clear(),
             Some(server) if !batch.is_empty() => {
-                match release_seats(&*self.adapter, &server, &batch).await {
+                match self.adapter.release_reachable(&server, &batch).await {
                     Err(error) if error.is_temporary() => {
                         self.due = Some(Instant::now() + RETRY);
                         return self.queue.answer_all();
@@ -229,18 +229,6 @@ impl ReleaseWriter {
         while self.due.is_some_and(|due| due <= Instant::now()) {
             self.write_batch().await;
         }
-    }
-}
-
-/// Returns the releases that must be sent again.
-async fn release_seats(
-    adapter: &dyn DistributedAdapter,
-    server: &ServerEpoch,
-    batch: &[SeatRelease],
-) -> AdapterResult<Vec<SeatRelease>> {
-    match unwrapped_shards(adapter) {
-        Some(shards) => shards.release_reachable(server, batch).await,
-        None => adapter.release_seats(server, batch.to_vec()).await.map(|()| Vec::new()),
     }
 }
 

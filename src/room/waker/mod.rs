@@ -28,7 +28,7 @@ pub(super) use self::{
 };
 use super::reserved::check_message_type;
 use crate::{
-    adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, server_list},
+    adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness},
     model::{Names, PlayerId, RoomId, RoomType},
     protocol::json_bytes,
     registry::Rejection,
@@ -236,7 +236,7 @@ impl Waker {
     async fn take_place(&self, target: &Target) -> AdapterResult<Option<Place>> {
         let mut places = self.places.lock().await;
         if places.is_round_over(Instant::now()) || target.check_servers(places.servers()).is_err() {
-            match server_list(&*self.adapter, Freshness::Current).await {
+            match self.adapter.server_list(Freshness::Current).await {
                 Err(error) if error.is_temporary() => return Ok(None),
                 servers => {
                     let servers = servers?;

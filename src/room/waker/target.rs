@@ -3,7 +3,7 @@
 use rand::{Rng, seq::SliceRandom};
 
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness, is_served, server_list},
+    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness},
     model::{NewRoom, RoomClaim, RoomId, RoomRegistration, RoomType, ServerEpoch, ServerRegistration},
     registry::{Rejection, may_restore},
     room::single,
@@ -39,13 +39,13 @@ impl Target {
             None => {}
         }
         if let Some(room_type) = RoomType::of_single(room_id)
-            && is_served(adapter, &room_type, Freshness::Cached).await?
+            && adapter.is_served(&room_type, Freshness::Cached).await?
             && single::ensure(adapter, room_id, Some(room_type), Freshness::Cached).await?.is_some()
         {
             return Ok(None);
         }
         match room_id.type_and_key() {
-            Some((room_type, _)) if is_served(adapter, &room_type, Freshness::Cached).await? => {
+            Some((room_type, _)) if adapter.is_served(&room_type, Freshness::Cached).await? => {
                 Ok(Some(Self::Missing(room_id.clone(), room_type)))
             }
             _ => Err(Rejection::RoomUnknown(room_id.clone()).into()),
@@ -107,7 +107,7 @@ impl Target {
                 adapter.claim_room(RoomClaim { claimant: server.clone(), room: record.room_epoch() }).await
             }
             Self::Missing(room_id, room_type) => {
-                let servers = server_list(adapter, Freshness::Cached).await?;
+                let servers = adapter.server_list(Freshness::Cached).await?;
                 let listed = servers.iter().find(|listed| listed.server_id == server.server_id);
                 let spec = listed.and_then(|listed| listed.room_types.get(room_type)).cloned();
                 let spec = spec.ok_or_else(|| Rejection::ServerUnknown(server.server_id.clone()))?;
@@ -122,7 +122,7 @@ impl Target {
         &self,
         adapter: &dyn DistributedAdapter,
     ) -> AdapterResult<Option<RoomRegistration>> {
-        let servers = server_list(adapter, Freshness::Cached).await?;
+        let servers = adapter.server_list(Freshness::Cached).await?;
         let mut suited: Vec<&ServerRegistration> = servers.iter().filter(|server| self.suits(server)).collect();
         // The room counts are cached, so the least loaded server would get a whole burst of rooms.
         suited.shuffle(&mut rand::rng());

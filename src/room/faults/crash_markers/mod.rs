@@ -36,10 +36,7 @@ use tokio::{
 
 pub(crate) use self::sinks::PartnerSocket;
 use self::{budget::Budget, sinks::Sinks, table::State};
-use crate::{
-    adapter::{DistributedAdapter, InternalRegistry, internal_registry},
-    model::RoomEpoch,
-};
+use crate::{adapter::DistributedAdapter, model::RoomEpoch};
 
 /// The name of the markers' file in the data directory.
 pub(crate) const FILE: &str = "crash-markers";
@@ -89,7 +86,7 @@ pub(crate) struct OpenMarker(Arc<Marker>);
 impl CrashMarkers {
     pub(crate) fn new(adapter: &dyn DistributedAdapter) -> Arc<Self> {
         let markers = Self { slots: Mutex::default(), is_connecting: watch::Sender::new(false) };
-        if let Some(folder) = internal_registry(adapter).and_then(InternalRegistry::data_dir) {
+        if let Some(folder) = adapter.data_dir() {
             markers.keep_in(folder);
         }
         Arc::new(markers)

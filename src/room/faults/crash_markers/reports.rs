@@ -2,15 +2,14 @@
 
 use std::{fs, sync::Arc, time::Duration};
 
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use super::{CrashMarkers, table::MarkerTable};
 use crate::{
-    adapter::{AdapterResult, DistributedAdapter, internal_registry, retry},
+    adapter::{DistributedAdapter, retry},
     model::ServerId,
     registry::Evidence,
     util::{
-        backoff::Backoff,
         task::{join_all, spawn},
         threads::blocking,
     },
@@ -37,7 +36,6 @@ impl CrashMarkers {
 
 /// Reports what each marked room was doing when the process of `server` ended.
 pub(crate) async fn report(adapter: Arc<dyn DistributedAdapter>, server: ServerId, table: MarkerTable) {
-    let Some(registry) = internal_registry(adapter.as_ref()) else { return };
     let runs = table.evidence();
     for (run, _) in runs.iter().filter(|(_, evidence)| *evidence >= Evidence::Running) {
         tracing::warn!(room = %run.room_id, %server, aborted = table.has_aborted, "a server's process ended while this room's code was running");
@@ -45,7 +43,7 @@ pub(crate) async fn report(adapter: Arc<dyn DistributedAdapter>, server: ServerI
     for batch in runs.chunks(BATCH) {
         let mut reports = Vec::new();
         for (run, evidence) in batch {
-            reports.push(retry(move || registry.report_run(run, *evidence)));
+            reports.push(retry(|| adapter.report_run(run, *evidence)));
         }
         // A rejection means that the room is gone.
         join_all(reports).await;

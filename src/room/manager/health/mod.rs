@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::DistributedRoomManager;
 use crate::{
-    adapter::{AdapterResult, Freshness, StoreStatus, internal_registry, server_list},
+    adapter::{AdapterResult, Freshness},
     room::shared::{
         health::ProblemKind,
         health_finding::{HealthFinding, merge},
@@ -35,15 +35,10 @@ impl DistributedRoomManager {
             Ok(Err(error)) => unusable(error.to_string()),
             Err(_) => unusable(format!("the backend did not answer within {} s", limit.as_secs())),
         };
-        findings.extend(self.store_status().as_ref().and_then(symptoms::of_store));
+        findings.extend(self.adapter().store_status().as_ref().and_then(symptoms::of_store));
         findings.extend(reports::own(&self.parts.local));
         findings.extend(self.parts.events.health_reports.current());
         merge(findings)
-    }
-
-    /// The state of the Raft backend's store; `None` on other backends.
-    pub(crate) fn store_status(&self) -> Option<StoreStatus> {
-        internal_registry(self.adapter().as_ref())?.store_status()
     }
 
     /// The problems that this server itself has found.
@@ -54,8 +49,8 @@ impl DistributedRoomManager {
 
     async fn registry_findings(&self) -> AdapterResult<Vec<HealthFinding>> {
         let (adapter, options) = (self.adapter().as_ref(), self.options());
-        let servers = server_list(adapter, Freshness::Cached);
-        let Some(registry) = internal_registry(adapter) else {
+        let servers = adapter.server_list(Freshness::Cached);
+        let Some(registry) = adapter.internal() else {
             let (servers, totals) = try_join(servers, adapter.totals(&options.server_id)).await?;
             return Ok(symptoms::of_totals(&totals).into_iter().chain(symptoms::of_servers(&servers)).collect());
         };

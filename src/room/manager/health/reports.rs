@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    adapter::{InternalRegistry, StoreStatus, internal_registry, sharded_registry},
+    adapter::StoreStatus,
     clock::millis,
     model::{DistributedEvent, EventKind, EventPayload, ServerId},
     registry::limits,
@@ -73,7 +73,7 @@ fn is_valid((arrived_at, report): &(Instant, Report)) -> bool {
 pub(crate) async fn publish_problems(local: Arc<LocalServer>) {
     let mut was_degraded = false;
     loop {
-        let period = local.adapter.remote_registry().map_or(PERIOD, |remote| remote.comparison_interval().max(PERIOD));
+        let period = local.adapter.comparison_interval().max(PERIOD);
         let report = Report { findings: own(&local), valid_ms: millis(2 * period + MARGIN) };
         let has_problems = !report.findings.is_empty();
         if (has_problems || was_degraded)
@@ -89,7 +89,7 @@ pub(crate) async fn publish_problems(local: Arc<LocalServer>) {
 /// Returns this server's own problems.
 pub(super) fn own(local: &LocalServer) -> Vec<HealthFinding> {
     let problems = local.shared.health.problems().into_iter().chain(local.shared.restarts.problems());
-    let store = internal_registry(&*local.adapter).and_then(InternalRegistry::store_status);
+    let store = local.adapter.store_status();
     let problems = problems.chain(store.iter().flat_map(storage_problems)).chain(data_loss(local));
     let findings = problems.map(|problem| HealthFinding {
         rooms: problem.room_id.into_iter().collect(),
@@ -100,7 +100,7 @@ pub(super) fn own(local: &LocalServer) -> Vec<HealthFinding> {
 }
 
 fn data_loss(local: &LocalServer) -> Option<HealthProblem> {
-    let seconds = sharded_registry(&*local.adapter)?.time_since_loss().filter(|time| *time < LOSS_SHOWN)?.as_secs();
+    let seconds = local.adapter.time_since_loss().filter(|time| *time < LOSS_SHOWN)?.as_secs();
     let message = format!(
         "Redis lost data {seconds} s ago, so sleeping rooms may be outdated or gone: check its persistence, and consider restoring its backup"
     );

@@ -19,7 +19,7 @@ use crate::{
     adapter::{Consistency, retry},
     model::{RoomId, ServerId},
     room::{
-        DistributedRoomManager, DrainReport, DrainedRoom, MigrationError, RoomError, RoomFate, RoomHandle, RoomMoved,
+        DistributedRoomManager, DrainReport, DrainedRoom, MigrationError, RoomFate, RoomHandle, RoomMoved,
         actor::Stop,
         core::Ended,
         manager::local_server::{LocalServer, Phase},

@@ -14,7 +14,7 @@ use super::{
     table::{Admission, ExitGuard},
 };
 use crate::{
-    adapter::{ClaimDetails, Consistency, InternalRegistry, RawSnapshot, internal_registry, retry},
+    adapter::{RawSnapshot, retry, retry_for},
     model::{MigrationStage, RoomFailure, RoomPhase, RoomRegistration, RoomState, SavedLogins, ServerEpoch},
     room::{
         JoinError, RoomContext, RoomHandle,
@@ -100,7 +100,7 @@ impl Hosting {
         let outbox = Arc::new(Outbox::new(Arc::clone(&shared.lease)));
         let (clock, values) = (shared.clock.clone(), Arc::clone(&shared.values));
         let core = RoomCore::new(&launch.record, definition.config, clock, values, outbox, effects_sender);
-        let bytes_max = internal_registry(&*shared.adapter).map(InternalRegistry::snapshot_bytes_max);
+        let bytes_max = shared.adapter.snapshot_bytes_max();
         *core.save_health.lock() = SaveHealth::new(shared.health.clone(), bytes_max);
         let core = Arc::new(core);
         let handle = RoomHandle::new(Arc::clone(&core), mailbox_sender, Arc::new(stop_sender));
@@ -172,15 +172,17 @@ impl Launch {
         core: Arc<RoomCore>,
         closed: Option<JoinError>,
     ) -> Result<Start, Ended> {
+        let unreadable = || Ended::Lost("its record could not be read".to_owned());
         // A gateway that does not define the type cannot know that it is closed.
         if let Some(closed) = closed.filter(|_| self.record.state == RoomState::Creating)
-            && is_created_by_join(&shared, &core).await?
+            && retry_for(READ_LIMIT, || shared.adapter.is_room_unused(&core.room_id)).await.map_err(|_| unreadable())?
         {
             unregister(&shared, &core, &closed.to_string()).await;
             return Err(Ended::Failed(closed.to_string()));
         }
-        let read = timeout(READ_LIMIT, claim_details(&shared, &self.record)).await;
-        if let Some((failure, details)) = read.map_err(|_| Ended::Lost("its record could not be read".to_owned()))? {
+        let read = timeout(READ_LIMIT, retry(|| shared.adapter.claim_details(&self.record))).await;
+        // After a lasting error, the room's own calls fail too, and end it.
+        if let Ok(Some((failure, details))) = read.map_err(|_| unreadable())? {
             self.record.failure = failure;
             if let Some(max_players) = details.settings.shrinks_to {
                 core.set_max_players(max_players);
@@ -191,25 +193,6 @@ impl Launch {
         }
         Ok(how_to_start(&self.record, self.snapshot, self.has_run))
     }
-}
-
-async fn is_created_by_join(shared: &Shared, core: &RoomCore) -> Result<bool, Ended> {
-    let Some(registry) = internal_registry(shared.adapter.as_ref()) else { return Ok(false) };
-    match timeout(READ_LIMIT, retry(|| registry.room_details(&core.room_id, Consistency::Linearizable))).await {
-        Ok(Ok(details)) => Ok(details.is_some_and(|details| details.is_unused)),
-        _ => Err(Ended::Lost("its record could not be read".to_owned())),
-    }
-}
-
-/// Reads what the record of a claimed room may lack. A new room costs no read. After a lasting error, the room's own
-/// calls fail too, and end it.
-async fn claim_details(shared: &Shared, record: &RoomRegistration) -> Option<ClaimDetails> {
-    let may_lack_failure = shared.adapter.remote_registry().is_none() && record.updated_at != record.created_at;
-    if record.state == RoomState::Creating && record.failure.is_none() && !may_lack_failure {
-        return None;
-    }
-    let (registry, room) = (internal_registry(shared.adapter.as_ref())?, record.room_epoch());
-    retry(|| registry.claim_details(&room)).await.ok()?
 }
 
 /// Decides whether to create or restore a room. `has_run` is true if the room already ran under this epoch. In that

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Hosting;
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, RawSnapshot},
+    adapter::{AdapterError, AdapterResult, Consistency},
     model::{MigrationStage, RoomClaim, RoomId, RoomRegistration, ServerEpoch, ServerId},
     registry::Rejection,
     room::{
@@ -96,10 +96,8 @@ impl Hosting {
         }
         let claim = RoomClaim { claimant: server.clone(), room: record.room_epoch() };
         // Claim and load concurrently, since players are waiting. The room is frozen, so its snapshot cannot change.
-        let (claimed, snapshot) = tokio::join!(
-            self.local.adapter.claim_room(claim),
-            RawSnapshot::load(&*self.local.adapter, &record.room_id)
-        );
+        let (claimed, snapshot) =
+            tokio::join!(self.local.adapter.claim_room(claim), self.local.adapter.load_raw(&record.room_id));
         match claimed {
             Ok(claimed) => {
                 crash_point("migration::claimed").await;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::Hosting;
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, Freshness, unless_stalled},
+    adapter::{AdapterError, AdapterResult, Consistency, Freshness},
     model::{
         RoomClaim, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomState, RoomType, RoomUpdate, ServerEpoch,
         ServerId, ServerRegistration, ServerStatus,
@@ -143,7 +143,7 @@ impl Hosting {
         consistency: Consistency,
     ) -> AdapterResult<()> {
         let read = self.local.adapter.room(&room.room_id, consistency);
-        let Some(present) = unless_stalled(&*self.local.adapter, &room.room_id, read).await.transpose()? else {
+        let Some(present) = self.local.adapter.unless_stalled(&room.room_id, read).await.transpose()? else {
             self.compare_soon();
             return Ok(());
         };

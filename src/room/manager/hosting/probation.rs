@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 
 use crate::{
-    adapter::{InternalRegistry, internal_registry, retry},
+    adapter::retry,
     model::RoomRegistration,
     registry::{Evidence, Probation, Verdict},
     room::{
@@ -29,12 +29,11 @@ pub(super) async fn admit(
     record: &RoomRegistration,
     probation: &Probation,
 ) -> Result<(), Ended> {
-    let Some(registry) = internal_registry(shared.adapter.as_ref()) else { return Ok(()) };
     // A migrating room was running until now, and its former owner waits for it.
     if record.migration.is_none()
         && let Some(verdict) = probation.verdict()
     {
-        return Err(park(shared, registry, record, verdict).await);
+        return Err(park(shared, record, verdict).await);
     }
     let is_suspect = probation.runs.iter().any(|(_, evidence)| *evidence != Evidence::Innocent);
     if let Some(marker) = shared.crash_markers.add(core.room_epoch(), is_suspect).await {
@@ -46,7 +45,7 @@ pub(super) async fn admit(
     Ok(())
 }
 
-async fn park(shared: &Shared, registry: &dyn InternalRegistry, record: &RoomRegistration, verdict: Verdict) -> Ended {
+async fn park(shared: &Shared, record: &RoomRegistration, verdict: Verdict) -> Ended {
     let (room, run) = (&record.room_id, record.room_epoch());
     let reason = match verdict {
         Verdict::Aborts => format!(
@@ -61,7 +60,7 @@ async fn park(shared: &Shared, registry: &dyn InternalRegistry, record: &RoomReg
     let has_state_or_name = record.snapshot_version.is_some() || record.room_type.kind().has_fixed_id();
     let outcome = if has_state_or_name {
         tracing::error!(%room, reason, "a room is parked because it may crash servers: it is retried after a pause");
-        retry(|| registry.park_crashing_room(&run, &reason, verdict.pause_ms())).await.map(|()| Ended::Parked)
+        retry(|| shared.adapter.park_crashing_room(&run, &reason, verdict.pause_ms())).await.map(|()| Ended::Parked)
     } else {
         tracing::error!(%room, reason, "a room is disposed of because it may crash servers");
         retry(|| shared.adapter.unregister_room(&run, &reason)).await.map(|()| Ended::Failed(reason.clone()))
@@ -73,9 +72,8 @@ async fn park(shared: &Shared, registry: &dyn InternalRegistry, record: &RoomReg
 /// Keeps a room's marker until the room ends here or has completed its probation. A call that fails only prolongs the
 /// probation.
 async fn supervise(shared: Arc<Shared>, core: Arc<RoomCore>, _marker: Arc<Marker>) {
-    let Some(registry) = internal_registry(shared.adapter.as_ref()) else { return };
     if timeout(PROBATION, core.gone.cancelled()).await.is_err() {
         let run = core.room_epoch();
-        let _ = retry(|| registry.end_probation(&run)).await;
+        let _ = retry(|| shared.adapter.end_probation(&run)).await;
     }
 }

@@ -12,8 +12,8 @@ use tokio::time::{Instant, sleep_until};
 
 use super::{Hosting, stale_seats::StaleSeats};
 use crate::{
-    adapter::{AdapterResult, Consistency, ShardedRegistry, sharded_registry, unwrapped_shards},
-    model::{RoomEpoch, RoomQuery, RoomRegistration, ServerEpoch, ServerUpdate},
+    adapter::{AdapterResult, Consistency},
+    model::{RoomEpoch, RoomRegistration, ServerEpoch, ServerUpdate},
     room::manager::local_server::{LocalServer, Phase},
 };
 
@@ -140,9 +140,7 @@ impl Reconciler {
     }
 
     async fn reconcile(&mut self, server: &ServerEpoch) -> AdapterResult<()> {
-        if let Some(shards) = sharded_registry(&*self.local.adapter) {
-            shards.check_for_loss(&self.local.types.specs().into_keys().collect::<Vec<_>>()).await;
-        }
+        self.local.adapter.check_for_loss(&self.local.types.specs().into_keys().collect::<Vec<_>>()).await;
         if self.local.types.has_changed.swap(false, Ordering::AcqRel) {
             let update = ServerUpdate { room_types: Some(self.local.types.specs()), ..ServerUpdate::default() };
             if let Err(error) = self.local.adapter.update_server(server, update).await {
@@ -159,18 +157,13 @@ impl Reconciler {
 
     /// Starts owned rooms that are not running, and checks the ownership of running rooms that are not listed.
     async fn compare_rooms(&mut self, server: &ServerEpoch) -> AdapterResult<()> {
-        let query = RoomQuery { server_id: Some(server.server_id.clone()), ..RoomQuery::default() };
         let saved = self.hosting.saved_versions();
-        let (listed, is_complete) = match unwrapped_shards(&*self.local.adapter) {
-            Some(shards) => shards.reachable_rooms(&server.server_id).await?,
-            None => (self.local.adapter.rooms(&query, Consistency::Local).await?, true),
-        };
-        let shards = sharded_registry(&*self.local.adapter);
-        saved.replace_lost(&listed, shards);
+        let (listed, is_complete) = self.local.adapter.reachable_rooms(&server.server_id).await?;
+        saved.replace_lost(&listed, &*self.local.adapter);
         let freed = self.stale_seats.free(&self.hosting, &listed).await;
         let mut differences = compare(listed, self.hosting.table.epochs());
         // After a loss of data, the registry may list rooms here that have moved on.
-        if !differences.start.is_empty() && shards.is_some_and(ShardedRegistry::awaits_recoveries) {
+        if !differences.start.is_empty() && self.local.adapter.awaits_recoveries() {
             differences.start.clear();
             self.hosting.compare_soon();
         }

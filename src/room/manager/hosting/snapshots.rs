@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{Hosting, launch::options_text};
 use crate::{
-    adapter::{AdapterError, Consistency, ShardedRegistry},
+    adapter::{AdapterError, Backend, Consistency},
     model::{NewRoom, RoomId, RoomRegistration, RoomType, ServerEpoch},
     registry::Rejection,
     room::{
@@ -90,25 +90,22 @@ impl Hosting {
     /// Collects the last saved snapshot version of each running room. The result is empty unless the registry is
     /// remote, since other backends never lose an acknowledged write.
     pub(super) fn saved_versions(&self) -> SavedVersions {
-        let rooms = self.local.adapter.remote_registry().into_iter().flat_map(|_| self.table.rooms());
-        SavedVersions(rooms.map(|room| (room.id().clone(), (room.core().saved_version(), room))).collect())
+        let rooms = if self.local.adapter.is_remote() { self.table.rooms() } else { Vec::new() };
+        SavedVersions(rooms.into_iter().map(|room| (room.id().clone(), (room.core().saved_version(), room))).collect())
     }
 }
 
 impl SavedVersions {
     /// Triggers a save in each room whose latest snapshot the backend has lost. The caller must read `records` after
     /// creating `self`.
-    pub(super) fn replace_lost(self, records: &[RoomRegistration], shards: Option<&dyn ShardedRegistry>) {
+    pub(super) fn replace_lost(self, records: &[RoomRegistration], backend: &Backend) {
         for record in records {
             if let Some((version, room)) = self.0.get(&record.room_id)
                 && record.snapshot_version.unwrap_or(0) < *version
             {
                 // A missing snapshot may have been deleted on purpose, and a newer epoch may be that of a new room.
-                if let Some(shards) = shards
-                    && record.snapshot_version.is_some()
-                    && record.epoch <= room.epoch()
-                {
-                    shards.report_loss(&format!("room {} has an older snapshot again", record.room_id));
+                if record.snapshot_version.is_some() && record.epoch <= room.epoch() {
+                    backend.report_loss(&format!("room {} has an older snapshot again", record.room_id));
                 }
                 room.core().ask(Effect::SaveAgain);
             }

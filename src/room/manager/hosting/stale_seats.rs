@@ -26,14 +26,15 @@ impl StaleSeats {
     /// Frees the seats that have no player in two consecutive scans, which are `seat_hold` apart. One scan is not
     /// enough, because a joining player takes a seat shortly before entering the room.
     pub(super) async fn free(&mut self, hosting: &Hosting, records: &[RoomRegistration]) -> AdapterResult<()> {
-        let Some(remote) = hosting.local.adapter.remote_registry() else { return Ok(()) };
-        if self.at.is_some_and(|at| at.elapsed() < hosting.local.options.seat_hold) {
+        if !hosting.local.adapter.is_remote()
+            || self.at.is_some_and(|at| at.elapsed() < hosting.local.options.seat_hold)
+        {
             return Ok(());
         }
         let before = std::mem::take(self).empty;
         let mut empty = BTreeSet::new();
         for room in records.iter().filter_map(|record| room_with_fewer_players(&hosting.table, record)) {
-            let seats = remote.joined_seats(room.id()).await?;
+            let seats = hosting.local.adapter.joined_seats(room.id()).await?;
             for seat_id in seats.into_iter().filter(|seat_id| room.core().player_on_seat(*seat_id).is_none()) {
                 if before.contains(&seat_id) {
                     hosting.local.shared.seat_releases.release(room.id().clone(), seat_id, 0);

@@ -123,7 +123,7 @@ impl Joins {
     /// The local read saves a request to the leader. A stale result is safe, because the redirect's target checks that
     /// it owns the room.
     pub(super) async fn redirect_after_move(&self, token: &str, former: &ServerId) -> Option<Redirect> {
-        if self.local.adapter.remote_registry().is_some() || !self.local.shared.lease.may_act() {
+        if self.local.adapter.is_remote() || !self.local.shared.lease.may_act() {
             return None;
         }
         let (room_id, _) = SessionToken::parse(token)?;

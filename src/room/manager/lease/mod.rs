@@ -68,7 +68,7 @@ impl LeaseKeeper {
                 let lease = self.renew(&server).await?;
                 // Wait until the local copy of the registry lists this server. Otherwise the router would not find this
                 // server, and the first joins could fail.
-                if self.local.adapter.remote_registry().is_none() {
+                if !self.local.adapter.is_remote() {
                     self.local.adapter.servers(Consistency::Linearizable).await?;
                 }
                 Ok((server, lease))
@@ -183,7 +183,7 @@ impl LeaseKeeper {
     /// treats each registration as a restart. Without this check, each process would replace the other's registration
     /// at every heartbeat.
     async fn is_displaced(&self) -> bool {
-        if self.local.adapter.remote_registry().is_none() {
+        if !self.local.adapter.is_remote() {
             return false;
         }
         let own = self.local.options.registration();

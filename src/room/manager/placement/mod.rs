@@ -29,7 +29,7 @@ use crate::{
 impl super::DistributedRoomManager {
     /// Whether any server runs rooms of this type.
     pub(crate) async fn is_served(&self, room_type: &RoomType) -> AdapterResult<bool> {
-        let is_listed = crate::adapter::is_served(self.adapter().as_ref(), room_type, Freshness::Cached);
+        let is_listed = self.adapter().is_served(room_type, Freshness::Cached);
         Ok(self.parts.local.types.definition(room_type).is_some() || is_listed.await?)
     }
 }
@@ -95,7 +95,7 @@ impl Placement {
             return Err(JoinError::NotFound(format!("{} is a single room: join it by its name", room_type.defined())));
         }
         let mut later: &[Freshness] = &[];
-        let mut servers = if self.local.adapter.remote_registry().is_none() {
+        let mut servers = if !self.local.adapter.is_remote() {
             self.local.server_list(Freshness::Current).await?
         } else if let Some(own) = self.own_record().filter(|own| self.local.options.router.chooses_local(request, own))
         {

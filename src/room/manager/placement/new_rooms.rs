@@ -1,6 +1,6 @@
 //! Finds or registers a room before anybody has a seat in it: for a private room, a group or a match.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use serde_json::Value;
 
@@ -145,7 +145,7 @@ impl Placement {
             // while.
             let code = room.room_type.kind().is_unlisted().then(|| private_id(&room.room_type)).transpose()?;
             let room = NewRoom { room_id: wanted.room_id.clone().or(code), spec, ..room.clone() };
-            match wanted.creator.register(&*self.local.adapter, &server.server_epoch(), room).await {
+            match self.local.adapter.register_room_for(wanted.creator, &server.server_epoch(), room).await {
                 Ok(record) => return Ok(Some(record)),
                 Err(AdapterError::Rejected(Rejection::RoomExists(_))) => return self.find_placed(wanted).await,
                 Err(error) if error.is_server_unfit() => {}

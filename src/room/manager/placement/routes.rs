@@ -1,7 +1,7 @@
 //! Routes a player without reserving a seat.
 
 use crate::{
-    adapter::{AdapterResult, Consistency, Freshness, server_list},
+    adapter::{AdapterResult, Consistency, Freshness},
     model::{RoomQuery, RoomRegistration, RoutingRequest, RoutingResult, ServerId, ServerRegistration},
     room::manager::DistributedRoomManager,
     routing::Plan,
@@ -28,7 +28,7 @@ impl DistributedRoomManager {
             let open = route_to_open_room(&rooms, own);
             return Ok(open.unwrap_or_else(|| unavailable("no room is open, and the request has no room type")));
         }
-        let servers = server_list(adapter.as_ref(), Freshness::Cached).await?;
+        let servers = adapter.server_list(Freshness::Cached).await?;
         let tiers = match self.parts.placement.plan(RoutingRequest { room_type, ..request.clone() }, &servers) {
             Plan::Nearest(tiers) => tiers,
             Plan::Anywhere(candidates) => match route_to_open_room(&rooms, own) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::Placement;
 use crate::{
-    adapter::{Freshness, is_served},
+    adapter::Freshness,
     model::{RoomId, RoomRegistration, RoomType},
     room::{
         DistributedRoomManager, InvalidRoomType, JoinError, JoinTarget, RoomConfig, RoomHooks,
@@ -73,7 +73,7 @@ impl Placement {
         }
         let name = room_type.as_room_id();
         let Some(registered) = RoomType::of_single(&name) else { return Ok(()) };
-        let is_listed = is_served(self.local.adapter.as_ref(), &registered, Freshness::Cached);
+        let is_listed = self.local.adapter.is_served(&registered, Freshness::Cached);
         if self.local.types.defines_single(&name) || is_listed.await.map_err(refusal)? {
             *target = JoinTarget::Room(name);
         }

@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, Freshness, Sealed, import_room, server_list},
+    adapter::{AdapterError, AdapterResult, Consistency, Freshness, Sealed, import_room},
     model::{Names, RoomFile, RoomId, RoomSnapshot, RoomType, RoomTypeSpec},
     registry::{Rejection, RoomImport},
     room::{DistributedRoomManager, config::check_metadata, manager::room_types::Factory},
@@ -101,7 +101,7 @@ impl DistributedRoomManager {
 
     /// Explains that only a server with the room's type can check its state.
     async fn not_defined(&self, room_id: &RoomId, name: &RoomType) -> AdapterError {
-        let servers = server_list(self.adapter().as_ref(), Freshness::Cached).await.unwrap_or_default();
+        let servers = self.adapter().server_list(Freshness::Cached).await.unwrap_or_default();
         let others = servers.iter().filter(|server| server.server_id != self.options().server_id);
         let serving = others.filter(|server| server.room_types.keys().any(|served| served.defined() == *name));
         let names: Vec<_> = serving.map(|server| server.server_id.as_str()).take(NAMED_MAX).collect();

@@ -10,7 +10,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use crate::{
-    adapter::{Consistency, EventStream, own_events},
+    adapter::{Consistency, EventStream},
     model::{DistributedEvent, EventKind, EventPayload, RoomEpoch, RoomSnapshot, ServerId},
     room::{
         RoomError,
@@ -125,7 +125,7 @@ struct Transfer<'a> {
 
 impl<'a> Transfer<'a> {
     async fn open(local: &'a LocalServer, peer: ServerId, id: u64) -> Result<Self, String> {
-        let events = own_events(local.adapter.as_ref()).await.map_err(|error| error.to_string())?;
+        let events = local.adapter.own_events(None).await.map_err(|error| error.to_string())?;
         Ok(Self { local, peer, id, events })
     }
 

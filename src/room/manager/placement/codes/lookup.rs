@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{ALPHABET, LENGTH, id_with};
 use crate::{
-    adapter::{AdapterResult, Consistency, Freshness, server_list},
+    adapter::{AdapterResult, Consistency, Freshness},
     model::{RoomId, RoomKind, RoomType},
     room::DistributedRoomManager,
     util::{gather::Gather, task::try_join_all},
@@ -19,7 +19,7 @@ impl DistributedRoomManager {
         if self.room(typed).is_some() || adapter.room(typed, Consistency::Local).await?.is_some() {
             return Ok(typed.clone());
         }
-        let servers = server_list(adapter, Freshness::Cached).await?;
+        let servers = adapter.server_list(Freshness::Cached).await?;
         let room_types: BTreeSet<RoomType> = servers
             .iter()
             .flat_map(|server| server.room_types.keys())

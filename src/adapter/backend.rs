@@ -1,0 +1,273 @@
+//! What a server asks of its backend, with the fallback for each adapter that lacks it. `support` lists the gaps.
+//!
+//! Nothing is cached, since the data format rises while a server runs. A call that stands for a public one does not
+//! look behind a wrapper, which must see every room and snapshot: it may encrypt them.
+
+use std::{path::Path, sync::Arc, time::Duration};
+
+use super::{
+    AdapterResult, ClaimDetails, Consistency, DistributedAdapter, EventFilter, EventStream, Freshness,
+    InternalRegistry, RawSnapshot, Sealed, ServerList, ShardedRegistry, StoreStatus, remote::own_events_filter, retry,
+    wrapping::innermost,
+};
+use crate::{
+    model::{
+        Epoch, NewRoom, Revision, RoomEpoch, RoomId, RoomQuery, RoomRegistration, RoomState, RoomType, SavedLogins,
+        SeatId, SeatRelease, ServerEpoch, ServerId,
+    },
+    registry::{Evidence, RoomDetails},
+};
+
+/// Any adapter, with this crate's private methods.
+pub(crate) type Backend = dyn DistributedAdapter;
+
+/// Who creates a room.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Creator {
+    /// A player's join. The room is removed if it stays unused.
+    Join,
+    /// The game's own code.
+    Game,
+}
+
+/// The parts that only some backends have.
+impl Backend {
+    /// `None` for another crate's [`DistributedAdapter`].
+    pub(crate) fn internal(&self) -> Option<&dyn InternalRegistry> {
+        innermost(self).unwrapped()
+    }
+
+    /// Also `None` while the backend refuses internal writes.
+    pub(crate) async fn writable(&self) -> AdapterResult<Option<&dyn InternalRegistry>> {
+        let Some(registry) = self.internal() else { return Ok(None) };
+        Ok(registry.takes_writes().await?.then_some(registry))
+    }
+
+    /// Also `None` for a wrapper.
+    pub(crate) fn unwrapped_shards(&self) -> Option<&dyn ShardedRegistry> {
+        self.unwrapped()?.sharded()
+    }
+
+    fn unwrapped(&self) -> Option<&dyn InternalRegistry> {
+        self.roomraft_internal_registry(Sealed)
+    }
+
+    fn shards(&self) -> Option<&dyn ShardedRegistry> {
+        self.internal()?.sharded()
+    }
+
+    /// Whether even a local read is a request to another process.
+    pub(crate) fn is_remote(&self) -> bool {
+        self.remote_registry().is_some()
+    }
+
+    pub(crate) fn data_dir(&self) -> Option<&Path> {
+        self.internal()?.data_dir()
+    }
+
+    pub(crate) fn store_status(&self) -> Option<StoreStatus> {
+        self.internal()?.store_status()
+    }
+
+    pub(crate) fn snapshot_bytes_max(&self) -> Option<usize> {
+        Some(self.internal()?.snapshot_bytes_max())
+    }
+}
+
+/// Servers and events.
+impl Backend {
+    /// Subscribes to the events that concern this server; others may arrive too.
+    pub(crate) async fn own_events(&self, since: Option<Revision>) -> AdapterResult<EventStream> {
+        self.subscribe(if self.is_remote() { own_events_filter() } else { EventFilter::All }, since).await
+    }
+
+    /// The servers that are online.
+    pub(crate) async fn server_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {
+        match self.remote_registry() {
+            Some(remote) => remote.routing_list(freshness).await,
+            None => self.servers(Consistency::Local).await.map(Arc::new),
+        }
+    }
+
+    /// Whether any server that is online runs rooms of this type.
+    pub(crate) async fn is_served(&self, room_type: &RoomType, freshness: Freshness) -> AdapterResult<bool> {
+        Ok(self.server_list(freshness).await?.iter().any(|server| server.room_types.contains_key(room_type)))
+    }
+
+    /// Reads a server's addresses and attributes.
+    #[cfg(feature = "gateway")]
+    pub(crate) async fn server_record(
+        &self,
+        server_id: &ServerId,
+    ) -> AdapterResult<Option<crate::model::ServerRegistration>> {
+        if let Some(remote) = self.remote_registry() {
+            return remote.server_record(server_id).await;
+        }
+        match self.servers(Consistency::Local).await?.into_iter().find(|server| server.server_id == *server_id) {
+            Some(server) => Ok(Some(server)),
+            // A local read may miss a server that has just registered.
+            None => self.server(server_id).await,
+        }
+    }
+
+    /// How long a server may rely on events alone.
+    pub(crate) fn comparison_interval(&self) -> Duration {
+        self.remote_registry().map_or(Duration::ZERO, super::RemoteRegistry::comparison_interval)
+    }
+}
+
+/// Rooms and snapshots.
+impl Backend {
+    pub(crate) async fn register_room_for(
+        &self,
+        creator: Creator,
+        server: &ServerEpoch,
+        room: NewRoom,
+    ) -> AdapterResult<RoomRegistration> {
+        match self.unwrapped() {
+            Some(registry) if creator == Creator::Join && registry.takes_writes().await? => {
+                registry.register_unused_room(server, room).await
+            }
+            _ => self.register_room(server, room).await,
+        }
+    }
+
+    /// Whether only joins have needed the room so far.
+    pub(crate) async fn is_room_unused(&self, room_id: &RoomId) -> AdapterResult<bool> {
+        // A local read could show an earlier room with the same id.
+        Ok(self.room_details(room_id, Consistency::Linearizable).await?.is_some_and(|details| details.is_unused))
+    }
+
+    /// Retries until the registry answers.
+    pub(crate) async fn set_room_used(&self, room: &RoomEpoch) {
+        if let Some(registry) = self.internal() {
+            let _ = retry(|| registry.set_room_used(room)).await;
+        }
+    }
+
+    /// Reads a room's private record.
+    pub(crate) async fn room_details(
+        &self,
+        room_id: &RoomId,
+        consistency: Consistency,
+    ) -> AdapterResult<Option<RoomDetails>> {
+        let Some(registry) = self.internal() else { return Ok(None) };
+        registry.room_details(room_id, consistency).await
+    }
+
+    /// Reads what the record of a claimed room may lack. A new room costs no read.
+    pub(crate) async fn claim_details(&self, record: &RoomRegistration) -> AdapterResult<Option<ClaimDetails>> {
+        let may_lack_failure = !self.is_remote() && record.updated_at != record.created_at;
+        let is_new = record.state == RoomState::Creating && record.failure.is_none() && !may_lack_failure;
+        let Some(registry) = self.internal().filter(|_| !is_new) else { return Ok(None) };
+        registry.claim_details(&record.room_epoch()).await
+    }
+
+    /// Records how a run of a room on probation has ended.
+    pub(crate) async fn report_run(&self, run: &RoomEpoch, evidence: Evidence) -> AdapterResult<()> {
+        let Some(registry) = self.internal() else { return Ok(()) };
+        registry.report_run(run, evidence).await
+    }
+
+    pub(crate) async fn end_probation(&self, run: &RoomEpoch) -> AdapterResult<()> {
+        let Some(registry) = self.internal() else { return Ok(()) };
+        registry.end_probation(run).await
+    }
+
+    pub(crate) async fn park_crashing_room(&self, run: &RoomEpoch, reason: &str, pause_ms: u64) -> AdapterResult<()> {
+        let Some(registry) = self.internal() else { return self.give_up_room(run, reason).await };
+        registry.park_crashing_room(run, reason, pause_ms).await
+    }
+
+    /// Loads a room's last snapshot, and its logins.
+    pub(crate) async fn load_raw(&self, room_id: &RoomId) -> AdapterResult<Option<(RawSnapshot, SavedLogins)>> {
+        if let Some(registry) = self.unwrapped() {
+            return registry.load_encoded(room_id).await?.map(|bytes| RawSnapshot::decode(room_id, &bytes)).transpose();
+        }
+        let loaded = self.load_with_logins(room_id).await?;
+        loaded.map(|(snapshot, logins)| Ok((RawSnapshot::of(&snapshot)?, logins))).transpose()
+    }
+
+    pub(crate) async fn save_raw(
+        &self,
+        epoch: Epoch,
+        snapshot: &RawSnapshot,
+        logins: &SavedLogins,
+    ) -> AdapterResult<()> {
+        match self.unwrapped() {
+            Some(registry) => registry.save_raw(epoch, snapshot, logins).await,
+            None => self.save_with_logins(epoch, &snapshot.parse()?, logins).await,
+        }
+    }
+}
+
+/// Shards that stall or lose data.
+impl Backend {
+    /// Waits for `work`, unless the room's shard is stalled.
+    pub(crate) async fn unless_stalled<T>(&self, room_id: &RoomId, work: impl Future<Output = T> + Unpin) -> Option<T> {
+        let Some(shards) = self.shards() else { return Some(work.await) };
+        tokio::select! {
+            biased;
+            output = work => Some(output),
+            () = shards.until_stalled(room_id) => None,
+        }
+    }
+
+    /// Frees seats, and returns the releases that must be sent again because their shard is stalled.
+    pub(crate) async fn release_reachable(
+        &self,
+        server: &ServerEpoch,
+        all: &[SeatRelease],
+    ) -> AdapterResult<Vec<SeatRelease>> {
+        match self.unwrapped_shards() {
+            Some(shards) => shards.release_reachable(server, all).await,
+            None => self.release_seats(server, all.to_vec()).await.map(|()| Vec::new()),
+        }
+    }
+
+    /// Lists a server's rooms by a local read, and returns whether all shards have answered.
+    pub(crate) async fn reachable_rooms(&self, server_id: &ServerId) -> AdapterResult<(Vec<RoomRegistration>, bool)> {
+        if let Some(shards) = self.unwrapped_shards() {
+            return shards.reachable_rooms(server_id).await;
+        }
+        let query = RoomQuery { server_id: Some(server_id.clone()), ..RoomQuery::default() };
+        Ok((self.rooms(&query, Consistency::Local).await?, true))
+    }
+
+    /// Counts a room's seats; `None` unless it has this epoch.
+    pub(crate) async fn seat_count(&self, room: &RoomEpoch) -> AdapterResult<Option<u32>> {
+        if let Some(shards) = self.unwrapped_shards() {
+            return shards.seat_count(room).await;
+        }
+        let record = self.room(&room.room_id, Consistency::Linearizable).await?;
+        Ok(record.filter(|record| record.epoch == room.epoch).map(|record| record.seat_count))
+    }
+
+    /// The seats whose players count as connected. Empty if the backend cannot lose a release.
+    pub(crate) async fn joined_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<SeatId>> {
+        let Some(remote) = self.remote_registry() else { return Ok(Vec::new()) };
+        remote.joined_seats(room_id).await
+    }
+
+    /// Checks whether writes since the last check are lost, and reports that.
+    pub(crate) async fn check_for_loss(&self, room_types: &[RoomType]) {
+        if let Some(shards) = self.shards() {
+            shards.check_for_loss(room_types).await;
+        }
+    }
+
+    pub(crate) fn report_loss(&self, sign: &str) {
+        if let Some(shards) = self.shards() {
+            shards.report_loss(sign);
+        }
+    }
+
+    pub(crate) fn time_since_loss(&self) -> Option<Duration> {
+        self.shards()?.time_since_loss()
+    }
+
+    /// Whether the last owners of lost rooms still get time to store them.
+    pub(crate) fn awaits_recoveries(&self) -> bool {
+        self.shards().is_some_and(ShardedRegistry::awaits_recoveries)
+    }
+}
