@@ -11,6 +11,7 @@
 //! | the game's check before a join | `admission`, `actor::admitting` |
 //! | joins, placement, takeovers | `manager` |
 //! | messages that are answered | `requests` |
+//! | messages between servers | `peers` |
 //! | requests to a game's services | `services` |
 //! | the timers that a game sets | `saved_timers`, `actor::game_timers` |
 //! | the tick and the numbered inputs of a room with a fixed step | `steps` |
@@ -41,6 +42,7 @@ mod hooks;
 mod manager;
 mod migration;
 mod output;
+mod peers;
 mod player;
 mod player_message;
 pub(crate) mod requests;

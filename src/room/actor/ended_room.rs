@@ -92,7 +92,7 @@ impl EndedRoom {
                     // Keep `open` until the answer, because a player's leave may wait for it.
                     spawn(async move { drop((asking.await, open)) });
                 }
-                Effect::Answer(answer) => self.shared.dispatcher.send_answer(answer),
+                Effect::Answer(answer) => self.shared.peers.answer(answer),
                 _ => {}
             }
         }

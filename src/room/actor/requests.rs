@@ -21,7 +21,7 @@ use crate::{
 impl RoomActor {
     pub(super) fn send_requests_and_answers(&self, requests: Vec<OpenRequest>, answers: Vec<RemoteAnswer>) {
         for answer in answers {
-            self.shared.dispatcher.send_answer(answer);
+            self.shared.peers.answer(answer);
         }
         for open in requests {
             open.release();

@@ -1,31 +1,40 @@
 //! Reacts to the backend's events.
 //!
-//! An event about a room triggers a check of that room only. Thousands of rooms may end at once, and a full
-//! reconciliation for each would occupy all the threads that serve players.
+//! The loop never waits for the backend, since answers and the witnesses' notice to pause would wait behind it. An
+//! event about a room queues a check of that room only. Thousands of rooms may end at once, and a full reconciliation
+//! for each would occupy all the threads that serve players.
 
 use std::sync::Arc;
 
-use tokio::sync::broadcast;
+use tokio::sync::{broadcast, mpsc};
 
 use super::{
     handovers::Handovers,
     health::reports::HealthReports,
-    hosting::{Hosting, reconcile::PERIOD, start::START},
+    hosting::{Hosting, reconcile::PERIOD},
     local_server::{LocalServer, Phase},
-    operators::{KICK, carry_out_kick},
+    operators::carry_out_kick,
     room_messages::RoomMessages,
 };
 use crate::{
     adapter::{
         AdapterResult, CLAIM_REQUEST, CLAIMED, Consistency, EventItem, EventStream, HEARTBEAT_REQUEST, witnessed_end,
     },
-    model::{DistributedEvent, EventKind, EventPayload, RoomId, RoomKind},
-    room::{requests::ANSWER, services::SERVICE_ANSWER},
+    model::{DistributedEvent, EventKind, EventPayload, RoomEpoch, RoomId, RoomKind, ServerId},
+    room::peers::PeerMessage,
     util::task::spawn,
 };
 
 /// Capacity of the channel that broadcasts server events.
 const SERVER_EVENTS_KEPT: usize = 256;
+/// Further checks are left to the next comparison.
+const CHECKS_MAX: usize = 16_384;
+
+/// What an event says about a room.
+enum Check {
+    PlacedHere(RoomId),
+    Lost(RoomEpoch),
+}
 
 pub(super) struct Events {
     local: Arc<LocalServer>,
@@ -45,39 +54,29 @@ impl Events {
         Self { local: Arc::clone(&hosting.local), hosting, handovers, messages, about_servers, health_reports }
     }
 
+    /// Never returns.
     pub(super) async fn follow(self: Arc<Self>, mut subscription: AdapterResult<EventStream>) {
+        let (checks, queued) = mpsc::channel(CHECKS_MAX);
+        self.local.spawn_until_stopped(Arc::clone(&self).run_checks(queued));
         loop {
             match subscription {
                 Ok(mut events) => {
                     // Reconcile to catch changes from before the subscription.
                     self.hosting.compare_now.notify_one();
                     self.forward_server_event(&EventItem::Lagged);
-                    loop {
-                        let item = tokio::select! {
-                            () = self.local.cancel.cancelled() => return,
-                            item = events.next() => item,
-                        };
-                        if let Some(item) = &item {
-                            self.forward_server_event(item);
-                        }
+                    while let Some(item) = events.next().await {
+                        self.forward_server_event(&item);
                         match item {
-                            Some(EventItem::Event(event)) => self.on_event(&event).await,
-                            // Delay the reconciliation, because all servers receive `Lagged` at once after a Redis
-                            // failover.
-                            Some(EventItem::Lagged) if self.local.adapter.is_remote() => {
-                                self.hosting.compare_soon();
-                            }
-                            Some(EventItem::Lagged) => self.hosting.compare_now.notify_one(),
-                            None => break,
+                            EventItem::Event(event) => self.on_event(&event, &checks),
+                            // All servers receive this at once after a Redis failover.
+                            EventItem::Lagged if self.local.adapter.is_remote() => self.hosting.compare_soon(),
+                            EventItem::Lagged => self.hosting.compare_now.notify_one(),
                         }
                     }
                 }
                 Err(error) => tracing::debug!(%error, "events could not be subscribed to"),
             }
-            tokio::select! {
-                () = self.local.cancel.cancelled() => return,
-                () = tokio::time::sleep(PERIOD) => {}
-            }
+            tokio::time::sleep(PERIOD).await;
             subscription = self.local.adapter.own_events(None).await;
         }
     }
@@ -93,46 +92,46 @@ impl Events {
         }
     }
 
-    async fn on_event(self: &Arc<Self>, event: &DistributedEvent) {
-        if let Some(room_id) = &event.room_id {
-            self.hosting.notify_room(room_id);
-            if let Some(reason) = event.expiry_reason() {
-                tracing::info!(room = %room_id, reason, "a room has expired, and is deleted");
-            }
-        }
+    fn on_event(self: &Arc<Self>, event: &DistributedEvent, checks: &mpsc::Sender<Check>) {
         if matches!(event.kind, EventKind::RoomMigrated | EventKind::RoomDisposed | EventKind::ServerOffline) {
             self.handovers.notify();
         }
-        self.on_server_event(event);
-        self.health_reports.on_event(event, &self.local.options.server_id);
         self.local.shared.departures.note(event);
-        match (&event.kind, &event.room_id) {
-            // Nothing to do: a named room is started by the join or message that created it. Reading the registry here
-            // would delay room messages during a burst.
-            (EventKind::RoomCreated, Some(room_id))
-                if self
-                    .local
-                    .types
-                    .type_by_name(room_id)
-                    .is_some_and(|room_type| room_type.kind() == RoomKind::Named) => {}
-            (EventKind::RoomCreated, Some(room_id))
-                if event.server_id.as_ref() == Some(&self.local.options.server_id) =>
-            {
-                let read = self.local.adapter.room(room_id, Consistency::Local);
-                let started = match self.local.adapter.unless_stalled(room_id, read).await {
-                    Some(Ok(Some(record))) => self.hosting.start_if_placed_here(&record).await,
-                    Some(other) => other.map(drop),
-                    None => return self.hosting.compare_soon(),
-                };
-                if let Err(error) = started {
-                    tracing::debug!(room = %room_id, %error, "a placed room is left to the next comparison");
+        match (&event.kind, &event.server_id, &event.room_id) {
+            (_, _, Some(room_id)) => {
+                if self.on_room_event(event, room_id).is_some_and(|check| checks.try_send(check).is_err()) {
+                    self.hosting.compare_soon();
                 }
             }
-            (EventKind::RoomMessage, Some(room_id)) => self.messages.receive(room_id, event).await,
-            (EventKind::RoomUpdated, Some(room_id))
-                if offered_to(event) == Some(self.local.options.server_id.as_str()) =>
-            {
-                // Spawn a task, so that the claim does not delay events of other rooms.
+            (EventKind::ServerOnline, Some(server_id), _) => self.handovers.end_suspicion(server_id),
+            (EventKind::ServerOffline, Some(server_id), _) => self.on_offline(event, server_id),
+            (EventKind::Custom(kind), ..) if kind == CLAIM_REQUEST => self.hosting.claim_now.notify_one(),
+            (EventKind::Custom(kind), ..) if kind == CLAIMED => self.handovers.notify(),
+            (EventKind::Custom(kind), ..) if kind == HEARTBEAT_REQUEST => self.local.heartbeat_now.notify_one(),
+            (_, Some(sender), _) if let Some(message) = self.local.shared.peers.receive(event) => {
+                self.on_message(sender, message);
+            }
+            _ => {}
+        }
+    }
+
+    fn on_room_event(self: &Arc<Self>, event: &DistributedEvent, room_id: &RoomId) -> Option<Check> {
+        self.hosting.notify_room(room_id);
+        if let Some(reason) = event.expiry_reason() {
+            tracing::info!(room = %room_id, reason, "a room has expired, and is deleted");
+        }
+        let own_id = &self.local.options.server_id;
+        match &event.kind {
+            EventKind::RoomCreated if event.server_id.as_ref() == Some(own_id) => {
+                // A named room is started by the join or message that created it.
+                if self.local.types.type_by_name(room_id).is_none_or(|room_type| room_type.kind() != RoomKind::Named) {
+                    return Some(Check::PlacedHere(room_id.clone()));
+                }
+                self.compare_unless_running(room_id);
+            }
+            EventKind::RoomMessage => self.messages.receive(room_id, event),
+            EventKind::RoomUpdated if offered_to(event) == Some(own_id.as_str()) => {
+                // A task of its own, since the room is paused.
                 let (events, room_id) = (Arc::clone(self), room_id.clone());
                 spawn(async move {
                     if let Err(error) = events.answer_offer(&room_id).await {
@@ -140,71 +139,78 @@ impl Events {
                     }
                 });
             }
-            (_, Some(room_id)) if ends_ownership(event) => {
-                let server = self.local.registration();
-                let running = self.hosting.table.room(room_id).filter(|room| room.core().ended.get().is_none());
-                if let (Some(server), Some(room)) = (server, running) {
-                    // An event is published after its change is applied, so a local read is fresh enough.
-                    let room = room.core().room_epoch();
-                    if let Err(error) = self.hosting.check_ownership(&server, &room, Consistency::Local).await {
-                        tracing::debug!(room = %room_id, %error, "a lost room is left to the next comparison");
-                    }
-                }
-            }
-            // Look for the offline server's rooms. On Redis, selected servers receive a claim request instead.
-            (EventKind::ServerOffline, _) if !self.local.adapter.is_remote() => {
-                self.hosting.compare_now.notify_one();
-            }
-            (EventKind::Custom(kind), _) if kind == CLAIM_REQUEST => self.hosting.claim_now.notify_one(),
-            (EventKind::Custom(kind), _) if kind == ANSWER => {
-                self.local.shared.dispatcher.receive_answer(&event.payload);
-            }
-            (EventKind::Custom(kind), _) if kind == SERVICE_ANSWER => {
-                self.local.shared.caller.receive_answer(&event.payload);
-            }
-            (EventKind::Custom(kind), _) if kind == START => self.hosting.on_start_event(&event.payload),
-            (EventKind::Custom(kind), _) if kind == CLAIMED => self.handovers.notify(),
-            (EventKind::Custom(kind), _) if kind == HEARTBEAT_REQUEST => self.local.heartbeat_now.notify_one(),
-            #[cfg(feature = "gateway")]
-            (EventKind::Custom(kind), _) if kind == super::remote_leave::LEAVE => {
-                super::remote_leave::carry_out(&self.local, &event.payload);
-            }
-            #[cfg(feature = "gateway")]
-            (EventKind::Custom(kind), _) if kind == super::room_files::live_state::EXPORT => {
-                super::room_files::live_state::answer(&self.hosting, event);
-            }
-            (EventKind::Custom(kind), _) if kind == KICK => {
-                if let EventPayload::Json(request) = &event.payload {
-                    carry_out_kick(&self.hosting, request);
-                }
+            _ if ends_ownership(event) => {
+                let running = self.hosting.table.room(room_id).filter(|room| room.core().ended.get().is_none())?;
+                return Some(Check::Lost(running.core().room_epoch()));
             }
             _ => {}
         }
-        if self.lacks_room_of(event) {
-            self.hosting.compare_soon();
-        }
+        None
     }
 
-    /// Clears the suspicion that a server is dead once it goes online or offline. Pauses the local server if witnesses
-    /// have reported it as dead.
-    fn on_server_event(&self, event: &DistributedEvent) {
-        let (EventKind::ServerOffline | EventKind::ServerOnline, Some(server_id)) = (&event.kind, &event.server_id)
-        else {
-            return;
-        };
+    fn on_offline(&self, event: &DistributedEvent, server_id: &ServerId) {
         self.handovers.end_suspicion(server_id);
+        self.health_reports.set(server_id, None);
         if witnessed_end(event) == Some(&self.local.options.server_id) {
             // Pause rather than stop, because the event may concern an earlier registration of this server. The next
             // heartbeat shows whether the current registration is still valid.
             self.local.pause_until_confirmed();
         }
+        // Look for the offline server's rooms. On Redis, selected servers receive a claim request instead.
+        if !self.local.adapter.is_remote() {
+            self.hosting.compare_now.notify_one();
+        }
     }
 
-    /// Whether the event gives this server a room that does not run here.
-    fn lacks_room_of(&self, event: &DistributedEvent) -> bool {
-        event.kind == EventKind::RoomCreated
-            && event.server_id.as_ref() == Some(&self.local.options.server_id)
-            && event.room_id.as_ref().is_some_and(|room_id| self.hosting.table.room(room_id).is_none())
+    fn on_message(&self, sender: &ServerId, message: PeerMessage) {
+        match message {
+            PeerMessage::Start { question, .. } => self.hosting.answer_when_started(question),
+            PeerMessage::Kick { player_id, reason } => carry_out_kick(&self.hosting, &player_id, &reason),
+            PeerMessage::Health(report) if *sender != self.local.options.server_id => {
+                self.health_reports.set(sender, Some(report));
+            }
+            #[cfg(feature = "gateway")]
+            PeerMessage::Leave(request) => super::remote_leave::carry_out(&self.local, request),
+            #[cfg(feature = "gateway")]
+            PeerMessage::Export { transfer, message: crate::room::peers::ExportStep::Request(room), .. } => {
+                super::room_files::live_state::answer(Arc::clone(&self.hosting), sender.clone(), transfer, room);
+            }
+            _ => {}
+        }
+    }
+
+    /// An event is published after its change is applied, so local reads are fresh enough.
+    async fn run_checks(self: Arc<Self>, mut queued: mpsc::Receiver<Check>) {
+        while let Some(check) = queued.recv().await {
+            let checked = match (check, self.local.registration()) {
+                (Check::PlacedHere(room_id), _) => {
+                    let started = self.start_placed(&room_id).await;
+                    self.compare_unless_running(&room_id);
+                    started
+                }
+                (Check::Lost(room), Some(server)) => {
+                    self.hosting.check_ownership(&server, &room, Consistency::Local).await
+                }
+                (Check::Lost(_), None) => Ok(()),
+            };
+            if let Err(error) = checked {
+                tracing::debug!(%error, "a room is left to the next comparison");
+            }
+        }
+    }
+
+    async fn start_placed(&self, room_id: &RoomId) -> AdapterResult<()> {
+        let read = self.local.adapter.room(room_id, Consistency::Local);
+        match self.local.adapter.unless_stalled(room_id, read).await.transpose()?.flatten() {
+            Some(record) => self.hosting.start_if_placed_here(&record).await,
+            None => Ok(()),
+        }
+    }
+
+    fn compare_unless_running(&self, room_id: &RoomId) {
+        if self.hosting.table.room(room_id).is_none() {
+            self.hosting.compare_soon();
+        }
     }
 
     /// Claims a room that is offered to this server.

@@ -71,7 +71,7 @@ impl DistributedRoomManager {
         }
         lease.start_heartbeats(granted);
         log_missing_features(local.adapter.as_ref());
-        spawn(Arc::clone(events).follow(subscription));
+        local.spawn_until_stopped(Arc::clone(events).follow(subscription));
         local.spawn_until_stopped(publish_problems(Arc::clone(local)));
         spawn(Reconciler::new(Arc::clone(hosting)).run());
         local.spawn_until_stopped(clock_check.run());

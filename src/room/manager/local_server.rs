@@ -8,13 +8,7 @@ use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::{ManagerOptions, refusal::refusal, room_types::RoomTypes};
-use crate::{
-    adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, ServerList, retry_for},
-    model::{DistributedEvent, EventKind, EventPayload, NewServer, ServerEpoch, ServerStatus, ServerUpdate},
-    registry::Rejection,
-    room::{JoinError, entry::policy::SENDINGS_MAX, shared::Shared},
-    util::task::spawn,
-};
+use crate::{adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, ServerList, retry_for}, model::{NewServer, ServerEpoch, ServerStatus, ServerUpdate}, registry::Rejection, room::{JoinError, entry::policy::SENDINGS_MAX, shared::Shared}, util::task::spawn};
 
 /// How long after lease expiry a join waits for a renewal. Other servers take over the rooms soon afterwards.
 pub(super) const LEASE_PATIENCE: Duration = Duration::from_millis(500);
@@ -163,22 +157,6 @@ impl LocalServer {
 
     pub(crate) async fn server_list(&self, freshness: Freshness) -> Result<ServerList, JoinError> {
         self.adapter.server_list(freshness).await.map_err(refusal)
-    }
-
-    /// Sends an event to all servers.
-    pub(crate) async fn publish(&self, kind: &str, payload: EventPayload) -> AdapterResult<()> {
-        self.adapter.publish(self.event(kind, payload)).await
-    }
-
-    pub(crate) fn event(&self, kind: &str, payload: EventPayload) -> DistributedEvent {
-        DistributedEvent {
-            kind: EventKind::from_name(kind),
-            server_id: Some(self.options.server_id.clone()),
-            room_id: None,
-            payload,
-            timestamp: self.options.clock.wall_ms(),
-            revision: None,
-        }
     }
 
     /// Tells the cluster that this server is draining; tries for `migration_timeout` at most.

@@ -102,6 +102,7 @@ use super::{
     InvalidRoomType, RoomConfig, RoomHandle, RoomHooks,
     admission::ADMISSIONS_MAX,
     faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
+    peers::Peers,
     requests::Dispatcher,
     reserved::check_message_type,
     services::Caller,
@@ -162,6 +163,7 @@ impl DistributedRoomManager {
         let server = watch::Sender::new(None);
         let (seat_releases, release_writer) = SeatReleases::new(Arc::clone(&adapter), server.subscribe());
         let waker = Arc::new(Waker::new(Arc::clone(&adapter)));
+        let peers = Peers::new(Arc::clone(&adapter), options.server_id.clone(), options.clock.clone());
         let shared = Shared {
             adapter: Arc::clone(&adapter),
             clock: options.clock.clone(),
@@ -173,13 +175,9 @@ impl DistributedRoomManager {
             lease: Arc::new(LeaseDeadline::new(options.clock.clone())),
             sessions: Arc::new(Sessions::default()),
             seat_releases,
-            dispatcher: Dispatcher::new(
-                Arc::clone(&adapter),
-                Arc::clone(&waker),
-                options.server_id.clone(),
-                options.clock.clone(),
-            ),
-            caller: Arc::new(Caller::new(Arc::clone(&adapter), options.server_id.clone(), options.clock.clone())),
+            dispatcher: Dispatcher::new(peers.clone(), Arc::clone(&waker)),
+            caller: Arc::new(Caller::new(peers.clone())),
+            peers,
             waker,
             turns: Turns::new(options.snapshot_interval),
             restore_queue: RestoreQueue::default(),

@@ -18,14 +18,13 @@ use crate::{
     registry::Rejection,
     room::{
         DistributedRoomManager, RoomHandle,
+        peers::PeerMessage,
         reserved::ORDER,
         waker::{IfMissing, claim_anywhere, send_internal},
     },
     util::task::spawn,
 };
 
-/// Kind of the event that asks all servers to kick a player.
-pub(super) const KICK: &str = "roomraft:kick";
 /// How long to wait for an operator's command to take effect.
 const ORDER_MAX: Duration = Duration::from_secs(5);
 /// How long to wait for a kicked player to leave. If the player is in a room, the room's server responds at once.
@@ -151,7 +150,8 @@ impl DistributedRoomManager {
     /// The backend's error.
     pub async fn kick(&self, player_id: &PlayerId, reason: &str) -> AdapterResult<Option<RoomId>> {
         let mut events = self.adapter().subscribe(EventFilter::Kind(EventKind::PlayerLeft), None).await?;
-        self.parts.local.publish(KICK, EventPayload::Json(json!({ "playerId": player_id, "reason": reason }))).await?;
+        let kick = PeerMessage::Kick { player_id: player_id.clone(), reason: reason.to_owned() };
+        self.parts.local.shared.peers.send(None, &kick).await?;
         let left = wait_for(&mut events, KICK_MAX, |event| match &event.payload {
             EventPayload::Player(left) if left == player_id => event.room_id.clone(),
             _ => None,
@@ -204,7 +204,7 @@ fn ban_key(player_id: &PlayerId) -> String {
 }
 
 /// Waits for the first event that `find` maps to `Some`. Returns `None` on timeout.
-pub(super) async fn wait_for<T>(
+async fn wait_for<T>(
     events: &mut EventStream,
     limit: Duration,
     find: impl Fn(&DistributedEvent) -> Option<T>,
@@ -244,14 +244,12 @@ pub(super) fn carry_out(hosting: &Arc<Hosting>, room: RoomHandle, order: &Value)
 }
 
 /// Kicks a player from all local rooms. The player may have a seat in one room and be a spectator in another.
-pub(super) fn carry_out_kick(hosting: &Hosting, request: &Value) {
-    let (Some(player_id), reason) = (request["playerId"].as_str(), request["reason"].as_str()) else { return };
-    let Ok(player_id) = PlayerId::new(player_id) else { return };
+pub(super) fn carry_out_kick(hosting: &Hosting, player_id: &PlayerId, reason: &str) {
     for room in hosting.table.rooms() {
         let core = room.core();
         // The check includes disconnected players, who still have seats.
-        if core.player(&player_id).is_some() || core.spectators().iter().any(|spectator| *spectator.id() == player_id) {
-            room.kick(&player_id, reason.unwrap_or("removed by an operator"));
+        if core.player(player_id).is_some() || core.spectators().iter().any(|spectator| spectator.id() == player_id) {
+            room.kick(player_id, reason);
         }
     }
 }

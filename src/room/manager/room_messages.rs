@@ -18,8 +18,10 @@ use crate::{
     util::{log_limit::log_limited, task::spawn},
 };
 
-/// Maximum number of rooms that incoming messages may start concurrently. At the limit, all event handling waits.
+/// Maximum number of rooms that incoming messages may start concurrently. Further rooms wait for their turn.
 const STARTS_MAX: usize = 256;
+/// How many messages may wait for their rooms in all.
+const WAITING_MAX: usize = STARTS_MAX * MAILBOX_CAPACITY;
 /// How long such a start is retried while the backend is unavailable.
 const START_LIMIT: Duration = Duration::from_secs(10);
 
@@ -27,38 +29,44 @@ pub(super) struct RoomMessages {
     hosting: Arc<Hosting>,
     /// The messages for rooms that are being started, in order.
     waiting: Mutex<HashMap<RoomId, Vec<Message>>>,
-    starts: Arc<Semaphore>,
+    space: Semaphore,
+    starts: Semaphore,
 }
 
 impl RoomMessages {
     pub(super) fn new(hosting: Arc<Hosting>) -> Self {
-        Self { hosting, waiting: Mutex::default(), starts: Arc::new(Semaphore::new(STARTS_MAX)) }
+        Self {
+            hosting,
+            waiting: Mutex::default(),
+            space: Semaphore::new(WAITING_MAX),
+            starts: Semaphore::new(STARTS_MAX),
+        }
     }
 
-    pub(super) async fn receive(self: &Arc<Self>, room_id: &RoomId, event: &DistributedEvent) {
+    pub(super) fn receive(self: &Arc<Self>, room_id: &RoomId, event: &DistributedEvent) {
         let EventPayload::Message { message_type, data, player_id } = &event.payload else { return };
-        let message = || (message_type.clone(), data.clone(), player_id.clone());
-        if let Some(waiting) = self.waiting.lock().get_mut(room_id) {
-            if waiting.len() < MAILBOX_CAPACITY {
-                return waiting.push(message());
-            }
-            return log_limited!(warn, room = %room_id, message_type, "a remote message was dropped: the room is starting");
-        }
+        let mut waiting = self.waiting.lock();
+        let earlier = waiting.get(room_id).map_or(0, Vec::len);
         // Check the recipient, because several servers may share one adapter.
         let is_for_here = event.server_id.as_ref().is_none_or(|owner| *owner == self.hosting.local.options.server_id);
-        if self.hand_over(room_id, message_type, data, player_id.as_ref()) || !is_for_here {
+        if earlier == 0 && (self.hand_over(room_id, message_type, data, player_id.as_ref()) || !is_for_here) {
             return;
         }
-        let Ok(turn) = Arc::clone(&self.starts).acquire_owned().await else { return };
-        self.waiting.lock().insert(room_id.clone(), vec![message()]);
-        let (messages, room_id) = (Arc::clone(self), room_id.clone());
-        spawn(async move {
-            if let Ok(Err(error)) = timeout(START_LIMIT, retry(|| messages.start(&room_id))).await {
-                tracing::debug!(room = %room_id, %error, "cannot start the target room of a message");
-            }
-            messages.hand_over_waiting(&room_id);
-            drop(turn);
-        });
+        if earlier >= MAILBOX_CAPACITY || self.space.forget_permits(1) == 0 {
+            return log_limited!(warn, room = %room_id, message_type, "a remote message was dropped: the room is starting");
+        }
+        waiting.entry(room_id.clone()).or_default().push((message_type.clone(), data.clone(), player_id.clone()));
+        if earlier == 0 {
+            spawn(Arc::clone(self).start_in_turn(room_id.clone()));
+        }
+    }
+
+    async fn start_in_turn(self: Arc<Self>, room_id: RoomId) {
+        let _turn = self.starts.acquire().await;
+        if let Ok(Err(error)) = timeout(START_LIMIT, retry(|| self.start(&room_id))).await {
+            tracing::debug!(room = %room_id, %error, "cannot start the target room of a message");
+        }
+        self.hand_over_waiting(&room_id);
     }
 
     /// Starts the room that a message is addressed to. A message can arrive before this server has noticed that it owns
@@ -79,6 +87,7 @@ impl RoomMessages {
     fn hand_over_waiting(&self, room_id: &RoomId) {
         let mut waiting = self.waiting.lock();
         let mut messages = waiting.remove(room_id).unwrap_or_default();
+        self.space.add_permits(messages.len());
         messages.retain(|(kind, data, player_id)| !self.hand_over(room_id, kind, data, player_id.as_ref()));
         drop(waiting);
         if !messages.is_empty() && self.hosting.table.returns_messages(room_id) {

@@ -4,39 +4,18 @@
 //! A request is sent as a room message. The answer is addressed to the requesting server, so it also reaches
 //! application code or a room that has ended. Requests and answers may both be lost.
 
-use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
+use std::{pin::pin, sync::{Arc, atomic::{AtomicUsize, Ordering}}, time::Duration};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tokio::{
-    sync::{Semaphore, mpsc},
-    time::{Instant, sleep, timeout_at},
-};
+use tokio::{sync::Semaphore, time::{Instant, sleep, timeout_at}};
 
-use super::{
-    Receipt,
-    answer::{Asked, RemoteAnswer, ReturnAddress, limit_answer},
-    outgoing::{TIMEOUT_MAX, new_client},
-    request::Request,
-};
-use crate::{
-    adapter::{AdapterError, AdapterResult, DistributedAdapter},
-    clock::{Clock, millis},
-    model::{DistributedEvent, EventKind, EventPayload, RoomId, ServerId},
-    protocol::RequestError,
-    registry::Rejection,
-    room::{
-        reserved::REMOTE_REQUEST,
-        waker::{Cause, Waker, check_target, lacks_owner},
-    },
-    util::{backoff::Backoff, task::spawn},
-};
+use super::{Receipt, answer::{Asked, RemoteAnswer, ReturnAddress}, outgoing::{TIMEOUT_MAX, new_client}, request::Request};
+use crate::{adapter::{AdapterError, AdapterResult}, clock::millis, model::RoomId, protocol::RequestError, registry::Rejection, room::{peers::{PeerMessage, Peers}, reserved::REMOTE_REQUEST, waker::{Cause, Waker, check_target, lacks_owner}}, util::{backoff::Backoff, task::spawn}};
 
 /// The JSON key for a [`Receipt`] in a [`REMOTE_REQUEST`] message. A receipt message has no other keys.
 pub(super) const RECEIPT: &str = "receipt";
-/// The kind of the event that carries an answer.
-pub(in crate::room) const ANSWER: &str = "roomraft:answer";
 
 /// Backoff between the attempts of a request.
 const REPEAT: Backoff = Backoff { first: Duration::from_millis(250), max: Duration::from_secs(1) };
@@ -61,12 +40,9 @@ pub(crate) struct RemoteRequest {
 
 #[derive(Debug)]
 pub(crate) struct Dispatcher {
-    adapter: Arc<dyn DistributedAdapter>,
+    peers: Peers,
     waker: Arc<Waker>,
-    server_id: ServerId,
-    clock: Clock,
-    /// The answer channels of pending requests, keyed by the number in their [`ReturnAddress`].
-    waiting: Mutex<HashMap<u64, mpsc::UnboundedSender<RemoteAnswer>>>,
+    unanswered: AtomicUsize,
     /// Pool of unused client names, each with its last request id. Application code borrows a name for one request at a
     /// time, so the target room needs to cache only one answer per name.
     idle_clients: Mutex<Vec<(String, u64)>>,
@@ -74,22 +50,9 @@ pub(crate) struct Dispatcher {
 }
 
 impl Dispatcher {
-    pub(in crate::room) fn new(
-        adapter: Arc<dyn DistributedAdapter>,
-        waker: Arc<Waker>,
-        server_id: ServerId,
-        clock: Clock,
-    ) -> Self {
-        let program_requests = Semaphore::new(PROGRAM_REQUESTS_MAX);
-        Self {
-            adapter,
-            waker,
-            server_id,
-            clock,
-            waiting: Mutex::default(),
-            idle_clients: Mutex::default(),
-            program_requests,
-        }
+    pub(in crate::room) fn new(peers: Peers, waker: Arc<Waker>) -> Self {
+        let (unanswered, idle_clients) = Default::default();
+        Self { peers, waker, unanswered, idle_clients, program_requests: Semaphore::new(PROGRAM_REQUESTS_MAX) }
     }
 
     /// Sends a request from application code outside rooms.
@@ -118,7 +81,9 @@ impl Dispatcher {
         was_sent: bool,
     ) -> Asked {
         let deadline = Instant::now() + timeout.min(TIMEOUT_MAX);
-        let (address, mut answers, _waiting) = self.expect_answer();
+        let (address, mut answers, _awaiting) = self.peers.return_address();
+        self.unanswered.fetch_add(1, Ordering::Relaxed);
+        let _counted = OnDrop(Some(|| _ = self.unanswered.fetch_sub(1, Ordering::Relaxed)));
         let mut cause = format!("room {} did not answer within {timeout:?}", request.target);
         let mut message = RemoteRequest { request, sender, address, remaining_ms: 0 };
         let progress = Mutex::new(Progress { attempts: was_sent.into(), last_error: None });
@@ -127,7 +92,7 @@ impl Dispatcher {
             loop {
                 let answer = tokio::select! {
                     biased;
-                    answer = answers.recv() => answer?,
+                    Some(PeerMessage::Answer(answer)) = answers.recv() => answer,
                     () = &mut repeating => return None,
                 };
                 match answer.outcome {
@@ -151,18 +116,10 @@ impl Dispatcher {
         }
     }
 
-    /// Opens a return address, which receives answers until the guard is dropped.
-    pub(in crate::room) fn expect_answer(&self) -> (ReturnAddress, mpsc::UnboundedReceiver<RemoteAnswer>, impl Send) {
-        let (ticket, (answer, answers)) = (rand::random(), mpsc::unbounded_channel());
-        self.waiting.lock().insert(ticket, answer);
-        let guard = OnDrop(Some(move || drop(self.waiting.lock().remove(&ticket))));
-        (ReturnAddress { server: self.server_id.clone(), ticket }, answers, guard)
-    }
-
     /// Sends receipts in the background. Unlike other messages, a receipt never causes its target room to be created.
     pub(in crate::room) fn send_receipts(&self, receipts: Vec<(RoomId, Receipt)>) {
         for (target, receipt) in receipts {
-            let adapter = Arc::clone(&self.adapter);
+            let adapter = Arc::clone(&self.peers.adapter);
             spawn(async move {
                 if let Err(error) =
                     adapter.send_to_room(&target, REMOTE_REQUEST, json!({ RECEIPT: receipt }), None).await
@@ -170,44 +127,6 @@ impl Dispatcher {
                     tracing::debug!(%error, "a receipt was not sent: its room keeps the ids until they expire");
                 }
             });
-        }
-    }
-
-    /// Sends an answer of one of this server's rooms, in the background.
-    pub(in crate::room) fn send_answer(&self, mut answer: RemoteAnswer) {
-        answer.outcome = limit_answer(answer.outcome);
-        if answer.address.server == self.server_id {
-            return self.resolve(answer);
-        }
-        let event = DistributedEvent {
-            kind: EventKind::from_name(ANSWER),
-            server_id: Some(self.server_id.clone()),
-            room_id: None,
-            payload: EventPayload::Json(json!(answer)),
-            timestamp: self.clock.wall_ms(),
-            revision: None,
-        };
-        let adapter = Arc::clone(&self.adapter);
-        spawn(async move {
-            if let Err(error) = adapter.send_to_server(&answer.address.server, event).await {
-                tracing::debug!(%error, "cannot send an answer: the requester will retry");
-            }
-        });
-    }
-
-    /// Handles an event of the kind [`ANSWER`].
-    pub(in crate::room) fn receive_answer(&self, payload: &EventPayload) {
-        if let EventPayload::Json(answer) = payload
-            && let Ok(answer) = RemoteAnswer::deserialize(answer)
-        {
-            self.resolve(answer);
-        }
-    }
-
-    fn resolve(&self, answer: RemoteAnswer) {
-        if let Some(waiting) = self.waiting.lock().get(&answer.address.ticket) {
-            // Ignore the error: the caller may have just stopped waiting.
-            let _ = waiting.send(answer);
         }
     }
 
@@ -224,7 +143,7 @@ impl Dispatcher {
             message.remaining_ms = millis(deadline.saturating_duration_since(Instant::now()));
             let data: Value = json!(message);
             progress.lock().attempts += 1;
-            let sent = self.adapter.send_to_room(&target, REMOTE_REQUEST, data, None).await;
+            let sent = self.peers.adapter.send_to_room(&target, REMOTE_REQUEST, data, None).await;
             let needs_start = !std::mem::take(&mut has_just_started) && sent.as_ref().is_err_and(lacks_owner);
             progress.lock().sent(sent);
             if needs_start {
@@ -243,7 +162,7 @@ impl Dispatcher {
                 }
                 return;
             }
-            let unanswered = self.waiting.lock().len();
+            let unanswered = self.unanswered.load(Ordering::Relaxed);
             sleep(REPEAT.pause(repetitions) * slowdown(unanswered)).await;
             repetitions += 1;
         }

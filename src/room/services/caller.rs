@@ -1,30 +1,13 @@
 //! Puts the calls of this server's rooms into the backlog, and brings the answers back.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, OnceLock, Weak},
-    time::Duration,
-};
+use std::{sync::{Arc, OnceLock}, time::Duration};
 
-use parking_lot::Mutex;
-use serde::Deserialize;
-use serde_json::json;
 use tokio::time::sleep;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{PendingCall, ServiceTable, retry_pause};
-use crate::{
-    adapter::{AdapterResult, DistributedAdapter},
-    clock::Clock,
-    model::{DistributedEvent, EventKind, EventPayload, RoomEpoch, RoomId, ServerId},
-    protocol::RequestError,
-    registry::StoredCall,
-    room::{core::RoomCore, requests::Outcome},
-    util::backoff::Backoff,
-};
+use crate::{adapter::{AdapterResult, DistributedAdapter}, model::{RoomEpoch, RoomId}, protocol::RequestError, registry::StoredCall, room::{core::RoomCore, peers::{Awaiting, PeerMessage, Peers, Subject}, requests::Outcome}, util::backoff::Backoff};
 
-/// The kind of the event that carries a service's answer.
-pub(in crate::room) const SERVICE_ANSWER: &str = "roomraft:service-answer";
 /// How long a room that could end or sleep waits for an answer.
 const IDLE_WAIT: Duration = Duration::from_secs(10);
 /// The pauses after which a waiting room adds its call again, in case the answer was lost.
@@ -37,12 +20,10 @@ const BACKLOG_POLL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Caller {
     pub(super) adapter: Arc<dyn DistributedAdapter>,
-    server_id: ServerId,
-    clock: Clock,
+    pub(super) peers: Peers,
     pub(in crate::room) table: ServiceTable,
     /// The service that is told of each room's end.
     pub(in crate::room) end_service: OnceLock<RoomId>,
-    waiting: Mutex<HashMap<Arc<str>, Weak<PendingCall>>>,
     /// The workers, and the calls that are not in the backlog. A stopping server closes it, and waits.
     pub(super) tasks: TaskTracker,
     pub(super) stopping: CancellationToken,
@@ -50,14 +31,12 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    pub(in crate::room) fn new(adapter: Arc<dyn DistributedAdapter>, server_id: ServerId, clock: Clock) -> Self {
+    pub(in crate::room) fn new(peers: Peers) -> Self {
         Self {
-            adapter,
-            server_id,
-            clock,
+            adapter: Arc::clone(&peers.adapter),
+            peers,
             table: ServiceTable::default(),
             end_service: OnceLock::new(),
-            waiting: Mutex::default(),
             tasks: TaskTracker::new(),
             stopping: CancellationToken::new(),
             stopped: CancellationToken::new(),
@@ -110,14 +89,17 @@ impl Caller {
     }
 
     fn expect_answers(&self, calls: &[Arc<PendingCall>]) -> Vec<StoredCall> {
-        let mut waiting = self.waiting.lock();
-        if waiting.len() + calls.len() > waiting.capacity() {
-            waiting.retain(|_, pending| pending.strong_count() > 0);
-            let live = waiting.len();
-            waiting.reserve(live);
+        for pending in calls {
+            let sender = pending.outcome.clone();
+            let deliver = move |reply| {
+                if let PeerMessage::ServiceAnswer { outcome, .. } = reply {
+                    sender.send_replace(Some(outcome));
+                }
+            };
+            let subject = Subject::ServiceCall(pending.call.id.to_string());
+            *pending.awaiting.lock() = Some(self.peers.on_reply(subject, Arc::new(deliver)));
         }
-        waiting.extend(calls.iter().map(|pending| (Arc::clone(&pending.call.id), Arc::downgrade(pending))));
-        calls.iter().map(|pending| StoredCall::new(pending.call.clone(), Some(self.server_id.clone()))).collect()
+        calls.iter().map(|pending| StoredCall::new(pending.call.clone(), Some(self.peers.server_id.clone()))).collect()
     }
 
     fn note_stored(&self, calls: &[Arc<PendingCall>]) {
@@ -150,7 +132,7 @@ impl Caller {
             room.gone.run_until_cancelled(pending.room_is_idle.cancelled()).await;
             sleep(IDLE_WAIT).await;
         };
-        let (mut outcome, timeout) = (pending.outcome.subscribe(), pending.timeout(self.clock.wall_ms()));
+        let (mut outcome, timeout) = (pending.outcome.subscribe(), pending.timeout(self.peers.clock.wall_ms()));
         tokio::select! {
             biased;
             _ = outcome.wait_for(Option::is_some) => {}
@@ -197,8 +179,7 @@ impl Caller {
 
     /// Adds a stored call again and again, which tells the backlog where its room waits. Never returns.
     async fn repeat(&self, pending: &Arc<PendingCall>, room: &RoomCore) {
-        let expected = self.waiting.lock().get(&pending.call.id).and_then(Weak::upgrade);
-        let is_expected = expected.is_some_and(|expected| Arc::ptr_eq(&expected, pending));
+        let is_expected = pending.awaiting.lock().as_ref().is_some_and(Awaiting::is_current);
         for repetitions in 0.. {
             // An ended room cannot know whether its removal has added the call, or another owner came first.
             if (repetitions > 0 || !is_expected) && room.ended.get().is_none() {
@@ -206,40 +187,6 @@ impl Caller {
                 let _ = self.add(std::slice::from_ref(pending)).await;
             }
             sleep(REPEAT.pause(repetitions)).await;
-        }
-    }
-
-    /// Sends an outcome to the server on which the call's room waits.
-    pub(super) async fn answer(&self, stored: &StoredCall, outcome: Outcome) {
-        let Some(server_id) = &stored.reply_to else { return };
-        if *server_id == self.server_id {
-            return self.resolve(&stored.call.id, outcome);
-        }
-        let event = DistributedEvent {
-            kind: EventKind::from_name(SERVICE_ANSWER),
-            server_id: Some(self.server_id.clone()),
-            room_id: None,
-            payload: EventPayload::Json(json!({ "id": stored.call.id, "outcome": outcome })),
-            timestamp: self.clock.wall_ms(),
-            revision: None,
-        };
-        if let Err(error) = self.adapter.send_to_server(server_id, event).await {
-            tracing::debug!(%error, "cannot send a service's answer: a room that still waits will ask again");
-        }
-    }
-
-    /// Handles an event of the kind [`SERVICE_ANSWER`].
-    pub(in crate::room) fn receive_answer(&self, payload: &EventPayload) {
-        if let EventPayload::Json(answer) = payload
-            && let (Some(id), Ok(outcome)) = (answer["id"].as_str(), Outcome::deserialize(&answer["outcome"]))
-        {
-            self.resolve(id, outcome);
-        }
-    }
-
-    fn resolve(&self, id: &str, outcome: Outcome) {
-        if let Some(pending) = self.waiting.lock().get(id).and_then(Weak::upgrade) {
-            pending.outcome.send_replace(Some(outcome));
         }
     }
 }

@@ -5,12 +5,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 
 use super::{Caller, Service, retry_pause};
-use crate::{
-    adapter::{AdapterResult, retry},
-    clock::millis,
-    registry::{CALL_CLAIM_MS, CallChange, StoredCall},
-    util::{log_limit::log_limited, task::spawn},
-};
+use crate::{adapter::{AdapterResult, retry}, clock::millis, registry::{CALL_CLAIM_MS, CallChange, StoredCall}, room::peers::PeerMessage, util::log_limit::log_limited};
 
 const RENEWAL: Duration = Duration::from_millis(CALL_CLAIM_MS / 3);
 /// How long a failed attempt keeps its place, unless another one succeeds. This limits the load of an outage.
@@ -41,10 +36,10 @@ impl Claim {
             Err(error) if error.is_permanent => (error.outcome(), CallChange::Fail(error.text)),
             Err(error) => (None, CallChange::Postpone(millis(retry_pause(self.stored.attempts)), error.text)),
         };
-        if let Some(outcome) = outcome {
-            // The room's server may be dead, and must not hold up the backlog.
-            let (caller, stored) = (Arc::clone(&self.caller), self.stored.clone());
-            spawn(async move { caller.answer(&stored, outcome).await });
+        if let (Some(outcome), Some(server_id)) = (outcome, self.stored.reply_to.clone()) {
+            self.caller
+                .peers
+                .reply(server_id, PeerMessage::ServiceAnswer { id: self.stored.call.id.to_string(), outcome });
         }
         self.record(&change).await;
         if matches!(change, CallChange::Postpone(..)) {

@@ -23,7 +23,7 @@ mod pending;
 mod table;
 mod worker;
 
-pub(super) use caller::{Caller, SERVICE_ANSWER};
+pub(super) use caller::Caller;
 pub(crate) use handler::{Handler, retry_pause};
 pub use handler::{ServiceError, ServiceRequest};
 pub(crate) use pending::{PendingCall, PendingCalls};

@@ -8,11 +8,18 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::{clock::millis, model::PlayerId, protocol::RequestError, registry::ServiceCall, room::requests::Outcome};
+use crate::{
+    clock::millis,
+    model::PlayerId,
+    protocol::RequestError,
+    registry::ServiceCall,
+    room::{peers::Awaiting, requests::Outcome},
+};
 
 /// Size limit of a room's pending calls, which its snapshot must hold.
 const PENDING_BYTES_MAX: u64 = 256 * 1024;
@@ -46,6 +53,8 @@ pub(crate) struct PendingCall {
     pub(super) room_is_idle: CancellationToken,
     #[serde(skip)]
     pub(super) outcome: watch::Sender<Option<Outcome>>,
+    #[serde(skip)]
+    pub(super) awaiting: Mutex<Option<Awaiting>>,
 }
 
 impl PendingCall {
@@ -103,6 +112,7 @@ impl PendingCalls {
             committed: CancellationToken::new(),
             room_is_idle: CancellationToken::new(),
             outcome: watch::Sender::default(),
+            awaiting: Mutex::default(),
         });
         self.0.push(Arc::clone(&pending));
         Ok(pending)

@@ -32,6 +32,7 @@ use self::{
 };
 use super::{
     faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
+    peers::Peers,
     requests::Dispatcher,
     services::Caller,
     waker::Waker,
@@ -60,6 +61,7 @@ pub(crate) struct Shared {
     pub(crate) lease: Arc<LeaseDeadline>,
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) seat_releases: SeatReleases,
+    pub(crate) peers: Peers,
     pub(crate) dispatcher: Dispatcher,
     pub(crate) caller: Arc<Caller>,
     pub(crate) waker: Arc<Waker>,

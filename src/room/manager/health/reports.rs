@@ -6,26 +6,10 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use crate::{
-    adapter::StoreStatus,
-    clock::millis,
-    model::{DistributedEvent, EventKind, EventPayload, ServerId},
-    registry::limits,
-    room::{
-        manager::local_server::LocalServer,
-        shared::{
-            health::{HealthProblem, ProblemKind},
-            health_finding::{HealthFinding, merge},
-        },
-    },
-};
+use crate::{adapter::StoreStatus, clock::millis, model::ServerId, registry::limits, room::{manager::local_server::LocalServer, peers::{HealthReport, PeerMessage}, shared::{health::{HealthProblem, ProblemKind}, health_finding::{HealthFinding, merge}}}};
 
-/// Kind of the event that carries a [`Report`].
-const REPORT: &str = "roomraft:health";
 /// Interval between a server's reports. It is longer in a large fleet on Redis.
 const PERIOD: Duration = Duration::from_secs(1);
 /// A report is valid for two intervals plus this time, so that a lost or late event hides no problem.
@@ -33,30 +17,16 @@ const MARGIN: Duration = Duration::from_secs(8);
 /// How long a loss of data stays a problem. No server can tell when an operator has dealt with it.
 const LOSS_SHOWN: Duration = Duration::from_mins(15);
 
-#[derive(Serialize, Deserialize)]
-struct Report {
-    findings: Vec<HealthFinding>,
-    valid_ms: u64,
-}
-
 /// The latest report of each other server that has problems, with its time of arrival.
 #[derive(Default)]
-pub(crate) struct HealthReports(Mutex<BTreeMap<ServerId, (Instant, Report)>>);
+pub(crate) struct HealthReports(Mutex<BTreeMap<ServerId, (Instant, HealthReport)>>);
 
 impl HealthReports {
-    /// Stores another server's report, or drops it when that server goes offline. Ignores other events.
-    pub(crate) fn on_event(&self, event: &DistributedEvent, own_id: &ServerId) {
-        match (&event.kind, &event.server_id, &event.payload) {
-            (EventKind::ServerOffline, Some(server_id), _) => drop(self.0.lock().remove(server_id)),
-            (EventKind::Custom(kind), Some(server_id), EventPayload::Json(json))
-                if kind == REPORT && server_id != own_id =>
-            {
-                let mut reports = self.0.lock();
-                reports.retain(|_, received| is_valid(received));
-                reports.extend(Report::deserialize(json).map(|report| (server_id.clone(), (Instant::now(), report))));
-            }
-            _ => {}
-        }
+    /// Replaces a server's report. It has none when it goes offline.
+    pub(crate) fn set(&self, server_id: &ServerId, report: Option<HealthReport>) {
+        let mut reports = self.0.lock();
+        reports.retain(|sender, received| sender != server_id && is_valid(received));
+        reports.extend(report.map(|report| (server_id.clone(), (Instant::now(), report))));
     }
 
     pub(super) fn current(&self) -> Vec<HealthFinding> {
@@ -65,7 +35,7 @@ impl HealthReports {
     }
 }
 
-fn is_valid((arrived_at, report): &(Instant, Report)) -> bool {
+fn is_valid((arrived_at, report): &(Instant, HealthReport)) -> bool {
     millis(arrived_at.elapsed()) < report.valid_ms
 }
 
@@ -74,10 +44,10 @@ pub(crate) async fn publish_problems(local: Arc<LocalServer>) {
     let mut was_degraded = false;
     loop {
         let period = local.adapter.comparison_interval().max(PERIOD);
-        let report = Report { findings: own(&local), valid_ms: millis(2 * period + MARGIN) };
+        let report = HealthReport { findings: own(&local), valid_ms: millis(2 * period + MARGIN) };
         let has_problems = !report.findings.is_empty();
         if (has_problems || was_degraded)
-            && let Err(error) = local.publish(REPORT, EventPayload::Json(json!(report))).await
+            && let Err(error) = local.shared.peers.send(None, &PeerMessage::Health(report)).await
         {
             tracing::debug!(%error, "cannot tell the other servers about this server's health");
         }

@@ -5,25 +5,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use serde::{Deserialize, Serialize};
-use serde_json::json;
 use tokio::time::{Instant, timeout};
 
 use super::Hosting;
-use crate::{
-    adapter::Consistency,
-    model::{EventPayload, RoomEpoch, RoomRegistration, RoomState},
-    room::{
-        JoinError, RequestError, RoomError,
-        manager::refusal::refusal,
-        requests::{Outcome, RemoteAnswer, ReturnAddress},
-        shared::rollout::answers_starts,
-    },
-    util::backoff::Backoff,
-};
+use crate::{adapter::Consistency, model::{RoomEpoch, RoomRegistration, RoomState}, room::{JoinError, RequestError, RoomError, manager::refusal::refusal, peers::{PeerMessage, StartQuestion}, requests::{Outcome, RemoteAnswer}, shared::rollout::answers_starts}, util::backoff::Backoff};
 
-/// The kind of the event that asks an owner to start its room.
-pub(in crate::room::manager) const START: &str = "roomraft:start";
 /// A little longer than `on_create` may take.
 const START_MAX: Duration = Duration::from_secs(35);
 /// How long the answer of an earlier release is awaited although the record shows a live room.
@@ -42,13 +28,6 @@ pub(in crate::room::manager) enum Milestone {
     Saved,
 }
 
-#[derive(Serialize, Deserialize)]
-struct Question {
-    room: RoomEpoch,
-    needs_save: bool,
-    address: ReturnAddress,
-}
-
 impl Hosting {
     /// Has the owner start a room, and waits for that. Fails with `Refused` if `on_create` fails.
     pub(in crate::room::manager) async fn wait_for_start(
@@ -56,7 +35,7 @@ impl Hosting {
         room: &RoomRegistration,
         milestone: Milestone,
     ) -> Result<(), JoinError> {
-        let (address, mut answers, _waiting) = self.local.shared.dispatcher.expect_answer();
+        let (address, mut answers, _awaiting) = self.local.shared.peers.return_address();
         let (room_id, began) = (&room.room_id, Instant::now());
         let (mut record, mut is_gone, mut round) = (room.clone(), false, 0);
         while began.elapsed() < START_MAX {
@@ -67,8 +46,9 @@ impl Hosting {
                 return Ok(());
             }
             let needs_save = milestone == Milestone::Saved && record.snapshot_version.is_none();
-            self.ask_owner(&record, Question { room: record.room_epoch(), needs_save, address: address.clone() }).await;
-            if let Ok(Some(answer)) = timeout(REPEAT.pause(round), answers.recv()).await {
+            self.ask_owner(&record, StartQuestion { room: record.room_epoch(), needs_save, address: address.clone() })
+                .await;
+            if let Ok(Some(PeerMessage::Answer(answer))) = timeout(REPEAT.pause(round), answers.recv()).await {
                 return answer.outcome.map(drop).map_err(|error| match error {
                     RequestError::Refused(reason) => JoinError::Refused { room_id: room_id.clone(), reason },
                     error => JoinError::Unavailable(error.to_string()),
@@ -86,40 +66,33 @@ impl Hosting {
         Err(JoinError::Unavailable(format!("room {room_id} has not started: try again")))
     }
 
-    /// Handles an event of the kind [`START`]. Other servers than the owner may get it too.
-    pub(in crate::room::manager) fn on_start_event(self: &Arc<Self>, payload: &EventPayload) {
-        if let EventPayload::Json(payload) = payload
-            && payload["to"] == self.local.options.server_id.as_str()
-            && let Ok(question) = Question::deserialize(&payload["question"])
-        {
-            self.answer_when_started(question);
-        }
-    }
-
     async fn has_older_owner(&self, record: &RoomRegistration) -> bool {
         let Some(owner) = &record.server_id else { return false };
         matches!(self.local.adapter.server(owner).await, Ok(Some(server)) if !answers_starts(&server))
     }
 
-    async fn ask_owner(self: &Arc<Self>, record: &RoomRegistration, question: Question) {
+    async fn ask_owner(self: &Arc<Self>, record: &RoomRegistration, question: StartQuestion) {
         let Some(owner) = &record.server_id else { return };
         if *owner == self.local.options.server_id {
             return self.answer_when_started(question);
         }
-        let event = self.local.event(START, EventPayload::Json(json!({ "to": owner, "question": question })));
-        if let Err(error) = self.local.adapter.send_to_server(owner, event).await {
+        let start = PeerMessage::Start { to: owner.clone(), question };
+        if let Err(error) = self.local.shared.peers.send(Some(owner), &start).await {
             tracing::debug!(room = %record.room_id, %error, "cannot ask a room's owner to start it");
         }
     }
 
-    fn answer_when_started(self: &Arc<Self>, Question { room, needs_save, address }: Question) {
+    pub(in crate::room::manager) fn answer_when_started(
+        self: &Arc<Self>,
+        StartQuestion { room, needs_save, address }: StartQuestion,
+    ) {
         let hosting = Arc::clone(self);
         self.local.spawn_until_stopped(async move {
             let refused = || Some(Err(RequestError::Refused(hosting.table.failure(&room)?)));
             if let Ok(started) = timeout(START_MAX, hosting.start_here(&room, needs_save)).await
                 && let Some(outcome) = started.or_else(refused)
             {
-                hosting.local.shared.dispatcher.send_answer(RemoteAnswer { address, outcome, wants_receipt: false });
+                hosting.local.shared.peers.answer(RemoteAnswer { address, outcome, wants_receipt: false });
             }
         });
     }

@@ -1,0 +1,137 @@
+//! The messages between servers. Each travels as an event: its kind is the variant's name, and its payload is JSON.
+
+use serde::{
+    Deserialize, Serialize,
+    de::value::{MapAccessDeserializer, MapDeserializer},
+};
+use serde_json::{Value, json};
+
+use crate::{
+    model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomEpoch, ServerId},
+    room::{
+        requests::{Outcome, RemoteAnswer, ReturnAddress},
+        shared::health_finding::HealthFinding,
+    },
+};
+
+/// Other servers than the recipient may get a message too.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum PeerMessage {
+    /// Asks an owner to start its room, and to [answer](Self::Answer).
+    #[serde(rename = "roomraft:start")]
+    Start { to: ServerId, question: StartQuestion },
+    #[serde(rename = "roomraft:answer")]
+    Answer(RemoteAnswer),
+    #[serde(rename = "roomraft:service-answer")]
+    ServiceAnswer { id: String, outcome: Outcome },
+    #[serde(rename = "roomraft:kick", rename_all = "camelCase")]
+    Kick { player_id: PlayerId, reason: String },
+    /// Asks all servers to free a player's seat. Only one that has done so [confirms](Self::Left).
+    #[serde(rename = "roomraft:leave")]
+    Leave(LeaveRequest),
+    #[serde(rename = "roomraft:left")]
+    Left(LeaveRequest),
+    #[serde(rename = "roomraft:export")]
+    Export { to: ServerId, transfer: u64, message: ExportStep },
+    /// The sender's own problems.
+    #[serde(rename = "roomraft:health")]
+    Health(HealthReport),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct StartQuestion {
+    pub(crate) room: RoomEpoch,
+    pub(crate) needs_save: bool,
+    pub(crate) address: ReturnAddress,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LeaveRequest {
+    pub(crate) player_id: PlayerId,
+    pub(crate) request: u32,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum ExportStep {
+    Request(RoomEpoch),
+    Part(String),
+    Received,
+    End,
+    Failed(String),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct HealthReport {
+    pub(crate) findings: Vec<HealthFinding>,
+    pub(crate) valid_ms: u64,
+}
+
+/// What a reply answers.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) enum Subject {
+    Ticket(u64),
+    ServiceCall(String),
+    Leave(LeaveRequest),
+    Export(u64),
+}
+
+impl PeerMessage {
+    /// `None` for other events, and for messages of a later release.
+    pub(crate) fn of(event: &DistributedEvent) -> Option<Self> {
+        let (EventKind::Custom(kind), EventPayload::Json(payload)) = (&event.kind, &event.payload) else { return None };
+        let entry = MapDeserializer::new([(kind.starts_with("roomraft:").then_some(&**kind)?, payload)].into_iter());
+        Self::deserialize(MapAccessDeserializer::<MapDeserializer<_, serde_json::Error>>::new(entry)).ok()
+    }
+
+    pub(super) fn event(&self, sender: ServerId, timestamp: u64) -> DistributedEvent {
+        let Value::Object(entry) = json!(self) else { unreachable!("each variant has fields") };
+        let (kind, payload) = entry.into_iter().next().unwrap_or_default();
+        let (kind, payload) = (EventKind::from_name(&kind), EventPayload::Json(payload));
+        DistributedEvent { kind, server_id: Some(sender), room_id: None, payload, timestamp, revision: None }
+    }
+
+    pub(super) fn recipient(&self) -> Option<&ServerId> {
+        if let Self::Start { to, .. } | Self::Export { to, .. } = self { Some(to) } else { None }
+    }
+
+    /// `None` unless this is a reply.
+    pub(super) fn subject(&self) -> Option<Subject> {
+        match self {
+            Self::Answer(answer) => Some(Subject::Ticket(answer.address.ticket)),
+            Self::ServiceAnswer { id, .. } => Some(Subject::ServiceCall(id.clone())),
+            Self::Left(request) => Some(Subject::Leave(request.clone())),
+            Self::Export { message: ExportStep::Request(_), .. } => None,
+            Self::Export { transfer, .. } => Some(Subject::Export(*transfer)),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_of_earlier_releases_keep_their_form() {
+        let (address, room) = (json!({ "server": "s1", "ticket": 7 }), json!({ "room_id": "a", "epoch": 3 }));
+        for (kind, payload) in [
+            ("start", json!({ "to": "s2", "question": { "room": room, "needs_save": true, "address": address } })),
+            ("answer", json!({ "address": address, "outcome": { "Ok": "1" }, "wantsReceipt": true })),
+            ("service-answer", json!({ "id": "c", "outcome": { "Ok": "1" } })),
+            ("kick", json!({ "playerId": "ann", "reason": "rude" })),
+            ("leave", json!({ "playerId": "ann", "request": 5 })),
+            ("left", json!({ "playerId": "ann", "request": 5 })),
+            ("export", json!({ "to": "s2", "transfer": 9, "message": { "request": room } })),
+            ("export", json!({ "to": "s2", "transfer": 9, "message": "received" })),
+            ("health", json!({ "findings": [], "valid_ms": 10 })),
+        ] {
+            let (kind, payload) = (EventKind::from_name(&format!("roomraft:{kind}")), EventPayload::Json(payload));
+            let server_id = ServerId::new("s1").ok();
+            let event = DistributedEvent { kind, server_id, room_id: None, payload, timestamp: 1, revision: None };
+            let again = PeerMessage::of(&event).map(|message| message.event(ServerId::new("s1").unwrap(), 1));
+            assert_eq!(again, Some(event));
+        }
+    }
+}
