@@ -2,7 +2,6 @@
 
 use std::{io, sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::{
     sync::mpsc,
@@ -16,6 +15,7 @@ use crate::{
     raft::{RaftAdapter, RaftStatus, no_quorum_without},
     room::DrainReport,
     server::Server,
+    util::boxed::boxed,
 };
 
 /// How long to keep trying to leave the cluster. Leaving can fail during an election or another membership change.
@@ -31,47 +31,46 @@ pub(super) struct Control {
     pub(super) left: CancellationToken,
 }
 
-#[async_trait]
 impl NodeControl for Control {
-    async fn drain(&self) -> DrainReport {
-        self.server.drain().await
-    }
-
-    async fn backup(&self) -> Result<mpsc::Receiver<io::Result<Bytes>>, String> {
-        match &self.backend {
-            NodeBackend::Raft(adapter) => adapter.backup().await.map_err(|error| error.to_string()),
-            NodeBackend::Redis(..) => Err("the registry is in Redis: back up Redis instead".to_owned()),
-            NodeBackend::Memory(_) => {
-                Err("this node keeps its registry in memory only: there is nothing to back up".to_owned())
+    boxed!(
+        Control,
+        async fn drain(&self) -> DrainReport {
+            self.server.drain().await
+        },
+        async fn backup(&self) -> Result<mpsc::Receiver<io::Result<Bytes>>, String> {
+            match &self.backend {
+                NodeBackend::Raft(adapter) => adapter.backup().await.map_err(|error| error.to_string()),
+                NodeBackend::Redis(..) => Err("the registry is in Redis: back up Redis instead".to_owned()),
+                NodeBackend::Memory(_) => {
+                    Err("this node keeps its registry in memory only: there is nothing to back up".to_owned())
+                }
             }
-        }
-    }
-
-    async fn partial_backup(&self) -> Result<mpsc::Receiver<io::Result<Bytes>>, String> {
-        let NodeBackend::Raft(adapter) = &self.backend else { return self.backup().await };
-        adapter.partial_backup().await.map_err(|error| error.to_string())
-    }
-
-    async fn leave(&self) -> Result<DrainReport, String> {
-        let NodeBackend::Raft(adapter) = &self.backend else {
-            return Err("this node is not in a Raft cluster: end its process instead".to_owned());
-        };
-        let status = adapter.status().ok_or("this node has not started yet: try again shortly")?;
-        if let Some(obstacle) = obstacle(&status) {
-            return Err(obstacle);
-        }
-        let report = self.drain().await;
-        for room in self.server.manager().rooms() {
-            if let Some(failure) = room.core().save_failure() {
-                return Err(format!("room {} cannot be saved, and keeps running here: {failure}", room.id()));
+        },
+        async fn partial_backup(&self) -> Result<mpsc::Receiver<io::Result<Bytes>>, String> {
+            let NodeBackend::Raft(adapter) = &self.backend else { return self.backup().await };
+            adapter.partial_backup().await.map_err(|error| error.to_string())
+        },
+        async fn leave(&self) -> Result<DrainReport, String> {
+            let NodeBackend::Raft(adapter) = &self.backend else {
+                return Err("this node is not in a Raft cluster: end its process instead".to_owned());
+            };
+            let status = adapter.status().ok_or("this node has not started yet: try again shortly")?;
+            if let Some(obstacle) = obstacle(&status) {
+                return Err(obstacle);
             }
+            let report = self.drain().await;
+            for room in self.server.manager().rooms() {
+                if let Some(failure) = room.core().save_failure() {
+                    return Err(format!("room {} cannot be saved, and keeps running here: {failure}", room.id()));
+                }
+            }
+            // Stop the server first, so that no player is routed here while the node tries to leave the cluster.
+            self.server.stop(true).await.map_err(|error| error.to_string())?;
+            leave(adapter).await?;
+            self.left.cancel();
+            Ok(report)
         }
-        // Stop the server first, so that no player is routed here while the node tries to leave the cluster.
-        self.server.stop(true).await.map_err(|error| error.to_string())?;
-        leave(adapter).await?;
-        self.left.cancel();
-        Ok(report)
-    }
+    );
 }
 
 /// Checks the local Raft status for a reason why this node cannot leave the cluster. The leader checks too, but only

@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -13,6 +12,7 @@ use crate::{
     raft::{self, RaftAdapter, RaftRole, RaftStatus},
     room::{DistributedRoomManager, ProblemKind},
     server::Server,
+    util::boxed::boxed,
 };
 
 /// The time in which the backend must answer to count as reachable.
@@ -25,36 +25,7 @@ pub(super) struct ProcessView {
     pub(super) stopping: CancellationToken,
 }
 
-#[async_trait]
 impl NodeView for ProcessView {
-    async fn cluster(&self) -> ClusterStatus {
-        let manager = self.server.manager();
-        let node_id = match &self.backend {
-            NodeBackend::Raft(raft) => {
-                let status = raft.status().map_or_else(ClusterStatus::default, cluster_status);
-                return without_stale_leader(status, manager.is_serving());
-            }
-            NodeBackend::Redis(_, identity) => Some(identity.node_id.to_string()),
-            NodeBackend::Memory(_) => None,
-        };
-        let adapter = self.backend.adapter();
-        let answer = timeout(ANSWER_TIME, adapter.server(&manager.options().server_id)).await;
-        ClusterStatus { node_id, quorum: matches!(answer, Ok(Ok(_))), ..ClusterStatus::default() }
-    }
-
-    async fn readiness(&self) -> Result<(), String> {
-        if self.stopping.is_cancelled() {
-            return Err("this node is stopping".to_owned());
-        }
-        if let NodeBackend::Raft(raft) = &self.backend {
-            in_quorum(raft)?;
-        }
-        serving(self.server.manager())?;
-        // Other problems leave the node ready: it still serves the players of its other rooms.
-        let mut problems = self.server.manager().own_health().problems().into_iter();
-        problems.find(|problem| problem.kind == ProblemKind::NoLoginKeys).map_or(Ok(()), |problem| Err(problem.message))
-    }
-
     fn configuration_warning(&self) -> Option<String> {
         let NodeBackend::Raft(raft) = &self.backend else { return None };
         raft.timing_warning()
@@ -63,6 +34,38 @@ impl NodeView for ProcessView {
     fn relayed_players(&self) -> usize {
         self.server.relayed_players()
     }
+
+    boxed!(
+        ProcessView,
+        async fn cluster(&self) -> ClusterStatus {
+            let manager = self.server.manager();
+            let node_id = match &self.backend {
+                NodeBackend::Raft(raft) => {
+                    let status = raft.status().map_or_else(ClusterStatus::default, cluster_status);
+                    return without_stale_leader(status, manager.is_serving());
+                }
+                NodeBackend::Redis(_, identity) => Some(identity.node_id.to_string()),
+                NodeBackend::Memory(_) => None,
+            };
+            let adapter = self.backend.adapter();
+            let answer = timeout(ANSWER_TIME, adapter.server(&manager.options().server_id)).await;
+            ClusterStatus { node_id, quorum: matches!(answer, Ok(Ok(_))), ..ClusterStatus::default() }
+        },
+        async fn readiness(&self) -> Result<(), String> {
+            if self.stopping.is_cancelled() {
+                return Err("this node is stopping".to_owned());
+            }
+            if let NodeBackend::Raft(raft) = &self.backend {
+                in_quorum(raft)?;
+            }
+            serving(self.server.manager())?;
+            // Other problems leave the node ready: it still serves the players of its other rooms.
+            let mut problems = self.server.manager().own_health().problems().into_iter();
+            problems
+                .find(|problem| problem.kind == ProblemKind::NoLoginKeys)
+                .map_or(Ok(()), |problem| Err(problem.message))
+        }
+    );
 }
 
 fn in_quorum(raft: &RaftAdapter) -> Result<(), String> {

@@ -28,7 +28,6 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use async_trait::async_trait;
 use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream};
 use tokio::{
@@ -55,7 +54,7 @@ use crate::{
     model::ServerRegistration,
     quic::{Endpoint, Hello, Peer, StreamHandler},
     room::{DistributedRoomManager, faults::crash_markers::table::StreamVersion},
-    util::task::spawn,
+    util::{boxed::boxed, task::spawn},
 };
 
 /// This server's side of all partnerships. Cheap to clone.
@@ -157,13 +156,16 @@ impl Partners {
 }
 
 /// Handler for an endpoint that carries only partner streams.
-#[async_trait]
 impl StreamHandler for Partners {
-    async fn handle(&self, from: Hello, send: SendStream, mut receive: RecvStream) {
-        if let Some(kind) = stream::read(&mut receive).await.ok().flatten().and_then(Kind::from_number) {
-            self.serve(kind, from, send, receive).await;
+    boxed!(
+        Partners,
+        async fn handle(&self, from: Hello, send: SendStream, receive: RecvStream) {
+            let mut receive = receive;
+            if let Some(kind) = stream::read(&mut receive).await.ok().flatten().and_then(Kind::from_number) {
+                self.serve(kind, from, send, receive).await;
+            }
         }
-    }
+    );
 }
 
 impl fmt::Debug for Partners {

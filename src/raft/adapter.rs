@@ -5,9 +5,8 @@
 
 use std::{collections::BTreeMap, io, path::Path, sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use bytes::Bytes;
-use futures_util::FutureExt;
+use futures_util::{FutureExt, future::BoxFuture};
 use metrics::{counter, histogram};
 use parking_lot::RwLock;
 use tokio::{
@@ -32,6 +31,7 @@ use crate::{
     clock::Clock,
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
     registry::{AnyOperation, Format, InternalOperation, Operation, Registry, Rejection, Reply},
+    util::boxed::boxed,
 };
 
 /// How long startup waits for the cluster to upgrade its data format. Members on an older release block the upgrade.
@@ -229,6 +229,11 @@ impl RaftAdapter {
         ready
     }
 
+    /// Boxed here, and not in the generic `look`, for the reason that [`boxed`] gives.
+    fn catch_up(&self) -> BoxFuture<'_, AdapterResult<()>> {
+        Box::pin(async { self.calls()?.catch_up().await })
+    }
+
     async fn propose_any(&self, operation: AnyOperation) -> AdapterResult<Reply> {
         let began = Instant::now();
         let calls = self.calls()?;
@@ -290,7 +295,6 @@ fn start_error(error: &RaftNodeError) -> AdapterError {
     }
 }
 
-#[async_trait]
 impl RegistryBackend for RaftAdapter {
     fn backend_name(&self) -> &'static str {
         "raft"
@@ -332,40 +336,6 @@ impl RegistryBackend for RaftAdapter {
         self.running().map_or(NodeId(0), |node| NodeId(node.proposer().node))
     }
 
-    async fn open(&self) -> AdapterResult<()> {
-        let _changing = self.changing.lock().await;
-        if self.is_open() {
-            let failure = self.running().and_then(|node| node.fatal().now_or_never());
-            return failure.map_or(Ok(()), |reason| Err(broken(&reason)));
-        }
-        self.hub.reopen();
-        let cancel = CancellationToken::new();
-        *self.starting.write() = Some(cancel.clone());
-        let _guard = StartGuard { adapter: self };
-        let calls = self.start(&cancel).await;
-        *self.starting.write() = None;
-        *self.calls.write() = Some(calls?);
-        Ok(())
-    }
-
-    async fn close(&self) -> AdapterResult<()> {
-        if let Some(starting) = &*self.starting.read() {
-            starting.cancel();
-        }
-        let _changing = self.changing.lock().await;
-        let calls = self.calls.write().take();
-        if let Some(calls) = calls {
-            self.node.send_replace(None);
-            self.hub.close();
-            let node = calls.node().clone();
-            drop(calls);
-            if !node.stop().await {
-                return Err(AdapterError::Startup("consensus did not stop, and was given up".to_owned()));
-            }
-        }
-        Ok(())
-    }
-
     fn round_trips_known(&self) -> BTreeMap<String, Duration> {
         self.running().map(|node| node.round_trips()).unwrap_or_default()
     }
@@ -374,66 +344,101 @@ impl RegistryBackend for RaftAdapter {
         self.calls.read().is_some()
     }
 
-    async fn propose(&self, operation: Operation) -> AdapterResult<Reply> {
-        self.propose_any(AnyOperation::Public(operation)).await
-    }
-
-    async fn roomraft_propose_internal(&self, _: Sealed, operation: InternalOperation) -> AdapterResult<Reply> {
-        self.propose_any(AnyOperation::Internal(operation)).await
-    }
-
     fn roomraft_read_other_clocks(&self, _: Sealed) -> Vec<ClockRequest<'_>> {
         self.running().as_ref().map(wall_clocks::ask_voters).unwrap_or_default()
     }
 
-    async fn look<T, F>(&self, consistency: Consistency, read: F) -> AdapterResult<T>
+    fn look<'s: 'f, 'f, T, F>(&'f self, consistency: Consistency, read: F) -> BoxFuture<'f, AdapterResult<T>>
     where
-        T: Send,
-        F: FnOnce(&Registry) -> T + Send,
+        T: Send + 'f,
+        F: FnOnce(&Registry) -> T + Send + 'f,
     {
-        let calls = self.calls()?;
-        if consistency == Consistency::Linearizable {
-            calls.catch_up().await?;
-        }
-        Ok(calls.registry().read(read))
-    }
-
-    async fn renew(&self, server: &ServerEpoch) -> AdapterResult<Lease> {
-        match self.calls()?.heartbeat(server).await? {
-            Renewal::Granted(length) => Ok(lease_of(length.unwrap_or(self.options.node.lease))),
-            Renewal::Over(Reply::Fenced { present }) => Err(AdapterError::Fenced { present }),
-            Renewal::Over(Reply::Rejected(rejection)) => Err(rejection.into()),
-            Renewal::Over(other) => {
-                Err(AdapterError::Unavailable(format!("the leader answered a heartbeat by {other:?}")))
+        let registry = self.calls().map(|calls| calls.registry().clone());
+        let catching_up = (consistency == Consistency::Linearizable).then(|| self.catch_up());
+        Box::pin(async move {
+            if let Some(catching_up) = catching_up {
+                catching_up.await?;
             }
-        }
-    }
-
-    async fn take_death_report(&self, report: DeathReport) -> AdapterResult<()> {
-        self.calls()?.report_death(report.server).await
-    }
-
-    async fn last_heartbeats(&self, consistency: Consistency) -> AdapterResult<BTreeMap<ServerId, u64>> {
-        let calls = self.calls()?;
-        match consistency {
-            Consistency::Linearizable => calls.last_heartbeats().await,
-            Consistency::Local => Ok(BTreeMap::new()),
-        }
-    }
-
-    async fn snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
-        self.calls()?.snapshot_bytes(room_id).await
+            Ok(registry?.read(read))
+        })
     }
 
     fn hub(&self) -> &EventHub {
         &self.hub
     }
 
-    async fn broadcast(&self, event: DistributedEvent) -> AdapterResult<()> {
-        self.calls()?.broadcast(event)
-    }
-
-    async fn deliver(&self, node: NodeId, event: DistributedEvent) -> AdapterResult<()> {
-        self.calls()?.deliver(node, event)
-    }
+    boxed!(
+        RaftAdapter,
+        async fn open(&self) -> AdapterResult<()> {
+            let _changing = self.changing.lock().await;
+            if self.is_open() {
+                let failure = self.running().and_then(|node| node.fatal().now_or_never());
+                return failure.map_or(Ok(()), |reason| Err(broken(&reason)));
+            }
+            self.hub.reopen();
+            let cancel = CancellationToken::new();
+            *self.starting.write() = Some(cancel.clone());
+            let _guard = StartGuard { adapter: self };
+            let calls = self.start(&cancel).await;
+            *self.starting.write() = None;
+            *self.calls.write() = Some(calls?);
+            Ok(())
+        },
+        async fn close(&self) -> AdapterResult<()> {
+            if let Some(starting) = &*self.starting.read() {
+                starting.cancel();
+            }
+            let _changing = self.changing.lock().await;
+            let calls = self.calls.write().take();
+            if let Some(calls) = calls {
+                self.node.send_replace(None);
+                self.hub.close();
+                let node = calls.node().clone();
+                drop(calls);
+                if !node.stop().await {
+                    return Err(AdapterError::Startup("consensus did not stop, and was given up".to_owned()));
+                }
+            }
+            Ok(())
+        },
+        async fn propose(&self, operation: Operation) -> AdapterResult<Reply> {
+            self.propose_any(AnyOperation::Public(operation)).await
+        },
+        async fn roomraft_propose_internal(
+            &self,
+            _sealed: Sealed,
+            operation: InternalOperation,
+        ) -> AdapterResult<Reply> {
+            self.propose_any(AnyOperation::Internal(operation)).await
+        },
+        async fn renew(&self, server: &ServerEpoch) -> AdapterResult<Lease> {
+            match self.calls()?.heartbeat(server).await? {
+                Renewal::Granted(length) => Ok(lease_of(length.unwrap_or(self.options.node.lease))),
+                Renewal::Over(Reply::Fenced { present }) => Err(AdapterError::Fenced { present }),
+                Renewal::Over(Reply::Rejected(rejection)) => Err(rejection.into()),
+                Renewal::Over(other) => {
+                    Err(AdapterError::Unavailable(format!("the leader answered a heartbeat by {other:?}")))
+                }
+            }
+        },
+        async fn take_death_report(&self, report: DeathReport) -> AdapterResult<()> {
+            self.calls()?.report_death(report.server).await
+        },
+        async fn last_heartbeats(&self, consistency: Consistency) -> AdapterResult<BTreeMap<ServerId, u64>> {
+            let calls = self.calls()?;
+            match consistency {
+                Consistency::Linearizable => calls.last_heartbeats().await,
+                Consistency::Local => Ok(BTreeMap::new()),
+            }
+        },
+        async fn snapshot_bytes(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
+            self.calls()?.snapshot_bytes(room_id).await
+        },
+        async fn broadcast(&self, event: DistributedEvent) -> AdapterResult<()> {
+            self.calls()?.broadcast(event)
+        },
+        async fn deliver(&self, node: NodeId, event: DistributedEvent) -> AdapterResult<()> {
+            self.calls()?.deliver(node, event)
+        }
+    );
 }

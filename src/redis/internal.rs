@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::{
@@ -26,6 +25,7 @@ use crate::{
         BacklogSummary, CallUpdate, CarriedDetails, Evidence, KeyEntry, Rejection, RoomDetails, RoomImport, RoomSurvey,
         SleepRule, StoredCall, limits,
     },
+    util::boxed::boxed,
 };
 
 impl Core {
@@ -35,57 +35,7 @@ impl Core {
     }
 }
 
-#[async_trait]
 impl InternalRegistry for Core {
-    async fn takes_writes(&self) -> AdapterResult<bool> {
-        Ok(true)
-    }
-
-    async fn import_room(&self, import: RoomImport, snapshot: &RoomSnapshot) -> AdapterResult<()> {
-        let bytes = encode_snapshot(snapshot, &SavedLogins::default(), self.options.snapshots.bytes_max)?;
-        self.store_import(&import, snapshot.version, &bytes).await
-    }
-
-    async fn survey(&self) -> AdapterResult<Vec<RoomSurvey>> {
-        self.survey_shards().await
-    }
-
-    async fn store_key(&self, key: &str, entry: KeyEntry) -> AdapterResult<KeyEntry> {
-        let (base, call) = (idempotency_base(&self.options.prefix, key), arguments!({ "is_final": entry.is_final }));
-        let outcome = self.call(&scripts::IDEMPOTENCY, &base, &call, entry.text.as_bytes()).await?;
-        let mut answer = outcome.done("the script of an idempotency key")?;
-        Ok(KeyEntry { is_final: answer.text()? == "1", text: answer.text()?.into() })
-    }
-
-    async fn add_calls(&self, calls: Vec<StoredCall>) -> AdapterResult<()> {
-        self.add_to_backlog(&calls).await
-    }
-
-    async fn end_room(&self, room: &RoomEpoch, reason: &str, calls: Vec<StoredCall>) -> AdapterResult<()> {
-        self.unregister_room(room, reason, calls).await
-    }
-
-    async fn claim_calls(&self, service: &RoomId, limit: u32) -> AdapterResult<Vec<StoredCall>> {
-        self.read_backlog("claim", service, false, limit).await
-    }
-
-    async fn update_calls(&self, service: &RoomId, updates: Vec<CallUpdate>) -> AdapterResult<()> {
-        self.update_backlog(service, &updates).await
-    }
-
-    async fn backlogs(&self) -> AdapterResult<BTreeMap<RoomId, BacklogSummary>> {
-        self.backlog_summaries().await
-    }
-
-    async fn list_calls(&self, service: &RoomId, failed: bool, limit: u32) -> AdapterResult<Vec<StoredCall>> {
-        self.read_backlog("list", service, failed, limit).await
-    }
-
-    async fn report_room_ends(&self, service: Option<&RoomId>) -> AdapterResult<()> {
-        *self.end_service.lock() = service.cloned();
-        Ok(())
-    }
-
     fn backend_clock(&self) -> &Clock {
         &self.options.clock
     }
@@ -100,14 +50,6 @@ impl InternalRegistry for Core {
         vec![Box::pin(read)]
     }
 
-    async fn needs_sleep_rule(&self, room_type: &RoomType, consistency: Consistency) -> AdapterResult<bool> {
-        self.any_shard_needs_rule(room_type, consistency).await
-    }
-
-    async fn declare_sleep(&self, server: &ServerEpoch, room_type: &RoomType, rule: SleepRule) -> AdapterResult<()> {
-        self.declare_to_shards(server, room_type, rule).await
-    }
-
     fn sharded(&self) -> Option<&dyn ShardedRegistry> {
         Some(self)
     }
@@ -120,67 +62,116 @@ impl InternalRegistry for Core {
         None
     }
 
-    async fn claim_details(&self, room: &RoomEpoch) -> AdapterResult<Option<ClaimDetails>> {
-        let fields = match self.room_call(&scripts::ROOMS, &room.room_id, room_arguments("details", room), &[]).await {
-            Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => return Ok(None),
-            answer => answer?.fields()?,
-        };
-        let record = records::room(&fields)?;
-        Ok((record.epoch == room.epoch).then_some((record.failure, records::details(&fields)?)))
-    }
-
-    async fn report_run(&self, run: &RoomEpoch, evidence: Evidence) -> AdapterResult<()> {
-        self.change_room("report_run", run, arguments!({ "evidence": evidence as u8 })).await
-    }
-
-    async fn end_probation(&self, room: &RoomEpoch) -> AdapterResult<()> {
-        self.change_room("end_probation", room, Arguments::new()).await
-    }
-
-    async fn park_crashing_room(&self, room: &RoomEpoch, reason: &str, pause_ms: u64) -> AdapterResult<()> {
-        let reason = limits::reason(reason);
-        let more = arguments!({ "once": call_name(), "final": true, "reason": reason, "crash_pause": pause_ms });
-        self.change_room("park_failed", room, more).await
-    }
-
-    async fn carry_details(&self, room: &RoomEpoch, carried: CarriedDetails) -> AdapterResult<()> {
-        let more = arguments!({ "own_grace": carried.has_own_grace, "pause": carried.verdict_pause_ms });
-        self.change_room("carry_details", room, more).await
-    }
-
-    async fn dispose_ownerless(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
-        match self.change_room("dispose_ownerless", room, arguments!({ "reason": limits::reason(reason) })).await {
-            Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => Ok(()),
-            outcome => outcome,
-        }
-    }
-
-    async fn room_details(&self, room_id: &RoomId, _: Consistency) -> AdapterResult<Option<RoomDetails>> {
-        match self.room_call(&scripts::ROOMS, room_id, arguments!({ "op": "details", "room": room_id }), &[]).await {
-            Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => Ok(None),
-            answer => records::details(&answer?.fields()?).map(Some),
-        }
-    }
-
-    async fn save_raw(&self, epoch: Epoch, snapshot: &RawSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
-        let bytes = snapshot.encode(logins, self.options.snapshots.bytes_max)?;
-        let room = RoomEpoch { room_id: snapshot.room_id.clone(), epoch };
-        self.save_snapshot(&room, snapshot.version, &bytes, snapshot.ttl(self.options.snapshots.ttl)).await
-    }
-
-    async fn load_encoded(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
-        Ok(self.snapshot_bytes(room_id).await?.map(Bytes::from))
-    }
-
     fn snapshot_bytes_max(&self) -> usize {
         self.options.snapshots.bytes_max
     }
 
-    async fn register_unused_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration> {
-        self.register_room(server, &room, Creator::Join).await
-    }
-
-    async fn set_room_used(&self, room: &RoomEpoch) -> AdapterResult<()> {
-        self.change_room("set_used", room, Arguments::new()).await
-    }
+    boxed!(
+        Core,
+        async fn takes_writes(&self) -> AdapterResult<bool> {
+            Ok(true)
+        },
+        async fn import_room(&self, import: RoomImport, snapshot: &RoomSnapshot) -> AdapterResult<()> {
+            let bytes = encode_snapshot(snapshot, &SavedLogins::default(), self.options.snapshots.bytes_max)?;
+            self.store_import(&import, snapshot.version, &bytes).await
+        },
+        async fn survey(&self) -> AdapterResult<Vec<RoomSurvey>> {
+            self.survey_shards().await
+        },
+        async fn store_key(&self, key: &str, entry: KeyEntry) -> AdapterResult<KeyEntry> {
+            let (base, call) =
+                (idempotency_base(&self.options.prefix, key), arguments!({ "is_final": entry.is_final }));
+            let outcome = self.call(&scripts::IDEMPOTENCY, &base, &call, entry.text.as_bytes()).await?;
+            let mut answer = outcome.done("the script of an idempotency key")?;
+            Ok(KeyEntry { is_final: answer.text()? == "1", text: answer.text()?.into() })
+        },
+        async fn add_calls(&self, calls: Vec<StoredCall>) -> AdapterResult<()> {
+            self.add_to_backlog(&calls).await
+        },
+        async fn end_room(&self, room: &RoomEpoch, reason: &str, calls: Vec<StoredCall>) -> AdapterResult<()> {
+            self.unregister_room(room, reason, calls).await
+        },
+        async fn claim_calls(&self, service: &RoomId, limit: u32) -> AdapterResult<Vec<StoredCall>> {
+            self.read_backlog("claim", service, false, limit).await
+        },
+        async fn update_calls(&self, service: &RoomId, updates: Vec<CallUpdate>) -> AdapterResult<()> {
+            self.update_backlog(service, &updates).await
+        },
+        async fn backlogs(&self) -> AdapterResult<BTreeMap<RoomId, BacklogSummary>> {
+            self.backlog_summaries().await
+        },
+        async fn list_calls(&self, service: &RoomId, failed: bool, limit: u32) -> AdapterResult<Vec<StoredCall>> {
+            self.read_backlog("list", service, failed, limit).await
+        },
+        async fn report_room_ends(&self, service: Option<&RoomId>) -> AdapterResult<()> {
+            *self.end_service.lock() = service.cloned();
+            Ok(())
+        },
+        async fn needs_sleep_rule(&self, room_type: &RoomType, consistency: Consistency) -> AdapterResult<bool> {
+            self.any_shard_needs_rule(room_type, consistency).await
+        },
+        async fn declare_sleep(
+            &self,
+            server: &ServerEpoch,
+            room_type: &RoomType,
+            rule: SleepRule,
+        ) -> AdapterResult<()> {
+            self.declare_to_shards(server, room_type, rule).await
+        },
+        async fn claim_details(&self, room: &RoomEpoch) -> AdapterResult<Option<ClaimDetails>> {
+            let fields =
+                match self.room_call(&scripts::ROOMS, &room.room_id, room_arguments("details", room), &[]).await {
+                    Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => return Ok(None),
+                    answer => answer?.fields()?,
+                };
+            let record = records::room(&fields)?;
+            Ok((record.epoch == room.epoch).then_some((record.failure, records::details(&fields)?)))
+        },
+        async fn report_run(&self, run: &RoomEpoch, evidence: Evidence) -> AdapterResult<()> {
+            self.change_room("report_run", run, arguments!({ "evidence": evidence as u8 })).await
+        },
+        async fn end_probation(&self, room: &RoomEpoch) -> AdapterResult<()> {
+            self.change_room("end_probation", room, Arguments::new()).await
+        },
+        async fn park_crashing_room(&self, room: &RoomEpoch, reason: &str, pause_ms: u64) -> AdapterResult<()> {
+            let reason = limits::reason(reason);
+            let more = arguments!({ "once": call_name(), "final": true, "reason": reason, "crash_pause": pause_ms });
+            self.change_room("park_failed", room, more).await
+        },
+        async fn carry_details(&self, room: &RoomEpoch, carried: CarriedDetails) -> AdapterResult<()> {
+            let more = arguments!({ "own_grace": carried.has_own_grace, "pause": carried.verdict_pause_ms });
+            self.change_room("carry_details", room, more).await
+        },
+        async fn dispose_ownerless(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
+            match self.change_room("dispose_ownerless", room, arguments!({ "reason": limits::reason(reason) })).await {
+                Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => Ok(()),
+                outcome => outcome,
+            }
+        },
+        async fn room_details(
+            &self,
+            room_id: &RoomId,
+            _consistency: Consistency,
+        ) -> AdapterResult<Option<RoomDetails>> {
+            match self.room_call(&scripts::ROOMS, room_id, arguments!({ "op": "details", "room": room_id }), &[]).await
+            {
+                Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => Ok(None),
+                answer => records::details(&answer?.fields()?).map(Some),
+            }
+        },
+        async fn save_raw(&self, epoch: Epoch, snapshot: &RawSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
+            let bytes = snapshot.encode(logins, self.options.snapshots.bytes_max)?;
+            let room = RoomEpoch { room_id: snapshot.room_id.clone(), epoch };
+            self.save_snapshot(&room, snapshot.version, &bytes, snapshot.ttl(self.options.snapshots.ttl)).await
+        },
+        async fn load_encoded(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
+            Ok(self.snapshot_bytes(room_id).await?.map(Bytes::from))
+        },
+        async fn register_unused_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration> {
+            self.register_room(server, &room, Creator::Join).await
+        },
+        async fn set_room_used(&self, room: &RoomEpoch) -> AdapterResult<()> {
+            self.change_room("set_used", room, Arguments::new()).await
+        }
+    );
 }

@@ -50,7 +50,6 @@ mod survey;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use tokio_util::task::AbortOnDropHandle;
 
 #[cfg(feature = "cli")]
@@ -84,7 +83,7 @@ use crate::{
         RoomType, RoomTypeSpec, RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest,
         ServerEpoch, ServerId, ServerRegistration, ServerUpdate, Sleep,
     },
-    util::task::spawn,
+    util::{boxed::boxed, task::spawn},
 };
 
 /// The longest time between two heartbeats.
@@ -167,7 +166,6 @@ impl RedisAdapter {
     }
 }
 
-#[async_trait]
 impl RemoteRegistry for RedisAdapter {
     fn own_events(&self, since: Option<Revision>) -> AdapterResult<EventStream> {
         self.core.link().map(|_| self.core.inbox.own.hub.subscribe(EventFilter::All, since))
@@ -181,44 +179,21 @@ impl RemoteRegistry for RedisAdapter {
         self.core.census().failures
     }
 
-    async fn joined_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<SeatId>> {
-        Ok(self.core.seats_in_state(room_id, "j").await?.into_iter().map(|(_, seat_id)| seat_id).collect())
-    }
-
-    async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {
-        self.core.routing_list(freshness).await
-    }
-
-    async fn server_record(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>> {
-        self.core.cached_record(server_id).await
-    }
+    boxed!(
+        RedisAdapter,
+        async fn joined_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<SeatId>> {
+            Ok(self.core.seats_in_state(room_id, "j").await?.into_iter().map(|(_, seat_id)| seat_id).collect())
+        },
+        async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {
+            self.core.routing_list(freshness).await
+        },
+        async fn server_record(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>> {
+            self.core.cached_record(server_id).await
+        }
+    );
 }
 
-#[async_trait]
 impl DistributedAdapter for RedisAdapter {
-    async fn connect(&self) -> AdapterResult<()> {
-        let mut session = self.session.lock().await;
-        if session.is_some() {
-            return Ok(());
-        }
-        let link = Link::open(&self.core.options).await?;
-        warn_of_eviction(&link).await;
-        *self.core.link.lock() = Some(link);
-        *session = Some(Arc::new(self.open_session().await.inspect_err(|_| *self.core.link.lock() = None)?));
-        self.core.inbox.invalidate();
-        self.core.inbox.hubs().into_iter().for_each(EventHub::reopen);
-        Ok(())
-    }
-
-    async fn disconnect(&self) -> AdapterResult<()> {
-        let mut session = self.session.lock().await;
-        if session.take().is_some() {
-            *self.core.link.lock() = None;
-            self.core.inbox.hubs().into_iter().for_each(EventHub::close);
-        }
-        Ok(())
-    }
-
     fn is_connected(&self) -> bool {
         self.core.link.lock().is_some()
     }
@@ -239,234 +214,228 @@ impl DistributedAdapter for RedisAdapter {
         Some(self)
     }
 
-    async fn report_death(&self, report: DeathReport) -> AdapterResult<()> {
-        self.core.report_death(&report).await
-    }
-
-    async fn register_server(&self, server: NewServer) -> AdapterResult<Epoch> {
-        let shard_count = self.core.shard_count();
-        self.listen_to(&server.room_types).await?;
-        self.core.register_server(&server).await.inspect(|_| self.core.shard_counts.notify_if_above(shard_count))
-    }
-
-    async fn unregister_server(&self, server: &ServerEpoch) -> AdapterResult<()> {
-        self.core.unregister_server(server).await
-    }
-
-    async fn heartbeat(&self, server: &ServerEpoch) -> AdapterResult<Lease> {
-        self.core.heartbeat(server).await?;
-        Ok(self.lease())
-    }
-
     fn lease(&self) -> Lease {
         let length = self.core.options.server_ttl;
         Lease { length, renewal: (length / 3).clamp(Duration::from_millis(1), RENEWAL_MAX) }
     }
 
-    async fn servers(&self, consistency: Consistency) -> AdapterResult<Vec<ServerRegistration>> {
-        self.core.online_servers(consistency).await
-    }
-
-    async fn server(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>> {
-        Ok(self.core.server_view(server_id).await?.map(|server| server.registration))
-    }
-
-    async fn update_server(&self, server: &ServerEpoch, update: ServerUpdate) -> AdapterResult<()> {
-        let shard_count = self.core.shard_count();
-        if let Some(room_types) = &update.room_types {
-            self.listen_to(room_types).await?;
-        }
-        self.core.update_server(server, &update).await.inspect(|()| self.core.shard_counts.notify_if_above(shard_count))
-    }
-
-    async fn register_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration> {
-        self.core.register_room(server, &room, crate::adapter::Creator::Game).await
-    }
-
-    async fn unregister_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
-        self.core.unregister_room(room, reason, Vec::new()).await
-    }
-
-    async fn update_room(&self, room: &RoomEpoch, update: RoomUpdate) -> AdapterResult<()> {
-        self.core.update_room(room, &update).await
-    }
-
-    async fn park_failed_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
-        self.core.park_failed_room(room, reason, false).await
-    }
-
-    async fn give_up_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
-        self.core.park_failed_room(room, reason, true).await
-    }
-
-    async fn retry_room(&self, room_id: &RoomId) -> AdapterResult<()> {
-        self.core.retry_room(room_id).await
-    }
-
-    async fn room(&self, room_id: &RoomId, _: Consistency) -> AdapterResult<Option<RoomRegistration>> {
-        self.core.room(room_id).await
-    }
-
-    async fn rooms(&self, query: &RoomQuery, _: Consistency) -> AdapterResult<Vec<RoomRegistration>> {
-        self.core.rooms(query).await
-    }
-
-    async fn players(&self, room_id: &RoomId) -> AdapterResult<Vec<PlayerId>> {
-        self.core.players(room_id).await
-    }
-
-    async fn held_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
-        self.core.seats_in_state(room_id, "h").await
-    }
-
-    async fn totals(&self, server_id: &ServerId) -> AdapterResult<Totals> {
-        self.core.totals(server_id).await
-    }
-
-    async fn find_available_room(&self, room_type: &RoomType) -> AdapterResult<Option<RoomRegistration>> {
-        self.core.find_available_room(room_type).await
-    }
-
-    async fn reserve_seat(&self, request: SeatRequest) -> AdapterResult<SeatGrant> {
-        self.core.reserve_seat(&request).await
-    }
-
-    async fn confirm_seat(&self, confirmation: SeatConfirmation) -> AdapterResult<SeatGrant> {
-        self.core.confirm_seat(&confirmation).await
-    }
-
-    async fn release_seats(&self, server: &ServerEpoch, releases: Vec<SeatRelease>) -> AdapterResult<()> {
-        match self.core.release_seats(server, &releases).await?.first() {
-            Some(skipped) => {
-                Err(AdapterError::Timeout(format!("the shard of room {} is unavailable", skipped.room_id)))
+    boxed!(
+        RedisAdapter,
+        async fn connect(&self) -> AdapterResult<()> {
+            let mut session = self.session.lock().await;
+            if session.is_some() {
+                return Ok(());
             }
-            None => Ok(()),
+            let link = Link::open(&self.core.options).await?;
+            warn_of_eviction(&link).await;
+            *self.core.link.lock() = Some(link);
+            *session = Some(Arc::new(self.open_session().await.inspect_err(|_| *self.core.link.lock() = None)?));
+            self.core.inbox.invalidate();
+            self.core.inbox.hubs().into_iter().for_each(EventHub::reopen);
+            Ok(())
+        },
+        async fn disconnect(&self) -> AdapterResult<()> {
+            let mut session = self.session.lock().await;
+            if session.take().is_some() {
+                *self.core.link.lock() = None;
+                self.core.inbox.hubs().into_iter().for_each(EventHub::close);
+            }
+            Ok(())
+        },
+        async fn report_death(&self, report: DeathReport) -> AdapterResult<()> {
+            self.core.report_death(&report).await
+        },
+        async fn register_server(&self, server: NewServer) -> AdapterResult<Epoch> {
+            let shard_count = self.core.shard_count();
+            self.listen_to(&server.room_types).await?;
+            self.core.register_server(&server).await.inspect(|_| self.core.shard_counts.notify_if_above(shard_count))
+        },
+        async fn unregister_server(&self, server: &ServerEpoch) -> AdapterResult<()> {
+            self.core.unregister_server(server).await
+        },
+        async fn heartbeat(&self, server: &ServerEpoch) -> AdapterResult<Lease> {
+            self.core.heartbeat(server).await?;
+            Ok(self.lease())
+        },
+        async fn servers(&self, consistency: Consistency) -> AdapterResult<Vec<ServerRegistration>> {
+            self.core.online_servers(consistency).await
+        },
+        async fn server(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>> {
+            Ok(self.core.server_view(server_id).await?.map(|server| server.registration))
+        },
+        async fn update_server(&self, server: &ServerEpoch, update: ServerUpdate) -> AdapterResult<()> {
+            let shard_count = self.core.shard_count();
+            if let Some(room_types) = &update.room_types {
+                self.listen_to(room_types).await?;
+            }
+            self.core
+                .update_server(server, &update)
+                .await
+                .inspect(|()| self.core.shard_counts.notify_if_above(shard_count))
+        },
+        async fn register_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration> {
+            self.core.register_room(server, &room, crate::adapter::Creator::Game).await
+        },
+        async fn unregister_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
+            self.core.unregister_room(room, reason, Vec::new()).await
+        },
+        async fn update_room(&self, room: &RoomEpoch, update: RoomUpdate) -> AdapterResult<()> {
+            self.core.update_room(room, &update).await
+        },
+        async fn park_failed_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
+            self.core.park_failed_room(room, reason, false).await
+        },
+        async fn give_up_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
+            self.core.park_failed_room(room, reason, true).await
+        },
+        async fn retry_room(&self, room_id: &RoomId) -> AdapterResult<()> {
+            self.core.retry_room(room_id).await
+        },
+        async fn room(&self, room_id: &RoomId, _consistency: Consistency) -> AdapterResult<Option<RoomRegistration>> {
+            self.core.room(room_id).await
+        },
+        async fn rooms(&self, query: &RoomQuery, _consistency: Consistency) -> AdapterResult<Vec<RoomRegistration>> {
+            self.core.rooms(query).await
+        },
+        async fn players(&self, room_id: &RoomId) -> AdapterResult<Vec<PlayerId>> {
+            self.core.players(room_id).await
+        },
+        async fn held_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
+            self.core.seats_in_state(room_id, "h").await
+        },
+        async fn totals(&self, server_id: &ServerId) -> AdapterResult<Totals> {
+            self.core.totals(server_id).await
+        },
+        async fn find_available_room(&self, room_type: &RoomType) -> AdapterResult<Option<RoomRegistration>> {
+            self.core.find_available_room(room_type).await
+        },
+        async fn reserve_seat(&self, request: SeatRequest) -> AdapterResult<SeatGrant> {
+            self.core.reserve_seat(&request).await
+        },
+        async fn confirm_seat(&self, confirmation: SeatConfirmation) -> AdapterResult<SeatGrant> {
+            self.core.confirm_seat(&confirmation).await
+        },
+        async fn release_seats(&self, server: &ServerEpoch, releases: Vec<SeatRelease>) -> AdapterResult<()> {
+            match self.core.release_seats(server, &releases).await?.first() {
+                Some(skipped) => {
+                    Err(AdapterError::Timeout(format!("the shard of room {} is unavailable", skipped.room_id)))
+                }
+                None => Ok(()),
+            }
+        },
+        async fn claim_room(&self, claim: RoomClaim) -> AdapterResult<RoomRegistration> {
+            self.core.claim_room(&claim).await
+        },
+        async fn offer_room(&self, offer: RoomOffer) -> AdapterResult<()> {
+            self.core.offer_room(&offer).await
+        },
+        async fn offered_rooms(
+            &self,
+            server_id: &ServerId,
+            _consistency: Consistency,
+        ) -> AdapterResult<Vec<RoomRegistration>> {
+            self.core.offered_rooms(server_id).await
+        },
+        async fn has_orphans_for(&self, claim: &OrphanClaim) -> AdapterResult<bool> {
+            self.core.has_orphans_for(claim).await
+        },
+        async fn claim_orphans(&self, claim: OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
+            self.core.claim_orphans(&claim).await
+        },
+        async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
+            self.core.put_to_sleep(room, version, sleep).await
+        },
+        async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
+            self.core.claim_due_rooms(claim).await
+        },
+        async fn sleeping_room_count(&self) -> AdapterResult<u64> {
+            self.core.sleeping_room_count().await
+        },
+        async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()> {
+            match save_arguments(self, epoch, snapshot) {
+                SaveArguments::Import(import) => self.core.import_room(*import, snapshot).await,
+                SaveArguments::Logins(logins) => self.save_with_logins(epoch, snapshot, &logins).await,
+            }
+        },
+        async fn save_with_logins(
+            &self,
+            epoch: Epoch,
+            snapshot: &RoomSnapshot,
+            logins: &SavedLogins,
+        ) -> AdapterResult<()> {
+            self.core.save_raw(epoch, &RawSnapshot::of(snapshot)?, logins).await
+        },
+        async fn load_snapshot(&self, room_id: &RoomId) -> AdapterResult<Option<RoomSnapshot>> {
+            let bytes = self.core.snapshot_bytes(room_id).await?;
+            bytes.map(|bytes| decode_snapshot(room_id, &bytes)).transpose()
+        },
+        async fn load_with_logins(&self, room_id: &RoomId) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
+            decode_with_logins(room_id, self.core.snapshot_bytes(room_id).await?.as_deref())
+        },
+        async fn delete_snapshot(&self, room: &RoomEpoch) -> AdapterResult<()> {
+            self.core.delete_snapshot(room).await
+        },
+        async fn publish(&self, event: DistributedEvent) -> AdapterResult<()> {
+            if let Some(server_id) = take_recipient(self, &event) {
+                return self.send_to_server(&server_id, event).await;
+            }
+            let mut json = DistributedEvent { revision: None, ..event }.to_json();
+            json[ROUTED] = true.into();
+            let channels = &self.core.channels;
+            self.core.link()?.publish(&[&channels.all, &channels.fleet], &json.to_string()).await
+        },
+        async fn send_to_server(&self, server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()> {
+            let Some(server) = self.core.cached_record(server_id).await? else { return self.publish(event).await };
+            let channel = self.core.channels.rooms_of(server.node_id);
+            self.core.link()?.publish(&[&channel], &event.to_json().to_string()).await
+        },
+        async fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> AdapterResult<EventStream> {
+            if filter == own_events_filter() {
+                return self.own_events(since);
+            }
+            let (link, session) = (self.core.link()?, self.session().await?);
+            let queue = if Inbox::own_covers(&filter) {
+                &self.core.inbox.own
+            } else {
+                session.bus.receive_all(&link).await;
+                self.core.request_all_events().await;
+                &self.core.inbox.all
+            };
+            if since.is_none() {
+                session.bus.catch_up(&link).await;
+            }
+            Ok(queue.hub.subscribe(filter, since))
+        },
+        async fn send_to_room(
+            &self,
+            room_id: &RoomId,
+            message_type: &str,
+            data: serde_json::Value,
+            player_id: Option<&PlayerId>,
+        ) -> AdapterResult<()> {
+            let payload =
+                EventPayload::Message { message_type: message_type.to_owned(), data, player_id: player_id.cloned() };
+            let event = DistributedEvent {
+                kind: EventKind::RoomMessage,
+                server_id: None,
+                room_id: Some(room_id.clone()),
+                payload,
+                timestamp: 0,
+                revision: None,
+            };
+            self.core.send_to_room(room_id, &event).await
+        },
+        async fn acquire_lock(&self, key: &str, ttl: Duration) -> AdapterResult<Option<LockToken>> {
+            self.core.acquire_lock(key, ttl).await
+        },
+        async fn lock_holder(&self, key: &str, _consistency: Consistency) -> AdapterResult<Option<HeldLock>> {
+            self.core.lock_holder(key).await
+        },
+        async fn release_lock(&self, key: &str, token: LockToken) -> AdapterResult<bool> {
+            self.core.release_lock(key, token).await
+        },
+        async fn extend_lock(&self, key: &str, token: LockToken, ttl: Duration) -> AdapterResult<bool> {
+            self.core.extend_lock(key, token, ttl).await
         }
-    }
-
-    async fn claim_room(&self, claim: RoomClaim) -> AdapterResult<RoomRegistration> {
-        self.core.claim_room(&claim).await
-    }
-
-    async fn offer_room(&self, offer: RoomOffer) -> AdapterResult<()> {
-        self.core.offer_room(&offer).await
-    }
-
-    async fn offered_rooms(&self, server_id: &ServerId, _: Consistency) -> AdapterResult<Vec<RoomRegistration>> {
-        self.core.offered_rooms(server_id).await
-    }
-
-    async fn has_orphans_for(&self, claim: &OrphanClaim) -> AdapterResult<bool> {
-        self.core.has_orphans_for(claim).await
-    }
-
-    async fn claim_orphans(&self, claim: OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
-        self.core.claim_orphans(&claim).await
-    }
-
-    async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
-        self.core.put_to_sleep(room, version, sleep).await
-    }
-
-    async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
-        self.core.claim_due_rooms(claim).await
-    }
-
-    async fn sleeping_room_count(&self) -> AdapterResult<u64> {
-        self.core.sleeping_room_count().await
-    }
-
-    async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()> {
-        match save_arguments(self, epoch, snapshot) {
-            SaveArguments::Import(import) => self.core.import_room(*import, snapshot).await,
-            SaveArguments::Logins(logins) => self.save_with_logins(epoch, snapshot, &logins).await,
-        }
-    }
-
-    async fn save_with_logins(&self, epoch: Epoch, snapshot: &RoomSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
-        self.core.save_raw(epoch, &RawSnapshot::of(snapshot)?, logins).await
-    }
-
-    async fn load_snapshot(&self, room_id: &RoomId) -> AdapterResult<Option<RoomSnapshot>> {
-        let bytes = self.core.snapshot_bytes(room_id).await?;
-        bytes.map(|bytes| decode_snapshot(room_id, &bytes)).transpose()
-    }
-
-    async fn load_with_logins(&self, room_id: &RoomId) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
-        decode_with_logins(room_id, self.core.snapshot_bytes(room_id).await?.as_deref())
-    }
-
-    async fn delete_snapshot(&self, room: &RoomEpoch) -> AdapterResult<()> {
-        self.core.delete_snapshot(room).await
-    }
-
-    async fn publish(&self, event: DistributedEvent) -> AdapterResult<()> {
-        if let Some(server_id) = take_recipient(self, &event) {
-            return self.send_to_server(&server_id, event).await;
-        }
-        let mut json = DistributedEvent { revision: None, ..event }.to_json();
-        json[ROUTED] = true.into();
-        let channels = &self.core.channels;
-        self.core.link()?.publish(&[&channels.all, &channels.fleet], &json.to_string()).await
-    }
-
-    async fn send_to_server(&self, server_id: &ServerId, event: DistributedEvent) -> AdapterResult<()> {
-        let Some(server) = self.core.cached_record(server_id).await? else { return self.publish(event).await };
-        let channel = self.core.channels.rooms_of(server.node_id);
-        self.core.link()?.publish(&[&channel], &event.to_json().to_string()).await
-    }
-
-    async fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> AdapterResult<EventStream> {
-        if filter == own_events_filter() {
-            return self.own_events(since);
-        }
-        let (link, session) = (self.core.link()?, self.session().await?);
-        let queue = if Inbox::own_covers(&filter) {
-            &self.core.inbox.own
-        } else {
-            session.bus.receive_all(&link).await;
-            self.core.request_all_events().await;
-            &self.core.inbox.all
-        };
-        if since.is_none() {
-            session.bus.catch_up(&link).await;
-        }
-        Ok(queue.hub.subscribe(filter, since))
-    }
-
-    async fn send_to_room(
-        &self,
-        room_id: &RoomId,
-        message_type: &str,
-        data: serde_json::Value,
-        player_id: Option<&PlayerId>,
-    ) -> AdapterResult<()> {
-        let payload =
-            EventPayload::Message { message_type: message_type.to_owned(), data, player_id: player_id.cloned() };
-        let event = DistributedEvent {
-            kind: EventKind::RoomMessage,
-            server_id: None,
-            room_id: Some(room_id.clone()),
-            payload,
-            timestamp: 0,
-            revision: None,
-        };
-        self.core.send_to_room(room_id, &event).await
-    }
-
-    async fn acquire_lock(&self, key: &str, ttl: Duration) -> AdapterResult<Option<LockToken>> {
-        self.core.acquire_lock(key, ttl).await
-    }
-
-    async fn lock_holder(&self, key: &str, _: Consistency) -> AdapterResult<Option<HeldLock>> {
-        self.core.lock_holder(key).await
-    }
-
-    async fn release_lock(&self, key: &str, token: LockToken) -> AdapterResult<bool> {
-        self.core.release_lock(key, token).await
-    }
-
-    async fn extend_lock(&self, key: &str, token: LockToken, ttl: Duration) -> AdapterResult<bool> {
-        self.core.extend_lock(key, token, ttl).await
-    }
+    );
 }

@@ -9,7 +9,6 @@ use std::{
     },
 };
 
-use async_trait::async_trait;
 use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream};
 use tokio::sync::{Notify, SetOnce};
@@ -28,7 +27,7 @@ use crate::{
         Connection, DisconnectCause, DistributedRoomManager, Entered, EntryRequest, Join, JoinError, JoinRequest,
         JoinTarget, NoGateway, PlayerMessage, Responder, SeatEnd, Session, SharedQueue, joined_response,
     },
-    util::task::spawn,
+    util::{boxed::boxed, task::spawn},
 };
 
 /// Serves the streams of other servers' gateways.
@@ -43,25 +42,28 @@ pub(super) struct Host {
     pub(super) partners: Option<Partners>,
 }
 
-#[async_trait]
 impl StreamHandler for Host {
-    async fn handle(&self, from: Hello, mut send: SendStream, mut receive: RecvStream) {
-        let Ok(Some(Opening { version })) = read_message(&mut receive).await else { return };
-        if let (Some(kind), Some(partners)) = (Kind::from_number(version), &self.partners) {
-            return partners.serve(kind, from, send, receive).await;
-        }
-        let _open = self.streams.token();
-        let players = RemotePlayers { host: self, queue: Arc::default(), present: Mutex::default() };
-        tokio::select! {
-            () = players.queue.write_to(&mut send) => {}
-            ended = players.receive(version, &mut receive) => {
-                if let Err(error) = ended {
-                    tracing::debug!(gateway = %from.server_id, %error, "the stream of a gateway was lost");
+    boxed!(
+        Host,
+        async fn handle(&self, from: Hello, send: SendStream, receive: RecvStream) {
+            let (mut send, mut receive) = (send, receive);
+            let Ok(Some(Opening { version })) = read_message(&mut receive).await else { return };
+            if let (Some(kind), Some(partners)) = (Kind::from_number(version), &self.partners) {
+                return partners.serve(kind, from, send, receive).await;
+            }
+            let _open = self.streams.token();
+            let players = RemotePlayers { host: self, queue: Arc::default(), present: Mutex::default() };
+            tokio::select! {
+                () = players.queue.write_to(&mut send) => {}
+                ended = players.receive(version, &mut receive) => {
+                    if let Err(error) = ended {
+                        tracing::debug!(gateway = %from.server_id, %error, "the stream of a gateway was lost");
+                    }
                 }
             }
+            players.disconnect();
         }
-        players.disconnect();
-    }
+    );
 }
 
 /// The players that another server's gateway relays over one stream.

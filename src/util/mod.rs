@@ -1,6 +1,8 @@
 //! Small internal helpers that are independent of rooms and servers.
 
 pub(crate) mod backoff;
+#[cfg(any(feature = "raft", feature = "redis", feature = "gateway"))]
+pub(crate) mod boxed;
 #[cfg(feature = "quic")]
 pub(crate) mod changing_files;
 pub(crate) mod crash_point;

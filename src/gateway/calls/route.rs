@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -116,50 +116,55 @@ impl<'c> Route<'c> {
     }
 }
 
-#[async_trait]
 impl PlayerGateway for Route<'_> {
-    async fn relay(&mut self, goal: &mut Goal, redirect: Redirect) -> Attempt {
-        let Some((relay, host)) = self.way(&redirect).await else {
-            if self.caller.shared.config.redirect == RedirectPolicy::Never {
-                let problem = "the room is on a server that cannot be reached from here: try again shortly";
-                return Err(JoinError::Unavailable(problem.to_owned()).into());
+    fn relay<'a>(&'a mut self, goal: &'a mut Goal, redirect: Redirect) -> BoxFuture<'a, Attempt> {
+        Box::pin(async move {
+            let Some((relay, host)) = self.way(&redirect).await else {
+                if self.caller.shared.config.redirect == RedirectPolicy::Never {
+                    let problem = "the room is on a server that cannot be reached from here: try again shortly";
+                    return Err(JoinError::Unavailable(problem.to_owned()).into());
+                }
+                return Ok(Entered::Redirected(redirect));
+            };
+            let (entry, call) = (Entry::of(goal, &redirect), self.call.map(|call| json!(call).to_string()));
+            let attempt = relay.enter(&host, redirect, entry, call, &self.caller.connection).await;
+            match attempt {
+                Err(Setback::NotReached(redirect)) if self.call.is_some() && self.caller.follows_redirects => {
+                    return Ok(Entered::Redirected(*redirect));
+                }
+                Err(Setback::NotReached(_)) => self.lost = Some(host),
+                Ok(_) => self.host = Some(host),
+                Err(_) => {}
             }
-            return Ok(Entered::Redirected(redirect));
-        };
-        let (entry, call) = (Entry::of(goal, &redirect), self.call.map(|call| json!(call).to_string()));
-        let attempt = relay.enter(&host, redirect, entry, call, &self.caller.connection).await;
-        match attempt {
-            Err(Setback::NotReached(redirect)) if self.call.is_some() && self.caller.follows_redirects => {
-                return Ok(Entered::Redirected(*redirect));
-            }
-            Err(Setback::NotReached(_)) => self.lost = Some(host),
-            Ok(_) => self.host = Some(host),
-            Err(_) => {}
-        }
-        attempt
+            attempt
+        })
     }
 
-    async fn ask_owner(&mut self, room_id: &RoomId) -> Option<Redirect> {
-        let Caller { shared, follows_redirects, player_id, .. } = &*self.caller;
-        let redirect = shared.manager.redirect_to_owner(room_id).await?;
-        let owner = shared.manager.adapter().server_record(redirect.server_id.as_ref()?).await.ok()??;
-        if RelayHost::of(&owner).is_some_and(|host| !host.rejoins()) {
-            return None;
-        }
-        // Redirect a legacy client only if it already has a seat in the room. A legacy client may follow a redirect
-        // using only the room type, and so end up in the wrong room.
-        let is_useful = *follows_redirects
-            || self.way(&redirect).await.is_some()
-            || shared.manager.adapter().players(room_id).await.ok()?.contains(player_id);
-        is_useful.then_some(redirect)
+    fn ask_owner<'a>(&'a mut self, room_id: &'a RoomId) -> BoxFuture<'a, Option<Redirect>> {
+        Box::pin(async move {
+            let Caller { shared, follows_redirects, player_id, .. } = &*self.caller;
+            let redirect = shared.manager.redirect_to_owner(room_id).await?;
+            let owner = shared.manager.adapter().server_record(redirect.server_id.as_ref()?).await.ok()??;
+            if RelayHost::of(&owner).is_some_and(|host| !host.rejoins()) {
+                return None;
+            }
+            // Redirect a legacy client only if it already has a seat in the room. A legacy client may follow a redirect
+            // using only the room type, and so end up in the wrong room.
+            let is_useful = *follows_redirects
+                || self.way(&redirect).await.is_some()
+                || shared.manager.adapter().players(room_id).await.ok()?.contains(player_id);
+            is_useful.then_some(redirect)
+        })
     }
 
-    async fn wait_to_retry(&mut self, room_id: &RoomId, deadline: Instant) -> bool {
-        let lost = self.lost.take();
-        if self.call.is_some() {
-            return self.wait_to_answer(room_id, lost, deadline).await;
-        }
-        sleep(RETRY).await;
-        self.wait_to_return(room_id, lost).await
+    fn wait_to_retry<'a>(&'a mut self, room_id: &'a RoomId, deadline: Instant) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let lost = self.lost.take();
+            if self.call.is_some() {
+                return self.wait_to_answer(room_id, lost, deadline).await;
+            }
+            sleep(RETRY).await;
+            self.wait_to_return(room_id, lost).await
+        })
     }
 }

@@ -26,7 +26,6 @@ pub(in crate::raft) mod wall_clocks;
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::{
     sync::oneshot,
@@ -59,6 +58,7 @@ use crate::{
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
     registry::{AnyOperation, Format, Operation, Registry, Rejection, Reply},
     util::{
+        boxed::boxed,
         gather::Gather,
         open_files::shortage,
         task::{boxed, spawn},
@@ -439,44 +439,46 @@ struct RequestHandler {
     clock: Clock,
 }
 
-#[async_trait]
 impl PeerHandler for RequestHandler {
-    async fn handle(&self, from: NodeNumber, request: ApplicationRequest) -> ApplicationResponse {
-        match request {
-            ApplicationRequest::Forward(batch) => {
-                // The forwarding node stops waiting after this timeout too.
-                let proposed = timeout(COMMIT_MAX, self.leader.propose_for_another(batch)).await;
-                let silence = || Err(ApplicationRefusal::Unknown("no quorum answered".to_owned()));
-                proposed
-                    .unwrap_or_else(|_| silence())
-                    .map_or_else(ApplicationResponse::Refused, ApplicationResponse::Replies)
-            }
-            ApplicationRequest::ReadIndex => match self.leader.confirm(Urgency::Now).await {
-                Ok(log_id) => ApplicationResponse::ReadIndex(ReadIndex::new(log_id)),
-                Err(refusal) => ApplicationResponse::Refused(refusal),
-            },
-            ApplicationRequest::Heartbeat(server) => match self.leases.heartbeat(&server).await {
-                Ok(Renewal::Granted(Some(length))) => ApplicationResponse::Lease(millis(length)),
-                Ok(Renewal::Granted(None)) => ApplicationResponse::Replies(vec![Reply::Done]),
-                Ok(Renewal::Over(reply)) => ApplicationResponse::Replies(vec![reply]),
-                Err(refusal) => ApplicationResponse::Refused(refusal),
-            },
-            ApplicationRequest::LastHeartbeats => {
-                ApplicationResponse::LastHeartbeats(self.leases.last_heartbeats().into_iter().collect())
-            }
-            ApplicationRequest::ReportDeath(server) => ApplicationResponse::ReportReceipt(
-                death_reports::receive(&self.raft, &self.leases, &server, from).await,
-            ),
-            ApplicationRequest::Space => ApplicationResponse::Space(self.meter.report()),
-            ApplicationRequest::LeastFree(bytes) => {
-                self.meter.set_least_free(bytes);
-                ApplicationResponse::Done
-            }
-            ApplicationRequest::WallClock => ApplicationResponse::WallClock(self.clock.reading()),
-            ApplicationRequest::Publish(events) => {
-                self.hub.publish(events.iter().filter_map(|event| decode_event(event)));
-                ApplicationResponse::Done
+    boxed!(
+        RequestHandler,
+        async fn handle(&self, from: NodeNumber, request: ApplicationRequest) -> ApplicationResponse {
+            match request {
+                ApplicationRequest::Forward(batch) => {
+                    // The forwarding node stops waiting after this timeout too.
+                    let proposed = timeout(COMMIT_MAX, self.leader.propose_for_another(batch)).await;
+                    let silence = || Err(ApplicationRefusal::Unknown("no quorum answered".to_owned()));
+                    proposed
+                        .unwrap_or_else(|_| silence())
+                        .map_or_else(ApplicationResponse::Refused, ApplicationResponse::Replies)
+                }
+                ApplicationRequest::ReadIndex => match self.leader.confirm(Urgency::Now).await {
+                    Ok(log_id) => ApplicationResponse::ReadIndex(ReadIndex::new(log_id)),
+                    Err(refusal) => ApplicationResponse::Refused(refusal),
+                },
+                ApplicationRequest::Heartbeat(server) => match self.leases.heartbeat(&server).await {
+                    Ok(Renewal::Granted(Some(length))) => ApplicationResponse::Lease(millis(length)),
+                    Ok(Renewal::Granted(None)) => ApplicationResponse::Replies(vec![Reply::Done]),
+                    Ok(Renewal::Over(reply)) => ApplicationResponse::Replies(vec![reply]),
+                    Err(refusal) => ApplicationResponse::Refused(refusal),
+                },
+                ApplicationRequest::LastHeartbeats => {
+                    ApplicationResponse::LastHeartbeats(self.leases.last_heartbeats().into_iter().collect())
+                }
+                ApplicationRequest::ReportDeath(server) => ApplicationResponse::ReportReceipt(
+                    death_reports::receive(&self.raft, &self.leases, &server, from).await,
+                ),
+                ApplicationRequest::Space => ApplicationResponse::Space(self.meter.report()),
+                ApplicationRequest::LeastFree(bytes) => {
+                    self.meter.set_least_free(bytes);
+                    ApplicationResponse::Done
+                }
+                ApplicationRequest::WallClock => ApplicationResponse::WallClock(self.clock.reading()),
+                ApplicationRequest::Publish(events) => {
+                    self.hub.publish(events.iter().filter_map(|event| decode_event(event)));
+                    ApplicationResponse::Done
+                }
             }
         }
-    }
+    );
 }

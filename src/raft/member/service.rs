@@ -49,7 +49,7 @@ use crate::{
         },
         types::{NodeNumber, TypeConfig},
     },
-    util::threads,
+    util::{boxed::boxed, threads},
 };
 
 /// Serves application requests: those that are not part of consensus.
@@ -75,15 +75,17 @@ pub(in crate::raft) struct Service {
     pub(in crate::raft) handler: Arc<OnceLock<Arc<dyn PeerHandler>>>,
 }
 
-#[async_trait]
 impl StreamHandler for Service {
-    async fn handle(&self, from: Hello, send: SendStream, receive: RecvStream) {
-        let server = from.server_id.clone();
-        if let Err(reason) = self.serve(from, send, receive).await {
-            counter!("roomraft_peer_streams_failed_total").increment(1);
-            debug!(%server, reason, "a stream of another node ended early");
+    boxed!(
+        Service,
+        async fn handle(&self, from: Hello, send: SendStream, receive: RecvStream) {
+            let server = from.server_id.clone();
+            if let Err(reason) = self.serve(from, send, receive).await {
+                counter!("roomraft_peer_streams_failed_total").increment(1);
+                debug!(%server, reason, "a stream of another node ended early");
+            }
         }
-    }
+    );
 }
 
 type Served = Result<(), String>;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -73,25 +73,24 @@ pub(crate) enum Entered {
 pub(crate) type Attempt = Result<Entered, Setback>;
 
 /// The gateway operations that the join loop uses.
-#[async_trait]
 pub(crate) trait PlayerGateway: Send {
     /// Relays the player to the redirect's server, unless the client must follow the redirect itself. `goal` is `&mut`
     /// only because it is not `Sync`.
-    async fn relay(&mut self, _goal: &mut Goal, redirect: Redirect) -> Attempt {
-        Ok(Entered::Redirected(redirect))
+    fn relay<'a>(&'a mut self, _goal: &'a mut Goal, redirect: Redirect) -> BoxFuture<'a, Attempt> {
+        Box::pin(async move { Ok(Entered::Redirected(redirect)) })
     }
 
     /// Returns a redirect to the room's owner, if the player can follow redirects. Used when the registry shows the
     /// room as full or locked. The join may still succeed if the player is already in the room or a seat is about to be
     /// free. Only the owner can detect these cases.
-    async fn ask_owner(&mut self, _room_id: &RoomId) -> Option<Redirect> {
-        None
+    fn ask_owner<'a>(&'a mut self, _room_id: &'a RoomId) -> BoxFuture<'a, Option<Redirect>> {
+        Box::pin(async move { None })
     }
 
     /// Waits before retrying a room whose owner is unreachable. Returns `false` to give up. `deadline` applies to
     /// client calls, but not to automatic reconnects.
-    async fn wait_to_retry(&mut self, _room_id: &RoomId, _deadline: Instant) -> bool {
-        false
+    fn wait_to_retry<'a>(&'a mut self, _room_id: &'a RoomId, _deadline: Instant) -> BoxFuture<'a, bool> {
+        Box::pin(async move { false })
     }
 }
 

@@ -8,7 +8,13 @@ use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::{ManagerOptions, refusal::refusal, room_types::RoomTypes};
-use crate::{adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, ServerList, retry_for}, model::{NewServer, ServerEpoch, ServerStatus, ServerUpdate}, registry::Rejection, room::{JoinError, entry::policy::SENDINGS_MAX, shared::Shared}, util::task::spawn};
+use crate::{
+    adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, ServerList, retry_for},
+    model::{NewServer, ServerEpoch, ServerStatus, ServerUpdate},
+    registry::Rejection,
+    room::{JoinError, entry::policy::SENDINGS_MAX, shared::Shared},
+    util::task::spawn,
+};
 
 /// How long after lease expiry a join waits for a renewal. Other servers take over the rooms soon afterwards.
 pub(super) const LEASE_PATIENCE: Duration = Duration::from_millis(500);

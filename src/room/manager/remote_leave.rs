@@ -5,7 +5,16 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 
 use super::{DistributedRoomManager, local_server::LocalServer};
-use crate::{adapter::{AdapterResult, Freshness}, model::PlayerId, room::{Connection, actor::Leaver, peers::{LeaveRequest, PeerMessage, Subject}}, util::task::spawn};
+use crate::{
+    adapter::{AdapterResult, Freshness},
+    model::PlayerId,
+    room::{
+        Connection,
+        actor::Leaver,
+        peers::{LeaveRequest, PeerMessage, Subject},
+    },
+    util::task::spawn,
+};
 
 /// How long to wait for another server to confirm that it freed a player's seat. No server replies if the player has no
 /// seat.

@@ -4,15 +4,42 @@
 //! A request is sent as a room message. The answer is addressed to the requesting server, so it also reaches
 //! application code or a room that has ended. Requests and answers may both be lost.
 
-use std::{pin::pin, sync::{Arc, atomic::{AtomicUsize, Ordering}}, time::Duration};
+use std::{
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tokio::{sync::Semaphore, time::{Instant, sleep, timeout_at}};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, sleep, timeout_at},
+};
 
-use super::{Receipt, answer::{Asked, RemoteAnswer, ReturnAddress}, outgoing::{TIMEOUT_MAX, new_client}, request::Request};
-use crate::{adapter::{AdapterError, AdapterResult}, clock::millis, model::RoomId, protocol::RequestError, registry::Rejection, room::{peers::{PeerMessage, Peers}, reserved::REMOTE_REQUEST, waker::{Cause, Waker, check_target, lacks_owner}}, util::{backoff::Backoff, task::spawn}};
+use super::{
+    Receipt,
+    answer::{Asked, RemoteAnswer, ReturnAddress},
+    outgoing::{TIMEOUT_MAX, new_client},
+    request::Request,
+};
+use crate::{
+    adapter::{AdapterError, AdapterResult},
+    clock::millis,
+    model::RoomId,
+    protocol::RequestError,
+    registry::Rejection,
+    room::{
+        peers::{PeerMessage, Peers},
+        reserved::REMOTE_REQUEST,
+        waker::{Cause, Waker, check_target, lacks_owner},
+    },
+    util::{backoff::Backoff, task::spawn},
+};
 
 /// The JSON key for a [`Receipt`] in a [`REMOTE_REQUEST`] message. A receipt message has no other keys.
 pub(super) const RECEIPT: &str = "receipt";

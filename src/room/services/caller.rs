@@ -1,12 +1,26 @@
 //! Puts the calls of this server's rooms into the backlog, and brings the answers back.
 
-use std::{sync::{Arc, OnceLock}, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use tokio::time::sleep;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{PendingCall, ServiceTable, retry_pause};
-use crate::{adapter::{AdapterResult, DistributedAdapter}, model::{RoomEpoch, RoomId}, protocol::RequestError, registry::StoredCall, room::{core::RoomCore, peers::{Awaiting, PeerMessage, Peers, Subject}, requests::Outcome}, util::backoff::Backoff};
+use crate::{
+    adapter::{AdapterResult, DistributedAdapter},
+    model::{RoomEpoch, RoomId},
+    protocol::RequestError,
+    registry::StoredCall,
+    room::{
+        core::RoomCore,
+        peers::{Awaiting, PeerMessage, Peers, Subject},
+        requests::Outcome,
+    },
+    util::backoff::Backoff,
+};
 
 /// How long a room that could end or sleep waits for an answer.
 const IDLE_WAIT: Duration = Duration::from_secs(10);

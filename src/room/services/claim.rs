@@ -5,7 +5,13 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 
 use super::{Caller, Service, retry_pause};
-use crate::{adapter::{AdapterResult, retry}, clock::millis, registry::{CALL_CLAIM_MS, CallChange, StoredCall}, room::peers::PeerMessage, util::log_limit::log_limited};
+use crate::{
+    adapter::{AdapterResult, retry},
+    clock::millis,
+    registry::{CALL_CLAIM_MS, CallChange, StoredCall},
+    room::peers::PeerMessage,
+    util::log_limit::log_limited,
+};
 
 const RENEWAL: Duration = Duration::from_millis(CALL_CLAIM_MS / 3);
 /// How long a failed attempt keeps its place, unless another one succeeds. This limits the load of an outage.

@@ -102,6 +102,7 @@ pub(in crate::raft) fn prepare(
 }
 
 /// Returns the newest file's bytes without any torn tail, or `None` if the file is corrupt. Does no I/O.
+#[cfg(all(feature = "internals", feature = "cli"))]
 pub(in crate::raft) fn remains(bytes: &[u8]) -> Option<&[u8]> {
     let found = Scan::of(bytes);
     let is_damaged = found.broken.is_some_and(|broken| !is_torn(bytes, found.end, &broken, found.marked));

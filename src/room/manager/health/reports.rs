@@ -8,7 +8,20 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::{adapter::StoreStatus, clock::millis, model::ServerId, registry::limits, room::{manager::local_server::LocalServer, peers::{HealthReport, PeerMessage}, shared::{health::{HealthProblem, ProblemKind}, health_finding::{HealthFinding, merge}}}};
+use crate::{
+    adapter::StoreStatus,
+    clock::millis,
+    model::ServerId,
+    registry::limits,
+    room::{
+        manager::local_server::LocalServer,
+        peers::{HealthReport, PeerMessage},
+        shared::{
+            health::{HealthProblem, ProblemKind},
+            health_finding::{HealthFinding, merge},
+        },
+    },
+};
 
 /// Interval between a server's reports. It is longer in a large fleet on Redis.
 const PERIOD: Duration = Duration::from_secs(1);

@@ -8,7 +8,18 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
 
 use super::Hosting;
-use crate::{adapter::Consistency, model::{RoomEpoch, RoomRegistration, RoomState}, room::{JoinError, RequestError, RoomError, manager::refusal::refusal, peers::{PeerMessage, StartQuestion}, requests::{Outcome, RemoteAnswer}, shared::rollout::answers_starts}, util::backoff::Backoff};
+use crate::{
+    adapter::Consistency,
+    model::{RoomEpoch, RoomRegistration, RoomState},
+    room::{
+        JoinError, RequestError, RoomError,
+        manager::refusal::refusal,
+        peers::{PeerMessage, StartQuestion},
+        requests::{Outcome, RemoteAnswer},
+        shared::rollout::answers_starts,
+    },
+    util::backoff::Backoff,
+};
 
 /// A little longer than `on_create` may take.
 const START_MAX: Duration = Duration::from_secs(35);

@@ -7,7 +7,16 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::{sync::mpsc::UnboundedReceiver, time::timeout};
 
-use crate::{adapter::Consistency, model::{RoomEpoch, RoomSnapshot, ServerId}, room::{RoomError, manager::hosting::Hosting, peers::{Awaiting, ExportStep, PeerMessage, Peers, Subject}}, util::task::spawn};
+use crate::{
+    adapter::Consistency,
+    model::{RoomEpoch, RoomSnapshot, ServerId},
+    room::{
+        RoomError,
+        manager::hosting::Hosting,
+        peers::{Awaiting, ExportStep, PeerMessage, Peers, Subject},
+    },
+    util::task::spawn,
+};
 
 /// A part fits into an event on every backend, even if each byte is escaped.
 const PART_BYTES: usize = 256 * 1024;
