@@ -17,16 +17,19 @@ async fn two_rounds(backend: Backend, setting: Setting) {
 }
 
 #[tokio::test]
+#[ignore = "slow: add -- --ignored"]
 async fn memory_backend_leaks_no_resources() {
     two_rounds(Backend::Memory, Setting::Usual).await;
 }
 
 #[tokio::test]
+#[ignore = "slow: add -- --ignored"]
 async fn raft_backend_leaks_no_resources() {
     two_rounds(Backend::Raft, Setting::Usual).await;
 }
 
 #[tokio::test]
+#[ignore = "slow: add -- --ignored"]
 async fn raft_with_features_off_leaks_no_resources() {
     two_rounds(Backend::Raft, Setting::AllOff).await;
 }

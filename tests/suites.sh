@@ -3,13 +3,13 @@
 # The path of each suite's program, by the name of its Cargo target.
 declare -A programs
 
-# Ignored tests that check nothing by themselves: child processes of other tests, and tools to replay a failure.
-not_tests='::serve$|::(node|writer|storage)_process$|^a_recorded_history$|::power_cuts::repeated$'
+# Ignored tests that check nothing by themselves: child processes of other tests, other builds, and tools to replay a failure.
+not_tests='^left_out::|::serve$|::(node|writer|storage)_process$|^a_recorded_history$|::power_cuts::repeated$'
 
 # build_suites CARGO_ARGUMENT...
 build_suites() {
   local messages name program
-  messages=$(cargo test --locked --workspace --all-features --no-run --message-format json-render-diagnostics "$@")
+  messages=$(cargo test --locked --no-run --message-format json-render-diagnostics "$@")
   while read -r name program; do
     programs[$name]=$program
   done < <(sed -nE 's/.*"name":"([^"]+)".*"profile":\{[^}]*"test":true\}.*"executable":"([^"]+)".*/\1 \2/p' <<<"$messages")

@@ -104,7 +104,6 @@ impl Backend {
 
     /// Disables skipping of cases that the adapter does not support. Only for this crate's tests; this method may
     /// change with any release.
-    #[cfg(feature = "internals")]
     #[doc(hidden)]
     pub fn without_skips(self) -> Self {
         Self { may_skip: false, ..self }

@@ -30,6 +30,7 @@ const FUNCTIONS: &str = r#"
 "#;
 
 #[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn backup_writes_through_links_pipes_and_devices() {
     let cluster = Cluster::started(1, &["--bootstrap-expect", "1"]).await;
     for (script, code, message) in CASES {

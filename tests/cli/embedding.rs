@@ -8,6 +8,7 @@ use test_support::redis::RedisServer;
 mod example;
 
 #[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn an_embedded_room_outlives_its_servers_on_the_in_memory_backend() {
     assert_eq!(example::run(None).await.expect("every step works"), json!({ "count": 2 }));
 }

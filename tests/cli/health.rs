@@ -26,6 +26,7 @@ pub(crate) async fn until_check_gives(node: &Node, code: i32, reason: &str) {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn exit_code_of_the_status_check_reflects_cluster_health() {
     let mut cluster = Cluster::started(3, &[]).await;
     until_check_gives(&cluster.nodes[0], 0, "").await;
@@ -76,6 +77,7 @@ async fn full_redis_fails_the_check_but_not_readiness() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn unserved_rooms_are_reported_listed_and_disposed_of() {
     unserved_rooms(&["--bootstrap-expect", "1"]).await;
 }
@@ -102,7 +104,7 @@ async fn unserved_rooms(arguments: &[&str]) {
     until_check_gives(node, 0, "").await;
     node.signal(Signal::SIGTERM);
     node.exit().await;
-    node.serve_by("health::serve_renamed");
+    node.serve_by("health::serve");
     node.start();
 
     until_check_gives(node, 3, "unserved_type [type journal] [rooms journal:one]").await;
@@ -130,7 +132,7 @@ async fn unserved_rooms(arguments: &[&str]) {
 
 #[test]
 #[ignore = "a child process of other tests"]
-fn serve_renamed() {
+fn serve() {
     let Ok(arguments) = std::env::var(ARGUMENTS) else { return };
     let words: Vec<OsString> = ["game"].into_iter().chain(arguments.lines()).map(Into::into).collect();
     Game::from_command_line(&words).room::<Diary>("renamed").run().expect("the game serves");

@@ -18,6 +18,7 @@ fn parsed(line: &str) -> Value {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn node_logs_its_backend_and_warns_if_data_directory_is_unused() {
     let folder = tempfile::tempdir().expect("a directory");
     for backend in ["memory", "raft"] {
@@ -29,6 +30,7 @@ async fn node_logs_its_backend_and_warns_if_data_directory_is_unused() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 fn a_json_log_ends_with_the_reason_for_the_exit() {
     let folder = tempfile::tempdir().expect("a directory");
     fs::write(folder.path().join("broken.toml"), "log-format = 'json'\ncapacity = = 3").expect("written");
@@ -50,6 +52,7 @@ fn a_json_log_ends_with_the_reason_for_the_exit() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn fields_and_panics_are_logged_without_control_characters() {
     for format in ["text", "json"] {
         let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1", "--log-format", format]);
@@ -74,6 +77,7 @@ async fn fields_and_panics_are_logged_without_control_characters() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn stopping_a_whole_cluster_logs_no_error() {
     let mut cluster = Cluster::started(3, &[]).await;
     let _seat = Player::join(&cluster.nodes[2].gateway, "relay").await.expect("a seat");

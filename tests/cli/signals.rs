@@ -58,6 +58,7 @@ impl Wrapped {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn sighup_stops_gracefully_and_never_forces_exit() {
     let node = Wrapped::start("--default-signal=HUP", "1000").await;
     node.signal(Signal::SIGHUP);
@@ -68,6 +69,7 @@ async fn sighup_stops_gracefully_and_never_forces_exit() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn node_under_nohup_ignores_sighup_but_not_a_second_sigterm() {
     let node = Wrapped::start("nohup", "60000").await;
     node.signal(Signal::SIGHUP);
@@ -82,6 +84,7 @@ async fn node_under_nohup_ignores_sighup_but_not_a_second_sigterm() {
 
 /// Exit code 0 shows that a handler ran. Without a handler, a node running as PID 1 would ignore the signal.
 #[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn sigterm_is_handled_while_reading_the_config() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let pipe = folder.path().join("node.toml");

@@ -54,6 +54,7 @@ async fn caught_up(cluster: &Cluster, node: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn missing_or_corrupt_store_is_rebuilt_from_the_log() {
     let mut cluster = with_some_rooms().await;
     for garble in [false, true] {
@@ -73,6 +74,7 @@ async fn missing_or_corrupt_store_is_rebuilt_from_the_log() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn a_garbled_log_stops_the_node_with_a_clear_error() {
     let mut cluster = with_some_rooms().await;
     let victim = cluster.follower().await;
@@ -101,6 +103,7 @@ async fn a_garbled_log_stops_the_node_with_a_clear_error() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn every_port_tolerates_random_bytes() {
     let cluster = Cluster::started(3, &[]).await;
     for node in &cluster.nodes {

@@ -32,6 +32,7 @@ pub(crate) async fn hear_each_other(speaker: &mut Player, listener: &mut Player,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn relayed_players_survive_repeated_owner_crashes() {
     let mut cluster =
         Cluster::started(3, &["--room", "arena=relay,max_players=9", "--snapshot-interval-ms", "100"]).await;
@@ -62,6 +63,7 @@ async fn relayed_players_survive_repeated_owner_crashes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn players_behind_a_balancer_survive_any_crash() {
     let mut cluster =
         Cluster::started(3, &["--room", "arena=relay,max_players=9", "--snapshot-interval-ms", "100"]).await;

@@ -22,6 +22,7 @@ async fn idle_connections(address: &str, count: usize) -> Vec<TcpStream> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn idle_connections_leave_descriptors_for_storage_and_health_checks() {
     let mut cluster = alone(256);
     cluster.start().await;
@@ -45,6 +46,7 @@ async fn idle_connections_leave_descriptors_for_storage_and_health_checks() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn descriptor_exhaustion_error_mentions_ulimit() {
     use rustix::process::{Pid, Resource, Rlimit, prlimit};
 

@@ -2,6 +2,7 @@
 #![expect(clippy::expect_used, reason = "tests report failures by panicking")]
 
 mod code_map;
+mod left_out;
 mod manual;
 mod sdk_packages;
 mod snippets;

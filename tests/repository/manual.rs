@@ -13,9 +13,12 @@ const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 fn the_settings_page_has_every_flag_with_its_default() {
     let output = Command::new(env!("CARGO_BIN_EXE_roomraft")).args(["node", "--help"]).env("COLUMNS", "2000").output();
     let help = String::from_utf8(output.expect("the binary runs").stdout).expect("text");
-    let flags = help.lines().map(str::trim).filter(|line| line.starts_with("--")).map(|line| {
-        let flag = line.split(' ').next().expect("a flag");
-        format!("`{flag}` {}", between(line, "[default: ", "]").next().unwrap_or_default())
+    let (headings, entries) =
+        (help.lines().filter(|line| line.ends_with(':')).count(), help.split("\n      --").skip(1));
+    assert!(headings > 5, "{help}");
+    let flags = entries.map(|entry| {
+        let flag = entry.split_whitespace().next().expect("a flag");
+        format!("`--{flag}` {}", between(entry, "[default: ", "]").next().unwrap_or_default())
     });
     let page = read("src/guide/settings.md");
     let rows = page.lines().filter(|line| line.starts_with("| `--")).map(|line| {
@@ -23,6 +26,13 @@ fn the_settings_page_has_every_flag_with_its_default() {
         format!("{} {}", cells[1], cells[2].replace('`', ""))
     });
     assert_same(flags, rows);
+}
+
+#[test]
+fn short_help_of_a_node_fits_on_two_screens() {
+    let output = Command::new(env!("CARGO_BIN_EXE_roomraft")).args(["node", "-h"]).env("COLUMNS", "80").output();
+    let help = String::from_utf8(output.expect("the binary runs").stdout).expect("text");
+    assert!(help.contains("--peers") && help.lines().count() <= 48, "{help}");
 }
 
 #[test]

@@ -12,11 +12,7 @@ use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 use tracing_subscriber::fmt::MakeWriter;
 
-use crate::fixtures::{
-    cluster::{Guest, backend, bare, define, eventually, probe_type, record, say, seats},
-    flaky::Flaky,
-    probe::Script,
-};
+use crate::fixtures::{cluster::{Guest, bare, define, eventually, probe_type, record, say, seats}, flaky::Flaky, probe::Script};
 
 const ROOMS: usize = 200;
 
@@ -58,7 +54,7 @@ fn logged() -> (Log, tracing::subscriber::DefaultGuard) {
 
 /// Starts a high-capacity server on a backend whose calls the test can block.
 async fn large_server(snapshots: Duration, script: &Script) -> (Arc<Flaky>, DistributedRoomManager) {
-    let flaky = Arc::new(Flaky::new(backend()));
+    let flaky = Arc::<Flaky>::default();
     let manager = bare(&(Arc::clone(&flaky) as Arc<dyn DistributedAdapter>), "s1", |options| {
         options.capacity = 10_000;
         options.snapshot_interval = snapshots;

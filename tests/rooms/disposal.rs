@@ -6,11 +6,7 @@ use roomraft::{adapter::DistributedAdapter, room::RoomConfig};
 use serde_json::{Value, json};
 use tokio::{sync::Semaphore, task::yield_now};
 
-use crate::fixtures::{
-    cluster::{Guest, backend, bare, define, eventually, joined, probe_type, record, redirected, say, seats, serving},
-    flaky::Flaky,
-    probe::Script,
-};
+use crate::fixtures::{cluster::{Guest, backend, bare, define, eventually, flaky_backend, joined, probe_type, record, redirected, say, seats, serving}, probe::Script};
 
 #[tokio::test]
 async fn room_is_disposed_when_the_last_player_leaves() {
@@ -125,14 +121,13 @@ async fn dispose_notifies_all_players() {
 
 /// Disposes of a saved room while its new owner loads the snapshot. Returns the hooks that have run there.
 async fn hooks_of_disposal_during_restore(script: Script) -> Vec<String> {
-    let backend = backend();
+    let (backend, flaky) = flaky_backend();
     let first = serving(&backend, "s1", seats(4), &Script::saving()).await;
     let ann = Guest::new("ann");
     let room_id = ann.enter(&first).await.room_id;
     say(&first, &ann, "write", json!(7)).await;
     first.stop(true).await.expect("connected");
 
-    let flaky = Arc::new(Flaky::new(Arc::clone(&backend)));
     let loads = flaky.load_gate.get_or_init(|| Semaphore::new(0));
     let second = serving(&(Arc::clone(&flaky) as Arc<dyn DistributedAdapter>), "s2", seats(4), &script).await;
     eventually("the room is claimed", async || second.room(&room_id).is_some()).await;

@@ -9,11 +9,7 @@ use roomraft::{adapter::DistributedAdapter, clock::Clock, room::DistributedRoomM
 use serde_json::json;
 use tokio::sync::Semaphore;
 
-use crate::fixtures::{
-    cluster::{Guest, backend, bare, define, eventually, say, seats, serving},
-    flaky::Flaky,
-    probe::Script,
-};
+use crate::fixtures::{cluster::{Guest, bare, define, eventually, flaky_backend, say, seats, serving}, flaky::Flaky, probe::Script};
 
 struct Server {
     manager: DistributedRoomManager,
@@ -25,8 +21,8 @@ struct Server {
 }
 
 impl Server {
-    async fn start(flaky: Flaky) -> Self {
-        let (flaky, clock) = (Arc::new(flaky), Clock::manual(1_000_000));
+    async fn start(flaky: Arc<Flaky>) -> Self {
+        let clock = Clock::manual(1_000_000);
         let manager = bare(&(Arc::clone(&flaky) as Arc<dyn DistributedAdapter>), "s1", |options| {
             options.clock = clock.clone();
             options.heartbeat_interval = Duration::from_millis(10);
@@ -40,7 +36,7 @@ impl Server {
     }
 
     async fn with_player() -> (Self, Guest) {
-        let (server, ann) = (Self::start(Flaky::new(backend())).await, Guest::new("ann"));
+        let (server, ann) = (Self::start(Arc::default()).await, Guest::new("ann"));
         server.gate.add_permits(1);
         ann.enter(&server.manager).await;
         (server, ann)
@@ -77,11 +73,10 @@ impl Server {
 
 #[tokio::test]
 async fn restore_waits_for_lease_renewal() {
-    let backend = backend();
+    let (backend, flaky) = flaky_backend();
     let former = serving(&backend, "s0", seats(4), &Script::saving()).await;
     Guest::new("ann").enter(&former).await;
     former.stop(true).await.expect("its room is parked");
-    let flaky = Flaky::new(backend);
     flaky.load_gate.set(Semaphore::new(0)).expect("not set before");
     let server = Server::start(flaky).await;
     eventually("the snapshot is read", async || server.flaky.loaded.load(Ordering::SeqCst) > 0).await;

@@ -8,22 +8,23 @@ use std::{
 use roomraft::{
     adapter::{AdapterError, Consistency, DistributedAdapter},
     clock::Clock,
-    model::{RoomQuery, RoomState, RoomType},
+    model::{NewRoom, RoomQuery, RoomState, RoomType, RoomTypeSpec},
     room::{JoinError, RoomError},
 };
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
 use crate::fixtures::{
-    cluster::{Guest, backend, bare, define, eventually, probe_type, record, redirected, say, seats, serving},
+    cluster::{
+        Guest, backend, bare, define, eventually, flaky_backend, probe_type, record, redirected, say, seats, serving,
+    },
     flaky::Flaky,
     probe::Script,
 };
 
-/// Returns a backend and a fault-injecting wrapper around it, both as `Flaky` and as a trait object.
+/// Returns a backend and a handle of it with faults, both as `Flaky` and as a trait object.
 fn flaky() -> (Arc<dyn DistributedAdapter>, Arc<Flaky>, Arc<dyn DistributedAdapter>) {
-    let backend = backend();
-    let flaky = Arc::new(Flaky::new(Arc::clone(&backend)));
+    let (backend, flaky) = flaky_backend();
     let adapter = Arc::clone(&flaky) as Arc<dyn DistributedAdapter>;
     (backend, flaky, adapter)
 }
@@ -36,6 +37,19 @@ async fn join_retried_after_a_lost_response_takes_only_one_seat() {
     let room = Guest::new("ann").enter(&manager).await.room_id;
     assert_eq!(record(&backend, &room).await.map(|row| row.seat_count), Some(1));
     assert_eq!(manager.rooms().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn message_of_another_server_does_not_wait_for_a_hanging_read() {
+    let (backend, flaky, adapter) = flaky();
+    let (manager, ann) = (serving(&adapter, "s1", seats(4), &Script::default()).await, Guest::new("ann"));
+    let room = ann.enter(&manager).await.room_id;
+    let other = serving(&backend, "s2", seats(4), &Script::default()).await;
+    flaky.read_gate.get_or_init(|| Semaphore::new(0));
+    let placed = NewRoom::new(probe_type(), RoomTypeSpec::default());
+    backend.register_room(&manager.server_epoch().expect("registered"), placed).await.expect("a new room");
+    let player_id = "ann".parse().expect("an id");
+    assert_eq!(other.kick(&player_id, "rude").await.expect("connected"), Some(room));
 }
 
 #[tokio::test]

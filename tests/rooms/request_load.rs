@@ -10,10 +10,7 @@ use roomraft::{game::hosted, prelude::*};
 use test_support::shop::{Bank, Shop};
 use tokio::{sync::Semaphore, time::sleep};
 
-use crate::fixtures::{
-    cluster::{Guest, backend, bare, eventually, joined, say},
-    flaky::Flaky,
-};
+use crate::fixtures::{cluster::{Guest, bare, eventually, joined, say}, flaky::Flaky};
 
 const MINUTE: Duration = Duration::from_mins(1);
 
@@ -75,8 +72,8 @@ impl Room for Reporter {
     }
 }
 
-async fn server(backend: Arc<dyn DistributedAdapter>) -> (DistributedRoomManager, Arc<Flaky>) {
-    let flaky = Arc::new(Flaky::new(backend));
+async fn server() -> (DistributedRoomManager, Arc<Flaky>) {
+    let flaky = Arc::<Flaky>::default();
     let adapter = Arc::clone(&flaky) as Arc<dyn DistributedAdapter>;
     let manager = bare(&adapter, "s1", |options| options.snapshot_interval = Duration::from_secs(5));
     manager.define("reporter", Reporter::CONFIG, hosted::<Reporter>).expect("a valid type");
@@ -98,7 +95,7 @@ async fn saved(manager: &DistributedRoomManager, room: &RoomId) -> Value {
 
 #[tokio::test(start_paused = true)]
 async fn long_delayed_requests_are_still_handled() {
-    let (manager, flaky) = server(backend()).await;
+    let (manager, flaky) = server().await;
     count(&manager).await;
     // Drop the first twenty requests and their retries, but deliver all others.
     flaky.drops_requests_below.store(21, Ordering::SeqCst);
@@ -112,7 +109,7 @@ async fn long_delayed_requests_are_still_handled() {
 #[tokio::test(start_paused = true)]
 async fn dedup_entries_are_freed_once_senders_finish() {
     for life in ["end at once", "end after the answer", "go on"] {
-        let (manager, _) = server(backend()).await;
+        let (manager, _) = server().await;
         for _ in 0..20 {
             // `create` fails if the room disposes of itself in `on_create`.
             let _ = manager.create(&"reporter".parse().expect("a type"), json!(life)).await;
@@ -126,7 +123,7 @@ async fn dedup_entries_are_freed_once_senders_finish() {
 
 #[tokio::test(start_paused = true)]
 async fn dedup_entry_is_kept_while_the_sender_may_retry() {
-    let (manager, flaky) = server(backend()).await;
+    let (manager, flaky) = server().await;
     count(&manager).await;
     flaky.unregister_gate.get_or_init(|| Semaphore::new(0));
     manager.create(&"reporter".parse().expect("a type"), json!("end after the answer")).await.expect("capacity");
@@ -137,7 +134,7 @@ async fn dedup_entry_is_kept_while_the_sender_may_retry() {
 
 #[tokio::test(start_paused = true)]
 async fn retries_back_off_with_many_pending_requests() {
-    let (manager, flaky) = server(backend()).await;
+    let (manager, flaky) = server().await;
     flaky.drops_messages.store(true, Ordering::SeqCst);
     join_all((0..1_000).map(|_| manager.request::<u64>("counter", "add", &(), Duration::from_secs(20)))).await;
     let sendings = flaky.dropped.load(Ordering::SeqCst);
@@ -146,7 +143,7 @@ async fn retries_back_off_with_many_pending_requests() {
 
 #[tokio::test(start_paused = true)]
 async fn one_player_cannot_exhaust_the_request_limit() {
-    let (manager, flaky) = server(backend()).await;
+    let (manager, flaky) = server().await;
     let (eve, mut ann) = (Guest::new("eve"), Guest::new("ann"));
     let room = ann.enter(&manager).await.room_id;
     joined(eve.join_room(&manager, &room, None).await);

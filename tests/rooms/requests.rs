@@ -14,7 +14,7 @@ use test_support::shop::{Bank, Order, Shop};
 use tokio::{sync::Semaphore, time::sleep};
 
 use crate::fixtures::{
-    cluster::{Guest, backend, bare, eventually, joined, record, say},
+    cluster::{Guest, backend, bare, eventually, flaky_backend, joined, record, say},
     flaky::Flaky,
 };
 
@@ -31,11 +31,11 @@ async fn serving(backend: &Arc<dyn DistributedAdapter>, name: &str, has_bank: bo
     manager
 }
 
-/// Wraps `backend` so that each snapshot save waits for a semaphore permit.
-fn gated(backend: &Arc<dyn DistributedAdapter>) -> (Arc<dyn DistributedAdapter>, Arc<Flaky>) {
-    let flaky = Arc::new(Flaky::new(Arc::clone(backend)));
+/// Returns a backend, and a second handle of it whose saves each wait for a permit.
+fn gated() -> (Arc<dyn DistributedAdapter>, Arc<dyn DistributedAdapter>, Arc<Flaky>) {
+    let (backend, flaky) = flaky_backend();
     flaky.save_gate.get_or_init(|| Semaphore::new(0));
-    (Arc::clone(&flaky) as Arc<dyn DistributedAdapter>, flaky)
+    (backend, Arc::clone(&flaky) as Arc<dyn DistributedAdapter>, flaky)
 }
 
 fn open_gate(flaky: &Flaky) {
@@ -82,7 +82,7 @@ async fn retry_gets_the_cached_answer_after_migration() {
 
 #[tokio::test(start_paused = true)]
 async fn original_and_cached_answers_wait_for_the_save() {
-    let (backend, flaky) = gated(&backend());
+    let (_, backend, flaky) = gated();
     let manager = serving(&backend, "s1", false).await;
     let mut ann = Guest::new("ann");
     ann.enter(&manager).await;
@@ -121,8 +121,7 @@ async fn a_request_that_causes_a_panic_gets_a_final_error() {
 
 #[tokio::test(start_paused = true)]
 async fn pending_request_is_resent_after_migration() {
-    let backend = backend();
-    let (slow, flaky) = gated(&backend);
+    let (backend, slow, flaky) = gated();
     let (first, second) = (serving(&backend, "s1", false).await, serving(&backend, "s2", false).await);
     let mut ann = Guest::new("ann");
     ann.enter(&first).await;
@@ -137,8 +136,7 @@ async fn pending_request_is_resent_after_migration() {
 
 #[tokio::test(start_paused = true)]
 async fn outgoing_request_waits_for_the_save() {
-    let backend = backend();
-    let (slow, flaky) = gated(&backend);
+    let (backend, slow, flaky) = gated();
     let shops = serving(&slow, "s1", false).await;
     let mut ann = Guest::new("ann");
     ann.enter(&shops).await;
@@ -166,8 +164,7 @@ impl Room for Founder {
 
 #[tokio::test(start_paused = true)]
 async fn request_sent_by_the_create_hook_waits_for_the_save() {
-    let backend = backend();
-    let (slow, flaky) = gated(&backend);
+    let (backend, slow, flaky) = gated();
     let (founders, banks) = (bare(&slow, "s1", |_| {}), serving(&backend, "s2", true).await);
     founders.define("founder", Founder::CONFIG, hosted::<Founder>).expect("a valid type");
     founders.start().await.expect("the backend is there");
@@ -192,8 +189,7 @@ async fn request_of_a_test_player_is_retried_after_a_crash() {
 
 #[tokio::test(start_paused = true)]
 async fn requests_from_empty_or_disposed_rooms_complete() {
-    let backend = backend();
-    let (slow, flaky) = gated(&backend);
+    let (backend, slow, flaky) = gated();
     let shops = serving(&backend, "s1", false).await;
     let ann = Guest::new("ann");
     let room = ann.enter(&shops).await.room_id;
@@ -244,7 +240,7 @@ async fn requests_sent_by_a_manager_run_once_despite_migrations() {
 
 #[tokio::test(start_paused = true)]
 async fn error_shows_whether_the_failed_request_was_handled() {
-    let (backend, flaky) = gated(&backend());
+    let (_, backend, flaky) = gated();
     let manager = serving(&backend, "s1", true).await;
     manager.define_single("old", RoomConfig::new(), RelayRoom::default).expect("a valid name");
     let failure = async |room: &str, request_type: &str, data: Value| {

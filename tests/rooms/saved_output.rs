@@ -9,12 +9,7 @@ use parking_lot::Mutex;
 use roomraft::{game::hosted, prelude::*};
 use tokio::{sync::Semaphore, time::sleep};
 
-use crate::fixtures::{
-    cluster::{Guest, backend, bare, eventually, joined, record, say},
-    flaky::Flaky,
-    lab::Lab,
-    sandbox::received,
-};
+use crate::fixtures::{cluster::{Guest, bare, eventually, joined, record, say}, flaky::Flaky, lab::Lab, sandbox::received};
 
 /// Test parameters: the name of the hook that awards the prize, and whether this hook also ends the room.
 #[derive(Debug, Clone, Copy)]
@@ -118,8 +113,8 @@ struct Server {
 }
 
 impl Server {
-    async fn start(backend: Arc<dyn DistributedAdapter>, name: &str, payer: Payer) -> Self {
-        let (flaky, ledger) = (Arc::new(Flaky::new(backend)), Ledger::default());
+    async fn start(flaky: Arc<Flaky>, name: &str, payer: Payer) -> Self {
+        let ledger = Ledger::default();
         let manager = bare(&(Arc::clone(&flaky) as Arc<dyn DistributedAdapter>), name, |_| {});
         manager.define("probe", Chest::CONFIG, hosted::<Chest>).expect("a valid type");
         manager.define_single("clerk", Clerk::CONFIG, hosted::<Clerk>).expect("a valid name");
@@ -147,7 +142,7 @@ async fn output(ledger: &Ledger, guest: &mut Guest) -> Vec<&'static str> {
 #[tokio::test(start_paused = true)]
 async fn the_output_of_every_hook_waits_for_its_save() {
     for hook in ["on_create", "on_join", "on_input", "on_error"] {
-        let Server { manager, flaky, ledger } = Server::start(backend(), "s1", Payer(hook, false)).await;
+        let Server { manager, flaky, ledger } = Server::start(Arc::default(), "s1", Payer(hook, false)).await;
         let (saves, mut ann) = (close(&flaky.save_gate), Guest::new("ann"));
         ann.enter(&manager).await;
         say(&manager, &ann, "take", Value::Null).await;
@@ -160,11 +155,11 @@ async fn the_output_of_every_hook_waits_for_its_save() {
 
 #[tokio::test(start_paused = true)]
 async fn the_output_of_a_restored_room_waits_for_its_save() {
-    let (backend, payer) = (backend(), Payer("on_restore", false));
-    let first = Server::start(Arc::clone(&backend), "s1", payer).await.manager;
+    let (backend, payer) = (Arc::default(), Payer("on_restore", false));
+    let first = Server::start(Arc::new(Flaky::new(&backend)), "s1", payer).await.manager;
     let mut ann = Guest::new("ann");
     let room = ann.enter(&first).await.room_id;
-    let Server { manager: second, flaky, ledger } = Server::start(backend, "s2", payer).await;
+    let Server { manager: second, flaky, ledger } = Server::start(Arc::new(Flaky::new(&backend)), "s2", payer).await;
     let saves = close(&flaky.save_gate);
     first.migrate_room(&room, &second.options().server_id).await.expect("moved");
     first.stop(true).await.expect("connected");
@@ -178,7 +173,7 @@ async fn final_output_waits_until_the_room_is_unregistered() {
     for payer in
         [Payer("on_input", true), Payer("on_input", false), Payer("on_leave", false), Payer("on_dispose", false)]
     {
-        let Server { manager, flaky, ledger } = Server::start(backend(), "s1", payer).await;
+        let Server { manager, flaky, ledger } = Server::start(Arc::default(), "s1", payer).await;
         let (saves, removals, mut ann) = (close(&flaky.save_gate), close(&flaky.unregister_gate), Guest::new("ann"));
         let room = ann.enter(&manager).await.room_id;
         say(&manager, &ann, "take", Value::Null).await;
@@ -198,7 +193,7 @@ async fn final_output_waits_until_the_room_is_unregistered() {
 async fn takeover_during_disposal_duplicates_no_output() {
     for is_saved in [false, true] {
         let (lab, payer) = (Lab::new().await, Payer("on_input", true));
-        let Server { manager: first, flaky, ledger } = Server::start(lab.handle(), "s1", payer).await;
+        let Server { manager: first, flaky, ledger } = Server::start(lab.flaky(), "s1", payer).await;
         let mut ann = Guest::new("ann");
         let entered = ann.enter(&first).await;
         first.save_snapshot(&entered.room_id).await.expect("saved");
@@ -208,7 +203,7 @@ async fn takeover_during_disposal_duplicates_no_output() {
 
         flaky.silent.store(true, Ordering::SeqCst);
         lab.pass(16);
-        let Server { manager: second, ledger: second_ledger, .. } = Server::start(lab.handle(), "s2", payer).await;
+        let Server { manager: second, ledger: second_ledger, .. } = Server::start(lab.flaky(), "s2", payer).await;
         if is_saved {
             eventually("the room has ended", async || record(second.adapter(), &entered.room_id).await.is_none()).await;
         } else {

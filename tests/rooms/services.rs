@@ -350,7 +350,7 @@ async fn request_of_an_unsavable_room_waits_for_a_save_or_the_end() {
 
 #[tokio::test(start_paused = true)]
 async fn service_is_not_called_before_the_save() {
-    let (flaky, database) = (Arc::new(Flaky::new(backend())), Shared::default());
+    let (flaky, database) = (Arc::<Flaky>::default(), Shared::default());
     let (manager, shared) = (bare(&(Arc::clone(&flaky) as _), "a", |_| {}), Arc::clone(&database));
     manager.define("match", Match::CONFIG, hosted::<Match>).unwrap();
     manager.define_service("results", async move |request| write(&shared, request).await).unwrap();

@@ -72,7 +72,7 @@ impl Server {
         // Each room type overrides this interval.
         let snapshot_interval = Duration::from_millis(1);
         let options = ManagerOptions { server_id, metadata, snapshot_interval, ..options };
-        let backend = Arc::new(Flaky::new(Arc::clone(backend) as _));
+        let backend = Arc::new(Flaky::new(backend));
         let manager = DistributedRoomManager::new(Arc::clone(&backend) as _, options);
         manager.define("copied", RoomConfig::new(), hosted::<R>).expect("a type");
         manager.define("uncopied", RoomConfig::new(), hosted::<Board<0>>).expect("a type");

@@ -20,11 +20,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::fixtures::{
-    cluster::{Guest, backend, bare, eventually, joined, probe_type, record, say, seats},
-    flaky::Flaky,
-    lab::Lab,
-};
+use crate::fixtures::{cluster::{Guest, backend, bare, eventually, flaky_backend, joined, probe_type, record, say, seats}, lab::Lab};
 
 const LARGE: usize = 100_000;
 
@@ -96,9 +92,8 @@ async fn only_large_rooms_take_turns_and_slow_restores_give_way() {
 
 #[tokio::test(start_paused = true)]
 async fn room_with_a_waiting_player_is_restored_first() {
-    let (backend, rooms) = (backend(), Slow::new(LARGE, 0));
+    let ((backend, flaky), rooms) = (flaky_backend(), Slow::new(LARGE, 0));
     let last = rooms.park(&backend, 30).await.pop().expect("a player");
-    let flaky = Arc::new(Flaky::new(backend));
     let gate = flaky.load_gate.get_or_init(|| Semaphore::new(0));
     let heir = rooms.server(&(Arc::clone(&flaky) as _)).await;
     eventually("all are loaded", async || flaky.loaded.load(Ordering::SeqCst) == 30).await;
@@ -167,7 +162,7 @@ async fn grace_starts_when_the_room_is_back() {
 async fn room_with_damaged_bytes_is_parked_and_retried() {
     let (lab, rooms) = (Lab::new().await, Slow::new(10, 0));
     let session = rooms.park(&lab.handle(), 1).await.remove(0);
-    let flaky = Arc::new(Flaky::new(lab.handle()));
+    let flaky = lab.flaky();
     flaky.damaged.store(true, Ordering::SeqCst);
     let heir = rooms.server(&(Arc::clone(&flaky) as _)).await;
     let room = async || record(&lab.backend(), &session.room_id).await.expect("it is kept");

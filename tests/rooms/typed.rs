@@ -15,7 +15,7 @@ use roomraft::{
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::fixtures::{
-    cluster::{Guest, backend, bare, eventually, record, say},
+    cluster::{Guest, backend, bare, eventually, flaky_backend, record, say},
     flaky::Flaky,
 };
 
@@ -147,7 +147,7 @@ async fn shared_and_private_updates_are_paired_only_if_both_views_change() {
 
 #[tokio::test]
 async fn output_is_held_until_the_save_completes() {
-    let flaky = Arc::new(Flaky::new(backend()));
+    let flaky = Arc::<Flaky>::default();
     let gate = flaky.save_gate.get_or_init(|| Semaphore::new(0));
     let backend = Arc::clone(&flaky) as Arc<dyn DistributedAdapter>;
     let manager = serving(&backend, "s1").await;
@@ -177,8 +177,7 @@ async fn output_is_held_until_the_save_completes() {
 
 #[tokio::test]
 async fn held_output_is_dropped_if_ownership_is_lost() {
-    let root = backend();
-    let flaky = Arc::new(Flaky::new(Arc::clone(&root)));
+    let (root, flaky) = flaky_backend();
     flaky.save_gate.get_or_init(|| Semaphore::new(0));
     let backend = Arc::clone(&flaky) as Arc<dyn DistributedAdapter>;
     let manager = serving(&backend, "s1").await;

@@ -12,9 +12,12 @@ use std::{
 /// System-wide locks on the ports reserved by this process. Each lock is an abstract Unix socket, held until exit.
 static RESERVED: Mutex<Vec<UnixListener>> = Mutex::new(Vec::new());
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
 /// Returns a loopback port that is free for both TCP and UDP, reserved against all tests until this process exits. The
 /// port is below the ephemeral range, so an outgoing connection cannot take it first.
 pub fn free_port() -> u16 {
+    raise_open_file_limit();
     loop {
         let port = rand::random_range(10_000..32_000);
         let address = (Ipv4Addr::LOCALHOST, port);
@@ -30,4 +33,11 @@ pub fn free_port() -> u16 {
 /// Returns a loopback address with a port from `free_port`.
 pub fn free_address() -> SocketAddr {
     (Ipv4Addr::LOCALHOST, free_port()).into()
+}
+
+/// The usual 1,024 are too few for the reserved ports, and for the sockets of many players.
+fn raise_open_file_limit() {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    // A test that needs more files fails by itself.
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
