@@ -12,7 +12,11 @@ use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 use tracing_subscriber::fmt::MakeWriter;
 
-use crate::fixtures::{cluster::{Guest, bare, define, eventually, probe_type, record, say, seats}, flaky::Flaky, probe::Script};
+use crate::fixtures::{
+    cluster::{Guest, bare, define, eventually, probe_type, record, say, seats},
+    flaky::Flaky,
+    probe::Script,
+};
 
 const ROOMS: usize = 200;
 

@@ -6,7 +6,13 @@ use roomraft::{adapter::DistributedAdapter, room::RoomConfig};
 use serde_json::{Value, json};
 use tokio::{sync::Semaphore, task::yield_now};
 
-use crate::fixtures::{cluster::{Guest, backend, bare, define, eventually, flaky_backend, joined, probe_type, record, redirected, say, seats, serving}, probe::Script};
+use crate::fixtures::{
+    cluster::{
+        Guest, backend, bare, define, eventually, flaky_backend, joined, probe_type, record, redirected, say, seats,
+        serving,
+    },
+    probe::Script,
+};
 
 #[tokio::test]
 async fn room_is_disposed_when_the_last_player_leaves() {

@@ -9,7 +9,11 @@ use roomraft::{adapter::DistributedAdapter, clock::Clock, room::DistributedRoomM
 use serde_json::json;
 use tokio::sync::Semaphore;
 
-use crate::fixtures::{cluster::{Guest, bare, define, eventually, flaky_backend, say, seats, serving}, flaky::Flaky, probe::Script};
+use crate::fixtures::{
+    cluster::{Guest, bare, define, eventually, flaky_backend, say, seats, serving},
+    flaky::Flaky,
+    probe::Script,
+};
 
 struct Server {
     manager: DistributedRoomManager,

@@ -10,7 +10,10 @@ use roomraft::{game::hosted, prelude::*};
 use test_support::shop::{Bank, Shop};
 use tokio::{sync::Semaphore, time::sleep};
 
-use crate::fixtures::{cluster::{Guest, bare, eventually, joined, say}, flaky::Flaky};
+use crate::fixtures::{
+    cluster::{Guest, bare, eventually, joined, say},
+    flaky::Flaky,
+};
 
 const MINUTE: Duration = Duration::from_mins(1);
 

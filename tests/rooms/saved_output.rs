@@ -9,7 +9,12 @@ use parking_lot::Mutex;
 use roomraft::{game::hosted, prelude::*};
 use tokio::{sync::Semaphore, time::sleep};
 
-use crate::fixtures::{cluster::{Guest, bare, eventually, joined, record, say}, flaky::Flaky, lab::Lab, sandbox::received};
+use crate::fixtures::{
+    cluster::{Guest, bare, eventually, joined, record, say},
+    flaky::Flaky,
+    lab::Lab,
+    sandbox::received,
+};
 
 /// Test parameters: the name of the hook that awards the prize, and whether this hook also ends the room.
 #[derive(Debug, Clone, Copy)]

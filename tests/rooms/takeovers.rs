@@ -20,7 +20,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::fixtures::{cluster::{Guest, backend, bare, eventually, flaky_backend, joined, probe_type, record, say, seats}, lab::Lab};
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, eventually, flaky_backend, joined, probe_type, record, say, seats},
+    lab::Lab,
+};
 
 const LARGE: usize = 100_000;
 

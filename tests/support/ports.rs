@@ -35,8 +35,8 @@ pub fn free_address() -> SocketAddr {
     (Ipv4Addr::LOCALHOST, free_port()).into()
 }
 
-/// The usual 1,024 are too few for the reserved ports, and for the sockets of many players.
-fn raise_open_file_limit() {
+/// The usual 1,024 are too few for the reserved ports, or for the runtimes of many servers.
+pub fn raise_open_file_limit() {
     let maximum = getrlimit(Resource::Nofile).maximum;
     // A test that needs more files fails by itself.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
