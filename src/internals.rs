@@ -12,6 +12,7 @@ pub use crate::{
         lost_room::{LostRoom, Recovery},
         support::{Sealed, Support},
     },
+    health::ProblemKind,
     model::encoding::sleep::Sleep,
     registry::{
         details::{CarriedDetails, Evidence, Probation, RetryBackoff, RoomDetails},
@@ -22,7 +23,7 @@ pub use crate::{
         service_call::{BacklogSummary, CallChange, CallContent, CallUpdate, ServiceCall, StoredCall},
         sleep_rules::SleepRule,
     },
-    room::shared::{health::ProblemKind, health_finding::HealthFinding},
+    room::shared::health_finding::HealthFinding,
     util::threads::do_everything_here,
 };
 #[cfg(feature = "gateway")]

@@ -55,6 +55,7 @@ pub mod gateway;
 // The guide is compiled only for rustdoc, so that editing a page does not rebuild the crate.
 #[cfg(any(doc, doctest))]
 pub mod guide;
+mod health;
 #[doc(hidden)]
 pub mod internals;
 #[cfg(feature = "gateway")]

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     gateway::{AuthError, Authenticator, SignedTokens, User},
-    room::{Health, HealthProblem, ProblemKind},
+    health::{Health, HealthProblem, ProblemKind},
     util::{changing_files::ChangingFiles, task::spawn},
 };
 

@@ -7,10 +7,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::backend::NodeBackend;
 use crate::{
+    health::ProblemKind,
     model::ServerId,
     ops::{ClusterStatus, MemberStatus, NodeView, Role},
     raft::{self, RaftAdapter, RaftRole, RaftStatus},
-    room::{DistributedRoomManager, ProblemKind},
+    room::DistributedRoomManager,
     server::Server,
     util::boxed::boxed,
 };

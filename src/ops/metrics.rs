@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     adapter::{Freshness, Totals},
-    room::ProblemKind,
+    health::ProblemKind,
 };
 
 /// The timeout for reading the registry. A scrape must succeed even while Redis is down. Otherwise no alert could

@@ -14,9 +14,10 @@ use tokio::time::timeout;
 use super::OpsState;
 use crate::{
     adapter::{Consistency, StoreStatus, Totals},
+    health::ProblemKind,
     model::{ServerId, ServerRegistration},
     registry::Format,
-    room::{HealthFinding, ProblemKind},
+    room::HealthFinding,
 };
 
 /// The timeout for reading the registry; the operators' page waits 5 s for the whole status.

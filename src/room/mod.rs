@@ -107,8 +107,6 @@ pub(crate) use sampling::Sampling;
 pub(crate) use saved_timers::SavedTimers;
 pub use saves::config::SaveConfig;
 pub use services::{ServiceError, ServiceRequest};
-#[cfg(feature = "cli")]
-pub(crate) use shared::health::{Health, HealthProblem};
 pub(crate) use shared::shared_values::SharedValues;
 pub(crate) use shared::standby::{NewCopy, SnapshotId, Standby};
 pub(crate) use stage::{Stage, connect};
@@ -122,4 +120,4 @@ pub(crate) use {
 };
 
 #[cfg(feature = "gateway")]
-pub(crate) use shared::{health::ProblemKind, health_finding::HealthFinding};
+pub(crate) use shared::health_finding::HealthFinding;

@@ -9,15 +9,13 @@ use tokio::time::Instant;
 use super::{FormerOwner, Hook, RoomActor, Stop, hook::BEGIN_LIMIT, is_loss, wait_for, wait_for_stop};
 use crate::{
     adapter::{RawSnapshot, Sealed, SnapshotContent, retry_for},
+    health::{HealthProblem, ProblemKind},
     model::{PlayerSnapshot, RoomState, RoomUpdate, SavedLogins},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
     room::{
         RoomError,
         core::{Ended, RoomCore},
-        shared::{
-            health::{HealthProblem, ProblemKind},
-            restore_queue::Turn,
-        },
+        shared::restore_queue::Turn,
     },
     util::crash_point::crash_point,
 };

@@ -10,11 +10,9 @@ use super::{
     panic_history::{Charge, PERIOD, PanicHistory},
 };
 use crate::{
+    health::{HealthProblem, ProblemKind},
     model::RoomId,
-    room::{
-        Player,
-        shared::health::{HealthProblem, ProblemKind},
-    },
+    room::Player,
 };
 
 /// Tracks which rooms this server has restarted within the last `PERIOD`.

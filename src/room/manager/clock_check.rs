@@ -12,7 +12,7 @@ use super::local_server::LocalServer;
 use crate::{
     adapter::InternalRegistry,
     clock::{Clock, ClockReading, TOLERANCE_MS, millis},
-    room::shared::health::{HealthProblem, ProblemGuard, ProblemKind},
+    health::{HealthProblem, ProblemGuard, ProblemKind},
 };
 
 /// Interval between comparisons while the clocks agree.

@@ -110,7 +110,6 @@ use super::{
         Shared,
         departures::Departures,
         disconnect_log::DisconnectLog,
-        health::Health,
         lease_deadline::LeaseDeadline,
         lost_rooms::LostRooms,
         restore_queue::RestoreQueue,
@@ -125,6 +124,7 @@ use super::{
 };
 use crate::{
     adapter::{AdapterResult, Consistency, DistributedAdapter, InternalRegistry},
+    health::Health,
     model::{PlayerId, RoomId, RoomKind, RoomQuery, RoomRegistration, RoomType, ServerEpoch, ServerRegistration},
 };
 

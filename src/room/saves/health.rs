@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use crate::{
     adapter::AdapterError,
+    health::{Health, HealthProblem, ProblemGuard, ProblemKind},
     model::RoomId,
     registry::Rejection,
-    room::shared::health::{Health, HealthProblem, ProblemGuard, ProblemKind},
     util::log_limit::LineLimit,
 };
 

@@ -14,7 +14,7 @@ use tokio::{
 use super::{Caller, Service, claim::Claim, table::RUNNING_MAX};
 use crate::{
     adapter::AdapterResult,
-    room::shared::health::{Health, HealthProblem, ProblemGuard, ProblemKind},
+    health::{Health, HealthProblem, ProblemGuard, ProblemKind},
     util::task::{boxed, spawn},
 };
 

@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    health::ProblemKind,
     model::{RoomId, RoomType, ServerId},
     registry::ROOMS_NAMED_MAX,
-    room::shared::health::ProblemKind,
 };
 
 /// All problems of one kind and room type. The JSON form is part of `GET /status`, and is sent between servers.

@@ -3,7 +3,6 @@
 pub(super) mod departures;
 pub(super) mod dev_mode;
 pub(super) mod disconnect_log;
-pub(crate) mod health;
 pub(crate) mod health_finding;
 pub(super) mod lease_deadline;
 #[cfg_attr(not(feature = "cli"), allow(dead_code, reason = "only a node has a data directory"))]
@@ -26,7 +25,7 @@ use std::{
 use tokio::sync::SemaphorePermit;
 
 use self::{
-    dev_mode::DevMode, health::Health, lease_deadline::LeaseDeadline, restore_queue::RestoreQueue, rollout::Rollout,
+    dev_mode::DevMode, lease_deadline::LeaseDeadline, restore_queue::RestoreQueue, rollout::Rollout,
     seat_releases::SeatReleases, seated::Sessions, shared_values::SharedValues, standby::Standby, tally::RoomTally,
     turns::Turns,
 };
@@ -41,6 +40,7 @@ use super::{
 use crate::{
     adapter::DistributedAdapter,
     clock::Clock,
+    health::Health,
     model::{RoomId, ServerEpoch, ServerId},
 };
 

@@ -26,11 +26,11 @@ use tokio::{
 
 use self::{own_time::ThreadStat, slow_hooks::SlowHooks};
 use crate::{
+    health::Health,
     model::RoomId,
     room::{
         core::RoomCore,
         output::write_batch::{self, Batch},
-        shared::health::Health,
     },
     util::{task::spawn, threads},
 };

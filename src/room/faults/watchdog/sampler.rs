@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 
 use super::{Activity, SLOW, WORK, WatchedRoom, Worker, own_time::OwnTime};
 use crate::{
-    room::shared::health::{HealthProblem, ProblemGuard, ProblemKind},
+    health::{HealthProblem, ProblemGuard, ProblemKind},
     util::task::spawn,
 };
 

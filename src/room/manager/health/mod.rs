@@ -14,10 +14,8 @@ use tokio::time::timeout;
 use super::DistributedRoomManager;
 use crate::{
     adapter::{AdapterResult, Freshness},
-    room::shared::{
-        health::ProblemKind,
-        health_finding::{HealthFinding, merge},
-    },
+    health::ProblemKind,
+    room::shared::health_finding::{HealthFinding, merge},
 };
 
 impl DistributedRoomManager {
@@ -43,7 +41,7 @@ impl DistributedRoomManager {
 
     /// The problems that this server itself has found.
     #[cfg(feature = "cli")]
-    pub(crate) fn own_health(&self) -> &crate::room::Health {
+    pub(crate) fn own_health(&self) -> &crate::health::Health {
         &self.parts.local.shared.health
     }
 

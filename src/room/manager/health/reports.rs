@@ -11,15 +11,13 @@ use tokio::time::{Instant, sleep};
 use crate::{
     adapter::StoreStatus,
     clock::millis,
+    health::{HealthProblem, ProblemKind},
     model::ServerId,
     registry::limits,
     room::{
         manager::local_server::LocalServer,
         peers::{HealthReport, PeerMessage},
-        shared::{
-            health::{HealthProblem, ProblemKind},
-            health_finding::{HealthFinding, merge},
-        },
+        shared::health_finding::{HealthFinding, merge},
     },
 };
 

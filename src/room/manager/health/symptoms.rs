@@ -4,12 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     adapter::{StoreStatus, Totals},
+    health::ProblemKind,
     model::{RoomId, RoomKind, RoomType, ServerRegistration},
     registry::{BacklogSummary, RoomGroup, RoomSurvey, StoreLevel},
-    room::{
-        manager::hosting::orphans::is_reserved,
-        shared::{health::ProblemKind, health_finding::HealthFinding},
-    },
+    room::{manager::hosting::orphans::is_reserved, shared::health_finding::HealthFinding},
     util::gather::Gather,
 };
 
