@@ -48,6 +48,20 @@ pub enum ProblemKind {
     FaultyStorage,
     /// Redis has recently lost acknowledged writes.
     LostData,
+    /// Redis may evict keys, keeps sleeping rooms only in memory, or cannot fail over.
+    UnsafeRedis,
+    /// A server is not registered, and waits for its cluster, for Redis or for its name.
+    WaitingServer,
+    /// A configured peer belongs to another cluster, or has another secret.
+    RefusedPeer,
+    /// Stated timeouts are too short for the network.
+    ShortTimeouts,
+    /// A server's standby is out of reach, or keeps refusing its copies.
+    NoStandby,
+    /// Fast failover is enabled, but does not work.
+    NoWitnesses,
+    /// A certificate for other servers or for Redis expires soon, or is not valid.
+    ExpiringCertificate,
     /// A problem that a server with a newer version of this crate has reported.
     #[serde(other)]
     Other,
@@ -74,6 +88,13 @@ impl ProblemKind {
         Self::SmallDisk,
         Self::FaultyStorage,
         Self::LostData,
+        Self::UnsafeRedis,
+        Self::WaitingServer,
+        Self::RefusedPeer,
+        Self::ShortTimeouts,
+        Self::NoStandby,
+        Self::NoWitnesses,
+        Self::ExpiringCertificate,
         Self::Other,
     ];
 }
@@ -85,11 +106,18 @@ impl fmt::Display for ProblemKind {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct HealthProblem {
+#[allow(unreachable_pub, reason = "a sealed method of a public trait returns this type")]
+pub struct HealthProblem {
     pub(crate) kind: ProblemKind,
     pub(crate) room_id: Option<RoomId>,
     /// The cause and its remedy, for operators. Contains no data of players.
     pub(crate) message: String,
+}
+
+impl HealthProblem {
+    pub(crate) fn of_server(kind: ProblemKind, message: impl Into<String>) -> Self {
+        Self { kind, room_id: None, message: message.into() }
+    }
 }
 
 /// The current problems of one server. Clones share the same set.
@@ -103,6 +131,11 @@ impl Health {
         let key = problems.last_key_value().map_or(0, |(key, _)| key + 1);
         problems.insert(key, problem);
         ProblemGuard { health: self.clone(), key }
+    }
+
+    /// Keeps the current message of a problem listed in `guard`, or nothing.
+    pub(crate) fn update(&self, guard: &mut Option<ProblemGuard>, kind: ProblemKind, message: Option<String>) {
+        *guard = message.map(|message| self.report(HealthProblem::of_server(kind, message)));
     }
 
     /// Runs `work`, and lists a problem for as long as it takes more than `limit`.

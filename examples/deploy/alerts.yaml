@@ -48,12 +48,19 @@ groups:
           action: "roomraft status has the rooms and the reason. After a bad release: take it back, then roomraft retry --all"
       - alert: RoomraftDegraded
         # Every node reports the problems of the whole cluster.
-        expr: max by (kind) (roomraft_problems{kind!~"failed_room|filling_store|small_disk|faulty_storage|failing_service|lost_data"}) > 0
+        expr: max by (kind) (roomraft_problems{kind!~"failed_room|filling_store|small_disk|faulty_storage|failing_service|lost_data|unsafe_redis|waiting_server|refused_peer|short_timeouts|no_standby|no_witnesses|expiring_certificate"}) > 0
         for: 1m
         labels: { severity: page }
         annotations:
           summary: "Players cannot join, or rooms cannot be saved or restored: {{ $labels.kind }} ({{ $value }})"
           action: "roomraft status names the rooms, the servers and the remedy"
+      - alert: RoomraftUnsafeSetup
+        expr: max by (kind) (roomraft_problems{kind=~"unsafe_redis|refused_peer|short_timeouts|no_standby"}) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The next failure would cost more than it should: {{ $labels.kind }}"
+          action: "roomraft status names the servers and the remedy"
       - alert: RoomraftStoreFillsUp
         expr: max by (kind) (roomraft_problems{kind=~"filling_store|small_disk"}) > 0
         for: 1m

@@ -11,9 +11,10 @@ use super::{
     wrapping::innermost,
 };
 use crate::{
+    health::HealthProblem,
     model::{
-        Epoch, NewRoom, Revision, RoomEpoch, RoomId, RoomQuery, RoomRegistration, RoomState, RoomType, SavedLogins,
-        SeatId, SeatRelease, ServerEpoch, ServerId,
+        Epoch, NewRoom, RoomEpoch, RoomId, RoomQuery, RoomRegistration, RoomState, RoomType, SavedLogins, SeatId,
+        SeatRelease, ServerEpoch, ServerId, ServerRegistration,
     },
     registry::{Evidence, RoomDetails},
 };
@@ -69,6 +70,17 @@ impl Backend {
         self.internal()?.store_status()
     }
 
+    /// The lasting conditions that only this adapter sees.
+    pub(crate) fn problems(&self) -> Vec<HealthProblem> {
+        self.internal().map(InternalRegistry::problems).unwrap_or_default()
+    }
+
+    /// The other servers with rooms, if they lose their majority when this node stops.
+    pub(crate) async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>> {
+        let Some(registry) = self.internal() else { return Ok(Vec::new()) };
+        registry.dependent_servers().await
+    }
+
     pub(crate) fn snapshot_bytes_max(&self) -> Option<usize> {
         Some(self.internal()?.snapshot_bytes_max())
     }
@@ -77,8 +89,8 @@ impl Backend {
 /// Servers and events.
 impl Backend {
     /// Subscribes to the events that concern this server; others may arrive too.
-    pub(crate) async fn own_events(&self, since: Option<Revision>) -> AdapterResult<EventStream> {
-        self.subscribe(if self.is_remote() { own_events_filter() } else { EventFilter::All }, since).await
+    pub(crate) async fn own_events(&self) -> AdapterResult<EventStream> {
+        self.subscribe(if self.is_remote() { own_events_filter() } else { EventFilter::All }, None).await
     }
 
     /// The servers that are online.
@@ -96,10 +108,7 @@ impl Backend {
 
     /// Reads a server's addresses and attributes.
     #[cfg(feature = "gateway")]
-    pub(crate) async fn server_record(
-        &self,
-        server_id: &ServerId,
-    ) -> AdapterResult<Option<crate::model::ServerRegistration>> {
+    pub(crate) async fn server_record(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>> {
         if let Some(remote) = self.remote_registry() {
             return remote.server_record(server_id).await;
         }

@@ -9,8 +9,8 @@ use crate::{
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum AdapterError {
-    /// The adapter is not connected. Nothing was changed.
-    #[error("the adapter is not connected: call connect() first, and make no calls after disconnect()")]
+    /// The adapter is not connected: call `connect` first. Nothing was changed.
+    #[error("the backend is not connected: this server is starting, or has stopped")]
     Disconnected,
     /// The configuration is wrong, or the backend cannot use its data or its membership in the cluster. Nothing was
     /// changed. Retrying does not help until the cause is fixed.

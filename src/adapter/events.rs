@@ -4,7 +4,7 @@
 //! costs nothing and delays nobody. A subscriber that has missed events gets [`EventItem::Lagged`];
 //! events are never skipped silently.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{collections::VecDeque, fmt, sync::Arc};
 
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -135,6 +135,19 @@ pub struct EventHub {
     /// Wakes subscribers with the sequence number of the next entry; `None` once the hub is closed.
     end: watch::Sender<Option<u64>>,
     published: watch::Sender<()>,
+    wall_time: WallTime,
+}
+
+/// Converts the registry's time, which stands still while a cluster is down.
+#[derive(Clone, Default)]
+struct WallTime(Arc<Mutex<Option<Conversion>>>);
+
+type Conversion = Box<dyn Fn(u64) -> u64 + Send>;
+
+impl fmt::Debug for WallTime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("WallTime")
+    }
 }
 
 impl Default for EventHub {
@@ -148,14 +161,27 @@ impl EventHub {
     pub fn with_capacity(capacity: usize) -> Self {
         let (entries, forgotten, capacity) = (VecDeque::new(), Revision::default(), capacity.max(1));
         let ring = Ring { first: 0, entries, forgotten, capacity, bytes: 0 };
-        Self { ring: Arc::new(Mutex::new(ring)), end: watch::Sender::new(Some(0)), published: watch::Sender::new(()) }
+        let (end, published) = (watch::Sender::new(Some(0)), watch::Sender::new(()));
+        Self { ring: Arc::new(Mutex::new(ring)), end, published, wall_time: WallTime::default() }
+    }
+
+    /// Gives the registry's events the time of day from now on.
+    pub(crate) fn convert_time(&self, conversion: impl Fn(u64) -> u64 + Send + 'static) {
+        *self.wall_time.0.lock() = Some(Box::new(conversion));
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.end.borrow().is_none()
     }
 
     /// Sends events to the subscribers, in this order.
     pub fn publish(&self, events: impl IntoIterator<Item = DistributedEvent>) {
         let mut ring = self.ring.lock();
         let before = ring.end();
-        for event in events {
+        for mut event in events {
+            if let (Some(_), Some(convert)) = (event.revision, &*self.wall_time.0.lock()) {
+                event.timestamp = convert(event.timestamp);
+            }
             ring.push(Entry::Event(Arc::new(event)));
         }
         if ring.end() != before {

@@ -1,6 +1,6 @@
 //! Backend calls that are not part of the public API. Other crates cannot reach them, so any release may change them.
 
-use std::{collections::BTreeMap, path::Path};
+use std::{any::Any, collections::BTreeMap, path::Path};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -9,9 +9,10 @@ use futures_util::future::BoxFuture;
 use super::{AdapterResult, Consistency, RawSnapshot, ShardedRegistry, StoreStatus};
 use crate::{
     clock::{Clock, ClockReading},
+    health::HealthProblem,
     model::{
-        Epoch, NewRoom, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins,
-        ServerEpoch,
+        Epoch, NewRoom, NodeId, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins,
+        ServerEpoch, ServerRegistration,
     },
     registry::{
         BacklogSummary, CallUpdate, CarriedDetails, Evidence, KeyEntry, RoomDetails, RoomImport, RoomSurvey, SleepRule,
@@ -51,6 +52,14 @@ pub trait InternalRegistry: Send + Sync {
     fn store_status(&self) -> Option<StoreStatus> {
         None
     }
+    /// The lasting conditions that only this adapter sees, and what it waits for.
+    fn problems(&self) -> Vec<HealthProblem>;
+    /// The id of this node.
+    fn node(&self) -> NodeId;
+    /// The other servers with rooms, if they lose their majority when this node stops.
+    async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>>;
+    /// For a downcast to the Raft adapter.
+    fn as_any(&self) -> &dyn Any;
     /// The calls for faults of single shards, if the backend has shards.
     fn sharded(&self) -> Option<&dyn ShardedRegistry> {
         None

@@ -120,7 +120,8 @@ impl MemoryAdapter {
     }
 
     fn handle(shared: Arc<Shared>) -> Self {
-        let hub = EventHub::default();
+        let (hub, clock_of) = (EventHub::default(), Arc::downgrade(&shared));
+        hub.convert_time(move |stamp_ms| clock_of.upgrade().map_or(stamp_ms, |shared| shared.wall_ms_of(stamp_ms)));
         let node_id = {
             let mut inner = shared.inner.lock();
             inner.handles += 1;
@@ -142,6 +143,10 @@ impl Shared {
     /// Returns a monotonic time in milliseconds: the wall-clock time at startup plus the elapsed time.
     fn now_ms(&self) -> u64 {
         self.started_wall_ms + millis(self.options.clock.boot().saturating_sub(self.started_boot))
+    }
+
+    fn wall_ms_of(&self, stamp_ms: u64) -> u64 {
+        self.options.clock.correct_stamp(stamp_ms, i128::from(self.now_ms()) - i128::from(stamp_ms))
     }
 
     fn apply(&self, operation: AnyOperation) -> Reply {
@@ -285,7 +290,7 @@ impl RegistryBackend for MemoryAdapter {
     }
 
     fn wall_ms_of(&self, stamp_ms: u64) -> u64 {
-        self.clock().correct_stamp(stamp_ms, i128::from(self.shared.now_ms()) - i128::from(stamp_ms))
+        self.shared.wall_ms_of(stamp_ms)
     }
 
     fn node_id(&self) -> NodeId {

@@ -84,6 +84,9 @@ use crate::model::{
 };
 use crate::registry::{ATTEMPTS_MAX, Rejection};
 
+/// The name of the crash markers' file in a backend's data directory.
+pub(crate) const CRASH_MARKERS_FILE: &str = "crash-markers";
+
 /// The result of an adapter's call.
 pub type AdapterResult<T> = Result<T, AdapterError>;
 
@@ -134,7 +137,8 @@ pub struct Lease {
 /// A backend of distributed rooms.
 ///
 /// Every call before [`connect`](Self::connect) or after [`disconnect`](Self::disconnect) fails with
-/// [`AdapterError::Disconnected`]. Writes name the epoch of the server or of the room's
+/// [`AdapterError::Disconnected`]. Only [`subscribe`](Self::subscribe) of the built-in adapters works before `connect`.
+/// Writes name the epoch of the server or of the room's
 /// ownership, and fail with [`AdapterError::Fenced`] if it is not the current one. After `Timeout`
 /// or `Unavailable` a caller may safely repeat a write whose docs say that it is idempotent.
 #[async_trait]

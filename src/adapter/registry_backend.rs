@@ -18,6 +18,7 @@ use super::{
 };
 use crate::{
     clock::{Clock, millis},
+    health::HealthProblem,
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, NodeId, OrphanClaim, PlayerId,
         Revision, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot, RoomState,
@@ -56,6 +57,16 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     #[doc(hidden)]
     fn roomraft_store_status(&self, _: Sealed) -> Option<StoreStatus> {
         None
+    }
+    /// The lasting conditions of a built-in backend.
+    #[doc(hidden)]
+    fn roomraft_problems(&self, _: Sealed) -> Vec<HealthProblem> {
+        Vec::new()
+    }
+    /// The nodes of which a majority must run.
+    #[doc(hidden)]
+    fn roomraft_voters(&self, _: Sealed) -> Vec<NodeId> {
+        Vec::new()
     }
     /// The lease length and renewal interval configured for this adapter.
     fn lease_terms(&self) -> Lease;
@@ -479,7 +490,7 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     }
 
     async fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> AdapterResult<EventStream> {
-        if !self.is_open() {
+        if !self.is_open() && self.hub().is_closed() {
             return Err(AdapterError::Disconnected);
         }
         Ok(self.hub().subscribe(filter, since))

@@ -1,6 +1,6 @@
 //! The [`InternalRegistry`] of all backends that run a [`Registry`].
 
-use std::{collections::BTreeMap, path::Path, time::Duration};
+use std::{any::Any, collections::BTreeMap, path::Path, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -12,7 +12,11 @@ use super::{
 };
 use crate::{
     clock::{Clock, millis},
-    model::{Epoch, NewRoom, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, ServerEpoch},
+    health::HealthProblem,
+    model::{
+        Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, ServerEpoch,
+        ServerRegistration, ServerStatus,
+    },
     registry::{
         BacklogSummary, CallContent, CallUpdate, CarriedDetails, Evidence, InternalOperation, KeyEntry, Operation,
         Registry, Reply, RoomDetails, RoomImport, RoomSurvey, SleepRule, StoredCall, limits,
@@ -130,6 +134,31 @@ impl<B: RegistryBackend> InternalRegistry for B {
 
     fn data_dir(&self) -> Option<&Path> {
         self.roomraft_data_dir(Sealed)
+    }
+
+    fn problems(&self) -> Vec<HealthProblem> {
+        self.roomraft_problems(Sealed)
+    }
+
+    fn node(&self) -> NodeId {
+        self.node_id()
+    }
+
+    async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>> {
+        let (own, voters) = (self.node_id(), self.roomraft_voters(Sealed));
+        if !voters.contains(&own) {
+            return Ok(Vec::new());
+        }
+        // A stopping node unregisters before it asks. So of two that stop together, at least one knows of the other.
+        let registry = self.view(Consistency::Linearizable).await?;
+        let others =
+            || registry.servers().filter(|server| server.node_id != own && server.status != ServerStatus::Offline);
+        let staying = voters.iter().filter(|voter| others().any(|server| server.node_id == **voter)).count();
+        Ok(others().filter(|server| 2 * staying <= voters.len() && server.room_count > 0).cloned().collect())
+    }
+
+    fn as_any(&self) -> &dyn Any {
+        self
     }
 
     fn store_status(&self) -> Option<StoreStatus> {

@@ -17,6 +17,8 @@ const NOTICE_SECONDS_MAX: u64 = 21 * DAY_SECONDS;
 /// Monitors the expiry of the certificates loaded from one file. Stops when dropped.
 pub(crate) struct ExpiryMonitor {
     _task: Option<AbortOnDropHandle<()>>,
+    #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only partners report it"))]
+    file: Option<(String, Validity)>,
 }
 
 /// The validity period of a certificate, in seconds since 1970.
@@ -52,7 +54,16 @@ impl ExpiryMonitor {
                 }
             })
         });
-        Self { _task: task.map(AbortOnDropHandle::new) }
+        Self {
+            _task: task.map(AbortOnDropHandle::new),
+            file: file.validity.clone().map(|validity| (file.to_string(), validity)),
+        }
+    }
+
+    #[cfg(feature = "gateway")]
+    pub(crate) fn warning(&self) -> Option<String> {
+        let (file, validity) = self.file.as_ref()?;
+        warning(file, validity, Clock::system().wall_ms() / 1000)
     }
 }
 
@@ -66,14 +77,20 @@ fn reporter(flag: &'static str, file: String, validity: Validity) -> impl Fn() {
             .set(Duration::from_secs(validity.not_after));
         gauge!("roomraft_certificate_expiring", "setting" => flag)
             .set(u8::from(matches!(stage, Stage::Expiring | Stage::Expired)));
-        let (problem, fix) = match stage {
-            Stage::Valid => return,
-            Stage::NotYetValid => ("is not valid yet", "check this machine's clock"),
-            Stage::Expiring => ("expires soon", "renew it"),
-            Stage::Expired => ("has expired", "renew it"),
-        };
-        warn_once_a_day(&format!("{file}: certificate {} {problem} ({}): {fix}", validity.position, validity.text));
+        if let Some(warning) = warning(&file, &validity, now) {
+            warn_once_a_day(&warning);
+        }
     }
+}
+
+fn warning(file: &str, validity: &Validity, now: u64) -> Option<String> {
+    let (problem, fix) = match validity.stage(now) {
+        Stage::Valid => return None,
+        Stage::NotYetValid => ("is not valid yet", "check this machine's clock"),
+        Stage::Expiring => ("expires soon", "renew it"),
+        Stage::Expired => ("has expired", "renew it"),
+    };
+    Some(format!("{file}: certificate {} {problem} ({}): {fix}", validity.position, validity.text))
 }
 
 /// Logs `warning` at most once a day per process. This avoids duplicates when the Raft and relay endpoints load the

@@ -25,6 +25,8 @@ struct CommandLine {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// The same as without a command
+    Node(Box<NodeArguments>),
     Dev(Box<DevArguments>),
     #[command(flatten)]
     Operator(Box<OperatorCommand>),
@@ -51,6 +53,7 @@ impl Game {
     fn from_words(words: &[OsString]) -> Self {
         match CommandLine::try_parse_from(words) {
             Ok(CommandLine { command: None, node }) => Self::new(node),
+            Ok(CommandLine { command: Some(Command::Node(arguments)), .. }) => Self::new(*arguments),
             Ok(CommandLine { command: Some(Command::Dev(arguments)), .. }) => Self::new((*arguments).into()),
             // Use a new thread: commands start their own runtime, and `main` may already be inside one.
             Ok(CommandLine { command: Some(Command::Operator(command)), .. }) => {
@@ -83,10 +86,11 @@ mod tests {
         let command = |line: &str| {
             CommandLine::try_parse_from(line.split(' ')).map(|line| match line.command {
                 Some(Command::Operator(command)) => Some(*command),
-                Some(Command::Dev(_)) | None => None,
+                Some(Command::Dev(_) | Command::Node(_)) | None => None,
             })
         };
         assert!(matches!(command("game --gateway 127.0.0.1:3001"), Ok(None)));
+        assert!(matches!(command("game node --gateway 127.0.0.1:3001"), Ok(None)));
         assert!(matches!(command("game cert secret"), Ok(Some(OperatorCommand::Cert(_)))));
         assert!(matches!(command("game status --ops 127.0.0.1:9401"), Ok(Some(OperatorCommand::Status(_)))));
         assert!(matches!(command("game rooms --type tag"), Ok(Some(OperatorCommand::Rooms(_)))));

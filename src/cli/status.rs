@@ -29,19 +29,13 @@ pub(super) fn run(Arguments { query, check }: &Arguments) -> Result<(), Failure>
 }
 
 fn print(status: &Value) {
-    let fields = [
-        "server_id",
-        "adapter",
-        "role",
-        "leader",
-        "quorum",
-        "term",
-        "last_applied",
-        "cluster_id",
-        "version",
-        "data_format",
-    ];
-    output::table(&["", ""], fields.iter().map(|field| vec![(*field).to_owned(), output::cell(&status[*field])]));
+    let raft: &[_] = if status["adapter"] == "raft" {
+        &["role", "leader", "quorum", "term", "last_applied", "cluster_id"]
+    } else {
+        &[]
+    };
+    let fields = ["server_id", "adapter"].iter().chain(raft).chain(&["version", "data_format"]);
+    output::table(&["", ""], fields.map(|field| vec![(*field).to_owned(), output::cell(&status[*field])]));
     let registry_error = status["registry_error"].as_str();
     match registry_error {
         Some(error) => output::line(&format!("rooms, players and servers are unknown: {error}")),

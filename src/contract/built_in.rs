@@ -139,7 +139,7 @@ pub(super) async fn a_full_server_sees_ownerless_rooms(cluster: &Cluster) {
 
 pub(super) async fn an_event_for_one_server_reaches_it(cluster: &Cluster) {
     let (owner, room) = saved_room(cluster).await;
-    let mut events = owner.handle.own_events(None).await.unwrap();
+    let mut events = owner.handle.own_events().await.unwrap();
     for handle in cluster.handles() {
         let sent = custom_event(&cluster.name("answer"));
         handle.room(&room.room_id, Consistency::Linearizable).await.unwrap();

@@ -17,14 +17,12 @@ async fn every_call_is_refused(handle: &Handle) {
         handle.room(&room_id, Consistency::Linearizable).await.map(drop),
         local.map(drop),
         handle.load_snapshot(&room_id).await.map(drop),
-        handle.subscribe(EventFilter::All, None).await.map(drop),
         handle.acquire_lock("key", ms(1000)).await.map(drop),
         handle.send_to_room(&room_id, "hello", serde_json::Value::Null, None).await,
     ];
     for outcome in outcomes {
         assert!(matches!(outcome, Err(AdapterError::Disconnected)), "{outcome:?}");
     }
-    assert!(AdapterError::Disconnected.to_string().contains("connect()"));
 }
 
 pub(super) async fn calls_before_connect_say_so(cluster: &Cluster) {
@@ -52,4 +50,5 @@ pub(super) async fn disconnecting_ends_subscriptions_and_calls(cluster: &Cluster
     cluster.spare().disconnect().await.unwrap();
     assert_eq!(tokio::time::timeout(super::wait::DEADLINE, events.next()).await, Ok(None));
     every_call_is_refused(cluster.spare()).await;
+    assert!(matches!(cluster.spare().subscribe(EventFilter::All, None).await, Err(AdapterError::Disconnected)));
 }

@@ -12,31 +12,26 @@
 
 mod backend;
 pub(crate) mod config;
-mod control;
 mod delay;
 mod fault;
 mod game;
-mod identity;
 mod key_download;
 mod key_proxy;
 mod key_refresh;
 mod login;
 mod logs;
+mod relay_address;
 mod renewal;
 mod secret_check;
 mod settings_check;
 mod shutdown;
 mod signal;
-mod view;
 mod webhook;
 
 use std::{io::Write, net::SocketAddr, sync::Arc, time::Duration};
 
-use tokio::task::JoinHandle;
-use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
+use tokio_util::task::AbortOnDropHandle;
 
-use backend::NodeBackend;
-use control::Control;
 use delay::DelayingProxy;
 use fault::NodeFault;
 pub use game::{Game, GameError};
@@ -44,23 +39,19 @@ use login::ReloadingLogin;
 pub(crate) use logs::log_json_error;
 use renewal::SecretFile;
 pub(crate) use signal::StopSignals;
-use view::ProcessView;
 
-use self::config::{Backend, ConfigError, NodeConfig};
+use self::config::{ConfigError, NodeConfig};
 use crate::{
-    adapter::DistributedAdapter,
     certificate::ExpiryMonitor,
+    health::ProblemKind,
     matchmaking::{Queue, SEATS_MAX, SkillMatcher},
-    ops::{OpsListener, OpsState, OpsToken, install_metrics},
+    ops::{OpsToken, install_metrics},
     platform::process::raise_open_files_limit,
     registry::limits::ROOM_TYPES_MAX,
     room::{InvalidRoomType, RelayRoom, RoomConfig},
-    server::{Server, ServerBuilder, ServerError},
+    server::{OpsOptions, Server, ServerBuilder, ServerError},
     util::{crash_point, task::spawn},
 };
-
-/// Time between two attempts to register while the backend does not answer.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// A game's customizations, applied on top of the configuration.
 #[derive(Default)]
@@ -93,124 +84,91 @@ async fn run(config: NodeConfig, setup: Setup, mut signals: StopSignals) -> Resu
     };
     // Install the SIGHUP handler only after the game's setup code has run, so that the game's own handler is detected.
     let mut signals = signals.with_hangup();
-    let _expiry: Vec<_> = config.findings.redis_certificates.iter().map(ExpiryMonitor::start).collect();
+    let _expiry = AbortOnDropHandle::new(spawn(report_expiry(&config, &node.server)));
     let outcome = tokio::select! {
         outcome = node.serve(&config) => outcome,
         signal = signals.next() => {
             tracing::info!(signal, "stopping; a second SIGTERM or Ctrl-C stops at once");
-            node.stopping.cancel();
-            Ok(())
+            Ok(config.drain_wait)
         }
-        () = node.left.cancelled() => Ok(()),
     };
     // Skip the graceful stop after a failure. The node's lease simply expires.
-    if outcome.is_ok() {
-        tokio::select! {
-            stopped = node.stop(config.drain_wait) => {
-                stopped?;
-                tracing::info!("stopped");
-            }
-            signal = signals.second() => return Err(NodeFault::Other(format!("stopped at once by a second {signal}"))),
+    tokio::select! {
+        stopped = node.stop(outcome?) => stopped.inspect(|()| tracing::info!("stopped")),
+        signal = signals.second() => Err(NodeFault::Other(format!("stopped at once by a second {signal}"))),
+    }
+}
+
+/// Monitors the certificates for Redis. The future never returns.
+fn report_expiry(config: &NodeConfig, server: &Server) -> impl Future<Output = ()> + use<> {
+    let monitors: Vec<_> = config.findings.redis_certificates.iter().map(ExpiryMonitor::start).collect();
+    let (health, mut listed) = (server.manager().own_health().clone(), None);
+    async move {
+        loop {
+            health.update(
+                &mut listed,
+                ProblemKind::ExpiringCertificate,
+                monitors.iter().find_map(ExpiryMonitor::warning),
+            );
+            tokio::time::sleep(Duration::from_secs(30)).await;
         }
     }
-    outcome
 }
 
 struct Node {
-    backend: NodeBackend,
-    server: Arc<Server>,
-    left: CancellationToken,
-    /// Cancelled by the first stop signal, which makes `/readyz` fail.
-    stopping: CancellationToken,
+    server: Server,
     /// The address that players connect to.
     gateway_address: SocketAddr,
-    /// The proxy task that simulates network latency in `dev` mode.
-    proxy: Option<AbortOnDropHandle<()>>,
-    ops_address: SocketAddr,
-    ops_stop: CancellationToken,
-    ops_task: JoinHandle<()>,
-    /// The task that reloads the cluster secret when its file changes.
-    renewal: Option<AbortOnDropHandle<()>>,
+    /// The proxy that simulates network latency in `dev` mode, and the task that reloads the cluster secret.
+    _tasks: [Option<AbortOnDropHandle<()>>; 2],
 }
 
 impl Node {
     /// Binds every socket and starts the ops listener; no player is let in yet.
     async fn build(config: &NodeConfig, setup: Setup) -> Result<Self, NodeFault> {
         install_metrics();
-        let listener = OpsListener::bind(config.ops).await.map_err(|error| {
-            let fix = "stop what uses it, or give another address";
-            NodeFault::Other(format!("--ops: cannot listen on {} ({error}): {fix}", config.ops))
-        })?;
-        let ops_address = listener.address().map_err(|error| NodeFault::Other(format!("--ops: {error}")))?;
-        let backend = NodeBackend::new(config)?;
-        let adapter = backend.adapter();
-        let proxy = DelayingProxy::bind(config.gateway.listen, config.dev).await.map_err(ServerError::from)?;
-        let proxy_address = proxy.as_ref().map(|proxy| proxy.address);
-        let server = Arc::new(server(config, setup, adapter, proxy_address).await?);
-        let gateway_address = proxy_address.unwrap_or(server.address());
-        let proxy = proxy.map(|proxy| AbortOnDropHandle::new(spawn(proxy.serve(server.address()))));
-        let (left, stopping) = (CancellationToken::new(), CancellationToken::new());
-        let view = ProcessView { backend: backend.clone(), server: Arc::clone(&server), stopping: stopping.clone() };
-        let control = Control { backend: backend.clone(), server: Arc::clone(&server), left: left.clone() };
+        let mut ops = OpsOptions::new(config.ops).hosts(&config.ops_hosts);
         let tokens = config.operators_tokens();
         let token = (!tokens.is_empty()).then(|| OpsToken::any_of(&tokens));
+        if let Some(token) = &token {
+            ops = ops.token(token.clone());
+        }
+        if let Some(key) = &config.backend_key {
+            ops = ops.backend_key(OpsToken::new(key));
+        }
+        let proxy = DelayingProxy::bind(config.gateway.listen, config.dev).await.map_err(ServerError::from)?;
+        let proxy_address = proxy.as_ref().map(|proxy| proxy.address);
+        let server = server(config, setup, ops, proxy_address).await?;
+        let gateway_address = proxy_address.unwrap_or(server.address());
+        let proxy = proxy.map(|proxy| AbortOnDropHandle::new(spawn(proxy.serve(server.address()))));
         let renewal = config.secret_file().map(|(path, changes, secret)| {
-            let token = token.clone().filter(|_| config.ops_token.is_none());
+            let token = token.filter(|_| config.ops_token.is_none());
             let file = SecretFile { path, changes, secret, token, verbatim: config.secret_verbatim };
             AbortOnDropHandle::new(spawn(file.follow()))
         });
-        let state = OpsState {
-            manager: server.manager().clone(),
-            node: Arc::new(view),
-            control: Arc::new(control),
-            token,
-            backend_key: config.backend_key.as_deref().map(OpsToken::new),
-            hosts: config.ops_hosts.clone(),
-        };
-        let ops_stop = CancellationToken::new();
-        let ops_task = spawn(listener.serve(state, ops_stop.clone()));
-        Ok(Self { backend, server, left, stopping, gateway_address, proxy, ops_address, ops_stop, ops_task, renewal })
+        Ok(Self { server, gateway_address, _tasks: [proxy, renewal] })
     }
 
-    /// Serves players; returns only if something fails.
-    async fn serve(&self, config: &NodeConfig) -> Result<(), NodeFault> {
-        self.start().await?;
+    /// Serves players until the node fails or leaves its cluster. Returns how long to wait before the stop.
+    async fn serve(&self, config: &NodeConfig) -> Result<Duration, NodeFault> {
+        self.server.start().await?;
         secret_check::remember(config);
-        let (server_id, gateway, ops) = (&config.manager.server_id, self.gateway_address, self.ops_address);
+        let (server_id, gateway) = (&config.manager.server_id, self.gateway_address);
+        let ops = self.server.ops_address().unwrap_or(config.ops);
         if config.dev.is_some() {
             tracing::info!("look at the rooms on http://{ops}/");
         }
         // Signal readiness to the parent process. A closed standard output is not an error.
         let _ = writeln!(std::io::stdout(), "ready server={server_id} gateway={gateway} ops={ops}");
-        Err(NodeFault::Backend(self.backend.wait_for_fault().await))
+        self.server.ended().await.map_err(|error| NodeFault::Backend(error.to_string()))?;
+        Ok(Duration::ZERO)
     }
 
-    /// Registers the server, retrying while the backend is unavailable. After a power failure, the other members may
-    /// start much later than this one.
-    async fn start(&self) -> Result<(), ServerError> {
-        loop {
-            match self.server.start().await {
-                Err(ServerError::Adapter(error)) if error.is_temporary() => {
-                    tracing::warn!(%error, "waiting for {}", self.backend.awaited());
-                    tokio::time::sleep(RETRY_PAUSE).await;
-                }
-                outcome => return outcome,
-            }
-        }
-    }
-
-    /// Stops the rooms, the player connections, the backend and the ops listener, in that order. After a signal, first
-    /// keeps serving for `drain_wait` so that load balancers see `/readyz` fail.
+    /// Keeps serving for `drain_wait`, so that load balancers see `/readyz` fail, and then stops.
     async fn stop(self, drain_wait: Duration) -> Result<(), NodeFault> {
-        if self.stopping.is_cancelled() {
-            tokio::time::sleep(drain_wait).await;
-        }
-        let stopped = shutdown::stop(&self.server, &self.backend).await;
-        drop((self.renewal, self.proxy));
-        self.ops_stop.cancel();
-        // The task exits on cancellation and has no result.
-        let _ = self.ops_task.await;
-        stopped
+        self.server.announce_stop();
+        tokio::time::sleep(drain_wait).await;
+        shutdown::stop(&self.server).await
     }
 }
 
@@ -219,9 +177,10 @@ impl Node {
 async fn server(
     config: &NodeConfig,
     setup: Setup,
-    adapter: Arc<dyn DistributedAdapter>,
+    ops: OpsOptions,
     proxy: Option<SocketAddr>,
 ) -> Result<Server, NodeFault> {
+    let adapter = backend::adapter(config)?;
     let mut manager = config.manager.clone();
     manager.server_port = proxy.map_or(manager.server_port, |proxy| proxy.port());
     let mut builder = Server::builder()
@@ -234,9 +193,11 @@ async fn server(
         .gateway(config.gateway.clone())
         .adapter(Arc::clone(&adapter))
         .fast_failover(config.fast_failover)
+        .ops(ops)
+        .wait_for_cluster(true)
         .distributed(manager);
-    if let Some(relay) = &config.relay {
-        builder = builder.relay(relay.clone());
+    if let Some(relay) = relay_address::options(config).await {
+        builder = builder.relay(relay);
     }
     if let Some(limit) = config.rooms_per_address {
         builder = builder.rooms_per_address(limit);
@@ -260,10 +221,6 @@ async fn server(
         keys.report_while_missing(server.manager().own_health());
     }
     server.manager().detect_aborts();
-    if let Backend::Redis(_, data_dir) = &config.backend {
-        server.manager().lost_rooms().keep_in(data_dir);
-        server.manager().crash_markers().keep_in(data_dir);
-    }
     if config.dev.is_some() {
         server.manager().enter_dev_mode();
     }

@@ -4,18 +4,23 @@
 //! derived from the secret. A new node rejects a malformed secret. The secret's text is never cleaned up, so the same
 //! file always yields the same secret.
 
-use std::path::Path;
+use std::{path::Path, time::Duration};
 
 use super::{
-    NodeFault, RETRY_PAUSE,
+    NodeFault,
     config::{Backend, ConfigError, NodeConfig},
-    identity::{self, CLEAN_MARK},
 };
 use crate::{
     quic::ClusterSecret,
-    redis::{RedisOptions, registry_exists},
+    redis::{
+        RedisOptions,
+        data_dir::{self as redis_dir, CLEAN_MARK},
+        registry_exists,
+    },
     util::private_files::create_file,
 };
+
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 const STEPS: &str = "To change it, finish each step on all nodes before the next: (1) keep the first line unchanged and make \
                      the output of `roomraft cert secret` the second line, (2) swap the two lines, (3) delete the old line. \
@@ -48,7 +53,7 @@ pub(super) fn remember(config: &NodeConfig) {
 pub(super) async fn may_have_run(backend: &Backend) -> Result<bool, NodeFault> {
     Ok(match backend {
         // Also check Redis, because servers on the Redis backend often start with an empty data directory.
-        Backend::Redis(options, _) => has(backend, identity::FILE) || fleet_exists(options).await?,
+        Backend::Redis(options, _) => has(backend, redis_dir::FILE) || fleet_exists(options).await?,
         Backend::Raft(..) => has(backend, "identity.json"),
         // The memory backend leaves no trace of earlier runs, so assume there was one.
         Backend::Memory(_) => true,

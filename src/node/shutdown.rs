@@ -9,7 +9,7 @@ use std::{pin::pin, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
-use super::{NodeBackend, NodeFault};
+use super::NodeFault;
 use crate::{adapter::RegistryBackend, raft::RaftAdapter, registry::Operation, server::Server};
 
 /// Time between two checks of the applied log index.
@@ -24,21 +24,32 @@ const STALL_MAX: Duration = Duration::from_secs(8);
 /// Timeout for the rest of the shutdown when the cluster is unhealthy.
 const DEGRADED_MAX: Duration = Duration::from_secs(7);
 
-pub(super) async fn stop(server: &Server, backend: &NodeBackend) -> Result<(), NodeFault> {
+/// Fails if a room has lost its last changes.
+pub(super) async fn stop(server: &Server) -> Result<(), NodeFault> {
+    stop_and_disconnect(server).await?;
+    match server.manager().unsaved_rooms() {
+        0 => Ok(()),
+        rooms => {
+            Err(NodeFault::Other(format!("stopped, but the last changes of {rooms} rooms were not saved: see the log")))
+        }
+    }
+}
+
+async fn stop_and_disconnect(server: &Server) -> Result<(), NodeFault> {
     let mut stopped = pin!(stop_server(server));
-    let NodeBackend::Raft(raft) = backend else {
+    let Some(raft) = server.raft() else {
         stopped.await;
-        return disconnect(backend).await;
+        return disconnect(server).await;
     };
     tokio::select! {
         is_unregistered = &mut stopped => {
             let is_healthy = is_unregistered && raft.status().is_some_and(|status| status.quorum);
-            if is_healthy { disconnect(backend).await } else { disconnect_in_time(backend).await }
+            if is_healthy { disconnect(server).await } else { disconnect_in_time(server).await }
         }
         () = stalled(raft) => {
             warn!("the cluster commits nothing: the rooms that are left will be restored from their last snapshots");
             // Without its backend the server loses its lease, ends its rooms and closes the players' connections.
-            tokio::join!(disconnect_in_time(backend), timeout(DEGRADED_MAX, stopped)).0
+            tokio::join!(disconnect_in_time(server), timeout(DEGRADED_MAX, stopped)).0
         }
     }
 }
@@ -52,13 +63,13 @@ async fn stop_server(server: &Server) -> bool {
     stopped.is_ok()
 }
 
-async fn disconnect(backend: &NodeBackend) -> Result<(), NodeFault> {
-    backend.adapter().disconnect().await.map_err(|error| NodeFault::Backend(error.to_string()))
+async fn disconnect(server: &Server) -> Result<(), NodeFault> {
+    server.manager().adapter().disconnect().await.map_err(|error| NodeFault::Backend(error.to_string()))
 }
 
-async fn disconnect_in_time(backend: &NodeBackend) -> Result<(), NodeFault> {
+async fn disconnect_in_time(server: &Server) -> Result<(), NodeFault> {
     let problem = "the data directory was not closed in time: check its disk. The next start rebuilds the store";
-    timeout(DEGRADED_MAX, disconnect(backend)).await.map_err(|_| NodeFault::Backend(problem.to_owned()))?
+    timeout(DEGRADED_MAX, disconnect(server)).await.map_err(|_| NodeFault::Backend(problem.to_owned()))?
 }
 
 /// Returns once this node has seen no commit for too long.

@@ -1,6 +1,10 @@
 //! The signals that stop a process.
 
-use std::{future::pending, io};
+use std::{
+    future::pending,
+    io,
+    time::{Duration, Instant},
+};
 
 use futures_util::{
     StreamExt,
@@ -13,6 +17,9 @@ use crate::{
     util::task::spawn,
 };
 
+/// A signal within this time is the first one again: `timeout`, for example, sends it to the process and to its group.
+const SAME_REQUEST: Duration = Duration::from_millis(500);
+
 type Names = BoxStream<'static, &'static str>;
 
 /// Listens for stop signals, and buffers those that arrive while no task is waiting.
@@ -21,13 +28,19 @@ type Names = BoxStream<'static, &'static str>;
 pub(crate) struct StopSignals {
     requests: Fuse<Names>,
     hangups: Fuse<Names>,
-    request_count: u32,
+    first_request_at: Option<Instant>,
+    has_second_request: bool,
 }
 
 impl StopSignals {
     /// Handles SIGTERM and Ctrl-C. Must be called within a Tokio runtime.
     pub(crate) fn listen() -> Self {
-        Self { requests: or_none(stop_requests()), hangups: stream::empty().boxed().fuse(), request_count: 0 }
+        Self {
+            requests: or_none(stop_requests()),
+            hangups: stream::empty().boxed().fuse(),
+            first_request_at: None,
+            has_second_request: false,
+        }
     }
 
     /// Handles SIGHUP too, unless the process already ignores or handles it.
@@ -39,7 +52,7 @@ impl StopSignals {
     pub(crate) async fn next(&mut self) -> &'static str {
         tokio::select! {
             Some(name) = self.requests.next() => {
-                self.request_count += 1;
+                self.has_second_request = self.first_request_at.get_or_insert_with(Instant::now).elapsed() > SAME_REQUEST;
                 name
             }
             Some(name) = self.hangups.next() => name,
@@ -52,7 +65,7 @@ impl StopSignals {
     pub(crate) async fn second(&mut self) -> &'static str {
         loop {
             let name = self.next().await;
-            if self.request_count >= 2 {
+            if self.has_second_request {
                 return name;
             }
         }

@@ -11,7 +11,7 @@ use super::{NodeView, Role};
 use crate::{
     adapter::{DistributedAdapter, EventItem},
     clock::Clock,
-    model::{DistributedEvent, EventKind, EventPayload, Revision, RoomId, ServerId},
+    model::{DistributedEvent, EventKind, EventPayload, RoomId, ServerId},
 };
 
 /// How many entries are kept.
@@ -22,8 +22,6 @@ const EXPIRED: &str = "room:expired";
 const MERGE_WINDOW_MS: u64 = 5_000;
 /// Interval for retrying the subscription, and for polling the leader.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Interval for checking whether the backend has connected.
-const CONNECT_PAUSE: Duration = Duration::from_millis(20);
 
 /// One event, or several equal events that were merged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -76,23 +74,17 @@ impl Journal {
 
     /// Records the backend's events. Never returns.
     pub(super) async fn follow_events(self: Arc<Self>, adapter: Arc<dyn DistributedAdapter>) {
-        // After a downtime, rooms expire with the first calls to Redis, before this subscription succeeds.
-        let mut since = adapter.remote_registry().map(|_| Revision::default());
         loop {
-            if let Ok(mut events) = adapter.own_events(since).await {
-                since = None;
+            if let Ok(mut events) = adapter.own_events().await {
                 while let Some(item) = events.next().await {
                     if let EventItem::Event(event) = item
                         && let Some(entry) = entry(&event)
                     {
-                        // Convert cluster time to wall-clock time. Only registry events, which have a revision, use
-                        // cluster time.
-                        let at = if event.revision.is_some() { adapter.display_time_ms(entry.at) } else { entry.at };
-                        self.note(Entry { at, ..entry });
+                        self.note(entry);
                     }
                 }
             }
-            tokio::time::sleep(if adapter.is_connected() { PAUSE } else { CONNECT_PAUSE }).await;
+            tokio::time::sleep(PAUSE).await;
         }
     }
 

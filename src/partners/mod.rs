@@ -17,6 +17,7 @@ mod choice;
 mod copies;
 mod following;
 mod partner;
+mod problems;
 mod roster;
 mod stream;
 #[cfg(test)]
@@ -89,6 +90,7 @@ impl Partners {
         let partners =
             Self { inner: Arc::new(Inner { endpoint, manager, roster, reading, chosen, copies, closed, tcp, port }) };
         partners.spawn(partners.clone().follow_servers(changes));
+        partners.spawn(partners.clone().report_problems());
         partners.start_copies(requests);
         Some(partners)
     }

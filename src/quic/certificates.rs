@@ -37,7 +37,8 @@ struct Present {
     server: Arc<ServerConfig>,
     authorities: Vec<CertificateDer<'static>>,
     is_flawed: bool,
-    _expiry: Option<[ExpiryMonitor; 2]>,
+    #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only partners report it"))]
+    expiry: Option<[ExpiryMonitor; 2]>,
 }
 
 impl Present {
@@ -47,13 +48,7 @@ impl Present {
         let (mut client, mut server) = (ClientConfig::new(client), ServerConfig::with_crypto(server));
         client.transport_config(Arc::clone(transport));
         server.transport_config(Arc::clone(transport)).migration(false);
-        Self {
-            client,
-            server: Arc::new(server),
-            authorities,
-            is_flawed,
-            _expiry: own.map(|own| own.monitor(server_id)),
-        }
+        Self { client, server: Arc::new(server), authorities, is_flawed, expiry: own.map(|own| own.monitor(server_id)) }
     }
 }
 
@@ -70,6 +65,11 @@ impl Certificates {
         endpoint.set_server_config(Some((*present.server).clone()));
         let (revocations, links) = (watch::Sender::new(0), Mutex::default());
         Self { endpoint, node_id, server_id, transport, present: RwLock::new(present), revocations, links }
+    }
+
+    #[cfg(feature = "gateway")]
+    pub(super) fn expiry_warning(&self) -> Option<String> {
+        self.present.read().expiry.iter().flatten().find_map(ExpiryMonitor::warning)
     }
 
     /// The current config for outgoing connections.

@@ -20,6 +20,8 @@ use crate::codec;
 /// would be slow to reach a restarted node, or a distant one after packet loss.
 const NEXT_ATTEMPT_AFTER: Duration = Duration::from_millis(400);
 
+pub(super) const FIREWALL_ADVICE: &str = "check that the node runs, and that no firewall blocks this UDP port";
+
 impl Endpoint {
     /// Dials a node and exchanges hellos with it.
     ///
@@ -138,7 +140,7 @@ fn explain_timeout(local: SocketAddr, tried: &[SocketAddr]) -> String {
     let advice = if local.ip().is_loopback() && !tried.iter().any(|target| target.ip().is_loopback()) {
         format!("this node listens on {local}, from where no other machine can be reached")
     } else {
-        "check that the node runs, and that no firewall blocks this UDP port".to_owned()
+        FIREWALL_ADVICE.to_owned()
     };
     let mut targets: Vec<_> = tried.iter().map(ToString::to_string).collect();
     targets.sort_unstable();

@@ -155,6 +155,11 @@ impl Endpoint {
         let _ = timeout(Duration::from_millis(300), self.inner.wait_idle()).await;
     }
 
+    #[cfg(feature = "gateway")]
+    pub(crate) fn expiry_warning(&self) -> Option<String> {
+        self.certificates.expiry_warning()
+    }
+
     pub(super) fn certificates(&self) -> &Certificates {
         &self.certificates
     }

@@ -18,6 +18,7 @@ pub(super) struct State {
     /// The last dial error, and the earliest time for the next dial.
     pub(super) failed: Option<(QuicError, Instant)>,
     pub(super) failures: u32,
+    pub(super) has_connected: bool,
     /// The last error logged since the last successful dial.
     pub(super) logged: Option<String>,
 }

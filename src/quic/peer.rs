@@ -9,6 +9,7 @@ use tracing::{info, warn};
 
 use super::{
     Endpoint, Hello, QuicError,
+    dial::FIREWALL_ADVICE,
     frame::{FRAME_BYTES_MAX, read_frame, write_frame},
     link::{Link, State, end_revoked},
     name::Name,
@@ -149,7 +150,7 @@ impl Peer {
                 if state.logged.is_some() {
                     info!(address = self.shared.address, "connected to {}", self.shared.label);
                 }
-                *state = State { connected: Some(connected.clone()), ..State::default() };
+                *state = State { connected: Some(connected.clone()), has_connected: true, ..State::default() };
                 Ok(connected)
             }
             Err(error) => {
@@ -167,7 +168,11 @@ impl Peer {
 
     /// Logs a dial error, unless it repeats the previous one.
     fn log_failure(&self, state: &mut State, error: &QuicError) {
-        let cause = Some(error.to_string());
+        let mut error = error.to_string();
+        if state.has_connected {
+            error = error.replace(FIREWALL_ADVICE, "it has stopped answering");
+        }
+        let cause = Some(error.clone());
         if state.logged != cause && !self.shared.endpoint.closed.is_cancelled() {
             warn!(%error, "no connection to {}", self.shared.label);
             state.logged = cause;

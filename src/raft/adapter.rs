@@ -29,6 +29,7 @@ use crate::{
         SnapshotTerms, StoreStatus, Support,
     },
     clock::Clock,
+    health::HealthProblem,
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
     registry::{AnyOperation, Format, InternalOperation, Operation, Registry, Rejection, Reply},
     util::boxed::boxed,
@@ -116,7 +117,7 @@ impl RaftAdapter {
     }
 
     /// Returns a warning if any configured timeouts are too short for the network's latency.
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "gateway")]
     pub(crate) fn timing_warning(&self) -> Option<String> {
         self.running()?.timing().warning()
     }
@@ -310,6 +311,14 @@ impl RegistryBackend for RaftAdapter {
 
     fn roomraft_store_status(&self, _: Sealed) -> Option<StoreStatus> {
         self.calls().ok().map(|calls| calls.store_status())
+    }
+
+    fn roomraft_problems(&self, _: Sealed) -> Vec<HealthProblem> {
+        self.running().map(|node| node.problems()).unwrap_or_default()
+    }
+
+    fn roomraft_voters(&self, _: Sealed) -> Vec<NodeId> {
+        self.running().iter().flat_map(RaftNode::voters).map(NodeId).collect()
     }
 
     fn lease_terms(&self) -> Lease {

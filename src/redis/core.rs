@@ -4,17 +4,16 @@
 //! server's room count in other shards. The script then changes nothing and reports what is missing. The adapter
 //! fetches that data and calls the script again.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Once,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::{
     batches::Batches,
+    data_dir::DataDir,
     data_loss::DataLoss,
     events::{channels::Channels, inbox::Inbox},
     fleet::{census::Census, directory::Directory, server_cache::ServerCache},
@@ -32,6 +31,7 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult},
     clock::millis,
+    health::{Health, ProblemGuard},
     model::{Epoch, RoomId, RoomType, ServerId},
     registry::Rejection,
 };
@@ -48,7 +48,12 @@ pub(super) struct Core {
     pub(super) cache: ServerCache,
     pub(super) directory: Directory,
     pub(super) data_loss: DataLoss,
-    pub(super) persistence_check: Once,
+    pub(super) data_dir: Option<DataDir>,
+    pub(super) health: Health,
+    /// Listed while the last attempt to connect has failed.
+    pub(super) waiting: Mutex<Option<ProblemGuard>>,
+    /// The task that checks the append-only file, once rooms sleep.
+    pub(super) persistence_check: Mutex<Option<AbortOnDropHandle<()>>>,
     /// The servers that were registered through this adapter.
     pub(super) own_servers: Mutex<BTreeMap<ServerId, Epoch>>,
     /// The types of named rooms that this adapter's servers can run.
@@ -76,8 +81,11 @@ impl std::fmt::Debug for Core {
 }
 
 impl Core {
-    pub(super) fn new(options: RedisOptions) -> Self {
+    pub(super) fn new(options: RedisOptions, data_dir: Option<DataDir>) -> Self {
         Self {
+            data_dir,
+            health: Health::default(),
+            waiting: Mutex::default(),
             channels: Channels::new(&options),
             shard_counts: ShardCounts::new(options.shards),
             options: RedisOptions { clock: options.clock.checked(), ..options },
@@ -86,7 +94,7 @@ impl Core {
             census: Mutex::default(),
             directory: Directory::default(),
             data_loss: DataLoss::default(),
-            persistence_check: Once::new(),
+            persistence_check: Mutex::default(),
             link: Mutex::new(None),
             cache: ServerCache::default(),
             own_servers: Mutex::new(BTreeMap::new()),
@@ -265,4 +273,10 @@ impl Core {
             _ => Ok(()),
         }
     }
+}
+
+/// Records how long a change of the registry takes.
+pub(super) async fn timed<T>(write: impl Future<Output = AdapterResult<T>>) -> AdapterResult<T> {
+    let began = Instant::now();
+    write.await.inspect(|_| metrics::histogram!("roomraft_commit_seconds").record(began.elapsed()))
 }

@@ -1,11 +1,11 @@
 //! The internal calls of the Redis backend.
 
-use std::{collections::BTreeMap, path::Path};
+use std::{any::Any, collections::BTreeMap, path::Path};
 
 use bytes::Bytes;
 
 use super::{
-    core::Core,
+    core::{Core, timed},
     keys::{idempotency_base, servers_base},
     rooms::room_arguments,
     scripts::{
@@ -20,7 +20,11 @@ use crate::{
         ShardedRegistry, encode_snapshot,
     },
     clock::{Clock, ClockReading},
-    model::{Epoch, NewRoom, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, ServerEpoch},
+    health::{HealthProblem, ProblemKind},
+    model::{
+        Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, ServerEpoch,
+        ServerRegistration,
+    },
     registry::{
         BacklogSummary, CallUpdate, CarriedDetails, Evidence, KeyEntry, Rejection, RoomDetails, RoomImport, RoomSurvey,
         SleepRule, StoredCall, limits,
@@ -59,7 +63,21 @@ impl InternalRegistry for Core {
     }
 
     fn data_dir(&self) -> Option<&Path> {
-        None
+        Some(&self.data_dir.as_ref()?.path)
+    }
+
+    fn problems(&self) -> Vec<HealthProblem> {
+        let sentinels = self.link().ok().and_then(|link| link.access().sentinel_problem());
+        let sentinels = sentinels.map(|message| HealthProblem::of_server(ProblemKind::UnsafeRedis, message));
+        self.health.problems().into_iter().chain(sentinels).collect()
+    }
+
+    fn node(&self) -> NodeId {
+        self.options.node_id
+    }
+
+    fn as_any(&self) -> &dyn Any {
+        self
     }
 
     fn snapshot_bytes_max(&self) -> usize {
@@ -86,7 +104,7 @@ impl InternalRegistry for Core {
             Ok(KeyEntry { is_final: answer.text()? == "1", text: answer.text()?.into() })
         },
         async fn add_calls(&self, calls: Vec<StoredCall>) -> AdapterResult<()> {
-            self.add_to_backlog(&calls).await
+            timed(self.add_to_backlog(&calls)).await
         },
         async fn end_room(&self, room: &RoomEpoch, reason: &str, calls: Vec<StoredCall>) -> AdapterResult<()> {
             self.unregister_room(room, reason, calls).await
@@ -95,7 +113,7 @@ impl InternalRegistry for Core {
             self.read_backlog("claim", service, false, limit).await
         },
         async fn update_calls(&self, service: &RoomId, updates: Vec<CallUpdate>) -> AdapterResult<()> {
-            self.update_backlog(service, &updates).await
+            timed(self.update_backlog(service, &updates)).await
         },
         async fn backlogs(&self) -> AdapterResult<BTreeMap<RoomId, BacklogSummary>> {
             self.backlog_summaries().await
@@ -162,13 +180,16 @@ impl InternalRegistry for Core {
         async fn save_raw(&self, epoch: Epoch, snapshot: &RawSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
             let bytes = snapshot.encode(logins, self.options.snapshots.bytes_max)?;
             let room = RoomEpoch { room_id: snapshot.room_id.clone(), epoch };
-            self.save_snapshot(&room, snapshot.version, &bytes, snapshot.ttl(self.options.snapshots.ttl)).await
+            timed(self.save_snapshot(&room, snapshot.version, &bytes, snapshot.ttl(self.options.snapshots.ttl))).await
+        },
+        async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>> {
+            Ok(Vec::new())
         },
         async fn load_encoded(&self, room_id: &RoomId) -> AdapterResult<Option<Bytes>> {
             Ok(self.snapshot_bytes(room_id).await?.map(Bytes::from))
         },
         async fn register_unused_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration> {
-            self.register_room(server, &room, Creator::Join).await
+            timed(self.register_room(server, &room, Creator::Join)).await
         },
         async fn set_room_used(&self, room: &RoomEpoch) -> AdapterResult<()> {
             self.change_room("set_used", room, Arguments::new()).await

@@ -24,6 +24,7 @@
 mod backlog;
 mod batches;
 mod core;
+pub(crate) mod data_dir;
 mod data_loss;
 mod events;
 mod fleet;
@@ -48,7 +49,7 @@ mod sleep_rules;
 mod stalls;
 mod survey;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use tokio_util::task::AbortOnDropHandle;
 
@@ -56,19 +57,20 @@ use tokio_util::task::AbortOnDropHandle;
 pub(crate) use self::growth::raise::{MovedRooms, raise_shards};
 pub use self::options::{RedisOptions, RedisTls};
 use self::{
-    core::Core,
+    core::{Core, timed},
+    data_dir::DataDir,
     events::{
         Bus,
         inbox::{Inbox, ROUTED},
         shard_bus::ShardBus,
     },
     keys::ShardName,
-    link::{Link, permissions::missing_permissions, settings::warn_of_eviction},
+    link::{Link, permissions::missing_permissions, settings::EVICTION},
     scripts::arguments::arguments,
 };
 #[cfg(feature = "cli")]
 pub(crate) use self::{
-    options::{name_problem, urls_problem},
+    options::{first_host, name_problem, urls_problem},
     presence::registry_exists,
 };
 use crate::{
@@ -77,6 +79,7 @@ use crate::{
         Freshness, HeldLock, InternalRegistry, Lease, RawSnapshot, RemoteRegistry, SaveArguments, Sealed, ServerList,
         Support, Totals, decode_snapshot, decode_with_logins, own_events_filter, save_arguments, take_recipient,
     },
+    health::ProblemKind,
     model::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
         Revision, RoomClaim, RoomEpoch, RoomId, RoomKind, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot,
@@ -103,13 +106,26 @@ struct Session {
     /// The subscriptions to sharded channels; `None` unless the backend is a Redis Cluster.
     shard_bus: Option<Arc<ShardBus>>,
     _following: AbortOnDropHandle<()>,
-    _tasks: [AbortOnDropHandle<()>; 2],
+    _tasks: [AbortOnDropHandle<()>; 3],
 }
 
 impl RedisAdapter {
     /// Creates an adapter without connecting it.
     pub fn new(options: RedisOptions) -> Self {
-        Self { core: Arc::new(Core::new(options)), session: tokio::sync::Mutex::new(None) }
+        Self { core: Arc::new(Core::new(options, None)), session: tokio::sync::Mutex::new(None) }
+    }
+
+    /// Like [`new`](Self::new), with a directory that keeps the node's id, instead of [`RedisOptions::node_id`]. A
+    /// restarted server then need not wait for its former lease. The directory also takes crash markers and
+    /// [lost rooms](crate::guide::redis_setup#rooms-that-are-not-stored-again). Creates it if necessary, and blocks
+    /// briefly. Never copy it to another server.
+    ///
+    /// # Errors
+    /// `Startup` if the directory cannot be used, or another adapter uses it.
+    pub fn with_data_dir(options: RedisOptions, directory: impl AsRef<Path>) -> AdapterResult<Self> {
+        let data_dir = DataDir::open(directory.as_ref())?;
+        let core = Core::new(RedisOptions { node_id: data_dir.node_id, ..options }, Some(data_dir));
+        Ok(Self { core: Arc::new(core), session: tokio::sync::Mutex::new(None) })
     }
 
     async fn session(&self) -> AdapterResult<Arc<Session>> {
@@ -125,12 +141,22 @@ impl RedisAdapter {
         })?;
         let (core, access) = (|| Arc::clone(&self.core), self.core.link()?.access());
         let shard_bus = access.is_cluster().then(|| Arc::new(ShardBus::start(core(), access)));
+        let (link, bus) = (self.core.link()?, Bus::open(core()).await?);
+        if self.core.inbox.all.hub.has_subscribers() {
+            bus.receive_all(&link).await;
+            self.core.request_all_events().await;
+        }
+        let eviction = EVICTION.check(link, &self.core.health).await;
         Ok(Session {
-            bus: Bus::open(core()).await?,
+            bus,
             _following: AbortOnDropHandle::new(spawn(growth::follow::keep_following(core(), shard_bus.clone()))),
             shard_bus,
-            _tasks: [spawn(fleet::ticks::keep_ticking(core())), spawn(fleet::ticks::keep_requesting_events(core()))]
-                .map(AbortOnDropHandle::new),
+            _tasks: [
+                spawn(fleet::ticks::keep_ticking(core())),
+                spawn(fleet::ticks::keep_requesting_events(core())),
+                spawn(eviction),
+            ]
+            .map(AbortOnDropHandle::new),
         })
     }
 
@@ -168,7 +194,8 @@ impl RedisAdapter {
 
 impl RemoteRegistry for RedisAdapter {
     fn own_events(&self, since: Option<Revision>) -> AdapterResult<EventStream> {
-        self.core.link().map(|_| self.core.inbox.own.hub.subscribe(EventFilter::All, since))
+        let hub = &self.core.inbox.own.hub;
+        if hub.is_closed() { Err(AdapterError::Disconnected) } else { Ok(hub.subscribe(EventFilter::All, since)) }
     }
 
     fn comparison_interval(&self) -> Duration {
@@ -226,9 +253,14 @@ impl DistributedAdapter for RedisAdapter {
             if session.is_some() {
                 return Ok(());
             }
-            let link = Link::open(&self.core.options).await?;
-            warn_of_eviction(&link).await;
-            *self.core.link.lock() = Some(link);
+            let link = Link::open(&self.core.options).await;
+            let at = options::first_host(&self.core.options).map(|(host, port)| format!(" at {host}:{port}"));
+            let problem = link
+                .as_ref()
+                .err()
+                .map(|error| format!("this server waits for Redis{}: {error}", at.unwrap_or_default()));
+            self.core.health.update(&mut self.core.waiting.lock(), ProblemKind::WaitingServer, problem);
+            *self.core.link.lock() = Some(link?);
             *session = Some(Arc::new(self.open_session().await.inspect_err(|_| *self.core.link.lock() = None)?));
             self.core.inbox.invalidate();
             self.core.inbox.hubs().into_iter().for_each(EventHub::reopen);
@@ -238,6 +270,7 @@ impl DistributedAdapter for RedisAdapter {
             let mut session = self.session.lock().await;
             if session.take().is_some() {
                 *self.core.link.lock() = None;
+                *self.core.persistence_check.lock() = None;
                 self.core.inbox.hubs().into_iter().for_each(EventHub::close);
             }
             Ok(())
@@ -274,13 +307,13 @@ impl DistributedAdapter for RedisAdapter {
                 .inspect(|()| self.core.shard_counts.notify_if_above(shard_count))
         },
         async fn register_room(&self, server: &ServerEpoch, room: NewRoom) -> AdapterResult<RoomRegistration> {
-            self.core.register_room(server, &room, crate::adapter::Creator::Game).await
+            timed(self.core.register_room(server, &room, crate::adapter::Creator::Game)).await
         },
         async fn unregister_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
-            self.core.unregister_room(room, reason, Vec::new()).await
+            timed(self.core.unregister_room(room, reason, Vec::new())).await
         },
         async fn update_room(&self, room: &RoomEpoch, update: RoomUpdate) -> AdapterResult<()> {
-            self.core.update_room(room, &update).await
+            timed(self.core.update_room(room, &update)).await
         },
         async fn park_failed_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
             self.core.park_failed_room(room, reason, false).await
@@ -310,13 +343,13 @@ impl DistributedAdapter for RedisAdapter {
             self.core.find_available_room(room_type).await
         },
         async fn reserve_seat(&self, request: SeatRequest) -> AdapterResult<SeatGrant> {
-            self.core.reserve_seat(&request).await
+            timed(self.core.reserve_seat(&request)).await
         },
         async fn confirm_seat(&self, confirmation: SeatConfirmation) -> AdapterResult<SeatGrant> {
-            self.core.confirm_seat(&confirmation).await
+            timed(self.core.confirm_seat(&confirmation)).await
         },
         async fn release_seats(&self, server: &ServerEpoch, releases: Vec<SeatRelease>) -> AdapterResult<()> {
-            match self.core.release_seats(server, &releases).await?.first() {
+            match timed(self.core.release_seats(server, &releases)).await?.first() {
                 Some(skipped) => {
                     Err(AdapterError::Timeout(format!("the shard of room {} is unavailable", skipped.room_id)))
                 }
@@ -324,10 +357,10 @@ impl DistributedAdapter for RedisAdapter {
             }
         },
         async fn claim_room(&self, claim: RoomClaim) -> AdapterResult<RoomRegistration> {
-            self.core.claim_room(&claim).await
+            timed(self.core.claim_room(&claim)).await
         },
         async fn offer_room(&self, offer: RoomOffer) -> AdapterResult<()> {
-            self.core.offer_room(&offer).await
+            timed(self.core.offer_room(&offer)).await
         },
         async fn offered_rooms(
             &self,
@@ -343,7 +376,7 @@ impl DistributedAdapter for RedisAdapter {
             self.core.claim_orphans(&claim).await
         },
         async fn put_to_sleep(&self, room: &RoomEpoch, version: u64, sleep: Sleep) -> AdapterResult<()> {
-            self.core.put_to_sleep(room, version, sleep).await
+            timed(self.core.put_to_sleep(room, version, sleep)).await
         },
         async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
             self.core.claim_due_rooms(claim).await
@@ -393,14 +426,23 @@ impl DistributedAdapter for RedisAdapter {
             if filter == own_events_filter() {
                 return self.own_events(since);
             }
-            let (link, session) = (self.core.link()?, self.session().await?);
-            let queue = if Inbox::own_covers(&filter) {
-                &self.core.inbox.own
-            } else {
+            let is_own = Inbox::own_covers(&filter);
+            let queue = if is_own { &self.core.inbox.own } else { &self.core.inbox.all };
+            let locked = self.session.lock().await;
+            let Some(session) = locked.clone() else {
+                // `connect` asks for the events of this subscriber.
+                return if queue.hub.is_closed() {
+                    Err(AdapterError::Disconnected)
+                } else {
+                    Ok(queue.hub.subscribe(filter, since))
+                };
+            };
+            drop(locked);
+            let link = self.core.link()?;
+            if !is_own {
                 session.bus.receive_all(&link).await;
                 self.core.request_all_events().await;
-                &self.core.inbox.all
-            };
+            }
             if since.is_none() {
                 session.bus.catch_up(&link).await;
             }

@@ -176,6 +176,14 @@ impl fmt::Debug for RedisTls {
     }
 }
 
+/// The host and port of the first URL.
+pub(crate) fn first_host(options: &RedisOptions) -> Option<(String, u16)> {
+    match options.urls.first()?.as_str().into_connection_info().ok()?.addr() {
+        ConnectionAddr::Tcp(host, port) | ConnectionAddr::TcpTls { host, port, .. } => Some((host.clone(), *port)),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

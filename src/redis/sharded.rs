@@ -2,7 +2,10 @@
 
 use std::{future::pending, time::Duration};
 
-use super::{core::Core, keys::ShardName};
+use super::{
+    core::{Core, timed},
+    keys::ShardName,
+};
 use crate::{
     adapter::{AdapterResult, LostRoom, Recovery, ShardedRegistry},
     model::{RoomEpoch, RoomId, RoomRegistration, RoomType, SeatRelease, ServerEpoch, ServerId},
@@ -35,7 +38,7 @@ impl ShardedRegistry for Core {
             server: &ServerEpoch,
             all: &[SeatRelease],
         ) -> AdapterResult<Vec<SeatRelease>> {
-            self.release_seats(server, all).await
+            timed(self.release_seats(server, all)).await
         },
         async fn reachable_rooms(&self, server_id: &ServerId) -> AdapterResult<(Vec<RoomRegistration>, bool)> {
             self.rooms_of_server(server_id).await

@@ -1,9 +1,11 @@
 //! Declares to the shards of a type how long its rooms may sleep.
 
+use tokio_util::task::AbortOnDropHandle;
+
 use super::{
     core::Core,
     keys::ShardName,
-    link::settings::warn_without_append_only_file,
+    link::settings::APPEND_ONLY,
     scripts::{
         self,
         arguments::{arguments, number, time},
@@ -39,8 +41,9 @@ impl Core {
         rule: SleepRule,
     ) -> AdapterResult<()> {
         if rule != SleepRule::StayAwake {
-            let link = self.link()?;
-            self.persistence_check.call_once(|| drop(spawn(warn_without_append_only_file(link))));
+            let (link, health) = (self.link()?, self.health.clone());
+            let check = async move { APPEND_ONLY.check(link, &health).await.await };
+            self.persistence_check.lock().get_or_insert_with(|| AbortOnDropHandle::new(spawn(check)));
         }
         let rule = match rule {
             SleepRule::ExpireAfter(ttl_ms) => number(time(ttl_ms)),

@@ -76,6 +76,8 @@ pub(crate) struct RoomCore {
     pub(crate) ended: OnceLock<Ended>,
     /// Whether the room was removed because nobody had used it.
     pub(crate) ended_unused: AtomicBool,
+    /// Whether the room was saved for a stop, and no hook has run since.
+    pub(crate) is_at_last_save: AtomicBool,
     /// Cancelled when the room's task has ended.
     pub(crate) gone: CancellationToken,
     /// When the background work is given up. Set after `gone`.
@@ -212,6 +214,7 @@ impl RoomCore {
             awaited: Notify::new(),
             ended: OnceLock::new(),
             ended_unused: AtomicBool::new(false),
+            is_at_last_save: AtomicBool::new(false),
             gone: CancellationToken::new(),
             work_deadline: OnceLock::new(),
             stats: Mutex::default(),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio_util::sync::CancellationToken;
 
 use super::{
     ConnectionId, Player, RoomError,
@@ -121,6 +122,14 @@ impl RoomHandle {
         let (reply, answer) = oneshot::channel();
         self.command(RoomCommand::Save { reply }).await?;
         self.reply(answer).await.unwrap_or(Err(RoomError::Ended))
+    }
+
+    /// Returns once the room is saved, cannot be saved, or has ended. It then pauses until `over` is cancelled.
+    pub(crate) async fn save_and_pause(&self, over: CancellationToken) {
+        let (saved, done) = oneshot::channel();
+        if self.command(RoomCommand::SaveAndPause { saved, over }).await.is_ok() {
+            let _ = self.reply(done).await;
+        }
     }
 
     /// Returns the snapshot that a save would write now, whatever its size.

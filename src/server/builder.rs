@@ -7,11 +7,13 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 
-use super::{GatewayState, Server, ServerError, public_host::public_host};
+use super::{GatewayState, Operators, OpsOptions, Parts, Server, ServerError, public_host::public_host};
 use crate::{
     adapter::{DistributedAdapter, MemoryAdapter},
     gateway::{Authenticator, ConnectionInfo, DuplicateJoinPolicy, Gateway, GatewayConfig, Hooks, NoLogin},
+    ops::{OpsListener, install_metrics},
     relay::{Relay, RelayOptions},
     room::{DistributedRoomManager, ManagerOptions},
 };
@@ -35,6 +37,8 @@ pub struct ServerBuilder {
     relay: Option<RelayOptions>,
     fast_failover: bool,
     rooms_per_address: Option<usize>,
+    ops: Option<OpsOptions>,
+    waits_for_cluster: bool,
 }
 
 impl Default for ServerBuilder {
@@ -52,6 +56,8 @@ impl Default for ServerBuilder {
             relay: None,
             fast_failover: false,
             rooms_per_address: None,
+            ops: None,
+            waits_for_cluster: false,
         }
     }
 }
@@ -156,12 +162,42 @@ impl ServerBuilder {
         self
     }
 
+    /// Serves what `roomraft node` serves on `--ops`, from [`build`](Self::build) until the stop: the operators' page,
+    /// health checks, metrics and the [commands](crate::guide::operation). Installs a recorder of metrics, unless the
+    /// process has one. Default off.
+    #[must_use]
+    pub fn ops(mut self, options: OpsOptions) -> Self {
+        self.ops = Some(options);
+        self
+    }
+
+    /// Makes [`Server::start`] wait for a Raft majority or for Redis however long that takes, as `roomraft node` does.
+    /// Default off: it fails after some seconds.
+    #[must_use]
+    pub fn wait_for_cluster(mut self, waits: bool) -> Self {
+        self.waits_for_cluster = waits;
+        self
+    }
+
     /// Binds the players' socket. No player is served before [`Server::start`].
     ///
     /// # Errors
     /// [`ServerError::Gateway`] if the address or the certificate cannot be used,
-    /// [`ServerError::Relay`] if the address for relayed players or its certificate cannot be used.
-    pub async fn build(self) -> Result<Server, ServerError> {
+    /// [`ServerError::Relay`] if the address for relayed players or its certificate cannot be used,
+    /// [`ServerError::Ops`] if the ops listener's cannot.
+    pub async fn build(mut self) -> Result<Server, ServerError> {
+        let ops = match self.ops.take() {
+            Some(options) => Some((bind_ops(options.listen).await?, options)),
+            None => None,
+        };
+        let (security, waits_for_cluster) =
+            (self.relay.as_ref().map(|relay| relay.security.clone()), self.waits_for_cluster);
+        let parts = Arc::new(self.build_parts().await?);
+        let operators = ops.map(|(bound, options)| Operators::start(bound, options, security.as_ref(), &parts));
+        Ok(Server { parts, operators, waits_for_cluster })
+    }
+
+    async fn build_parts(self) -> Result<Parts, ServerError> {
         let listen = SocketAddr::new(self.address, self.port);
         let policy = self.duplicate_join_policy;
         let config = GatewayConfig { listen, duplicate_join_policy: policy, ..self.gateway };
@@ -187,7 +223,7 @@ impl ServerBuilder {
         if options.server_address.is_empty() {
             options.server_address = public_host(address.ip(), has_tls);
         }
-        Ok(Server {
+        Ok(Parts {
             manager: DistributedRoomManager::new(adapter, options),
             tick_rate: self.tick_rate,
             address,
@@ -200,8 +236,16 @@ impl ServerBuilder {
             relay,
             relay_listen,
             fast_failover: self.fast_failover,
+            stopping: CancellationToken::new(),
+            left: CancellationToken::new(),
         })
     }
+}
+
+async fn bind_ops(address: SocketAddr) -> Result<(OpsListener, SocketAddr), ServerError> {
+    install_metrics();
+    let bound = OpsListener::bind(address).await.and_then(|listener| Ok((listener.address()?, listener)));
+    bound.map(|(address, listener)| (listener, address)).map_err(|source| ServerError::Ops { address, source })
 }
 
 impl fmt::Debug for ServerBuilder {

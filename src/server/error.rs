@@ -12,6 +12,14 @@ pub enum ServerError {
     /// The socket for relayed players cannot be used.
     #[error(transparent)]
     Relay(#[from] RelayError),
+    /// The ops listener's address cannot be used.
+    #[error("--ops: cannot listen on {address} ({source}): stop what uses it, or give another address")]
+    Ops {
+        /// The address that could not be bound.
+        address: std::net::SocketAddr,
+        /// The underlying error.
+        source: std::io::Error,
+    },
     /// The server id is not valid.
     #[error(transparent)]
     InvalidId(#[from] InvalidId),

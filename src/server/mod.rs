@@ -9,26 +9,38 @@
 //! allocator.
 
 mod builder;
+mod control;
 mod error;
-mod public_host;
+#[cfg(feature = "raft")]
+mod leaving;
+mod operators;
+pub(crate) mod public_host;
+#[cfg(feature = "raft")]
+mod raft_status;
 mod runtime;
+mod view;
 
-use std::{fmt, net::SocketAddr, sync::Arc};
+use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
 
 use axum::Router;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::Value;
+use tokio_util::sync::CancellationToken;
 
 pub use builder::{DEFAULT_PORT, DEFAULT_TICK_RATE, ServerBuilder};
 pub use error::ServerError;
+use operators::Operators;
+pub use operators::OpsOptions;
 pub use runtime::players_runtime;
 
 use crate::{
     game::{self, Room, SavedCheck},
     gateway::{Authenticator, BoundGateway, Gateway, Hooks},
+    health::ProblemKind,
     matchmaking::{InvalidQueue, Queue, Queues},
     model::RoomKind,
+    ops::NodeView,
     relay::Relay,
     room::{
         ConnectionId, DistributedRoomManager, DrainReport, DrainedRoom, InvalidRoomType, Outgoing, RoomConfig,
@@ -37,12 +49,22 @@ use crate::{
     util::task::join_all,
 };
 
+/// Time between two attempts to register while the backend does not answer.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
 /// The former name of `ManagerOptions`. Three fields have changed: see [upgrades](crate::guide::upgrades).
 #[deprecated(note = "use `room::ManagerOptions`, and `ServerBuilder::adapter` for the backend")]
 pub type Distributed = crate::room::ManagerOptions;
 
 /// A game server. Dropping it does not stop it: call [`stop`](Self::stop).
 pub struct Server {
+    parts: Arc<Parts>,
+    operators: Option<Operators>,
+    waits_for_cluster: bool,
+}
+
+/// What a server shares with its ops listener.
+struct Parts {
     manager: DistributedRoomManager,
     tick_rate: u32,
     address: SocketAddr,
@@ -58,6 +80,10 @@ pub struct Server {
     /// The address at which partners connect to this server; `None` without a relay.
     relay_listen: Option<SocketAddr>,
     fast_failover: bool,
+    /// Makes `/readyz` fail.
+    stopping: CancellationToken,
+    /// Cancelled once `roomraft leave` has removed this node from its cluster.
+    left: CancellationToken,
 }
 
 enum GatewayState {
@@ -85,9 +111,9 @@ impl Server {
         factory: impl Fn() -> R + Send + Sync + 'static,
     ) -> Result<(), InvalidRoomType> {
         if config.tick_rate == 0 {
-            config.tick_rate = self.tick_rate;
+            config.tick_rate = self.parts.tick_rate;
         }
-        self.manager.define(room_type, config, factory)
+        self.parts.manager.define(room_type, config, factory)
     }
 
     /// Defines a room type from a [`Room`], which provides both the hooks and the configuration.
@@ -95,8 +121,8 @@ impl Server {
     /// # Errors
     /// [`InvalidRoomType`] if the name is not valid, or an option of the room's `CONFIG` is out of its range.
     pub fn room<R: Room>(&self, room_type: &str) -> Result<(), InvalidRoomType> {
-        game::define::<R>(&self.manager, room_type, RoomKind::Ordinary)?;
-        self.saved_checks.lock().push(SavedCheck::of::<R>(room_type));
+        game::define::<R>(&self.parts.manager, room_type, RoomKind::Ordinary)?;
+        self.parts.saved_checks.lock().push(SavedCheck::of::<R>(room_type));
         Ok(())
     }
 
@@ -105,8 +131,8 @@ impl Server {
     /// # Errors
     /// As [`room`](Self::room).
     pub fn single<R: Room>(&self, name: &str) -> Result<(), InvalidRoomType> {
-        game::define::<R>(&self.manager, name, RoomKind::Single)?;
-        self.saved_checks.lock().push(SavedCheck::of::<R>(name));
+        game::define::<R>(&self.parts.manager, name, RoomKind::Single)?;
+        self.parts.saved_checks.lock().push(SavedCheck::of::<R>(name));
         Ok(())
     }
 
@@ -115,8 +141,8 @@ impl Server {
     /// # Errors
     /// As [`room`](Self::room).
     pub fn named<R: Room>(&self, room_type: &str) -> Result<(), InvalidRoomType> {
-        game::define::<R>(&self.manager, room_type, RoomKind::Named)?;
-        self.saved_checks.lock().push(SavedCheck::of::<R>(room_type));
+        game::define::<R>(&self.parts.manager, room_type, RoomKind::Named)?;
+        self.parts.saved_checks.lock().push(SavedCheck::of::<R>(room_type));
         Ok(())
     }
 
@@ -129,7 +155,7 @@ impl Server {
         name: &str,
         handler: impl FnOnce(ServiceRequest) -> F + Clone + Send + Sync + 'static,
     ) -> Result<(), InvalidRoomType> {
-        self.manager.define_service(name, handler)
+        self.parts.manager.define_service(name, handler)
     }
 
     /// Defines a [queue](crate::guide::matchmaking) in which players wait for matches. Define its room type first.
@@ -138,13 +164,13 @@ impl Server {
     /// [`InvalidQueue`] if the name is taken or invalid, an option is out of range, or a match does not fit the room
     /// type.
     pub fn queue(&self, name: &str, queue: Queue) -> Result<(), InvalidQueue> {
-        self.queues.define(&self.manager, name, queue)
+        self.parts.queues.define(&self.parts.manager, name, queue)
     }
 
     /// Serves the game's own HTTP routes on the players' port. Has no effect if called after [`start`](Self::start).
     /// WebSocket upgrades and requests for the browser SDK do not reach these routes.
     pub fn routes(&self, routes: Router) {
-        *self.routes.lock() = Some(routes);
+        *self.parts.routes.lock() = Some(routes);
     }
 
     /// Accepts players and registers this server. Until it is registered, joins fail with
@@ -153,22 +179,28 @@ impl Server {
     /// Then reads one saved room of each [`Room`] type, and logs an error if this release could not restore it.
     ///
     /// # Errors
-    /// [`ServerError::Stopped`] if the server was stopped, otherwise the backend's error. After a backend error the
-    /// gateway stays open: retry `start` later, or call [`stop`](Self::stop).
+    /// [`ServerError::Stopped`] if the server was stopped, otherwise the backend's error, unless the server
+    /// [waits](ServerBuilder::wait_for_cluster) for it. After a backend error the gateway stays open: retry `start`
+    /// later, or call [`stop`](Self::stop).
     pub async fn start(&self) -> Result<(), ServerError> {
-        self.open()?;
-        self.manager.start().await?;
-        let checks = std::mem::take(&mut *self.saved_checks.lock());
+        self.parts.open()?;
+        if self.waits_for_cluster {
+            self.parts.wait_until_registered().await?;
+        } else {
+            self.parts.manager.start().await?;
+        }
+        let checks = std::mem::take(&mut *self.parts.saved_checks.lock());
         // Development mode skips the checks, because it reports each unreadable room when dropping it.
-        if !self.manager.is_dev() {
-            let (adapter, release) = (self.manager.adapter().as_ref(), self.manager.options().release);
+        if !self.parts.manager.is_dev() {
+            let (adapter, release) = (self.parts.manager.adapter().as_ref(), self.parts.manager.options().release);
             join_all(checks.iter().map(|check| check.run(adapter, release))).await;
         }
         Ok(())
     }
 
     /// Stops this server: its rooms first, then the players' connections. It may be called again. The
-    /// adapter stays connected; the code that created it must disconnect it.
+    /// adapter stays connected; the code that created it must disconnect it, right afterwards. If that would take the
+    /// Raft majority away, the other servers have saved and paused their rooms.
     ///
     /// If `graceful` is set, rooms first migrate to other servers, as in [`drain`](Self::drain). Otherwise they end,
     /// except for single and named rooms.
@@ -177,6 +209,117 @@ impl Server {
     /// The backend's error, if the server could not be unregistered. The server still stops, and the cluster detects
     /// that on its own.
     pub async fn stop(&self, graceful: bool) -> Result<(), ServerError> {
+        let stopped = self.parts.stop(graceful).await;
+        if let Some(operators) = &self.operators {
+            operators.stop().await;
+        }
+        // Last, since the others pause only briefly.
+        if stopped? {
+            self.parts.manager.have_others_save().await;
+        }
+        Ok(())
+    }
+
+    /// Waits until this server cannot go on. Call [`stop`](Self::stop) then, as after a signal. Returns `Ok` after
+    /// `roomraft leave`, and never returns on other backends than Raft.
+    ///
+    /// # Errors
+    /// If the Raft node has failed for good, for example with its disk.
+    pub async fn ended(&self) -> Result<(), ServerError> {
+        #[cfg(feature = "raft")]
+        if let Some(raft) = self.parts.raft() {
+            let failure = self.parts.left.run_until_cancelled(raft.failed()).await;
+            return failure.map_or(Ok(()), |reason| Err(crate::adapter::AdapterError::Startup(reason).into()));
+        }
+        self.parts.left.cancelled().await;
+        Ok(())
+    }
+
+    #[cfg(feature = "cli")]
+    pub(crate) fn raft(&self) -> Option<&crate::raft::RaftAdapter> {
+        self.parts.raft()
+    }
+
+    /// Makes `/readyz` fail, so that load balancers notice before the stop.
+    #[cfg(feature = "cli")]
+    pub(crate) fn announce_stop(&self) {
+        self.parts.stopping.cancel();
+    }
+
+    /// The address of the [ops listener](ServerBuilder::ops), with the actual port if port 0 was configured.
+    pub fn ops_address(&self) -> Option<SocketAddr> {
+        self.operators.as_ref().map(|operators| operators.address)
+    }
+
+    /// Moves every room to other servers and accepts no new players from now on; see
+    /// [`DistributedRoomManager::drain`]. Players stay connected until the [stop](Self::stop).
+    pub async fn drain(&self) -> DrainReport {
+        self.parts.manager.drain().await
+    }
+
+    /// The address that players connect to, with the actual port if port 0 was configured.
+    pub fn address(&self) -> SocketAddr {
+        self.parts.address
+    }
+
+    /// The manager of this server's rooms.
+    pub fn manager(&self) -> &DistributedRoomManager {
+        &self.parts.manager
+    }
+
+    /// The number of players that this server relays to rooms on other servers.
+    pub fn relayed_players(&self) -> usize {
+        self.parts.relayed_players()
+    }
+
+    /// The number of open player connections.
+    pub fn connections(&self) -> usize {
+        self.parts.gateway().map_or(0, |gateway| gateway.connections())
+    }
+
+    /// Queues a message for every connection, and returns the number of recipients.
+    pub fn broadcast(&self, name: &str, data: Value) -> usize {
+        self.parts.gateway().map_or(0, |gateway| gateway.broadcast(&Outgoing::message(name, data)))
+    }
+
+    /// Queues a message for one connection. Returns `false` if the connection is closed.
+    pub fn send(&self, connection: ConnectionId, name: &str, data: Value) -> bool {
+        self.parts.gateway().is_some_and(|gateway| gateway.send(connection, Outgoing::message(name, data)))
+    }
+}
+
+impl Parts {
+    #[cfg(feature = "raft")]
+    fn raft(&self) -> Option<&crate::raft::RaftAdapter> {
+        self.manager.adapter().internal()?.as_any().downcast_ref()
+    }
+
+    /// Registers this server, however long its backend is unavailable.
+    async fn wait_until_registered(&self) -> Result<(), ServerError> {
+        loop {
+            match self.manager.start().await {
+                Err(error) if error.is_temporary() => {
+                    let problems = self.manager.adapter().problems();
+                    let waiting = problems.iter().find(|problem| problem.kind == ProblemKind::WaitingServer);
+                    let awaited = if self.manager.adapter().is_remote() {
+                        "Redis"
+                    } else {
+                        "a majority of the cluster's members"
+                    };
+                    tracing::warn!(
+                        why = waiting.map_or_else(|| error.to_string(), |problem| problem.message.clone()),
+                        "waiting for {awaited}"
+                    );
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                outcome => return Ok(outcome?),
+            }
+        }
+    }
+
+    /// Returns whether this server was running.
+    async fn stop(&self, graceful: bool) -> Result<bool, ServerError> {
+        self.stopping.cancel();
         if graceful {
             let moved = |room: &DrainedRoom| matches!(room.fate, RoomFate::Moved { .. });
             // Wait until the players' last messages have reached the migrated rooms.
@@ -186,7 +329,7 @@ impl Server {
                 gateway.players_returned().await;
             }
         }
-        let outcome = self.manager.stop(graceful).await;
+        let outcome = self.manager.stop_alone(graceful).await;
         let gateway = std::mem::replace(&mut *self.gateway.lock(), GatewayState::Closed);
         if let GatewayState::Open(gateway) = gateway {
             gateway.stop().await;
@@ -196,42 +339,6 @@ impl Server {
             relay.close().await;
         }
         Ok(outcome?)
-    }
-
-    /// Moves every room to other servers and accepts no new players from now on; see
-    /// [`DistributedRoomManager::drain`]. Players stay connected until the [stop](Self::stop).
-    pub async fn drain(&self) -> DrainReport {
-        self.manager.drain().await
-    }
-
-    /// The address that players connect to, with the actual port if port 0 was configured.
-    pub fn address(&self) -> SocketAddr {
-        self.address
-    }
-
-    /// The manager of this server's rooms.
-    pub fn manager(&self) -> &DistributedRoomManager {
-        &self.manager
-    }
-
-    /// The number of players that this server relays to rooms on other servers.
-    pub fn relayed_players(&self) -> usize {
-        self.relay.as_ref().map_or(0, Relay::players)
-    }
-
-    /// The number of open player connections.
-    pub fn connections(&self) -> usize {
-        self.gateway().map_or(0, |gateway| gateway.connections())
-    }
-
-    /// Queues a message for every connection, and returns the number of recipients.
-    pub fn broadcast(&self, name: &str, data: Value) -> usize {
-        self.gateway().map_or(0, |gateway| gateway.broadcast(&Outgoing::message(name, data)))
-    }
-
-    /// Queues a message for one connection. Returns `false` if the connection is closed.
-    pub fn send(&self, connection: ConnectionId, name: &str, data: Value) -> bool {
-        self.gateway().is_some_and(|gateway| gateway.send(connection, Outgoing::message(name, data)))
     }
 
     fn gateway(&self) -> Option<Arc<Gateway>> {
@@ -270,6 +377,9 @@ impl Server {
 
 impl fmt::Debug for Server {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Server").field("address", &self.address).field("manager", &self.manager).finish_non_exhaustive()
+        f.debug_struct("Server")
+            .field("address", &self.parts.address)
+            .field("manager", &self.parts.manager)
+            .finish_non_exhaustive()
     }
 }

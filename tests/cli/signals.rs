@@ -14,6 +14,9 @@ use nix::{
 use tempfile::NamedTempFile;
 use test_support::{ports::free_address, process::Node, wait::until};
 
+/// After this time, another signal is a second request to stop.
+pub(crate) const SAME_REQUEST: std::time::Duration = std::time::Duration::from_millis(500);
+
 /// A node on the memory backend. It is started through `env`, so that it does not inherit an ignored SIGHUP from the
 /// test runner.
 struct Wrapped {
@@ -78,8 +81,19 @@ async fn node_under_nohup_ignores_sighup_but_not_a_second_sigterm() {
     let status = fs::read_to_string(format!("/proc/{}/status", node.child.id().expect("it runs"))).expect("a status");
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:\t")).expect("a mask");
     assert_eq!(u64::from_str_radix(ignored, 16).expect("hexadecimal") & 1, 1, "SIGHUP is still ignored");
+    tokio::time::sleep(SAME_REQUEST).await;
     node.signal(Signal::SIGTERM);
     assert_eq!(node.exit_code().await, Some(1));
+}
+
+#[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+async fn signal_that_arrives_twice_stops_gracefully() {
+    let node = Wrapped::start("--default-signal=HUP", "1000").await;
+    // Two equal signals might merge.
+    node.signal(Signal::SIGTERM);
+    node.signal(Signal::SIGINT);
+    assert_eq!(node.exit_code().await, Some(0));
 }
 
 /// Exit code 0 shows that a handler ran. Without a handler, a node running as PID 1 would ignore the signal.

@@ -35,4 +35,5 @@ mod rotation;
 mod sessions;
 mod slow_disk;
 mod standby;
+mod stopping;
 mod unsavable;

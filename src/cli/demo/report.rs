@@ -118,7 +118,7 @@ impl Display for Report {
         writeln!(f, "cluster formed      {} nodes in {}", self.nodes, seconds(self.formed))?;
         writeln!(f, "players             {}, {} joins, {} redirects", self.players, self.joins, self.redirects)?;
         writeln!(f, "shared state        {} writes acknowledged", self.acknowledged)?;
-        writeln!(f, "leader killed       {} (kill -9)", self.killed)?;
+        writeln!(f, "leader killed       {} (kill -9; the times below are with --fast-failover)", self.killed)?;
         let leader = self.leader_after.as_deref().unwrap_or("nobody");
         writeln!(f, "election            {leader} leads, joins work again after {}", after(self.joins_again))?;
         write!(f, "rooms of the dead   {before}: {taken_over} taken over, {waiting} waiting, {disposed} disposed")?;

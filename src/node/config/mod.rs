@@ -17,6 +17,7 @@ mod redis;
 mod redis_arguments;
 mod secret;
 mod setting_flaw;
+mod unused;
 mod values;
 mod webhook;
 
@@ -69,6 +70,8 @@ pub(crate) struct NodeConfig {
     pub(crate) rooms_per_address: Option<usize>,
     /// Options for relaying players between servers; `None` if players are always redirected.
     pub(crate) relay: Option<RelayOptions>,
+    /// Whether `--listen`, `--advertise` or `--relay` is given.
+    pub(crate) states_own_address: bool,
     /// Whether witnesses watch this process, so that its rooms fail over as soon as it exits.
     pub(crate) fast_failover: bool,
     pub(crate) ops: SocketAddr,
@@ -164,13 +167,9 @@ impl NodeConfig {
     /// Returns the valid operators' tokens: the one from the environment if set, otherwise one derived from each
     /// accepted cluster secret. The list may be empty.
     pub(crate) fn operators_tokens(&self) -> Vec<String> {
-        match (&self.ops_token, &self.backend) {
+        match (&self.ops_token, self.secret()) {
             (Some(token), _) => vec![token.clone()],
-            (None, Backend::Raft(config, _)) => match &config.security {
-                ClusterSecurity::Secret(secret) => secret.accepted_ops_tokens(),
-                ClusterSecurity::Pem { .. } => Vec::new(),
-            },
-            (None, Backend::Memory(_) | Backend::Redis(..)) => Vec::new(),
+            (None, secret) => secret.map(ClusterSecret::accepted_ops_tokens).unwrap_or_default(),
         }
     }
 
@@ -204,6 +203,7 @@ impl NodeConfig {
         let backend = backend(given, &server_id, &mut findings)?;
         let relay = relay(given, &backend)?;
         let fast_failover = findings.check_fast_failover(given, &backend, relay.is_some());
+        findings.warnings.extend(unused::warnings(given, &backend, relay.is_some()));
         if given.player_data_bytes_max.is_none() {
             let snapshot = match &backend {
                 Backend::Raft(config, _) => config.snapshots.room_bytes_max,
@@ -221,6 +221,7 @@ impl NodeConfig {
             rooms,
             backend,
             relay,
+            states_own_address: given.listen.is_some() || given.advertise.is_some() || given.relay.is_some(),
             fast_failover,
             manager: given.manager_options(server_id, &gateway)?,
             gateway,
@@ -356,10 +357,6 @@ fn backend(given: &NodeArguments, server_id: &ServerId, findings: &mut Findings)
     match choice("adapter", given.adapter.as_deref(), Kind::Raft, &kinds)? {
         Kind::Raft => raft(given, server_id).map(|config| Backend::Raft(Box::new(config), fixed_timeouts(given))),
         Kind::Memory => {
-            if given.data_dir.is_some() {
-                let fix = "to keep rooms there, run on raft, which needs a cluster secret (--secret-file)";
-                findings.warnings.push(format!("--data-dir has no effect on the memory backend: {fix}"));
-            }
             let mut options = MemoryOptions::default();
             options.server_ttl = time("server-ttl-ms", given.server_ttl_ms, options.server_ttl, 100..=HOUR_MS)?;
             let check = given.ttl_check_interval_ms;

@@ -122,6 +122,8 @@ function counted(count, noun) {
 /** How the cluster is, in one sentence.
  * @param {Item} status @returns {[string, string]} */
 function health(status) {
+  const waiting = status.problems?.find((/** @type {Item} */ problem) => problem.kind === "waiting_server" && problem.servers.includes(status.server_id));
+  if (waiting && status.servers.length === 0) return ["bad", `Starting: ${waiting.message}.`];
   if (!status.quorum) {
     return ["bad", status.role === "none" ? "The backend is unreachable." : "No quorum: writes fail and rooms are paused. Restart the missing nodes; if their disks are lost, see “roomraft recover”."];
   }

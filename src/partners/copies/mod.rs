@@ -63,6 +63,7 @@ pub(super) struct Copies {
     began: Instant,
     outbox: Mutex<Outbox>,
     outbox_changed: Notify,
+    refused_at: Mutex<Option<Instant>>,
     store: Mutex<Store>,
     requests: mpsc::UnboundedSender<Request>,
 }
@@ -74,7 +75,15 @@ impl Copies {
     pub(super) fn new(partners: watch::Receiver<Vec<Partner>>) -> (Arc<Self>, Requests) {
         let (requests, waiting) = mpsc::unbounded_channel();
         let (outbox, store) = (Mutex::default(), Mutex::new(Store::new(STORE_BYTES_MAX)));
-        let copies = Self { partners, began: Instant::now(), outbox, outbox_changed: Notify::new(), store, requests };
+        let copies = Self {
+            refused_at: Mutex::default(),
+            partners,
+            began: Instant::now(),
+            outbox,
+            outbox_changed: Notify::new(),
+            store,
+            requests,
+        };
         (Arc::new(copies), Requests(waiting))
     }
 

@@ -34,6 +34,10 @@ impl Copies {
         }
     }
 
+    pub(in crate::partners) fn was_refused_within(&self, period: Duration) -> bool {
+        self.refused_at.lock().is_some_and(|time| time.elapsed() < period)
+    }
+
     /// Waits until the best connected partner differs from `present`, and returns it.
     async fn best_other_than(&self, present: Option<&Partner>) -> Option<Partner> {
         let mut partners = self.partners.clone();
@@ -77,6 +81,7 @@ impl Copies {
             let refused: Receipt = stream::expect(receive).await?;
             self.outbox.lock().confirm(&refused, Instant::now());
             if let Some(room) = refused.first() {
+                *self.refused_at.lock() = Some(Instant::now());
                 counter!("roomraft_standby_refusals_total").increment(refused.len() as u64);
                 let server = &standby.server().server_id;
                 log_limited!(warn, %room, %server, "the standby has refused a room's copy: its memory for copies is full, or the room has a new owner");

@@ -28,6 +28,7 @@ use super::{
 };
 use crate::{
     adapter::WITNESSES,
+    health::{HealthProblem, ProblemKind},
     model::ServerEpoch,
     partners::{Kind, Partner, Partners, stream},
     quic::QuicError,
@@ -72,7 +73,11 @@ impl Partners {
         let OpenPort { port, address } = match self.port(listen).await {
             Ok(open) => open.clone(),
             Err(error) => {
-                return warn!("fast failover cannot listen on TCP {listen}: {error}. Failover waits for the lease");
+                let problem =
+                    format!("fast failover cannot listen on TCP {listen}: {error}. Failover waits for the lease");
+                warn!("{problem}");
+                let _listed = manager.own_health().report(HealthProblem::of_server(ProblemKind::NoWitnesses, problem));
+                return std::future::pending().await;
             }
         };
         let (count, logged_blocked, logged_proxied) = Default::default();
@@ -203,6 +208,10 @@ impl Watched {
                     );
                 }
             }
+            let problem =
+                "fast failover needs two other servers that reach this one's --relay port by TCP: see its log";
+            let problem = HealthProblem::of_server(ProblemKind::NoWitnesses, problem);
+            let _listed = (!is_enough).then(|| self.manager.own_health().report(problem));
             drop(count.wait_for(|count| (count.watching >= WITNESSES) != is_enough).await);
         }
     }

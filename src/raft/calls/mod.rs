@@ -153,6 +153,8 @@ impl RaftCalls {
     ) -> Self {
         let (raft, registry) = (node.raft().clone(), node.registry().clone());
         let leader = Arc::new(Leader::new(raft.clone(), registry.clone(), clock.clone(), node.heartbeats().clone()));
+        let clock_of = Arc::downgrade(&leader);
+        hub.convert_time(move |stamp_ms| clock_of.upgrade().map_or(stamp_ms, |leader| leader.wall_ms_of(stamp_ms)));
         let leases =
             Leases::new(raft.clone(), registry.clone(), Arc::clone(&leader), clock.clone(), node.timing().clone());
         let leases = Arc::new(leases);

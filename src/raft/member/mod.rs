@@ -46,6 +46,7 @@ use super::{
 };
 use crate::{
     adapter::EventHub,
+    health::{HealthProblem, ProblemKind},
     quic::ClusterId,
     registry::ProposerId,
     util::{task::boxed, threads::OwnThread},
@@ -172,6 +173,24 @@ impl RaftNode {
         let tasks = u32::try_from(runtime.num_alive_tasks()).unwrap_or(u32::MAX);
         metrics::gauge!("roomraft_tasks", "runtime" => "consensus").set(tasks);
         RaftStatus { busy: runtime.worker_total_busy_duration(0), ..status }
+    }
+
+    /// The lasting conditions of this node, and the members that it needs for a majority.
+    pub(in crate::raft) fn problems(&self) -> Vec<HealthProblem> {
+        let mut problems = self.shared.parts.links.health().problems();
+        problems.extend(self.timing().warning().map(|text| HealthProblem::of_server(ProblemKind::ShortTimeouts, text)));
+        let status = self.status();
+        let silent = status.members.iter().filter(|member| member.voter && !member.reachable);
+        let silent: Vec<_> = silent.map(|member| format!("{} at {}", member.server_id, member.addr)).collect();
+        if !status.quorum && !silent.is_empty() {
+            let message = format!("this node waits for a majority: start {}", silent.join(" or "));
+            problems.push(HealthProblem::of_server(ProblemKind::WaitingServer, message));
+        }
+        problems
+    }
+
+    pub(in crate::raft) fn voters(&self) -> Vec<NodeNumber> {
+        self.shared.parts.raft.metrics().borrow_watched().membership_config.voter_ids().collect()
     }
 
     /// Round-trip times to the other reachable members, by server id.

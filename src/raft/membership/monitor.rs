@@ -26,6 +26,7 @@ use super::{
     polling::Polling,
 };
 use crate::{
+    health::ProblemKind,
     raft::{
         peers::{
             links::{LinkError, Links},
@@ -77,6 +78,8 @@ struct Round {
     answered: Vec<String>,
     /// The leader's address, if the leader has reported that this node is not a member.
     disowned_by: Option<String>,
+    /// Why a node and this one refuse each other.
+    refusal: Option<String>,
 }
 
 impl MemberMonitor {
@@ -84,8 +87,13 @@ impl MemberMonitor {
     pub(in crate::raft) async fn watch(self) {
         let mut refused = BTreeSet::new();
         let (mut all_answered, mut unreported_since) = (false, None);
+        let (mut refusal, mut logged_leader) = (None, None);
         loop {
             let (members, leader) = self.members();
+            if let Some(member) = leader.filter(|_| leader != logged_leader).and_then(|leader| members.get(&leader)) {
+                info!(leader = member.server_id, "the cluster has a new leader");
+                logged_leader = leader;
+            }
             self.links.list(&members);
             let voters = self.raft.metrics().borrow_watched().membership_config.voter_ids().collect();
             let unreported_for = unreported_since.as_ref().map(Instant::elapsed);
@@ -93,9 +101,12 @@ impl MemberMonitor {
             let polled = self.polled(&members, &polling);
             // Also try the configured peers if a leader is known but a member is silent. The known leader may be stale:
             // after a restart, openraft reports the node that this one last voted for.
-            let addresses = self.addresses_of(&polled, leader.is_none() || !all_answered).await;
+            // A node that is alone must learn whether its peers have formed other clusters.
+            let seeks = leader.is_none() || !all_answered || members.len() == 1 || refusal.is_some();
+            let addresses = self.addresses_of(&polled, seeks).await;
             let (round, report) = tokio::join!(self.round(&members, &addresses, &mut refused), self.report(&polling));
             all_answered = leader.is_some() && polled.keys().all(|node| round.applied.contains_key(node));
+            self.links.health().update(&mut refusal, ProblemKind::RefusedPeer, round.refusal);
             let lacks_report = polling.wants_report() && report.is_none();
             unreported_since = lacks_report.then(|| unreported_since.unwrap_or_else(Instant::now));
             let mut applied = report.unwrap_or_else(|| self.applied.lock().clone());
@@ -171,9 +182,11 @@ impl MemberMonitor {
         for (address, answer) in addresses.iter().zip(answers) {
             if let Err(error) = &answer
                 && error.is_refusal()
-                && refused.insert(address.clone())
             {
-                warn!(%error, "another node and this one refuse each other");
+                if refused.insert(address.clone()) {
+                    warn!(%error, "another node and this one refuse each other");
+                }
+                round.refusal = Some(error.to_string());
             }
             let Ok(PeerResponse::Status(presence)) = answer else { continue };
             self.links.answered(address, presence.node);

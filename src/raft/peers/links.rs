@@ -19,6 +19,7 @@ use super::{
 };
 use crate::{
     codec::{self, CodecError},
+    health::Health,
     quic::{Endpoint, Peer, QuicError, write_message},
     raft::{
         storage::binding::RecordFile,
@@ -42,6 +43,7 @@ struct Shared {
     endpoint: RwLock<Option<Endpoint>>,
     record: Arc<RecordFile>,
     gate: Gate,
+    health: Health,
     peers: Mutex<BTreeMap<String, Peer>>,
     /// Time of the last application request to each address.
     used: Mutex<BTreeMap<String, Instant>>,
@@ -112,6 +114,7 @@ impl Links {
                 endpoint: RwLock::new(Some(endpoint)),
                 gate: Gate::new(&record.binding()),
                 record,
+                health: Health::default(),
                 peers: Mutex::default(),
                 used: Mutex::default(),
                 places: Mutex::default(),
@@ -119,6 +122,11 @@ impl Links {
                 transfers: Arc::default(),
             }),
         }
+    }
+
+    /// The problems with other nodes.
+    pub(in crate::raft) fn health(&self) -> &Health {
+        &self.shared.health
     }
 
     pub(in crate::raft) fn gate(&self) -> &Gate {

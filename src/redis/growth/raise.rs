@@ -42,7 +42,7 @@ pub async fn raise_shards(
     count: u32,
     progress: &(dyn Fn(&MovedRooms) + Sync),
 ) -> AdapterResult<MovedRooms> {
-    let core = Core::new(RedisOptions { shards: 1, ..options });
+    let core = Core::new(RedisOptions { shards: 1, ..options }, None);
     let link = Link::open(&core.options).await?;
     *core.link.lock() = Some(link);
     let mut raise = Raise { core, count, rooms: MovedRooms::default(), progress };

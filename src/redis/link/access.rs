@@ -1,7 +1,7 @@
 //! Tracks the addresses of Redis nodes and opens connections to them.
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{BTreeSet, HashMap, HashSet},
     fmt,
     sync::atomic::{AtomicBool, Ordering},
     time::Duration,
@@ -34,6 +34,8 @@ pub(in crate::redis) struct Access {
     found: Mutex<Vec<ConnectionInfo>>,
     /// The master reported by the Sentinels, if Sentinels are configured.
     master: Mutex<Option<NodeAddress>>,
+    /// The Sentinels that do not name the master, by their place among the URLs.
+    pub(super) silent_sentinels: Mutex<BTreeSet<usize>>,
     pub(in crate::redis) announced: AnnouncedNodes,
     /// A key that the ACL allows and that never exists.
     pub(super) dummy_key: String,
@@ -55,6 +57,12 @@ impl fmt::Debug for Access {
 }
 
 impl Access {
+    pub(in crate::redis) fn sentinel_problem(&self) -> Option<String> {
+        let (silent, all) = (self.silent_sentinels.lock().len(), self.endpoints.len());
+        (2 * silent > all)
+            .then(|| format!("{silent} of {all} Sentinels do not name the master, so Redis cannot fail over"))
+    }
+
     pub(in crate::redis) fn new(options: &RedisOptions) -> AdapterResult<Self> {
         options.check()?;
         let endpoint = |url: &String| {
@@ -75,6 +83,7 @@ impl Access {
             endpoints,
             found: Mutex::default(),
             master: Mutex::default(),
+            silent_sentinels: Mutex::default(),
             announced: AnnouncedNodes::default(),
             dummy_key: servers_base(&options.prefix),
             certificates: options.tls.certificates(),

@@ -75,6 +75,11 @@ impl Sentinels {
             if problem.is_some() && problem != last_problem {
                 tracing::warn!(url_number = index + 1, problem, "a Redis Sentinel does not name the master");
             }
+            if problem.is_some() {
+                self.access.silent_sentinels.lock().insert(index);
+            } else {
+                self.access.silent_sentinels.lock().remove(&index);
+            }
             last_problem = problem;
             let changed = reports.lock().record(index, reply.ok());
             if let Some(master) = changed {

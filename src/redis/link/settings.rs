@@ -1,27 +1,58 @@
-//! Warns of Redis settings that lose data.
+//! Reports Redis settings that lose data, until they are corrected.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
 
 use super::Link;
+use crate::health::{Health, HealthProblem, ProblemKind};
 
-/// Checks the `maxmemory-policy` of each master. Eviction would lose rooms and grant locks twice.
-pub(in crate::redis) async fn warn_of_eviction(link: &Link) {
-    let Some(policies) = info(link, "memory", "maxmemory_policy:").await else {
-        tracing::info!("Redis does not answer INFO, so its maxmemory-policy is not checked: it must be noeviction");
-        return;
-    };
-    if let Some(policy) = policies.iter().find(|policy| *policy != "noeviction") {
-        tracing::warn!(
-            policy,
-            "Redis removes data when its memory is full, and with it rooms and locks that are in use: set its maxmemory-policy to noeviction"
-        );
-    }
+const RECHECK: Duration = Duration::from_secs(10);
+
+/// A field of `INFO` that must have one value on each master.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::redis) struct Setting {
+    section: &'static str,
+    field: &'static str,
+    safe: &'static str,
+    problem: &'static str,
 }
 
-/// Checks that each master has an append-only file. Only Redis has the state of a sleeping room.
-pub(in crate::redis) async fn warn_without_append_only_file(link: Link) {
-    if info(&link, "persistence", "aof_enabled:").await.is_some_and(|values| values.iter().any(|value| value == "0")) {
-        tracing::warn!(
-            "rooms sleep on a Redis without an append-only file, so its crash loses their changes since its last dump: set appendonly yes"
-        );
+/// Eviction would lose rooms and grant locks twice.
+pub(in crate::redis) const EVICTION: Setting = Setting {
+    section: "memory",
+    field: "maxmemory_policy:",
+    safe: "noeviction",
+    problem: "Redis removes data when its memory is full, and with it rooms and locks that are in use: set its maxmemory-policy to noeviction",
+};
+
+/// Only Redis has the state of a sleeping room.
+pub(in crate::redis) const APPEND_ONLY: Setting = Setting {
+    section: "persistence",
+    field: "aof_enabled:",
+    safe: "1",
+    problem: "rooms sleep on a Redis without an append-only file, so its crash loses their changes since its last dump: set appendonly yes",
+};
+
+impl Setting {
+    /// Logs an unsafe value, and returns a future that lists the problem for as long as it lasts.
+    pub(in crate::redis) async fn check(self, link: Link, health: &Health) -> impl Future<Output = ()> + use<> {
+        let is_unsafe = move |value: &String| value != self.safe;
+        let values = info(&link, self.section, self.field).await;
+        if values.is_none() {
+            tracing::info!("Redis does not answer INFO, so this is not checked: {} {}", self.field, self.safe);
+        }
+        let listed = values.into_iter().flatten().find(is_unsafe).map(|found| {
+            tracing::warn!(found, "{}", self.problem);
+            health.report(HealthProblem::of_server(ProblemKind::UnsafeRedis, self.problem))
+        });
+        async move {
+            let Some(_listed) = listed else { return };
+            sleep(RECHECK).await;
+            while info(&link, self.section, self.field).await.is_none_or(|values| values.iter().any(is_unsafe)) {
+                sleep(RECHECK).await;
+            }
+        }
     }
 }
 

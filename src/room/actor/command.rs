@@ -45,6 +45,8 @@ pub(crate) enum RoomCommand {
     Settle { done: oneshot::Sender<()> },
     /// Save the state now.
     Save { reply: oneshot::Sender<Result<u64, RoomError>> },
+    /// Save the state, drop `saved`, and do nothing until `over` is cancelled.
+    SaveAndPause { saved: oneshot::Sender<()>, over: CancellationToken },
     /// Move to another server.
     MoveOut(Box<MoveOrder>),
 }

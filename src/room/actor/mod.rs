@@ -51,7 +51,7 @@ use std::{
     any::Any,
     collections::{BTreeMap, BTreeSet},
     pin::{Pin, pin},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
 };
 
 use futures_util::FutureExt;
@@ -293,6 +293,7 @@ impl RoomActor {
                 if stood_still {
                     self.timers.resume_after_pause();
                 }
+                self.core().is_at_last_save.store(false, Ordering::Release);
                 return Ok(());
             }
             stood_still = true;
@@ -500,6 +501,7 @@ impl RoomActor {
             RoomCommand::Settle { done } => self.gate.settle(done),
             RoomCommand::Save { reply } => _ = reply.send(self.save_now().await),
             // Boxed to keep the room's future small.
+            RoomCommand::SaveAndPause { saved, over } => Box::pin(self.save_and_pause(saved, over)).await,
             RoomCommand::MoveOut(order) => Box::pin(self.move_out(*order)).await,
         }
     }

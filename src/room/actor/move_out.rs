@@ -311,6 +311,7 @@ impl RoomActor {
             | RoomCommand::Watch(_)
             | RoomCommand::Reconnect(_)
             | RoomCommand::Save { .. }
+            | RoomCommand::SaveAndPause { .. }
             | RoomCommand::Settle { .. }
             | RoomCommand::Disconnected { .. }
             | RoomCommand::MoveOut(_) => return,

@@ -1,8 +1,17 @@
 //! Executes the steps from [`Saves`](crate::room::saves::Saves): takes and writes snapshots, and controls the gate.
 
-use std::{collections::VecDeque, pin::pin, sync::Arc, time::Duration};
+use std::{
+    collections::VecDeque,
+    pin::pin,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
-use tokio::time::{Instant, timeout_at};
+use tokio::{
+    sync::oneshot,
+    time::{Instant, timeout_at},
+};
+use tokio_util::sync::CancellationToken;
 
 use super::{
     Done, RoomActor,
@@ -10,7 +19,7 @@ use super::{
     guard::{HookOf, guard_call},
     is_loss,
     record::in_own_task,
-    wait_for_abandon,
+    wait_for_abandon, wait_for_stop,
 };
 use crate::{
     adapter::{
@@ -135,6 +144,16 @@ impl RoomActor {
             self.shared.caller.store(&calls).await.map_err(RoomError::Save)?;
         }
         Ok(version)
+    }
+
+    pub(super) async fn save_and_pause(&mut self, saved: oneshot::Sender<()>, over: CancellationToken) {
+        let shared = Arc::clone(&self.shared);
+        let turn = shared.turns.ending().await;
+        let is_saved = matches!(self.save_now().await, Ok(_) | Err(RoomError::NothingToSave));
+        self.core().is_at_last_save.store(is_saved, Ordering::Release);
+        drop((turn, saved));
+        over.run_until_cancelled(wait_for_stop(&mut self.receivers.stop)).await;
+        self.timers.resume_after_pause();
     }
 
     /// Replaces a snapshot that the backend has lost. After a failure, the next reconciliation triggers a retry.

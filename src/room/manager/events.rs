@@ -12,6 +12,7 @@ use super::{
     handovers::Handovers,
     health::reports::HealthReports,
     hosting::{Hosting, reconcile::PERIOD},
+    last_save::LastSave,
     local_server::{LocalServer, Phase},
     operators::carry_out_kick,
     room_messages::RoomMessages,
@@ -41,6 +42,7 @@ pub(super) struct Events {
     hosting: Arc<Hosting>,
     handovers: Arc<Handovers>,
     messages: Arc<RoomMessages>,
+    last_save: Arc<LastSave>,
     /// Server events. [`EventItem::Lagged`] is sent at the start, and whenever events may have been missed.
     pub(super) about_servers: broadcast::Sender<EventItem>,
     pub(super) health_reports: HealthReports,
@@ -50,8 +52,16 @@ impl Events {
     pub(super) fn new(hosting: Arc<Hosting>, handovers: Arc<Handovers>) -> Self {
         let about_servers = broadcast::Sender::new(SERVER_EVENTS_KEPT);
         let messages = Arc::new(RoomMessages::new(Arc::clone(&hosting)));
-        let health_reports = HealthReports::default();
-        Self { local: Arc::clone(&hosting.local), hosting, handovers, messages, about_servers, health_reports }
+        let (health_reports, last_save) = Default::default();
+        Self {
+            local: Arc::clone(&hosting.local),
+            hosting,
+            handovers,
+            messages,
+            last_save,
+            about_servers,
+            health_reports,
+        }
     }
 
     /// Never returns.
@@ -77,7 +87,7 @@ impl Events {
                 Err(error) => tracing::debug!(%error, "events could not be subscribed to"),
             }
             tokio::time::sleep(PERIOD).await;
-            subscription = self.local.adapter.own_events(None).await;
+            subscription = self.local.adapter.own_events().await;
         }
     }
 
@@ -151,6 +161,12 @@ impl Events {
     fn on_offline(&self, event: &DistributedEvent, server_id: &ServerId) {
         self.handovers.end_suspicion(server_id);
         self.health_reports.set(server_id, None);
+        match &event.payload {
+            EventPayload::Reason(reason) if reason != "unregistered" => {
+                tracing::warn!(server = %server_id, reason, "a server is offline: others take its rooms over");
+            }
+            _ => tracing::info!(server = %server_id, "a server has stopped"),
+        }
         if witnessed_end(event) == Some(&self.local.options.server_id) {
             // Pause rather than stop, because the event may concern an earlier registration of this server. The next
             // heartbeat shows whether the current registration is still valid.
@@ -166,6 +182,7 @@ impl Events {
         match message {
             PeerMessage::Start { question, .. } => self.hosting.answer_when_started(question),
             PeerMessage::Kick { player_id, reason } => carry_out_kick(&self.hosting, &player_id, &reason),
+            PeerMessage::SaveAndPause { request } => self.last_save.on_request(&self.hosting, sender, request),
             PeerMessage::Health(report) if *sender != self.local.options.server_id => {
                 self.health_reports.set(sender, Some(report));
             }

@@ -1,6 +1,9 @@
 //! Starts the manager and stops it.
 
-use std::sync::Arc;
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use tokio::time::Instant;
 
@@ -9,6 +12,7 @@ use super::{
     clock_check::ClockCheck,
     health::reports::publish_problems,
     hosting::{Hosting, reconcile::Reconciler},
+    last_save,
     local_server::{LocalServer, Phase},
     old_failures::retry_old_failures,
     sleep_rules::keep_declared,
@@ -16,12 +20,15 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, log_missing_features},
     model::{RoomQuery, RoomState, RoomUpdate, ServerEpoch},
-    room::actor::Stop,
+    room::{RoomHandle, actor::Stop},
     util::{
         log_limit::{self, log_limited},
         task::spawn,
     },
 };
+
+/// How long a room without a majority gets to find that its state is unchanged, and so needs no save.
+const CHECK_MAX: Duration = Duration::from_secs(1);
 
 impl DistributedRoomManager {
     /// Lets this server tell an abort of its process from a kill, so that a [room that crashes
@@ -52,7 +59,7 @@ impl DistributedRoomManager {
         // Report before registering, which hands the previous process's rooms to new owners.
         local.shared.crash_markers.report_previous_process(&local.adapter, &local.options.server_id).await;
         // Subscribe first: once this server is registered, it may be assigned rooms and receive their messages.
-        let subscription = local.adapter.own_events(None).await;
+        let subscription = local.adapter.own_events().await;
         let mut clock_check = ClockCheck::new(Arc::clone(local));
         clock_check.ensure_anchored().await;
         let granted = lease.register_first().await?;
@@ -89,9 +96,30 @@ impl DistributedRoomManager {
     /// Rooms that cannot be saved end in both cases. Safe to call if the manager is stopped or has not started.
     /// Background work gets up to 5 s to finish, and so do calls of services.
     ///
+    /// If this node's end would take the Raft majority away, the other servers save and pause their rooms before this
+    /// returns. So disconnect the adapter right afterwards.
+    ///
     /// # Errors
     /// The backend's error if the server could not be unregistered; its lease then ends by itself.
     pub async fn stop(&self, graceful: bool) -> AdapterResult<()> {
+        if self.stop_alone(graceful).await? {
+            self.have_others_save().await;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn have_others_save(&self) {
+        last_save::ask_others(&self.parts.local).await;
+    }
+
+    /// How many rooms have lost their last changes in the stop, or would if the process ended now.
+    #[cfg(feature = "cli")]
+    pub(crate) fn unsaved_rooms(&self) -> usize {
+        self.parts.local.shared.tally.unsaved.load(Ordering::Relaxed) + self.parts.hosting.unsaved_rooms().len()
+    }
+
+    /// Returns whether this server was running.
+    pub(crate) async fn stop_alone(&self, graceful: bool) -> AdapterResult<bool> {
         let local = &self.parts.local;
         if graceful {
             self.drain_for_stop().await;
@@ -100,10 +128,10 @@ impl DistributedRoomManager {
         if !matches!(was, Phase::Running | Phase::Draining) {
             let never_ran = matches!(was, Phase::New | Phase::Starting);
             *local.phase.lock() = if never_ran { Phase::Stopped } else { was };
-            return Ok(());
+            return Ok(false);
         }
         if graceful {
-            self.parts.hosting.abort_rooms();
+            self.parts.hosting.abort_rooms().await;
         } else {
             if self.adapter().store_status().is_some_and(|store| store.quota_warning().is_some()) {
                 // Only a draining server may save beyond the quota.
@@ -135,7 +163,7 @@ impl DistributedRoomManager {
         };
         local.registered.send_replace(None);
         *local.phase.lock() = Phase::Stopped;
-        outcome
+        outcome.map(|()| true)
     }
 }
 
@@ -159,11 +187,23 @@ async fn summarise_rooms(local: Arc<LocalServer>) {
 impl Hosting {
     /// Aborts the tasks of the remaining rooms, without running their final hooks. This is normal when a whole cluster
     /// stops, because the last nodes have no quorum and cannot park their rooms.
-    fn abort_rooms(&self) {
-        for room in self.table.rooms() {
+    async fn abort_rooms(&self) {
+        let began = Instant::now();
+        while !self.unsaved_rooms().is_empty() && began.elapsed() < CHECK_MAX {
+            tokio::time::sleep(CHECK_MAX / 50).await;
+        }
+        for room in self.unsaved_rooms() {
             log_limited!(warn, room = %room.id(), "a room could not be moved or parked: changes since its last snapshot are lost");
+            room.core().is_at_last_save.store(true, Ordering::Release);
+            self.local.shared.tally.unsaved.fetch_add(1, Ordering::Relaxed);
         }
         self.table.abort_all();
+    }
+
+    fn unsaved_rooms(&self) -> Vec<RoomHandle> {
+        let mut rooms = self.table.rooms();
+        rooms.retain(|room| !room.has_ended() && !room.core().is_at_last_save.load(Ordering::Acquire));
+        rooms
     }
 
     /// Unregisters this server unless it still owns rooms: they would be disposed of, together with their snapshots.

@@ -59,6 +59,10 @@ impl LocalServer {
         matches!(self.phase(), Phase::Running | Phase::Draining)
     }
 
+    pub(crate) fn is_starting(&self) -> bool {
+        matches!(self.phase(), Phase::New | Phase::Starting)
+    }
+
     pub(crate) fn is_serving(&self) -> bool {
         self.phase() == Phase::Running && self.registered.borrow().is_some() && self.shared.lease.may_act()
     }

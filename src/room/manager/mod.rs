@@ -21,6 +21,7 @@
 //! | `old_failures` | retries the rooms that failed before the registry stored pauses |
 //! | `sleep_rules` | tells the registry how long the rooms of each type may sleep |
 //! | `room_messages` | passes messages from the cluster to their rooms |
+//! | `last_save` | has all servers save before a stop takes the majority away |
 //! | `room_files` | exports and imports a room |
 //! | `health` | finds the cluster's problems, and tells the other servers about those of this one |
 //! | `events` | reacts to the backend's events |
@@ -38,6 +39,7 @@ mod handovers;
 mod health;
 mod hosting;
 mod join;
+mod last_save;
 mod lease;
 mod lifecycle;
 mod local_server;
@@ -182,7 +184,7 @@ impl DistributedRoomManager {
             turns: Turns::new(options.snapshot_interval),
             restore_queue: RestoreQueue::default(),
             restarts: Restarts::default(),
-            lost_rooms: LostRooms::default(),
+            lost_rooms: LostRooms::new(adapter.data_dir()),
             panic_reports: PanicReports::default(),
             disconnect_log: DisconnectLog::default(),
             admissions: Arc::new(tokio::sync::Semaphore::new(ADMISSIONS_MAX)),
@@ -215,7 +217,11 @@ impl DistributedRoomManager {
             drain: Drain::new(Arc::clone(&hosting)),
             joins: Joins::new(Arc::clone(&hosting), Arc::clone(&placement), Arc::clone(&handovers)),
             groups: Arc::new(Groups::new(Arc::clone(&hosting), Arc::clone(&placement))),
-            lease: Arc::new(LeaseKeeper { local: Arc::clone(&local), hosting: Arc::clone(&hosting) }),
+            lease: Arc::new(LeaseKeeper {
+                local: Arc::clone(&local),
+                hosting: Arc::clone(&hosting),
+                displaced: Mutex::default(),
+            }),
             events: Arc::new(Events::new(Arc::clone(&hosting), Arc::clone(&handovers))),
             release_writer: Mutex::new(Some(release_writer)),
             #[cfg(feature = "gateway")]
@@ -309,11 +315,6 @@ impl DistributedRoomManager {
     #[cfg(feature = "gateway")]
     pub(crate) fn crash_markers(&self) -> &Arc<CrashMarkers> {
         &self.parts.local.shared.crash_markers
-    }
-
-    #[cfg(feature = "cli")]
-    pub(crate) fn lost_rooms(&self) -> &LostRooms {
-        &self.parts.local.shared.lost_rooms
     }
 
     /// Enables standby copies for rooms that start later. Only the first call has an effect.

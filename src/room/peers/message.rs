@@ -33,6 +33,11 @@ pub(crate) enum PeerMessage {
     Left(LeaveRequest),
     #[serde(rename = "roomraft:export")]
     Export { to: ServerId, transfer: u64, message: ExportStep },
+    /// The sender is about to take the majority away. It repeats this until each server has [saved](Self::Saved).
+    #[serde(rename = "roomraft:save")]
+    SaveAndPause { request: u32 },
+    #[serde(rename = "roomraft:saved")]
+    Saved { request: u32 },
     /// The sender's own problems.
     #[serde(rename = "roomraft:health")]
     Health(HealthReport),

@@ -53,9 +53,13 @@ impl Peers {
         if to == self.server_id {
             return drop(self.deliver(reply));
         }
+        self.send_soon(Some(to), reply);
+    }
+
+    pub(super) fn send_soon(&self, to: Option<ServerId>, message: PeerMessage) {
         let peers = self.clone();
         spawn(async move {
-            if let Err(error) = peers.send(Some(&to), &reply).await {
+            if let Err(error) = peers.send(to.as_ref(), &message).await {
                 tracing::debug!(%error, "cannot send a reply: a server that still waits will ask again");
             }
         });

@@ -4,7 +4,7 @@ use std::{
     fs,
     io::{self, Write},
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -23,17 +23,17 @@ const FILE_BYTES_MIN: u64 = 16 << 10;
 /// How long a measurement of the folder is used. Thousands of rooms may be lost at once.
 const MEASURED_FOR: Duration = Duration::from_secs(10);
 
-#[derive(Debug, Default)]
-pub(crate) struct LostRooms(OnceLock<Arc<Mutex<Folder>>>);
+#[derive(Debug)]
+pub(crate) struct LostRooms(Option<Arc<Mutex<Folder>>>);
 
 impl LostRooms {
-    pub(crate) fn keep_in(&self, data_dir: &Path) {
-        self.0.get_or_init(|| Arc::new(Mutex::new(Folder { path: data_dir.join("lost-rooms"), used: None })));
+    pub(crate) fn new(data_dir: Option<&Path>) -> Self {
+        Self(data_dir.map(|data_dir| Arc::new(Mutex::new(Folder { path: data_dir.join("lost-rooms"), used: None }))))
     }
 
     /// Returns the path of the new file.
     pub(crate) async fn keep(&self, lost: LostRoom) -> io::Result<PathBuf> {
-        let folder = self.0.get().ok_or_else(|| io::Error::other("this server has no data directory"))?;
+        let folder = self.0.as_ref().ok_or_else(|| io::Error::other("this server has no data directory"))?;
         let mut folder = Arc::clone(folder).lock_owned().await;
         spawn_blocking(move || folder.add(&file_name(&lost), &exported(lost)?)).await?
     }

@@ -5,7 +5,6 @@ pub(super) mod dev_mode;
 pub(super) mod disconnect_log;
 pub(crate) mod health_finding;
 pub(super) mod lease_deadline;
-#[cfg_attr(not(feature = "cli"), allow(dead_code, reason = "only a node has a data directory"))]
 pub(super) mod lost_rooms;
 pub(super) mod restore_queue;
 pub(super) mod rollout;

@@ -1,6 +1,6 @@
 //! Logs one summary line for the rooms that have started or ended. Individual rooms are logged at DEBUG.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use crate::room::core::Ended;
 
@@ -15,6 +15,8 @@ pub(crate) struct RoomTally {
     slept: AtomicU64,
     lost: AtomicU64,
     failed: AtomicU64,
+    /// Rooms that were given up without their last state in a drain or a stop.
+    pub(crate) unsaved: AtomicUsize,
 }
 
 impl RoomTally {

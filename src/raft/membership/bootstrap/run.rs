@@ -15,6 +15,7 @@ use super::{
     discovery::Discovery,
 };
 use crate::{
+    health::ProblemKind,
     quic::{ClusterId, Identity},
     raft::{
         peers::{
@@ -86,7 +87,7 @@ impl Bootstrapper {
     /// [`BootstrapError`] if the node cannot become a member.
     pub(in crate::raft) async fn run(&self) -> Result<ClusterId, BootstrapError> {
         let mut refused_since: Option<Instant> = None;
-        let mut logged = (String::new(), Instant::now());
+        let (mut logged, mut waiting) = ((String::new(), Instant::now()), None);
         loop {
             let binding = self.settle(self.record.binding()).await?;
             if let Binding::Member { cluster_id } = binding {
@@ -99,6 +100,8 @@ impl Bootstrapper {
                 return Err(BootstrapError::Refused(found.refusals.join("; ")));
             }
             if let Some(why) = self.act(binding, &found).await? {
+                let problem = format!("this node waits for a cluster: {why}");
+                self.links.health().update(&mut waiting, ProblemKind::WaitingServer, Some(problem));
                 if why != logged.0 || logged.1.elapsed() > REPEAT_AFTER {
                     info!(why, "waiting for a cluster");
                     logged = (why, Instant::now());

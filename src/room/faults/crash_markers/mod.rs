@@ -23,7 +23,7 @@ pub(crate) mod table;
 
 use std::{
     fmt,
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
@@ -36,10 +36,11 @@ use tokio::{
 
 pub(crate) use self::sinks::PartnerSocket;
 use self::{budget::Budget, sinks::Sinks, table::State};
-use crate::{adapter::DistributedAdapter, model::RoomEpoch};
+use crate::{
+    adapter::{CRASH_MARKERS_FILE, DistributedAdapter},
+    model::RoomEpoch,
+};
 
-/// The name of the markers' file in the data directory.
-pub(crate) const FILE: &str = "crash-markers";
 /// A room keeps its marker for this many polls under any load.
 const EARLY_POLLS: u32 = 50;
 /// How long the start of a room waits for a connection to a partner that is being opened.
@@ -86,15 +87,8 @@ pub(crate) struct OpenMarker(Arc<Marker>);
 impl CrashMarkers {
     pub(crate) fn new(adapter: &dyn DistributedAdapter) -> Arc<Self> {
         let markers = Self { slots: Mutex::default(), is_connecting: watch::Sender::new(false) };
-        if let Some(folder) = adapter.data_dir() {
-            markers.keep_in(folder);
-        }
+        markers.slots.lock().sinks.path = adapter.data_dir().map(|folder| folder.join(CRASH_MARKERS_FILE));
         Arc::new(markers)
-    }
-
-    /// Sets the directory of the markers' file. Call this before the server starts.
-    pub(crate) fn keep_in(&self, folder: &Path) {
-        self.slots.lock().sinks.path = Some(folder.join(FILE));
     }
 
     /// Makes an abort of this process leave a notice with the markers. Call this before the server starts.

@@ -27,6 +27,9 @@ impl DistributedRoomManager {
 
     /// Returns the problems of all servers. A registry that does not answer within `limit` is one of them.
     pub(crate) async fn health_within(&self, limit: Duration) -> Vec<HealthFinding> {
+        if self.parts.local.is_starting() {
+            return reports::own(&self.parts.local);
+        }
         let unusable = |message| vec![HealthFinding::new(ProblemKind::UnusableRegistry, message)];
         let mut findings = match timeout(limit, self.registry_findings()).await {
             Ok(Ok(findings)) => findings,
@@ -40,7 +43,7 @@ impl DistributedRoomManager {
     }
 
     /// The problems that this server itself has found.
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "gateway")]
     pub(crate) fn own_health(&self) -> &crate::health::Health {
         &self.parts.local.shared.health
     }

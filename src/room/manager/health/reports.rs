@@ -72,7 +72,11 @@ pub(super) fn own(local: &LocalServer) -> Vec<HealthFinding> {
     let problems = local.shared.health.problems().into_iter().chain(local.shared.restarts.problems());
     let store = local.adapter.store_status();
     let problems = problems.chain(store.iter().flat_map(storage_problems)).chain(data_loss(local));
-    let findings = problems.map(|problem| HealthFinding {
+    let mut problems: Vec<_> = problems.chain(local.adapter.problems()).collect();
+    if local.is_starting() && problems.iter().all(|problem| problem.kind != ProblemKind::WaitingServer) {
+        problems.push(HealthProblem::of_server(ProblemKind::WaitingServer, "this server has not registered yet"));
+    }
+    let findings = problems.into_iter().map(|problem| HealthFinding {
         rooms: problem.room_id.into_iter().collect(),
         servers: vec![local.options.server_id.clone()],
         ..HealthFinding::new(problem.kind, limits::reason(&problem.message))
@@ -85,11 +89,11 @@ fn data_loss(local: &LocalServer) -> Option<HealthProblem> {
     let message = format!(
         "Redis lost data {seconds} s ago, so sleeping rooms may be outdated or gone: check its persistence, and consider restoring its backup"
     );
-    Some(HealthProblem { kind: ProblemKind::LostData, room_id: None, message })
+    Some(HealthProblem::of_server(ProblemKind::LostData, message))
 }
 
 fn storage_problems(store: &StoreStatus) -> impl Iterator<Item = HealthProblem> {
     let faults = (!store.problems.is_empty()).then(|| store.problems.join("; "));
     let messages = [(ProblemKind::SmallDisk, store.disk_warning()), (ProblemKind::FaultyStorage, faults)];
-    messages.into_iter().filter_map(|(kind, message)| Some(HealthProblem { kind, room_id: None, message: message? }))
+    messages.into_iter().filter_map(|(kind, message)| Some(HealthProblem::of_server(kind, message?)))
 }

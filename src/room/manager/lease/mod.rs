@@ -10,6 +10,7 @@ mod pulse;
 use std::{sync::Arc, time::Duration};
 
 use metrics::counter;
+use parking_lot::Mutex;
 use tokio::{
     runtime::Handle,
     time::{Instant, Interval, MissedTickBehavior},
@@ -22,6 +23,7 @@ use super::{
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, Lease},
+    health::{HealthProblem, ProblemGuard, ProblemKind},
     model::{ServerEpoch, ServerStatus},
     registry::Rejection,
     room::actor::Stop,
@@ -37,18 +39,27 @@ const FORMER_LEASE_PAUSE: Duration = Duration::from_millis(100);
 pub(super) struct LeaseKeeper {
     pub(super) local: Arc<LocalServer>,
     pub(super) hosting: Arc<Hosting>,
+    /// Listed while another process has this server's id.
+    pub(super) displaced: Mutex<Option<ProblemGuard>>,
 }
 
 impl LeaseKeeper {
     pub(super) async fn register_first(&self) -> AdapterResult<Lease> {
         let lease = self.local.adapter.lease().length;
         let give_up = Instant::now() + (lease * 2).min(FORMER_LEASE_MAX.max(lease));
-        let mut waits = false;
+        let mut waiting = None;
         loop {
             match self.register().await {
                 // A node that was replaced or lost its disk may start before its predecessor's lease has expired.
                 Err(AdapterError::Rejected(Rejection::ServerIdTaken(server_id))) if Instant::now() < give_up => {
-                    if !std::mem::replace(&mut waits, true) {
+                    if waiting.is_none() {
+                        let problem = format!("this server waits until the lease of another {server_id} has ended");
+                        waiting = Some(
+                            self.local
+                                .shared
+                                .health
+                                .report(HealthProblem::of_server(ProblemKind::WaitingServer, problem)),
+                        );
                         tracing::info!(server = %server_id, "waiting until the lease of another node of this name has ended");
                     }
                     tokio::time::sleep(FORMER_LEASE_PAUSE).await;
@@ -167,7 +178,13 @@ impl LeaseKeeper {
     }
 
     async fn register_again(&self) -> Option<Lease> {
-        if !self.local.is_active() || self.is_displaced().await {
+        if !self.local.is_active() {
+            return None;
+        }
+        let displacement = self.displacement().await;
+        self.local.shared.health.update(&mut self.displaced.lock(), ProblemKind::WaitingServer, displacement.clone());
+        if let Some(problem) = displacement {
+            log_limited!(error, server = %self.local.options.server_id, "{problem}");
             return None;
         }
         let registered = self.register().await;
@@ -179,26 +196,22 @@ impl LeaseKeeper {
         Some(lease)
     }
 
-    /// Whether another process is registered with this server id. If two processes share a node id, a remote registry
-    /// treats each registration as a restart. Without this check, each process would replace the other's registration
-    /// at every heartbeat.
-    async fn is_displaced(&self) -> bool {
+    /// Describes another process that is registered with this server id. If two processes share a node id, a remote
+    /// registry treats each registration as a restart. Without this check, each process would replace the other's
+    /// registration at every heartbeat.
+    async fn displacement(&self) -> Option<String> {
         if !self.local.adapter.is_remote() {
-            return false;
+            return None;
         }
         let own = self.local.options.registration();
-        let Ok(Some(other)) = self.local.adapter.server(&own.server_id).await else { return false };
-        if other.status == ServerStatus::Offline || (&other.address, other.port) == (&own.address, own.port) {
-            return false;
-        }
+        let other = self.local.adapter.server(&own.server_id).await.ok()??;
         let (here, there) = (own.player_address(), other.player_address());
-        log_limited!(
-            error,
-            server = %own.server_id,
-            "the processes at {here} and {there} have the same server id, and this one waits until the other stops: give each \
-             its own --server-id, and do not copy data directories"
-        );
-        true
+        (other.status != ServerStatus::Offline && here != there).then(|| {
+            format!(
+                "the processes at {here} and {there} have the same server id, and this one waits until the other stops: give \
+                 each its own --server-id, and do not copy data directories"
+            )
+        })
     }
 
     fn abandon_rooms(&self, reason: &str) {

@@ -1,36 +1,36 @@
-//! The node's id on the redis backend: a random number in its data directory.
+//! A node's data directory on Redis. It keeps the node's id, a random number.
 //!
 //! A stable id lets a restarted server reuse its server id without waiting for its old lease to expire.
 
 use std::{
     fs::{self, File, TryLockError},
     io::{self, Write},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
-use super::NodeFault;
 use crate::{
+    adapter::{AdapterError, AdapterResult, CRASH_MARKERS_FILE},
     model::NodeId,
-    room::faults::crash_markers,
     util::private_files::{create_file, create_folder, open_lock, restrict_to_owner},
 };
 
 /// Name of the file in the data directory that stores the node id.
-pub(super) const FILE: &str = "redis-node-id";
+pub(crate) const FILE: &str = "redis-node-id";
 /// Name of a marker file in the data directory. The file records that the node has run with a well-formed secret, and
 /// makes the node reject a malformed secret.
-pub(super) const CLEAN_MARK: &str = "secret-checked";
+pub(crate) const CLEAN_MARK: &str = "secret-checked";
 
 /// A node's id and the exclusive lock on its data directory.
 #[derive(Debug)]
-pub(super) struct Identity {
+pub(super) struct DataDir {
     pub(super) node_id: NodeId,
+    pub(super) path: PathBuf,
     _lock: File,
 }
 
-impl Identity {
+impl DataDir {
     /// Reads the id from `folder`, or makes a random one if there is none. Blocks.
-    pub(super) fn open(folder: &Path) -> Result<Self, NodeFault> {
+    pub(super) fn open(folder: &Path) -> AdapterResult<Self> {
         let unusable =
             |error: io::Error| fault(folder, &format!("cannot be used ({error}): give a folder to write in"));
         create_folder(folder).map_err(unusable)?;
@@ -42,13 +42,13 @@ impl Identity {
             }
             Err(TryLockError::Error(error)) => return Err(unusable(error)),
         }
-        if let Err(error) = restrict_to_owner(folder, &["lock", FILE, CLEAN_MARK, crash_markers::FILE]) {
+        if let Err(error) = restrict_to_owner(folder, &["lock", FILE, CLEAN_MARK, CRASH_MARKERS_FILE]) {
             tracing::warn!(folder = %folder.display(), %error, "other users may read this node's id: chmod it");
         }
         let path = folder.join(FILE);
         match fs::read_to_string(&path) {
             Ok(text) => match text.trim().parse().ok().filter(|number| *number > 0) {
-                Some(number) => Ok(Self { node_id: NodeId(number), _lock: lock }),
+                Some(number) => Ok(Self { node_id: NodeId(number), path: folder.to_owned(), _lock: lock }),
                 None => Err(fault(folder, &format!("has a damaged file {FILE}: remove that file"))),
             },
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -61,15 +61,15 @@ impl Identity {
                     file.sync_all()
                 });
                 written.and_then(|()| fs::rename(&new, &path)).map_err(unusable)?;
-                Ok(Self { node_id: NodeId(number), _lock: lock })
+                Ok(Self { node_id: NodeId(number), path: folder.to_owned(), _lock: lock })
             }
             Err(error) => Err(unusable(error)),
         }
     }
 }
 
-fn fault(folder: &Path, problem: &str) -> NodeFault {
-    NodeFault::Other(format!("--data-dir: {} {problem}", folder.display()))
+fn fault(folder: &Path, problem: &str) -> AdapterError {
+    AdapterError::Startup(format!("{} {problem}", folder.display()))
 }
 
 #[cfg(test)]
@@ -80,14 +80,14 @@ mod tests {
     fn node_id_persists_and_directory_is_locked() {
         let folder = tempfile::tempdir().unwrap();
         let data = folder.path().join("a/b");
-        let first = Identity::open(&data).unwrap();
-        let busy = Identity::open(&data).unwrap_err().to_string();
-        assert!(busy.contains("--data-dir") && busy.contains("in use"), "{busy}");
+        let first = DataDir::open(&data).unwrap();
+        let busy = DataDir::open(&data).unwrap_err().to_string();
+        assert!(busy.contains("in use"), "{busy}");
         let number = first.node_id;
         drop(first);
-        assert_eq!(Identity::open(&data).unwrap().node_id, number);
+        assert_eq!(DataDir::open(&data).unwrap().node_id, number);
         fs::write(data.join(FILE), "what").unwrap();
-        let damaged = Identity::open(&data).unwrap_err().to_string();
+        let damaged = DataDir::open(&data).unwrap_err().to_string();
         assert!(damaged.contains(FILE), "{damaged}");
     }
 }

@@ -1,75 +1,12 @@
-//! Reports this node's cluster status and readiness to the ops listener.
+//! A Raft node's status, as operators see it.
 
-use std::{sync::Arc, time::Duration};
-
-use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
-
-use super::backend::NodeBackend;
 use crate::{
-    health::ProblemKind,
     model::ServerId,
-    ops::{ClusterStatus, MemberStatus, NodeView, Role},
+    ops::{ClusterStatus, MemberStatus, Role},
     raft::{self, RaftAdapter, RaftRole, RaftStatus},
-    room::DistributedRoomManager,
-    server::Server,
-    util::boxed::boxed,
 };
 
-/// The time in which the backend must answer to count as reachable.
-const ANSWER_TIME: Duration = Duration::from_secs(1);
-
-/// Implements [`NodeView`] for this process.
-pub(super) struct ProcessView {
-    pub(super) backend: NodeBackend,
-    pub(super) server: Arc<Server>,
-    pub(super) stopping: CancellationToken,
-}
-
-impl NodeView for ProcessView {
-    fn configuration_warning(&self) -> Option<String> {
-        let NodeBackend::Raft(raft) = &self.backend else { return None };
-        raft.timing_warning()
-    }
-
-    fn relayed_players(&self) -> usize {
-        self.server.relayed_players()
-    }
-
-    boxed!(
-        ProcessView,
-        async fn cluster(&self) -> ClusterStatus {
-            let manager = self.server.manager();
-            let node_id = match &self.backend {
-                NodeBackend::Raft(raft) => {
-                    let status = raft.status().map_or_else(ClusterStatus::default, cluster_status);
-                    return without_stale_leader(status, manager.is_serving());
-                }
-                NodeBackend::Redis(_, identity) => Some(identity.node_id.to_string()),
-                NodeBackend::Memory(_) => None,
-            };
-            let adapter = self.backend.adapter();
-            let answer = timeout(ANSWER_TIME, adapter.server(&manager.options().server_id)).await;
-            ClusterStatus { node_id, quorum: matches!(answer, Ok(Ok(_))), ..ClusterStatus::default() }
-        },
-        async fn readiness(&self) -> Result<(), String> {
-            if self.stopping.is_cancelled() {
-                return Err("this node is stopping".to_owned());
-            }
-            if let NodeBackend::Raft(raft) = &self.backend {
-                in_quorum(raft)?;
-            }
-            serving(self.server.manager())?;
-            // Other problems leave the node ready: it still serves the players of its other rooms.
-            let mut problems = self.server.manager().own_health().problems().into_iter();
-            problems
-                .find(|problem| problem.kind == ProblemKind::NoLoginKeys)
-                .map_or(Ok(()), |problem| Err(problem.message))
-        }
-    );
-}
-
-fn in_quorum(raft: &RaftAdapter) -> Result<(), String> {
+pub(super) fn in_quorum(raft: &RaftAdapter) -> Result<(), String> {
     match raft.status() {
         None => Err("this node has not started yet".to_owned()),
         Some(status) if status.cluster_id.is_none() => Err("this node waits for its cluster to form".to_owned()),
@@ -78,7 +15,7 @@ fn in_quorum(raft: &RaftAdapter) -> Result<(), String> {
     }
 }
 
-fn cluster_status(status: RaftStatus) -> ClusterStatus {
+pub(super) fn cluster_status(status: RaftStatus) -> ClusterStatus {
     let server = |name: String| ServerId::new(name).ok();
     let member = |member: raft::MemberStatus| MemberStatus {
         node_id: member.node_id,
@@ -107,7 +44,7 @@ fn cluster_status(status: RaftStatus) -> ClusterStatus {
 }
 
 /// Clears the leader if there is no quorum. Raft itself remembers the old leader until a new one is elected.
-fn without_stale_leader(status: ClusterStatus, holds_lease: bool) -> ClusterStatus {
+pub(super) fn without_stale_leader(status: ClusterStatus, holds_lease: bool) -> ClusterStatus {
     let voters = || status.members.iter().filter(|member| member.voter);
     let reaches_majority = 2 * voters().filter(|voter| voter.reachable).count() > voters().count();
     let leads = status.role == Role::Leader;
@@ -118,17 +55,6 @@ fn without_stale_leader(status: ClusterStatus, holds_lease: bool) -> ClusterStat
     }
     let role = if leads { Role::Follower } else { status.role };
     ClusterStatus { role, leader: None, quorum: false, ..status }
-}
-
-/// Checks that this server is registered and holds its lease.
-fn serving(manager: &DistributedRoomManager) -> Result<(), String> {
-    if manager.is_serving() {
-        Ok(())
-    } else if manager.server_epoch().is_none() {
-        Err("this server is not registered".to_owned())
-    } else {
-        Err("this server's lease has ended, or it is stopping".to_owned())
-    }
 }
 
 #[cfg(test)]

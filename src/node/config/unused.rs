@@ -1,0 +1,91 @@
+//! Names the stated settings that have no effect.
+
+use super::{Backend, NodeArguments, file::given_values};
+
+const RAFT: [&str; 18] = [
+    "peers",
+    "bootstrap-expect",
+    "ca",
+    "cert",
+    "key",
+    "lease-ms",
+    "format-max",
+    "voters-max",
+    "voter-silence-max-ms",
+    "member-silence-max-ms",
+    "raft-heartbeat-ms",
+    "election-min-ms",
+    "election-max-ms",
+    "peer-timeout-ms",
+    "install-snapshot-timeout-ms",
+    "snapshot-log-bytes",
+    "log-entries-kept",
+    "store-quota-bytes",
+];
+/// Besides those that begin with `redis-`.
+const REDIS: [&str; 2] = ["room-ttl-ms", "snapshot-ttl-ms"];
+const RELAY: [&str; 3] = ["listen", "advertise", "relay"];
+
+pub(super) fn warnings(given: &NodeArguments, backend: &Backend, has_relay: bool) -> Vec<String> {
+    let name = match backend {
+        Backend::Raft(..) => "raft",
+        Backend::Memory(_) => "memory",
+        Backend::Redis(..) => "redis",
+    };
+    // `dev` chooses these settings itself.
+    let flags = given_values(given).ok().filter(|_| given.dev.is_none()).unwrap_or_default();
+    let unused = flags.keys().filter(|flag| !applies(flag, name, has_relay));
+    let mut warnings: Vec<_> =
+        unused.map(|flag| format!("--{flag} has no effect on the {name} backend{}", advice(flag, name))).collect();
+    // The other strategies choose by distance first.
+    if given.prefer_local != Some(false)
+        && given.strategy.as_deref().is_some_and(|name| !["geo", "latency"].contains(&name))
+    {
+        warnings.push(
+            "--strategy applies only once this server is busy: for every room, set --prefer-local false".to_owned(),
+        );
+    }
+    warnings
+}
+
+fn applies(flag: &str, backend: &str, has_relay: bool) -> bool {
+    match flag {
+        "ttl-check-interval-ms" => backend == "memory",
+        "server-ttl-ms" => backend != "raft",
+        "data-dir" | "secret-file" | "room-snapshot-bytes-max" => backend != "memory",
+        _ if RAFT.contains(&flag) => backend == "raft",
+        _ if REDIS.contains(&flag) || flag.starts_with("redis-") => backend == "redis",
+        _ => has_relay || !RELAY.contains(&flag),
+    }
+}
+
+fn advice(flag: &str, backend: &str) -> &'static str {
+    match (flag, backend) {
+        ("lease-ms", _) => ": set --server-ttl-ms",
+        ("server-ttl-ms", _) => ": set --lease-ms",
+        ("data-dir", _) => ": to keep rooms there, run on raft, which needs a cluster secret (--secret-file)",
+        ("ca" | "cert" | "key", "redis") => ": servers know each other by a cluster secret (--secret-file)",
+        ("listen" | "advertise" | "relay", "redis") => " without a cluster secret (--secret-file)",
+        _ => "",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args, Command};
+
+    use super::*;
+
+    #[test]
+    fn listed_flags_exist() {
+        let command = NodeArguments::augment_args(Command::new("node"));
+        for flag in RAFT.iter().chain(&REDIS).chain(&RELAY) {
+            assert!(command.get_arguments().any(|argument| argument.get_long() == Some(flag)), "{flag}");
+        }
+    }
+
+    #[test]
+    fn own_address_applies_on_redis_only_with_a_relay() {
+        assert!(applies("listen", "redis", true) && !applies("listen", "redis", false));
+    }
+}

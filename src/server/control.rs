@@ -1,0 +1,43 @@
+//! Carries out operators' requests to drain this server, or to leave the cluster.
+
+use std::io;
+
+use bytes::Bytes;
+use tokio::sync::mpsc;
+
+use super::Parts;
+use crate::{ops::NodeControl, room::DrainReport, util::boxed::boxed};
+
+impl NodeControl for Parts {
+    boxed!(
+        Parts,
+        async fn drain(&self) -> DrainReport {
+            self.manager.drain().await
+        },
+        async fn backup(&self) -> Result<mpsc::Receiver<io::Result<Bytes>>, String> {
+            #[cfg(feature = "raft")]
+            if let Some(raft) = self.raft() {
+                return raft.backup().await.map_err(|error| error.to_string());
+            }
+            Err(match self.manager.adapter().name() {
+                "redis" => "the registry is in Redis: back up Redis instead".to_owned(),
+                "memory" => "this node keeps its registry in memory only: there is nothing to back up".to_owned(),
+                other => format!("the backend {other} has no backups"),
+            })
+        },
+        async fn partial_backup(&self) -> Result<mpsc::Receiver<io::Result<Bytes>>, String> {
+            #[cfg(feature = "raft")]
+            if let Some(raft) = self.raft() {
+                return raft.partial_backup().await.map_err(|error| error.to_string());
+            }
+            self.backup().await
+        },
+        async fn leave(&self) -> Result<DrainReport, String> {
+            #[cfg(feature = "raft")]
+            if let Some(raft) = self.raft() {
+                return self.leave_raft(raft).await;
+            }
+            Err("this node is not in a Raft cluster: end its process instead".to_owned())
+        }
+    );
+}

@@ -1,0 +1,72 @@
+//! Reports this node's cluster status and readiness to the ops listener.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::Parts;
+use crate::{
+    health::ProblemKind,
+    ops::{ClusterStatus, NodeView},
+    relay::Relay,
+    room::DistributedRoomManager,
+    util::boxed::boxed,
+};
+
+/// The time in which the backend must answer to count as reachable.
+const ANSWER_TIME: Duration = Duration::from_secs(1);
+
+impl NodeView for Parts {
+    fn configuration_warning(&self) -> Option<String> {
+        #[cfg(feature = "raft")]
+        return self.raft()?.timing_warning();
+        #[cfg(not(feature = "raft"))]
+        None
+    }
+
+    fn relayed_players(&self) -> usize {
+        self.relay.as_ref().map_or(0, Relay::players)
+    }
+
+    boxed!(
+        Parts,
+        async fn cluster(&self) -> ClusterStatus {
+            #[cfg(feature = "raft")]
+            if let Some(raft) = self.raft() {
+                let status = raft.status().map_or_else(ClusterStatus::default, super::raft_status::cluster_status);
+                return super::raft_status::without_stale_leader(status, self.manager.is_serving());
+            }
+            let adapter = self.manager.adapter();
+            let node_id =
+                adapter.internal().filter(|_| adapter.is_remote()).map(|registry| registry.node().to_string());
+            let answer = timeout(ANSWER_TIME, adapter.server(&self.manager.options().server_id)).await;
+            ClusterStatus { node_id, quorum: matches!(answer, Ok(Ok(_))), ..ClusterStatus::default() }
+        },
+        async fn readiness(&self) -> Result<(), String> {
+            if self.stopping.is_cancelled() {
+                return Err("this node is stopping".to_owned());
+            }
+            #[cfg(feature = "raft")]
+            if let Some(raft) = self.raft() {
+                super::raft_status::in_quorum(raft)?;
+            }
+            serving(&self.manager)?;
+            // Other problems leave the node ready: it still serves the players of its other rooms.
+            let mut problems = self.manager.own_health().problems().into_iter();
+            problems
+                .find(|problem| problem.kind == ProblemKind::NoLoginKeys)
+                .map_or(Ok(()), |problem| Err(problem.message))
+        }
+    );
+}
+
+/// Checks that this server is registered and holds its lease.
+fn serving(manager: &DistributedRoomManager) -> Result<(), String> {
+    if manager.is_serving() {
+        Ok(())
+    } else if manager.server_epoch().is_none() {
+        Err("this server is not registered".to_owned())
+    } else {
+        Err("this server's lease has ended, or it is stopping".to_owned())
+    }
+}
