@@ -68,6 +68,13 @@ prepare_tools() {
     echo "The C# client is not tested on .NET: install the .NET SDK or micromamba."
     unavailable_tests+=(in_dotnet)
   fi
+  PATH="$PATH:/usr/sbin"
+  has ip || install iproute2 || leave_out "three machines" "install iproute2" machines::
+  if ! unshare --map-root-user --net ip link add lan type bridge 2>/dev/null; then
+    # Not required in CI: containers often forbid it.
+    echo "The page on three machines is not tested: allow network namespaces."
+    unavailable_tests+=(machines::)
+  fi
   if ! unshare --map-root-user --mount mount -t tmpfs tmpfs /tmp 2>/dev/null; then
     # Not required in CI: containers often forbid it.
     echo "Small disks are not tested: allow user namespaces."

@@ -4,7 +4,7 @@
 //! - **Connect players:** [`browser`], [`csharp`], [`protocol`](crate::protocol)
 //! - **Use the library:** [`embedding`], [`esengine`], [`own_adapter`]
 //! - **Plan a cluster:** [`guarantees`], [`fast_failover`], [`backends`], [`sizing`], [`quota`], [`routing`], [`limits`]
-//! - **Set it up:** [`settings`], [`deployment`], [`storage`], [`certificates`], [`redis_setup`], [`redis_cluster`], [`production`]
+//! - **Set it up:** [`three_machines`], [`settings`], [`deployment`], [`storage`], [`certificates`], [`redis_setup`], [`redis_cluster`], [`production`]
 //! - **Run it:** [`operation`], [`health`], [`monitoring`], [`emergencies`], [`failed_rooms`], [`upgrades`]
 //! - **Read the source:** [`architecture`]
 //!
@@ -30,7 +30,8 @@ pages! {
     architecture backends browser certificates csharp databases deployment development embedding emergencies esengine
     failed_rooms fast_failover faulty_hooks first_game game_updates guarantees health lifecycle limits logins
     matchmaking monitoring named_rooms operation own_adapter production quota redis_cluster redis_setup requests
-    room_lists rooms routing settings single_rooms sizing sleep steps storage testing timers upgrades
+    room_lists rooms routing settings single_rooms sizing sleep steps storage testing three_machines timers
+    upgrades
 }
 
 #[cfg(doctest)]

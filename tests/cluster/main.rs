@@ -14,6 +14,7 @@ mod fencing;
 mod formation;
 mod identity;
 mod joining;
+mod machines;
 mod metronome;
 mod migration;
 mod monitoring;

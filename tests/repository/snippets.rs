@@ -41,6 +41,21 @@ async fn nodes_on_redis_started_as_in_the_readme_survive_a_kill() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
+async fn readme_blocks_work_one_after_the_other_with_redis() {
+    const STOP: &str = "kill $(jobs -p); wait";
+    assert!(include_str!("../../README.md").contains(STOP));
+    let (redis, folder) = (RedisServer::start(&[]), tempfile::tempdir().expect("a folder"));
+    let raft = snippet("README.md", "Nodes with peers", "sh");
+    let blocks = [raft.clone(), with_redis_port(&snippet("README.md", "Redis", "sh"), "6379", redis.port), raft];
+    let check = "for n in 0 1 2; do until roomraft status --check --ops 127.0.0.1:940$n; do sleep 0.2; done; done";
+    let nodes: Vec<_> = (0..3).map(|n| Node::new(folder.path(), &format!("s{n}"))).collect();
+    let script = blocks.map(|block| format!("{block}{check}\n{STOP}\n")).concat();
+    let _shell = Shell::run(&with_ports(&script, &nodes), folder.path());
+    until("the end of the script", async || std::fs::metadata(folder.path().join("jobs"))).await;
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
 async fn nodes_on_redis_started_as_in_the_guide_survive_a_kill() {
     let script = snippet("src/guide/backends.md", "Running on Redis", "sh");
     survives_a_kill(&with_redis_port(&script, "6380", free_port()), 1).await;

@@ -1,0 +1,63 @@
+//! A server with its own configuration and lifecycle that operators treat like `roomraft node`.
+//!
+//! It reads the file of the manual's page on three machines:
+//! `cargo run --example embedded_server -- node.toml`
+
+use std::{error::Error, net::IpAddr, path::PathBuf, sync::Arc, time::Duration};
+
+use roomraft::{prelude::*, relay::RelayOptions, server::OpsOptions};
+use tokio::signal::unix::{SignalKind, signal};
+
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct Config {
+    server_id: ServerId,
+    public_address: IpAddr,
+    secret_file: PathBuf,
+    #[serde(default)]
+    peers: Vec<String>,
+    redis_url: Option<String>,
+}
+
+fn adapter(config: Config, security: ClusterSecurity) -> Result<Arc<dyn DistributedAdapter>, Box<dyn Error>> {
+    if let Some(url) = config.redis_url {
+        let mut redis = RedisOptions::new([url]);
+        redis.server_ttl = Duration::from_secs(2);
+        return Ok(Arc::new(RedisAdapter::with_data_dir(redis, "data")?));
+    }
+    let mut raft = RaftConfig::new(config.server_id, "data".into(), security);
+    raft.listen = (config.public_address, 7400).into();
+    raft.peers = config.peers;
+    Ok(Arc::new(RaftAdapter::new(RaftOptions::new(raft))))
+}
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn Error>> {
+    tracing_subscriber::fmt().with_writer(std::io::stderr).init();
+    let file = std::env::args().nth(1).ok_or("usage: embedded_server FILE")?;
+    let config: Config = toml::from_str(&std::fs::read_to_string(file)?)?;
+    let security = ClusterSecurity::Secret(ClusterSecret::read(&config.secret_file)?);
+    let mut terminate = signal(SignalKind::terminate())?;
+
+    let server = Server::builder()
+        .bind_address(config.public_address)
+        .port(3000)
+        .distributed(ManagerOptions::new(config.server_id.as_str(), &config.public_address.to_string(), 3000)?)
+        .relay(RelayOptions::new((config.public_address, 7401).into(), security.clone()))
+        .adapter(adapter(config, security)?)
+        .ops(OpsOptions::new("127.0.0.1:9400".parse()?))
+        .wait_for_cluster(true)
+        .build()
+        .await?;
+    server.define("world", RoomConfig { auto_dispose: false, ..RoomConfig::default() }, RelayRoom::default)?;
+    server.manager().detect_aborts();
+
+    tokio::select! {
+        ended = async { server.start().await?; server.ended().await } => ended?,
+        _ = terminate.recv() => {}
+    }
+    // Without a majority the server cannot unregister, but it must still close its data directory.
+    let stopped = server.stop(true).await;
+    server.manager().adapter().disconnect().await?;
+    Ok(stopped?)
+}

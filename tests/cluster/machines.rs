@@ -1,0 +1,152 @@
+//! Runs the manual's page on three machines. Each machine is a network namespace and a directory.
+
+use std::{
+    env, fs,
+    os::unix::fs::PermissionsExt,
+    path::Path,
+    process::{Command, Stdio},
+    time::Duration,
+};
+
+use serde_json::json;
+use test_support::{command::binary, manual::snippet, player::Player, wait::until};
+
+const PAGE: &str = "src/guide/three_machines.md";
+const INSIDE: &str = "ROOMRAFT_TEST_IN_NAMESPACE";
+
+/// This namespace is 10.0.0.9, for the players and Redis.
+const NETWORK: &str = r"
+mount -t tmpfs tmpfs /run
+ip link set lo up
+ip link add lan type bridge
+ip addr add 10.0.0.9/24 dev lan
+ip link set lan up
+for n in 1 2 3; do
+  mkdir 10.0.0.$n
+  ip netns add 10.0.0.$n
+  ip link add port$n type veth peer name eth0 netns 10.0.0.$n
+  ip link set port$n master lan up
+  ip -n 10.0.0.$n addr add 10.0.0.$n/24 dev eth0
+  ip -n 10.0.0.$n link set eth0 up
+  ip -n 10.0.0.$n link set lo up
+done
+redis-server --bind 10.0.0.9 --protected-mode no --save '' > redis.log &
+";
+const SSH: &str = r#"cd "$1"; host=$1; shift; exec nsenter --net="/run/netns/$host" sh -c "$*""#;
+const SCP: &str = r#"cp "$1" "$2" "${3%:}""#;
+
+#[tokio::test]
+#[ignore = "needs redis-server, ip and user namespaces"]
+async fn room_keeps_its_state_from_first_start_to_redis_in_user_namespace() {
+    if is_inside("room_keeps_its_state_from_first_start_to_redis_in_user_namespace") {
+        follow_the_page(&format!(r#"exec "{}" "$@""#, binary().display())).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server, ip and user namespaces"]
+async fn embedded_server_keeps_a_room_from_first_start_to_redis_in_user_namespace() {
+    if is_inside("embedded_server_keeps_a_room_from_first_start_to_redis_in_user_namespace") {
+        let embedded = binary().with_file_name("examples/embedded_server");
+        let (embedded, binary) = (embedded.display(), binary().display().to_string());
+        follow_the_page(&format!(r#"[ "$1" != node ] || exec "{embedded}" "$3"; exec "{binary}" "$@""#)).await;
+    }
+}
+
+/// `roomraft` is the script of that command.
+async fn follow_the_page(roomraft: &str) {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    for (name, script) in [("roomraft", roomraft), ("ssh", SSH), ("scp", SCP)] {
+        let path = folder.path().join(name);
+        fs::write(&path, format!("#!/bin/sh\n{script}\n")).expect("a script");
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("an executable");
+    }
+    let step = |heading| shell(folder.path(), &snippet(PAGE, heading, "sh"));
+    shell(folder.path(), NETWORK);
+    step("Configure");
+    step("Start");
+    let mut world = World { room_id: None, turn: 0 };
+    // Nobody leaves, because that would save the room.
+    let mut players = vec![world.play().await];
+    step("Play");
+    for heading in ["Kill a server", "Update", "Back up", "Stop", "Move to Redis", "Kill a server", "Update"] {
+        if heading == "Kill a server" {
+            until_copied(players.last_mut().expect("a player")).await;
+        }
+        step(heading);
+        if heading == "Stop" {
+            step("Start again");
+        }
+        players.push(world.play().await);
+    }
+}
+
+/// A kill may lose the last 0.1 s, so the player goes on until a standby has a later change.
+async fn until_copied(player: &mut Player) {
+    const METRICS: &str =
+        r"exec 3<> /dev/tcp/127.0.0.1/9400; printf 'GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n' >&3; cat <&3";
+    let (drawing, mut moves) = ("x".repeat(10_000), tokio::time::interval(Duration::from_millis(200)));
+    let has_copy = |n| {
+        let output =
+            Command::new("nsenter").arg(format!("--net=/run/netns/10.0.0.{n}")).args(["bash", "-c", METRICS]).output();
+        let metrics = String::from_utf8(output.expect("nsenter starts").stdout).expect("text");
+        metrics.lines().find_map(|line| line.strip_prefix("roomraft_standby_bytes ")?.parse().ok())
+            > Some(drawing.len())
+    };
+    until("a copy on a standby", async || {
+        player.say("$set", json!({ "key": "drawing", "value": drawing })).await.expect("a connection");
+        moves.tick().await;
+        (1..=3).any(has_copy).then_some(()).ok_or("none")
+    })
+    .await;
+}
+
+struct World {
+    room_id: Option<String>,
+    turn: u32,
+}
+
+impl World {
+    /// Joins through the first machine, checks that the room has the last turn, and makes the next.
+    async fn play(&mut self) -> Player {
+        let input = self.room_id.as_ref().map_or(json!({ "roomType": "world" }), |id| json!({ "roomId": id }));
+        let join = async || Player::connect("10.0.0.1:3000").await?.join_with(input.clone()).await;
+        let (mut player, place) = Box::pin(until("a seat", join)).await;
+        if self.room_id.replace(place.room_id).is_some() {
+            assert_eq!(player.heard("$state").await.expect("the state")["turn"], self.turn);
+        }
+        self.turn += 1;
+        player.say("$set", json!({ "key": "drawing", "value": null })).await.expect("a connection");
+        player.say("$set", json!({ "key": "turn", "value": self.turn })).await.expect("a connection");
+        while player.heard("$state").await.expect("the change")["turn"] != self.turn {}
+        player
+    }
+}
+
+#[track_caller]
+fn shell(folder: &Path, script: &str) {
+    let path = format!("{}:{}:/usr/sbin", folder.display(), env::var("PATH").expect("a path"));
+    let functions = snippet(PAGE, "Three shell functions", "sh");
+    let mut bash = Command::new("timeout");
+    bash.args(["90", "bash", "-ec", &(functions + script)]).current_dir(folder).env("PATH", path);
+    let is_done = bash.env_remove(INSIDE).stdin(Stdio::null()).status().expect("bash starts").success();
+    let logs =
+        || [1, 2, 3].map(|n| fs::read_to_string(folder.join(format!("10.0.0.{n}/node.log"))).unwrap_or_default());
+    assert!(is_done, "{script}\n{}", logs().join("\n---\n"));
+}
+
+/// Outside, runs `test` again in new namespaces. All its processes end with it.
+fn is_inside(test: &str) -> bool {
+    if env::var_os(INSIDE).is_some() {
+        return true;
+    }
+    let mut unshare = Command::new("unshare");
+    unshare.args(["--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child"]);
+    // As process 1, the shell collects the nodes that have exited.
+    unshare.args(["bash", "-c", r#""$0" "$@"; exit"#]).arg(env::current_exe().expect("this program"));
+    unshare.args([&format!("machines::{test}"), "--exact", "--ignored", "--nocapture"]);
+    let output = unshare.env(INSIDE, "1").env_remove("ROOMRAFT_LAST_RELEASE").output().expect("unshare starts");
+    let printed = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
+    assert!(output.status.success() && printed.contains("1 passed"), "{printed}");
+    false
+}
