@@ -55,6 +55,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 #[cfg(feature = "cli")]
 pub(crate) use self::growth::raise::{MovedRooms, raise_shards};
+pub(crate) use self::options::first_host;
 pub use self::options::{RedisOptions, RedisTls};
 use self::{
     core::{Core, timed},
@@ -70,7 +71,7 @@ use self::{
 };
 #[cfg(feature = "cli")]
 pub(crate) use self::{
-    options::{first_host, name_problem, urls_problem},
+    options::{name_problem, urls_problem},
     presence::registry_exists,
 };
 use crate::{
@@ -254,7 +255,7 @@ impl DistributedAdapter for RedisAdapter {
                 return Ok(());
             }
             let link = Link::open(&self.core.options).await;
-            let at = options::first_host(&self.core.options).map(|(host, port)| format!(" at {host}:{port}"));
+            let at = first_host(&self.core.options).map(|(host, port)| format!(" at {host}:{port}"));
             let problem = link
                 .as_ref()
                 .err()

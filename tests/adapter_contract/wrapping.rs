@@ -141,7 +141,7 @@ async fn events_pass_through_a_wrapper_around_the_in_memory_backend() {
 
 mod on_redis {
     use roomraft::{
-        adapter::DeathReport,
+        internals::DeathReport,
         model::{NewServer, ServerEpoch, ServerId, ServerStatus},
         redis::{RedisAdapter, RedisOptions},
     };

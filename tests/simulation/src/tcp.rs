@@ -82,7 +82,7 @@ impl Tcp {
     }
 
     /// Creates the TCP interface for a new process on `node`.
-    pub(crate) fn for_process(self: &Arc<Self>, node: usize) -> Arc<dyn partners::Tcp> {
+    pub(crate) fn for_process(self: &Arc<Self>, node: usize) -> Arc<dyn internals::Tcp> {
         let mut state = self.state.lock();
         let host = state.hosts.entry(node).or_default();
         (host.has_power, host.has_process) = (true, true);
@@ -228,14 +228,14 @@ struct Socket {
 }
 
 #[async_trait]
-impl partners::Tcp for Process {
-    async fn listen(&self, _: SocketAddr) -> io::Result<Box<dyn partners::Listener>> {
+impl internals::Tcp for Process {
+    async fn listen(&self, _: SocketAddr) -> io::Result<Box<dyn internals::Listener>> {
         let (sender, accepted) = unbounded_channel();
         self.tcp.state.lock().hosts.entry(self.node).or_default().listener = Some(sender);
         Ok(Box::new(Listener(accepted)))
     }
 
-    async fn connect(&self, address: &str) -> io::Result<Box<dyn partners::Socket>> {
+    async fn connect(&self, address: &str) -> io::Result<Box<dyn internals::Socket>> {
         let to = node_at(address.parse().map_err(io::Error::other)?);
         if self.tcp.is_refused(to) || !self.tcp.state.lock().hosts[&self.node].has_process {
             return Err(ErrorKind::ConnectionRefused.into());
@@ -263,18 +263,18 @@ impl partners::Tcp for Process {
 }
 
 #[async_trait]
-impl partners::Listener for Listener {
+impl internals::Listener for Listener {
     fn port(&self) -> u16 {
         partners_address(0).port()
     }
 
-    async fn accept(&mut self) -> io::Result<Box<dyn partners::Socket>> {
+    async fn accept(&mut self) -> io::Result<Box<dyn internals::Socket>> {
         Ok(Box::new(self.0.recv().await.ok_or(ErrorKind::NotConnected)?))
     }
 }
 
 #[async_trait]
-impl partners::Socket for Socket {
+impl internals::Socket for Socket {
     fn peer(&self) -> SocketAddr {
         partners_address(self.peer)
     }
