@@ -50,9 +50,11 @@ impl Webhook {
         let (id, seconds, body) = (request.id(), self.clock.wall_ms() / 1000, body.to_string());
         let signed = format!("{id}.{seconds}.{body}");
         let sign = |key| format!("v1,{}", STANDARD.encode(hmac::sign(key, signed.as_bytes())));
-        let mut response = self
-            .agent
-            .post(&self.config.url)
+        let mut post = self.agent.post(&self.config.url);
+        if let Some(authorization) = &self.config.authorization {
+            post = post.header("authorization", authorization);
+        }
+        let mut response = post
             .content_type("application/json")
             .header("webhook-id", id)
             .header("webhook-timestamp", seconds)

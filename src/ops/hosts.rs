@@ -12,10 +12,13 @@ use axum::{
     response::Response,
 };
 
-use super::failure;
+use super::{OpsState, failure, token::authorize};
 
-pub(super) async fn check(State(names): State<Arc<[String]>>, request: Request, next: Next) -> Response {
-    match refused(request.headers(), &names) {
+pub(super) async fn check(State(state): State<Arc<OpsState>>, request: Request, next: Next) -> Response {
+    // Such a page has neither the token nor the key.
+    let has_secret =
+        [&state.token, &state.backend_key].iter().any(|secret| authorize(secret.as_ref(), request.headers()).is_ok());
+    match refused(request.headers(), &state.hosts).filter(|_| !has_secret) {
         None => next.run(request).await,
         Some(host) => {
             ::metrics::counter!("roomraft_ops_refused_total").increment(1);

@@ -3,8 +3,8 @@
 //! The guide lists the [routes and metrics](crate::guide::monitoring).
 //!
 //! The listener reads the registry with local consistency, gets the process's state from a [`NodeView`], and delegates
-//! node actions under `/admin/` to a [`NodeControl`]. It only serves requests addressed to an IP address, localhost or
-//! a configured host name.
+//! node actions under `/admin/` to a [`NodeControl`]. Without the token or the key, it only serves requests addressed to an
+//! IP address, localhost or a configured host name.
 
 mod admin;
 mod audit;
@@ -117,7 +117,6 @@ impl std::fmt::Debug for OpsState {
 }
 
 fn router(state: OpsState, journal: Arc<Journal>, history: Arc<History>) -> Router {
-    let hosts: Arc<[String]> = state.hosts.clone().into();
     Router::new()
         .route("/", get(page::index))
         .route("/page.js", get(page::script))
@@ -142,7 +141,7 @@ fn router(state: OpsState, journal: Arc<Journal>, history: Arc<History>) -> Rout
         .layer(listener::body_limit())
         // An import has a limit of its own. No other action reads its body.
         .route("/admin/{*action}", post(admin::admin))
-        .layer(middleware::from_fn_with_state(hosts, hosts::check))
+        .layer(middleware::from_fn_with_state(Arc::new(state.clone()), hosts::check))
         .with_state(state)
 }
 

@@ -73,7 +73,9 @@ pub(super) fn authorize(token: Option<&OpsToken>, headers: &HeaderMap) -> Result
         return Err((StatusCode::FORBIDDEN, "this node has no operators' token: set ROOMRAFT_OPS_TOKEN"));
     };
     let text = |name: &str| str::from_utf8(headers.get(name)?.as_bytes()).ok();
-    let (own, bearer) = (text(TOKEN_HEADER), text("authorization").and_then(|value| value.strip_prefix("Bearer ")));
+    let credentials = text("authorization").and_then(|value| value.split_once(' '));
+    let bearer = credentials.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).map(|(_, token)| token);
+    let own = text(TOKEN_HEADER);
     // Accept the token in either header, since a login proxy may add it.
     if own.into_iter().chain(bearer).any(|given| token.is(given.trim())) {
         return Ok(());
@@ -117,6 +119,7 @@ mod tests {
         let token = OpsToken::new("right");
         let bearer = |text| (header::AUTHORIZATION, text);
         assert_eq!(status(Some(&token), &[bearer("Bearer right")]), None);
+        assert_eq!(status(Some(&token), &[bearer("bearer right")]), None);
         for wrong in ["Bearer wrong", "Bearer righ", "right", "Bearer "] {
             assert_eq!(status(Some(&token), &[bearer(wrong)]), Some(StatusCode::UNAUTHORIZED), "{wrong}");
         }

@@ -11,6 +11,7 @@ pub(crate) mod cryptography;
 #[cfg(feature = "quic")]
 pub(crate) mod customer_address;
 pub(crate) mod gather;
+pub(crate) mod ignored_fields;
 pub(crate) mod json_nesting;
 pub(crate) mod json_text;
 pub(crate) mod log_limit;

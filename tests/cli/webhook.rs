@@ -40,8 +40,10 @@ async fn webhook_needs_a_url_and_a_long_secret() {
 #[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn event_is_repeated_with_its_id_until_status_410() {
     let (listener, (sender, mut posts)) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), mpsc::unbounded_channel());
-    let url = format!("http://{}/", listener.local_addr().unwrap());
+    let url = format!("http://game:a%2Fb@{}/", listener.local_addr().unwrap());
     let receive = move |headers: HeaderMap, Json(event): Json<Value>| async move {
+        // The base64 of `game:a/b`.
+        assert_eq!(headers.get_all("authorization").iter().collect::<Vec<_>>(), ["Basic Z2FtZTphL2I="]);
         let (respond, status) = oneshot::channel::<StatusCode>();
         sender.send(((headers["webhook-id"].clone(), event), respond)).unwrap();
         (status.await.unwrap(), [("location", "/")])

@@ -1,6 +1,10 @@
 //! Configuration of the webhook. Errors never show its URL, which may contain a password.
 
-use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
+use base64::{
+    Engine,
+    engine::general_purpose::{STANDARD, STANDARD_NO_PAD},
+};
+use percent_encoding::percent_decode_str;
 use ring::hmac;
 use ureq::http::Uri;
 
@@ -15,6 +19,8 @@ const SECRET_BYTES_MIN: usize = 24;
 #[derive(Debug, Clone)]
 pub(crate) struct WebhookConfig {
     pub(crate) url: Uri,
+    /// The header for the URL's user and password. The HTTP client would not decode them.
+    pub(crate) authorization: Option<String>,
     /// Each key adds a signature, so that a secret can be replaced without an outage.
     pub(crate) keys: Vec<hmac::Key>,
 }
@@ -30,7 +36,18 @@ pub(super) fn webhook(url: Option<&str>) -> Result<Option<WebhookConfig>, Config
     };
     let secrets = variable(WEBHOOK_SECRET_VARIABLE).ok_or_else(|| refuse("is missing"))?;
     let keys: Option<_> = secrets.split_whitespace().map(key).collect();
-    Ok(Some(WebhookConfig { url, keys: keys.ok_or_else(|| refuse("is not base64 of at least 24 bytes"))? }))
+    Ok(Some(WebhookConfig {
+        authorization: authorization(&url),
+        url,
+        keys: keys.ok_or_else(|| refuse("is not base64 of at least 24 bytes"))?,
+    }))
+}
+
+fn authorization(url: &Uri) -> Option<String> {
+    let (credentials, _) = url.authority()?.as_str().rsplit_once('@')?;
+    let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
+    let decoded: Vec<u8> = percent_decode_str(&format!("{user}:{password}")).collect();
+    Some(format!("Basic {}", STANDARD.encode(decoded)))
 }
 
 fn key(secret: &str) -> Option<hmac::Key> {

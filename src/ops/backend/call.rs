@@ -6,7 +6,10 @@
 use axum::{
     body::Bytes,
     extract::{FromRequest, Request},
-    http::{HeaderMap, StatusCode, header::CONTENT_TYPE},
+    http::{
+        HeaderMap, StatusCode,
+        header::{CONTENT_ENCODING, CONTENT_TYPE},
+    },
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde::{Serialize, de::DeserializeOwned};
@@ -24,7 +27,7 @@ use crate::{
     protocol::lenient,
     registry::{KeyEntry, Rejection},
     room::Seed,
-    util::{crash_point::crash_point, log_limit::log_limited},
+    util::{crash_point::crash_point, ignored_fields::ignored_fields, log_limit::log_limited},
 };
 
 const KEY_BYTES_MAX: usize = 255;
@@ -68,6 +71,10 @@ impl FromRequest<OpsState> for Call {
 impl Call {
     pub(super) fn read<T: DeserializeOwned>(&mut self) -> Result<T, Reply> {
         lenient::read(&mut self.body).map_err(bad)
+    }
+
+    pub(super) fn ignored_by<T: DeserializeOwned>(&self) -> Vec<String> {
+        ignored_fields::<T>(&self.body)
     }
 
     pub(super) fn has_key(&self) -> bool {
@@ -145,8 +152,12 @@ async fn read_body(request: Request) -> Result<Value, String> {
     if !content_type.is_some_and(|name| name.trim().to_ascii_lowercase().ends_with("json")) {
         return Err("the request needs `Content-Type: application/json`".to_owned());
     }
+    let encoding = request.headers().get(CONTENT_ENCODING).filter(|encoding| *encoding != "identity").cloned();
     let body = Bytes::from_request(request, &()).await.map_err(|problem| problem.body_text())?;
-    lenient::parse(&body).map_err(|error| format!("the body is not JSON: {error}"))
+    lenient::parse(&body).map_err(|error| match encoding {
+        Some(encoding) => format!("Content-Encoding {encoding:?} is not supported: send the JSON uncompressed"),
+        None => format!("the body is not JSON: {error}"),
+    })
 }
 
 fn hash(bytes: &[u8]) -> String {

@@ -18,7 +18,7 @@ use crate::{
     adapter::Consistency,
     model::{Metadata, Preferences, Public, RoomId, RoomRegistration, RoomType},
     room::{GroupPlan, GroupRequest, JoinError},
-    util::task::spawn_detached,
+    util::{log_limit::log_limited, task::spawn_detached},
 };
 
 /// How long an overlapping attempt gets to store its response.
@@ -68,6 +68,10 @@ pub(super) async fn openapi() -> impl IntoResponse {
 pub(super) async fn reserve(mut call: Call) -> Reply {
     detached(async move {
         let (request, Destination { room_id, preferences }) = (call.read::<GroupRequest>()?, call.read()?);
+        let not_in_request = call.ignored_by::<GroupRequest>();
+        let is_unknown =
+            |field: &String| not_in_request.iter().any(|other| Some(other.as_str()) == field.split('.').next());
+        log_ignored("reserve", &call.ignored_by::<Destination>().into_iter().filter(is_unknown).collect::<Vec<_>>());
         // Earlier releases ignore the key, so an update must not begin to refuse it.
         call.ignore_unsupported_key().await?;
         let (manager, preferences) = (&call.state.manager, preferences.unwrap_or_default());
@@ -88,6 +92,7 @@ pub(super) async fn reserve(mut call: Call) -> Reply {
 pub(super) async fn create(mut call: Call) -> Reply {
     detached(async move {
         let Create { room_type, options, metadata, private, preferences } = call.read()?;
+        log_ignored("create", &call.ignored_by::<Create>());
         let request = GroupRequest { options, metadata, private, ..GroupRequest::new(room_type, Vec::new()) };
         let (request, preferences) =
             (Public::parse(request).map_err(JoinError::from)?, preferences.unwrap_or_default());
@@ -147,6 +152,13 @@ pub(super) async fn end(mut call: Call) -> Reply {
         call.finish(ended.map(|()| json!({ "roomId": room_id }))).await
     })
     .await
+}
+
+fn log_ignored(route: &str, fields: &[String]) {
+    if !fields.is_empty() {
+        let fields: String = fields.join(", ").chars().take(256).collect();
+        log_limited!(warn, route, fields, "a call of the web backend has unknown fields, which are ignored");
+    }
 }
 
 /// Completes a call even if its client disconnects.

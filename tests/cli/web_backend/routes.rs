@@ -34,7 +34,17 @@ async fn routes_work(mut cluster: Cluster) {
         substitute_gets_a_seat_in_the_given_room(cluster.any(), owner).await;
     }
     competing_groups_all_get_seats(&cluster).await;
+    reserve_creates_a_named_room_and_logs_unknown_fields(cluster.any()).await;
     sleeping_room_ends_with_its_last_hooks(&cluster).await;
+}
+
+async fn reserve_creates_a_named_room_and_logs_unknown_fields(node: &Node) {
+    let body = json!({ "roomType": "guild", "roomId": "guild:new", "players": ["ada"], "hold_ms": 9, "holdMs": 900 });
+    assert_eq!(expect(node, "reserve", None, &body, 200).await["roomId"], "guild:new");
+    assert!(node.log().contains(r#"fields="hold_ms""#));
+    let of_another_type = json!({ "roomType": "match", "roomId": "guild:other", "players": ["bob"] });
+    expect(node, "reserve", None, &of_another_type, 404).await;
+    expect(node, "end", None, &json!({ "roomId": "guild:new" }), 200).await;
 }
 
 async fn clients_only_join_a_closed_type(cluster: &Cluster) {

@@ -20,7 +20,7 @@ use crate::{
             seats::{REQUESTS_MAX, is_joined_here},
             seed::Seed,
         },
-        waker::claim_anywhere,
+        waker::{Cause, claim_anywhere},
     },
     util::{
         crash_point::crash_point,
@@ -78,7 +78,12 @@ impl DistributedRoomManager {
         let attempt = Attempt { groups: &self.parts.groups, request, seed, milestone };
         match plan {
             GroupPlan::Refuse(error) => Err(error),
-            GroupPlan::Only(room_id) => attempt.in_existing(&room_id).await?.ok_or_else(|| room_not_open(&room_id)),
+            GroupPlan::Only(room_id) => {
+                if attempt.groups.may_create(&room_id, request) && attempt.groups.record(&room_id).await?.is_none() {
+                    attempt.groups.local.shared.waker.start(&room_id, Cause::Request).await.map_err(refusal)?;
+                }
+                attempt.in_existing(&room_id).await?.ok_or_else(|| room_not_open(&room_id))
+            }
             GroupPlan::Open(room_id) => attempt.in_any(Some(&room_id), preferences).await,
             GroupPlan::New => attempt.in_any(None, preferences).await,
         }
@@ -90,9 +95,16 @@ impl Groups {
         self.local.adapter.room(room_id, Consistency::Linearizable).await.map_err(refusal)
     }
 
+    /// Whether this is the id of a single or named room of the wanted type.
+    fn may_create(&self, room_id: &RoomId, request: &GroupRequest) -> bool {
+        self.local.types.type_by_name(room_id).is_some_and(|room_type| room_type.defined() == request.room_type)
+    }
+
     /// Returns why a room cannot take the group.
     async fn obstacle(&self, room_id: &RoomId, request: &GroupRequest) -> Result<Option<JoinError>, JoinError> {
-        let Some(room) = self.record(room_id).await? else { return Ok(Some(room_not_open(room_id))) };
+        let Some(room) = self.record(room_id).await? else {
+            return Ok((!self.may_create(room_id, request)).then(|| room_not_open(room_id)));
+        };
         if room.room_type.defined() != request.room_type {
             return Ok(Some(JoinError::Invalid(format!("room {room_id} has the type {}", room.room_type.defined()))));
         }
