@@ -62,6 +62,8 @@ pub enum ProblemKind {
     NoWitnesses,
     /// A certificate for other servers or for Redis expires soon, or is not valid.
     ExpiringCertificate,
+    /// The `admit` of a room type keeps failing.
+    FailingAdmission,
     /// A problem that a server with a newer version of this crate has reported.
     #[serde(other)]
     Other,
@@ -95,6 +97,7 @@ impl ProblemKind {
         Self::NoStandby,
         Self::NoWitnesses,
         Self::ExpiringCertificate,
+        Self::FailingAdmission,
         Self::Other,
     ];
 }

@@ -20,7 +20,7 @@ pub use crate::{
         import::RoomImport,
         internal::{AnyCommand, AnyOperation, InternalOperation, StoreQuota},
         probation::Verdict,
-        service_call::{BacklogSummary, CallChange, CallContent, CallUpdate, ServiceCall, StoredCall},
+        service_call::{BacklogSummary, CallChange, CallContent, CallPlaces, CallUpdate, ServiceCall, StoredCall},
         sleep_rules::SleepRule,
     },
     room::shared::health_finding::HealthFinding,

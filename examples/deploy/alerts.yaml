@@ -74,7 +74,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "Requests to a service of the game wait, are refused, or have failed for good"
-          action: "roomraft status names the service. POST /admin/service-requests?id=SERVICE shows the errors"
+          action: "roomraft status names the service. roomraft backlog SERVICE shows the errors"
       - alert: RoomraftLostData
         expr: max(roomraft_problems{kind="lost_data"}) > 0
         labels: { severity: page }

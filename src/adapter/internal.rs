@@ -15,8 +15,8 @@ use crate::{
         ServerEpoch, ServerRegistration,
     },
     registry::{
-        BacklogSummary, CallUpdate, CarriedDetails, Evidence, KeyEntry, RoomDetails, RoomImport, RoomSurvey, SleepRule,
-        StoredCall,
+        BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, RoomDetails, RoomImport,
+        RoomSurvey, SleepRule, StoredCall,
     },
 };
 
@@ -83,14 +83,22 @@ pub trait InternalRegistry: Send + Sync {
     async fn add_calls(&self, calls: Vec<StoredCall>) -> AdapterResult<()>;
     /// Like `unregister_room`, and adds the calls if this removes the room. Bypasses wrappers.
     async fn end_room(&self, room: &RoomEpoch, reason: &str, calls: Vec<StoredCall>) -> AdapterResult<()>;
-    /// Claims up to `limit` due calls of a service.
-    async fn claim_calls(&self, service: &RoomId, limit: u32) -> AdapterResult<Vec<StoredCall>>;
+    /// Claims calls of a service. On Raft before data format 9, in the order in which they are due.
+    async fn claim_calls(&self, service: &RoomId, places: CallPlaces) -> AdapterResult<Vec<StoredCall>>;
     /// Changes calls of a service. Skips those that are gone.
     async fn update_calls(&self, service: &RoomId, updates: Vec<CallUpdate>) -> AdapterResult<()>;
     /// Summarizes each service that has calls, by a local read.
     async fn backlogs(&self) -> AdapterResult<BTreeMap<RoomId, BacklogSummary>>;
     /// Lists a service's first waiting or failed calls.
     async fn list_calls(&self, service: &RoomId, failed: bool, limit: u32) -> AdapterResult<Vec<StoredCall>>;
+    /// Returns a page of them, and the cursor of the next one. From an empty cursor, a scan finds each call that keeps
+    /// its state meanwhile, at least once.
+    async fn scan_calls(
+        &self,
+        service: &RoomId,
+        failed: bool,
+        cursor: &str,
+    ) -> AdapterResult<(Vec<StoredCall>, Option<String>)>;
     /// Sets the service that is told of each room's end. On Redis this holds for the ends that this adapter causes.
     async fn report_room_ends(&self, service: Option<&RoomId>) -> AdapterResult<()>;
 

@@ -18,8 +18,9 @@ use crate::{
         ServerRegistration, ServerStatus,
     },
     registry::{
-        BacklogSummary, CallContent, CallUpdate, CarriedDetails, Evidence, InternalOperation, KeyEntry, Operation,
-        Registry, Reply, RoomDetails, RoomImport, RoomSurvey, SleepRule, StoredCall, limits,
+        BacklogSummary, CALL_PAGE, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence, Format,
+        InternalOperation, KeyEntry, Operation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey, SleepRule,
+        StoredCall, limits,
     },
 };
 
@@ -79,8 +80,13 @@ impl<B: RegistryBackend> InternalRegistry for B {
         outcome::done(propose(self, InternalOperation::EndRoom(room.clone(), limits::reason(reason), calls)).await?)
     }
 
-    async fn claim_calls(&self, service: &RoomId, limit: u32) -> AdapterResult<Vec<StoredCall>> {
-        let claim = outcome::epoch(propose(self, InternalOperation::ClaimCalls(service.clone(), limit)).await?)?;
+    async fn claim_calls(&self, service: &RoomId, places: CallPlaces) -> AdapterResult<Vec<StoredCall>> {
+        let operation = if self.look(Consistency::Local, Registry::format).await? >= Format::Ninth {
+            InternalOperation::ClaimCallsFor(service.clone(), places)
+        } else {
+            InternalOperation::ClaimCalls(service.clone(), places.all)
+        };
+        let claim = outcome::epoch(propose(self, operation).await?)?;
         let calls = self.look(wait_until_applied(self, claim).await?, |registry| registry.claimed_calls(claim)).await?;
         Ok(calls.into_iter().map(|stored| with_wall_time(self, stored)).collect())
     }
@@ -92,6 +98,19 @@ impl<B: RegistryBackend> InternalRegistry for B {
     async fn backlogs(&self) -> AdapterResult<BTreeMap<RoomId, BacklogSummary>> {
         let registry = self.view(Consistency::Local).await?;
         Ok(registry.backlogs(self.now_ms(registry.now_ms())))
+    }
+
+    async fn scan_calls(
+        &self,
+        service: &RoomId,
+        failed: bool,
+        cursor: &str,
+    ) -> AdapterResult<(Vec<StoredCall>, Option<String>)> {
+        let registry = self.view(Consistency::Linearizable).await?;
+        let mut calls = registry.calls_after(service, failed, cursor).map(|stored| with_wall_time(self, stored));
+        let page: Vec<_> = calls.by_ref().take(CALL_PAGE as usize).collect();
+        let next = calls.next().and(page.last()).map(|last| last.call.id.to_string());
+        Ok((page, next))
     }
 
     async fn list_calls(&self, service: &RoomId, failed: bool, limit: u32) -> AdapterResult<Vec<StoredCall>> {

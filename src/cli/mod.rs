@@ -3,6 +3,7 @@
 //! Exit codes: 0 if the command succeeded, 1 if it failed, 2 if the command line or the configuration
 //! cannot be used, 3 if `status --check` finds the cluster degraded. Errors are one line on standard error.
 
+mod backlog;
 mod backup;
 mod cert;
 mod demo;

@@ -3,8 +3,8 @@
 use clap::Subcommand;
 
 use super::{
-    Failure, backup, cert, drain, export, import, move_to_redis, orders, process_one, query, raise_shards, recover,
-    restore, retry, rooms, servers, status,
+    Failure, backlog, backup, cert, drain, export, import, move_to_redis, orders, process_one, query, raise_shards,
+    recover, restore, retry, rooms, servers, status,
 };
 
 #[derive(Debug, Subcommand)]
@@ -32,6 +32,7 @@ pub(super) enum OperatorCommand {
     Kick(orders::KickArguments),
     /// Lift a player's ban
     Unban(orders::UnbanArguments),
+    Backlog(backlog::Arguments),
     Export(export::Arguments),
     Import(import::Arguments),
     Backup(backup::Arguments),
@@ -59,6 +60,7 @@ impl OperatorCommand {
             Self::Retry(arguments) => retry::run(&arguments),
             Self::Kick(arguments) => orders::kick(&arguments),
             Self::Unban(arguments) => orders::unban(&arguments),
+            Self::Backlog(arguments) => backlog::run(&arguments),
             Self::Export(arguments) => export::run(&arguments),
             Self::Import(arguments) => import::run(&arguments),
             Self::Backup(arguments) => backup::run(&arguments),

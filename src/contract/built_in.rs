@@ -12,7 +12,7 @@ use crate::{
         DistributedEvent, Epoch, EventKind, EventPayload, KeptLogin, OrphanClaim, PlayerSnapshot, RoomEpoch, RoomId,
         RoomPhase, RoomRegistration, RoomSnapshot, RoomState, RoomUpdate, SavedLogins, SeatState, Sleep,
     },
-    registry::{CallChange, CallContent, Rejection, ServiceCall, SleepRule, StoredCall},
+    registry::{CallChange, CallContent, CallPlaces, Rejection, ServiceCall, SleepRule, StoredCall},
 };
 
 pub(super) async fn a_room_sleeps_until_a_join_wakes_it(cluster: &Cluster) {
@@ -79,7 +79,7 @@ pub(super) async fn last_calls_are_stored_only_with_the_removal(cluster: &Cluste
     assert_eq!(cluster.room(&room.room_id).await, None);
     assert_eq!(other.list_calls(&service, false, 9).await.unwrap(), last);
     assert_eq!(
-        other.claim_calls(&service, 9).await.unwrap(),
+        other.claim_calls(&service, CallPlaces::in_order(9)).await.unwrap(),
         [StoredCall { attempts: 1, unfinished: 1, ..last[0].clone() }]
     );
     other.update_calls(&service, vec![last[0].update(CallChange::Remove)]).await.unwrap();

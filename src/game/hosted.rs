@@ -12,7 +12,9 @@ use crate::{
     protocol::message::{ERROR, REQUEST, STEP},
     room::{
         AdmissionCheck, Applicant, DistributedRoomManager, HookInput, InvalidRoomType, Player, Problem, RoomContext,
-        RoomError, RoomHooks, SaveConfig, StateCheck, Then, requests::RestoredAnswer, reserved::REMOTE_REQUEST,
+        RoomError, RoomHooks, SaveConfig, StateCheck, Then,
+        requests::{NoAnswer, RestoredAnswer},
+        reserved::REMOTE_REQUEST,
     },
     util::log_limit::log_limited,
 };
@@ -260,6 +262,9 @@ impl<R: Room> RoomHooks for Hosted<R> {
     }
 
     fn on_work_done(&mut self, ctx: &mut RoomContext, outcome: Box<dyn Any + Send>) -> Result<(), RoomError> {
+        if outcome.is::<NoAnswer>() {
+            return Ok(());
+        }
         let outcome = match outcome.downcast::<RestoredAnswer>() {
             Ok(restored) => {
                 let RestoredAnswer(request, answer) = *restored;

@@ -19,6 +19,7 @@ use serde_json::{Error, Value};
 use crate::{
     protocol::lenient,
     room::{RoomError, RoomRequest, ServiceRequest},
+    util::ignored_fields::ignored_fields,
 };
 
 impl RoomRequest {
@@ -32,12 +33,20 @@ impl RoomRequest {
 }
 
 impl ServiceRequest {
-    /// Deserializes the request into an enum with one variant per request type.
+    /// Deserializes the request into an enum with one variant per request type. Fields that `T` lacks are logged.
     ///
     /// # Errors
-    /// [`RoomError::Malformed`] names the unknown type or the wrong field.
+    /// [`RoomError::Malformed`] names the unknown type or the wrong field. It is also returned if a server of a newer
+    /// release may know a field that `T` lacks; that server then gets the request.
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, RoomError> {
-        read(self.request_type(), self.data().clone())
+        let (message_type, mut data) = (self.request_type(), self.data().clone());
+        let read = read_from(message_type, &mut data)?;
+        if self.dropped.add(ignored_fields::<T>(MessageDeserializer { message_type, data: &data, known: &[] })) {
+            return Err(RoomError::Malformed(
+                "the request has unknown fields, and is left to a newer release".to_owned(),
+            ));
+        }
+        Ok(read)
     }
 }
 

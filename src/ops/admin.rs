@@ -46,6 +46,8 @@ pub(super) struct Details {
     replace: bool,
     allow_unknown_fields: bool,
     request: Option<String>,
+    request_type: Option<String>,
+    after: Option<String>,
 }
 
 type Refused = (StatusCode, String);
@@ -148,20 +150,26 @@ async fn act(state: &OpsState, action: &str, details: Details, body: Body) -> Re
         }
         "import" => import(state, action.contains('/').then_some(name), details, body).await,
         "kick" => kick(state, name, &reason, Duration::from_millis(details.ban_ms.unwrap_or(0))).await,
-        "service-requests" => {
-            backlog::list(state, name).await.map(|lists| done(lists, None)).map_err(|error| backend(&error))
-        }
-        "service-retry" => changed(backlog::retry(state, name).await),
-        "service-discard" => {
-            let request = details.request.ok_or_else(|| bad("give ?request= an id, `failed` or `waiting`"))?;
-            changed(backlog::discard(state, name, &request).await)
-        }
+        "service-requests" | "service-retry" | "service-discard" => act_on_backlog(state, verb, name, &details).await,
         "unban" => {
             let unbanned = state.manager.unban(&player(name)?).await.map_err(|error| backend(&error))?;
             Ok(done(json!({ "playerId": name, "wasBanned": unbanned }), (!unbanned).then_some("was not banned")))
         }
         _ => Err((StatusCode::NOT_FOUND, format!("there is no administrative action {action:?}"))),
     }
+}
+
+async fn act_on_backlog(state: &OpsState, verb: &str, service: &str, details: &Details) -> Result<Reply, Refused> {
+    let (request, request_type) = (details.request.as_deref(), details.request_type.as_deref());
+    let selection = backlog::Selection { service, request, request_type };
+    let listed = match (verb, details.after.as_deref()) {
+        ("service-retry", _) => return changed(backlog::retry(state, &selection).await),
+        ("service-discard", _) if request.is_none() => return Err(bad("give ?request= an id, `failed` or `waiting`")),
+        ("service-discard", _) => return changed(backlog::discard(state, &selection).await),
+        (_, None) if request_type.is_none() => backlog::first(state, service).await,
+        (_, after) => backlog::page(state, &selection, after.unwrap_or_default()).await,
+    };
+    listed.map(|list| done(list, None)).map_err(|error| backend(&error))
 }
 
 async fn drain(state: &OpsState) -> Result<Reply, Refused> {

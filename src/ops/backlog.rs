@@ -1,5 +1,7 @@
 //! Shows operators the requests to services, and lets them retry or discard those.
 
+use std::collections::BTreeSet;
+
 use axum::{
     Json,
     extract::State,
@@ -12,12 +14,37 @@ use super::{OpsState, failure};
 use crate::{
     adapter::{AdapterResult, InternalRegistry},
     model::RoomId,
-    registry::{CallChange, CallUpdate, Rejection, StoredCall},
+    registry::{CALL_PAGE, CallChange, CallUpdate, Rejection, StoredCall},
     room::ServiceRequest,
 };
 
-/// How many requests are listed, or changed by one command.
-const PAGE: u32 = 100;
+/// The requests of one service that an action is about.
+pub(super) struct Selection<'a> {
+    pub(super) service: &'a str,
+    /// An id, `waiting` or `failed`.
+    pub(super) request: Option<&'a str>,
+    pub(super) request_type: Option<&'a str>,
+}
+
+impl Selection<'_> {
+    /// Whether the selected requests have failed. The waiting ones come first, since a retry makes the others wait.
+    fn states(&self) -> &'static [bool] {
+        match self.request {
+            Some("waiting") => &[false],
+            Some("failed") => &[true],
+            _ => &[false, true],
+        }
+    }
+
+    fn id(&self) -> Option<&str> {
+        self.request.filter(|request| !matches!(*request, "waiting" | "failed"))
+    }
+
+    fn has(&self, stored: &StoredCall) -> bool {
+        self.id().is_none_or(|id| *stored.call.id == *id)
+            && self.request_type.is_none_or(|wanted| stored.call.request_type() == wanted)
+    }
+}
 
 /// `GET /services`.
 pub(super) async fn services(State(state): State<OpsState>) -> Response {
@@ -27,49 +54,87 @@ pub(super) async fn services(State(state): State<OpsState>) -> Response {
     }
 }
 
-pub(super) async fn list(state: &OpsState, service: &str) -> AdapterResult<Value> {
+/// Lists the requests that are due first.
+pub(super) async fn first(state: &OpsState, service: &str) -> AdapterResult<Value> {
     let (registry, service) = (registry(state)?, RoomId::new(service)?);
     let mut lists = json!({});
     for (name, failed) in [("waiting", false), ("failed", true)] {
-        lists[name] = registry.list_calls(&service, failed, PAGE).await?.iter().map(describe).collect();
+        lists[name] = registry.list_calls(&service, failed, CALL_PAGE).await?.iter().map(describe).collect();
     }
     Ok(lists)
 }
 
-pub(super) async fn retry(state: &OpsState, service: &str) -> AdapterResult<Value> {
-    let retried = change_all(state, service, true, |stored| CallChange::Postpone(0, stored.error.clone())).await?;
-    Ok(json!({ "retried": retried }))
+/// Lists about a page of requests, and in `next` the value of `after` for the following ones.
+pub(super) async fn page(state: &OpsState, selection: &Selection<'_>, after: &str) -> AdapterResult<Value> {
+    let (registry, service) = (registry(state)?, RoomId::new(selection.service)?);
+    let (mut requests, mut next) = (Vec::new(), Some(Position::parse(after, selection.states())));
+    while let Some(position) = next.take_if(|_| requests.len() < CALL_PAGE as usize) {
+        let (calls, cursor) = registry.scan_calls(&service, position.failed, &position.cursor).await?;
+        requests.extend(calls.iter().filter(|stored| selection.has(stored)).map(describe));
+        next = position.followed_by(cursor, selection.states());
+    }
+    Ok(json!({ "requests": requests, "next": next.map(|next| format!("{}.{}", state_name(next.failed), next.cursor)) }))
 }
 
-/// Discards the request with this id, or all that have `failed`, or all that are `waiting`.
-pub(super) async fn discard(state: &OpsState, service: &str, request: &str) -> AdapterResult<Value> {
-    if matches!(request, "failed" | "waiting") {
-        let discarded = change_all(state, service, request == "failed", |_| CallChange::Remove).await?;
-        return Ok(json!({ "discarded": discarded }));
+pub(super) async fn retry(state: &OpsState, selection: &Selection<'_>) -> AdapterResult<Value> {
+    // A request without attempts is due anyway.
+    let change = |stored: &StoredCall| {
+        (stored.has_failed || stored.attempts > 0).then(|| CallChange::Postpone(0, stored.error.clone()))
+    };
+    Ok(json!({ "retried": change_all(state, selection, change).await? }))
+}
+
+pub(super) async fn discard(state: &OpsState, selection: &Selection<'_>) -> AdapterResult<Value> {
+    let mut answer = json!({ "discarded": change_all(state, selection, |_| Some(CallChange::Remove)).await? });
+    if let Some(id) = selection.id() {
+        answer["request"] = id.into();
     }
-    let removal = CallUpdate { id: request.into(), attempts: 0, change: CallChange::Remove };
-    registry(state)?.update_calls(&RoomId::new(service)?, vec![removal]).await?;
-    Ok(json!({ "request": request }))
+    Ok(answer)
 }
 
 async fn change_all(
     state: &OpsState,
-    service: &str,
-    failed: bool,
-    change: fn(&StoredCall) -> CallChange,
-) -> AdapterResult<u64> {
-    let (registry, service) = (registry(state)?, RoomId::new(service)?);
-    let mut page = registry.list_calls(&service, failed, PAGE).await?;
-    // Stop at the number that there is now, because retried requests may fail again at once.
-    let summary = registry.backlogs().await?.remove(&service).unwrap_or_default();
-    let (total, mut changed) = (if failed { summary.failed } else { summary.waiting }, 0);
-    while !page.is_empty() {
-        registry.update_calls(&service, page.iter().map(|stored| stored.update(change(stored))).collect()).await?;
-        changed += page.len() as u64;
-        let limit = u32::try_from(total.saturating_sub(changed)).unwrap_or(PAGE).min(PAGE);
-        page = registry.list_calls(&service, failed, limit).await?;
+    selection: &Selection<'_>,
+    change: fn(&StoredCall) -> Option<CallChange>,
+) -> AdapterResult<usize> {
+    let (registry, service) = (registry(state)?, RoomId::new(selection.service)?);
+    // A retried request may fail again at once, and so be found twice.
+    let (mut changed, mut next) = (BTreeSet::new(), Some(Position::parse("", selection.states())));
+    while let Some(position) = next {
+        let (calls, cursor) = registry.scan_calls(&service, position.failed, &position.cursor).await?;
+        let updates = calls
+            .iter()
+            .filter(|stored| selection.has(stored))
+            .filter_map(|stored| Some(stored.update(change(stored)?)));
+        let updates: Vec<CallUpdate> = updates.filter(|update| changed.insert(update.id.clone())).collect();
+        if !updates.is_empty() {
+            registry.update_calls(&service, updates).await?;
+        }
+        next = position.followed_by(cursor, selection.states());
     }
-    Ok(changed)
+    Ok(changed.len())
+}
+
+struct Position {
+    failed: bool,
+    cursor: String,
+}
+
+impl Position {
+    fn parse(text: &str, states: &[bool]) -> Self {
+        let (state, cursor) = text.split_once('.').unwrap_or_default();
+        Self { failed: state == state_name(true) || states == [true], cursor: cursor.to_owned() }
+    }
+
+    fn followed_by(self, cursor: Option<String>, states: &[bool]) -> Option<Self> {
+        let first_failed =
+            || (!self.failed && states.contains(&true)).then(|| Self { failed: true, cursor: String::new() });
+        cursor.map(|cursor| Self { failed: self.failed, cursor }).or_else(first_failed)
+    }
+}
+
+fn state_name(has_failed: bool) -> &'static str {
+    if has_failed { "failed" } else { "waiting" }
 }
 
 fn registry(state: &OpsState) -> AdapterResult<&dyn InternalRegistry> {
@@ -81,6 +146,7 @@ fn describe(stored: &StoredCall) -> Value {
     let request = ServiceRequest::new(&stored.call, stored.attempts);
     json!({
         "id": request.id(),
+        "state": state_name(stored.has_failed),
         "roomId": request.sender(),
         "type": request.request_type(),
         "data": request.data(),

@@ -21,7 +21,10 @@ use super::{
 use crate::{
     adapter::{AdapterError, AdapterResult},
     model::RoomId,
-    registry::{BacklogSummary, CallChange, CallContent, CallUpdate, ServiceCall, StoredCall},
+    registry::{
+        BacklogSummary, CALL_PAGE, CallChange, CallContent, CallPlaces, CallUpdate, EARLY_SCAN_MAX, ServiceCall,
+        StoredCall,
+    },
     util::{gather::Gather, log_limit::log_limited},
 };
 
@@ -45,17 +48,36 @@ impl Core {
         self.backlog_call(arguments!({ "op": "add", "calls": calls })).await.map(drop)
     }
 
-    /// Runs the operation `claim` or `list`.
-    pub(super) async fn read_backlog(
+    pub(super) async fn claim_from_backlog(
         &self,
-        operation: &str,
+        service: &RoomId,
+        places: CallPlaces,
+    ) -> AdapterResult<Vec<StoredCall>> {
+        let call = arguments!({ "op": "claim", "service": service, "places": places, "scan_max": EARLY_SCAN_MAX });
+        stored_calls(&mut self.backlog_call(call).await?)
+    }
+
+    pub(super) async fn list_backlog(
+        &self,
         service: &RoomId,
         failed: bool,
         limit: u32,
     ) -> AdapterResult<Vec<StoredCall>> {
-        let call = arguments!({ "op": operation, "service": service, "state": state(failed), "limit": limit });
-        let records = self.backlog_call(call).await?.list()?.each(Answer::fields)?;
-        Ok(records.iter().map(stored_call).filter_map(readable).collect())
+        let call = arguments!({ "op": "list", "service": service, "state": state(failed), "limit": limit });
+        stored_calls(&mut self.backlog_call(call).await?)
+    }
+
+    pub(super) async fn scan_backlog(
+        &self,
+        service: &RoomId,
+        failed: bool,
+        cursor: &str,
+    ) -> AdapterResult<(Vec<StoredCall>, Option<String>)> {
+        let (state, cursor) = (state(failed), cursor.parse::<u64>().unwrap_or(0).to_string());
+        let call =
+            arguments!({ "op": "scan", "service": service, "state": state, "cursor": cursor, "limit": CALL_PAGE });
+        let mut answer = self.backlog_call(call).await?;
+        Ok((stored_calls(&mut answer)?, Some(answer.text()?).filter(|next| next != "0")))
     }
 
     pub(super) async fn update_backlog(&self, service: &RoomId, updates: &[CallUpdate]) -> AdapterResult<()> {
@@ -89,6 +111,10 @@ impl Core {
             .await?
             .done("the backlog's script")
     }
+}
+
+fn stored_calls(answer: &mut Answer) -> AdapterResult<Vec<StoredCall>> {
+    Ok(answer.list()?.each(Answer::fields)?.iter().map(stored_call).filter_map(readable).collect())
 }
 
 /// Skips what cannot be read, so that the rest of its batch goes on.

@@ -26,8 +26,8 @@ use crate::{
         ServerRegistration,
     },
     registry::{
-        BacklogSummary, CallUpdate, CarriedDetails, Evidence, KeyEntry, Rejection, RoomDetails, RoomImport, RoomSurvey,
-        SleepRule, StoredCall, limits,
+        BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, Rejection, RoomDetails, RoomImport,
+        RoomSurvey, SleepRule, StoredCall, limits,
     },
     util::boxed::boxed,
 };
@@ -109,8 +109,16 @@ impl InternalRegistry for Core {
         async fn end_room(&self, room: &RoomEpoch, reason: &str, calls: Vec<StoredCall>) -> AdapterResult<()> {
             self.unregister_room(room, reason, calls).await
         },
-        async fn claim_calls(&self, service: &RoomId, limit: u32) -> AdapterResult<Vec<StoredCall>> {
-            self.read_backlog("claim", service, false, limit).await
+        async fn claim_calls(&self, service: &RoomId, places: CallPlaces) -> AdapterResult<Vec<StoredCall>> {
+            self.claim_from_backlog(service, places).await
+        },
+        async fn scan_calls(
+            &self,
+            service: &RoomId,
+            failed: bool,
+            cursor: &str,
+        ) -> AdapterResult<(Vec<StoredCall>, Option<String>)> {
+            self.scan_backlog(service, failed, cursor).await
         },
         async fn update_calls(&self, service: &RoomId, updates: Vec<CallUpdate>) -> AdapterResult<()> {
             timed(self.update_backlog(service, &updates)).await
@@ -119,7 +127,7 @@ impl InternalRegistry for Core {
             self.backlog_summaries().await
         },
         async fn list_calls(&self, service: &RoomId, failed: bool, limit: u32) -> AdapterResult<Vec<StoredCall>> {
-            self.read_backlog("list", service, failed, limit).await
+            self.list_backlog(service, failed, limit).await
         },
         async fn report_room_ends(&self, service: Option<&RoomId>) -> AdapterResult<()> {
             *self.end_service.lock() = service.cloned();

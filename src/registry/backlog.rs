@@ -3,13 +3,13 @@
 //! A call belongs to no room and no server. A claim only postpones it, so a dead server's calls become due again.
 //! Requests are never refused here: a room checks the limit before it accepts one.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    BacklogSummary, CallChange, CallUpdate, Registry, Reply, ServiceCall, StoredCall,
+    BacklogSummary, CallChange, CallPlaces, CallUpdate, Registry, Reply, ServiceCall, StoredCall,
     effects::{Effects, Outcome},
     records::Room,
 };
@@ -21,6 +21,10 @@ pub(crate) const CALL_CLAIM_MS: u64 = 5_000;
 pub(crate) const FAILED_CALL_KEPT_MS: u64 = 30 * 24 * 3_600_000;
 /// Size limit of one service's backlog.
 pub(crate) const BACKLOG_BYTES_MAX: u64 = 256 * 1024 * 1024;
+/// How many calls are listed at a time.
+pub(crate) const CALL_PAGE: u32 = 100;
+/// How many calls a claim examines for early retries. Those that run are among the first.
+pub(crate) const EARLY_SCAN_MAX: usize = 256;
 /// Under a quota, the limit is this fraction of it, but at least [`BACKLOG_BYTES_MIN`].
 const QUOTA_DIVISOR: u64 = 16;
 const BACKLOG_BYTES_MIN: u64 = 1024 * 1024;
@@ -51,6 +55,8 @@ pub(super) struct CallRecord {
 #[derive(Debug, Clone, Default)]
 struct CallsOfService {
     waiting: Index,
+    /// The waiting calls without attempts.
+    untried: Index,
     failed: Index,
     bytes: u64,
 }
@@ -84,20 +90,42 @@ impl Backlog {
         }
     }
 
-    /// Claims up to `limit` due calls. The reply is the argument for [`Registry::claimed_calls`].
-    pub(super) fn claim(&mut self, effects: &Effects, service: &RoomId, limit: usize) -> Reply {
-        let CallsOfService { waiting, failed, .. } = self.services.get(service).cloned().unwrap_or_default();
-        for id in due(&failed, effects.now_ms).take(limit) {
+    /// The reply is the argument for [`Registry::claimed_calls`].
+    pub(super) fn claim(&mut self, effects: &Effects, service: &RoomId, places: CallPlaces) -> Reply {
+        let CallsOfService { waiting, untried, failed, .. } = self.services.get(service).cloned().unwrap_or_default();
+        for id in due(&failed, effects.now_ms).take(places.all as usize) {
             self.take(id);
         }
-        for id in due(&waiting, effects.now_ms).take(limit) {
-            let Some(CallRecord { mut stored, .. }) = self.take(id) else { continue };
+        let mut free = places.all;
+        free -= self.claim_from(effects, due(&waiting, effects.now_ms), free.min(places.oldest));
+        free -= self.claim_from(effects, due(&untried, effects.now_ms), free);
+        free = free.min(places.retries);
+        free -= self.claim_from(effects, due(&waiting, effects.now_ms), free);
+        if let (Some(calls), limit @ 1..) = (self.services.get(service), free.min(places.early)) {
+            let pauses = |id: &&Arc<str>| self.calls.get(*id).is_some_and(|record| record.stored.unfinished == 0);
+            let pausing: Vec<_> =
+                calls.waiting.iter().take(EARLY_SCAN_MAX).map(|(_, id)| id).filter(pauses).cloned().collect();
+            self.claim_from(effects, pausing.iter(), limit);
+        }
+        Reply::Epoch(Epoch(effects.index))
+    }
+
+    /// Skips the calls that this command has claimed already. Returns the number of the others.
+    fn claim_from<'a>(&mut self, effects: &Effects, ids: impl Iterator<Item = &'a Arc<str>>, limit: u32) -> u32 {
+        let mut claimed = 0;
+        for id in ids {
+            if claimed == limit {
+                break;
+            }
+            let is_free = self.calls.get(id).is_some_and(|record| record.claim != Some(effects.index));
+            let Some(CallRecord { mut stored, .. }) = is_free.then(|| self.take(id)).flatten() else { continue };
             stored.attempts = stored.attempts.saturating_add(1);
             stored.unfinished = stored.unfinished.saturating_add(1);
             let due_ms = effects.now_ms.saturating_add(CALL_CLAIM_MS);
             self.put(CallRecord { stored, due_ms, claim: Some(effects.index) });
+            claimed += 1;
         }
-        Reply::Epoch(Epoch(effects.index))
+        claimed
     }
 
     pub(super) fn update(&mut self, service: &RoomId, updates: &[CallUpdate], now_ms: u64) {
@@ -137,6 +165,9 @@ impl Backlog {
         let service = self.services.entry(record.stored.call.service.clone()).or_default();
         service.bytes += record.stored.call.bytes();
         service.index_of(&record.stored).insert((record.due_ms, Arc::clone(&id)));
+        if record.stored.attempts == 0 && !record.stored.has_failed {
+            service.untried.insert((record.due_ms, Arc::clone(&id)));
+        }
         if let Some(claim) = record.claim {
             self.by_claim.insert((claim, Arc::clone(&id)));
         }
@@ -149,6 +180,7 @@ impl Backlog {
         let service = self.services.get_mut(&record.stored.call.service)?;
         service.bytes -= record.stored.call.bytes();
         service.index_of(&record.stored).remove(&(record.due_ms, Arc::clone(id)));
+        service.untried.remove(&(record.due_ms, Arc::clone(id)));
         if service.bytes == 0 {
             self.services.remove(&record.stored.call.service);
         }
@@ -231,6 +263,13 @@ impl Registry {
     pub(crate) fn calls_of(&self, service: &RoomId, failed: bool) -> impl Iterator<Item = StoredCall> {
         let index = self.backlog.services.get(service).map(|calls| if failed { &calls.failed } else { &calls.waiting });
         index.into_iter().flatten().filter_map(|(_, id)| self.backlog.stored(id))
+    }
+
+    /// Like [`calls_of`](Self::calls_of), but for the ids after `id`, in their order, which claims do not change.
+    pub(crate) fn calls_after(&self, service: &RoomId, failed: bool, id: &str) -> impl Iterator<Item = StoredCall> {
+        let later = self.backlog.calls.range((Bound::Excluded(Arc::<str>::from(id)), Bound::Unbounded));
+        let stored = later.map(|(_, record)| &record.stored);
+        stored.filter(move |stored| stored.call.service == *service && stored.has_failed == failed).cloned()
     }
 
     #[cfg(feature = "cli")]

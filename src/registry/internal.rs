@@ -6,8 +6,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Applied, CallUpdate, CarriedDetails, CommandId, Evidence, Format, KeyEntry, Operation, Registry, Rejection, Reply,
-    RoomImport, SleepRule, StoredCall,
+    Applied, CallPlaces, CallUpdate, CarriedDetails, CommandId, Evidence, Format, KeyEntry, Operation, Registry,
+    Rejection, Reply, RoomImport, SleepRule, StoredCall,
     effects::{Effects, Outcome},
 };
 use crate::model::{NewRoom, RoomEpoch, RoomId, RoomType, ServerEpoch};
@@ -61,6 +61,8 @@ pub enum InternalOperation {
     ReportRoomEnds(Option<RoomId>),
     /// Stores a plan or a response under the hash of an idempotency key.
     StoreKey(Arc<str>, KeyEntry),
+    /// Claims calls of a service, and prefers first attempts. Needs data format 9.
+    ClaimCallsFor(RoomId, CallPlaces),
 }
 
 /// A public or an internal operation.
@@ -123,7 +125,10 @@ impl Registry {
                 Ok(Reply::Done)
             }
             InternalOperation::EndRoom(room, reason, calls) => self.end_room(effects, room, reason, calls),
-            InternalOperation::ClaimCalls(service, limit) => Ok(self.backlog.claim(effects, service, *limit as usize)),
+            InternalOperation::ClaimCalls(service, limit) => {
+                Ok(self.backlog.claim(effects, service, CallPlaces::in_order(*limit)))
+            }
+            InternalOperation::ClaimCallsFor(service, places) => Ok(self.backlog.claim(effects, service, *places)),
             InternalOperation::UpdateCalls(service, updates) => {
                 self.backlog.update(service, updates, effects.now_ms);
                 Ok(Reply::Done)

@@ -56,7 +56,7 @@ mod unused;
 
 use std::sync::Arc;
 
-pub(crate) use backlog::CALL_CLAIM_MS;
+pub(crate) use backlog::{CALL_CLAIM_MS, CALL_PAGE};
 pub use command::{Command, CommandId, Operation, ProposerId};
 pub(crate) use failures::{ATTEMPTS_MAX, REPAIRED_GRACE_MS, may_restore, may_try};
 pub use format::Format;
@@ -85,7 +85,7 @@ use self::{
 #[cfg(feature = "redis")]
 pub(crate) use self::{
     attributes::{COMBINED_MAX, INDEXED_MAX},
-    backlog::{BACKLOG_BYTES_MAX, FAILED_CALL_KEPT_MS},
+    backlog::{BACKLOG_BYTES_MAX, EARLY_SCAN_MAX, FAILED_CALL_KEPT_MS},
     failures::SEATS_KEPT_MS,
     idempotency::KEY_KEPT_MS,
     index::{OFFLINE_MS, ORPHAN_MS},
@@ -104,7 +104,7 @@ pub(crate) use self::{
     import::RoomImport,
     internal::{AnyCommand, AnyOperation, InternalOperation, StoreQuota},
     probation::Verdict,
-    service_call::{BacklogSummary, CallChange, CallContent, CallUpdate, ServiceCall, StoredCall},
+    service_call::{BacklogSummary, CallChange, CallContent, CallPlaces, CallUpdate, ServiceCall, StoredCall},
     sleep_rules::SleepRule,
 };
 

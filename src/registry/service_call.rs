@@ -80,6 +80,19 @@ pub enum CallChange {
     Renew(u64),
 }
 
+/// How many calls a claim takes. Each kind gets what the kinds before it have left of `all`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallPlaces {
+    /// The total.
+    pub all: u32,
+    /// For the calls that have been due longest. The first attempts follow.
+    pub oldest: u32,
+    /// For the other due calls.
+    pub retries: u32,
+    /// How many of `retries` may go to calls that pause after an error.
+    pub early: u32,
+}
+
 /// The backlog of one service.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -117,6 +130,13 @@ impl ServiceCall {
         })
     }
 
+    pub(crate) fn request_type(&self) -> &str {
+        match &self.content {
+            CallContent::Request(request_type, _) => request_type,
+            CallContent::RoomEnded(..) => "room.ended",
+        }
+    }
+
     /// The size that counts against limits. It is part of the data format.
     pub(crate) fn bytes(&self) -> u64 {
         let content = match &self.content {
@@ -124,6 +144,13 @@ impl ServiceCall {
             CallContent::RoomEnded(_, reason, metadata) => reason.len() as u64 + metadata_bytes(metadata),
         };
         CALL_BYTES + self.sender.as_str().len() as u64 + content
+    }
+}
+
+impl CallPlaces {
+    /// Takes calls in the order in which they are due.
+    pub fn in_order(all: u32) -> Self {
+        Self { all, oldest: all, retries: 0, early: 0 }
     }
 }
 

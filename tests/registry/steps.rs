@@ -3,8 +3,8 @@
 use proptest::prelude::*;
 use roomraft::{
     internals::{
-        AnyCommand, AnyOperation, CallChange, CallContent, CallUpdate, CarriedDetails, Evidence, InternalOperation,
-        KeyEntry, RoomImport, ServiceCall, SleepRule, StoreQuota, StoredCall,
+        AnyCommand, AnyOperation, CallChange, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence,
+        InternalOperation, KeyEntry, RoomImport, ServiceCall, SleepRule, StoreQuota, StoredCall,
     },
     model::{
         Epoch, LockToken, Metadata, NewRoom, NewServer, NodeId, OrphanClaim, PlayerId, RoomClaim, RoomEpoch, RoomId,
@@ -151,7 +151,12 @@ impl Step {
         let service = stored.call.service.clone();
         let change = match kind % 8 {
             0 | 1 => return InternalOperation::AddCalls(vec![stored]),
-            2 | 3 => return InternalOperation::ClaimCalls(service, u32::from(amount % 3)),
+            2 => return InternalOperation::ClaimCalls(service, u32::from(amount % 3)),
+            3 => {
+                let [all, oldest, retries, early] =
+                    [amount % 3, amount / 3 % 2, amount / 6 % 3, amount / 18 % 2].map(u32::from);
+                return InternalOperation::ClaimCallsFor(service, CallPlaces { all, oldest, retries, early });
+            }
             4 => return InternalOperation::ReportRoomEnds((amount > 30).then_some(service)),
             5 => CallChange::Remove,
             6 => CallChange::Fail("invalid".to_owned()),

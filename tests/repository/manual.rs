@@ -55,7 +55,10 @@ fn the_monitoring_page_has_every_route() {
 
     let admin = read("src/ops/admin.rs");
     let actions = admin.lines().filter_map(|line| Some(line.trim().strip_prefix('"')?.split_once("\" =>")?.0));
-    assert_same(actions, between(&page, "| `/admin/", "`").filter_map(|path| path.split('?').next()));
+    assert_same(
+        actions.flat_map(|names| names.split("\" | \"")),
+        between(&page, "| `/admin/", "`").filter_map(|path| path.split('?').next()),
+    );
 }
 
 #[test]

@@ -33,6 +33,7 @@ mod request_load;
 mod requests;
 mod restarts;
 mod saved_output;
+mod service_isolation;
 mod services;
 mod sessions;
 mod snapshots;

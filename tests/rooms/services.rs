@@ -185,7 +185,7 @@ async fn answer_arrives_after_a_kill_and_an_outage_of_an_hour() {
     wait_for_rows(&database, 1).await;
     ada.sees(|state| state["answers"] == json!([1])).await;
     assert_eq!(ids(&database).len(), 1);
-    assert!((60..80).contains(&database.lock().calls.len()));
+    assert!((70..100).contains(&database.lock().calls.len()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -239,9 +239,10 @@ async fn request_that_crashes_servers_gets_growing_pauses() {
     cluster.join("ada").await.request("write", ("crash", 1)).await.unwrap();
     for (deaths, seconds) in (1..).zip([3..7, 8..22, 298..602, 3_598..7_202]) {
         sleep(SECOND / 2).await;
-        // The server ends before the call returns.
-        cluster.deploy_game(0, &game(&database)).await;
+        // The server dies before the call returns.
         let began = Instant::now();
+        cluster.kill(0).await;
+        cluster.deploy_game(0, &game(&database)).await;
         assert_eq!(problems(&cluster).await.contains("servers have repeatedly ended"), deaths > 2);
         while database.lock().calls.len() == deaths && seconds.end > began.elapsed().as_secs() {
             sleep(SECOND / 2).await;

@@ -6,7 +6,7 @@ use futures_util::{FutureExt, future::BoxFuture};
 
 use crate::{
     registry::ServiceCall,
-    room::{RoomContext, ServiceError, requests::Outcome, services::retry_pause},
+    room::{RoomContext, ServiceError, ServiceRequest, requests::Outcome, services::retry_pause},
 };
 
 #[derive(Default)]
@@ -49,7 +49,7 @@ impl TestCall {
         if self.running.is_none() && self.due <= now {
             let service = ctx.service(&self.call.service)?;
             self.attempts += 1;
-            self.running = Some(service.handler.call(&self.call, self.attempts));
+            self.running = Some(service.handler.call(ServiceRequest::new(&self.call, self.attempts)));
         }
         let result = self.running.as_mut()?.now_or_never()?;
         (self.running, self.due) = (None, now + retry_pause(self.attempts));

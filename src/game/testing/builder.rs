@@ -48,7 +48,7 @@ impl<R: Room> TestRoomBuilder<R> {
         name: &str,
         handler: impl FnOnce(ServiceRequest) -> F + Clone + Send + Sync + 'static,
     ) -> Self {
-        self.services.insert(RoomId::new(name).unwrap_or_else(|error| panic!("{error}")), Handler::new(handler));
+        self.services.insert(RoomId::new(name).unwrap_or_else(|error| panic!("{error}")), Handler::new(handler), 0);
         self
     }
 

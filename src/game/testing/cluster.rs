@@ -176,14 +176,16 @@ impl TestCluster {
         self.deploy_game(place, &game).await;
     }
 
-    /// Like [`deploy`](Self::deploy), but restarts the server with all room types of `game`.
+    /// Like [`deploy`](Self::deploy), but restarts the server with all room types of `game`. It may have been killed.
     ///
     /// # Panics
     /// If a room's `CONFIG` is not valid.
     pub async fn deploy_game(&mut self, place: usize, game: &TestGame) {
         let server = self.at(place);
-        let stopped = server.manager.stop(true).await;
-        assert!(stopped.is_ok(), "{stopped:?}");
+        if !server.dead.is_cancelled() {
+            let stopped = server.manager.stop(true).await;
+            assert!(stopped.is_ok(), "{stopped:?}");
+        }
         server.dead.cancel();
         let next = self.server(place, game).await;
         if let Some(server) = self.servers.lock().get_mut(place) {

@@ -2,6 +2,7 @@
 --
 --   call:ID           hash: json, service, bytes, reply_to, attempts, unfinished, error, state
 --   waiting:SERVICE   ids, by the time at which they can be claimed
+--   untried:SERVICE   those without attempts. Earlier releases neither add nor remove them.
 --   failed:SERVICE    ids, by the time at which they are deleted
 --   bytes             hash: the size of each service's calls
 
@@ -25,15 +26,22 @@ local function schedule(id, service, state, pause_ms)
   redis.call('ZREM', index_key(state == 'failed' and 'waiting' or 'failed', service), id)
   redis.call('ZADD', index_key(state, service), text(now + (state == 'failed' and FAILED_CALL_KEPT_MS or pause_ms)), id)
   redis.call('HSET', call_key(id), 'state', state)
+  if state == 'waiting' and redis.call('HGET', call_key(id), 'attempts') == '0' then
+    redis.call('ZADD', index_key('untried', service), text(now + pause_ms), id)
+  else
+    redis.call('ZREM', index_key('untried', service), id)
+  end
 end
 
 local function remove(id)
   local bytes = redis.call('HGET', call_key(id), 'bytes')
   redis.call('ZREM', index_key('waiting', call.service), id)
   redis.call('ZREM', index_key('failed', call.service), id)
+  redis.call('ZREM', index_key('untried', call.service), id)
   redis.call('DEL', call_key(id))
   if bytes and redis.call('HINCRBY', base .. 'bytes', call.service, '-' .. bytes) <= 0 then
     redis.call('HDEL', base .. 'bytes', call.service)
+    redis.call('DEL', index_key('untried', call.service))
   end
 end
 
@@ -63,16 +71,38 @@ local function records(ids)
 end
 
 local function claim()
-  for _, id in ipairs(due('failed', call.service, call.limit)) do
+  local service, places, claimed = call.service, call.places, {}
+  local function field(id, name)
+    return redis.call('HGET', call_key(id), name)
+  end
+  local function take(ids, limit, fits)
+    local last = math.min(#claimed + limit, places.all)
+    for _, id in ipairs(ids) do
+      if #claimed < last and (not fits or fits(id)) then
+        redis.call('HINCRBY', call_key(id), 'attempts', 1)
+        redis.call('HINCRBY', call_key(id), 'unfinished', 1)
+        schedule(id, service, 'waiting', CALL_CLAIM_MS)
+        claimed[#claimed + 1] = id
+      end
+    end
+  end
+  for _, id in ipairs(due('failed', service, places.all)) do
     remove(id)
   end
-  local ids = due('waiting', call.service, call.limit)
-  for _, id in ipairs(ids) do
-    redis.call('HINCRBY', call_key(id), 'attempts', 1)
-    redis.call('HINCRBY', call_key(id), 'unfinished', 1)
-    schedule(id, call.service, 'waiting', CALL_CLAIM_MS)
+  take(due('waiting', service, places.oldest), places.oldest)
+  take(due('untried', service, call.scan_max), places.all, function(id)
+    redis.call('ZREM', index_key('untried', service), id)
+    return field(id, 'attempts') == '0' and field(id, 'state') == 'waiting'
+  end)
+  local retries_end = #claimed + places.retries
+  take(due('waiting', service, places.retries), places.retries)
+  if places.early > 0 then
+    local first = redis.call('ZRANGE', index_key('waiting', service), 0, call.scan_max - 1)
+    take(first, math.min(places.early, retries_end - #claimed), function(id)
+      return field(id, 'unfinished') == '0'
+    end)
   end
-  return records(ids)
+  return records(claimed)
 end
 
 -- A change without a state is a removal, and one without an error is a renewal.
@@ -94,6 +124,14 @@ end
 
 local function list()
   return records(redis.call('ZRANGEBYSCORE', index_key(call.state, call.service), '-inf', '+inf', 'LIMIT', 0, call.limit))
+end
+
+local function scan()
+  local page, ids = redis.call('ZSCAN', index_key(call.state, call.service), call.cursor, 'COUNT', call.limit), {}
+  for i = 1, #page[2], 2 do
+    ids[#ids + 1] = page[2][i]
+  end
+  return { 'OK', records(ids)[2], page[1] }
 end
 
 -- When the waiting call at this position is due.

@@ -137,6 +137,11 @@ impl RoomActor {
     }
 
     fn count_admission(&self, outcome: &'static str) {
+        match outcome {
+            "failed" => self.shared.failed_admissions.note_failure(self.handle.room_type()),
+            "cancelled" => {}
+            _ => self.shared.failed_admissions.note_verdict(self.handle.room_type()),
+        }
         let room_type = self.handle.room_type().to_string();
         metrics::counter!("roomraft_admissions_total", "room_type" => room_type, "outcome" => outcome).increment(1);
     }

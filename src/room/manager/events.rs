@@ -181,6 +181,7 @@ impl Events {
     fn on_message(&self, sender: &ServerId, message: PeerMessage) {
         match message {
             PeerMessage::Start { question, .. } => self.hosting.answer_when_started(question),
+            PeerMessage::Attempt { attempt, .. } => self.local.shared.caller.attempt_for_older(*attempt),
             PeerMessage::Kick { player_id, reason } => carry_out_kick(&self.hosting, &player_id, &reason),
             PeerMessage::SaveAndPause { request } => self.last_save.on_request(&self.hosting, sender, request),
             PeerMessage::Health(report) if *sender != self.local.options.server_id => {

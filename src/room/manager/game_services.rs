@@ -31,7 +31,7 @@ impl DistributedRoomManager {
         if local.phase() != Phase::New {
             return Err(invalid("define a service before the start"));
         }
-        local.shared.caller.table.insert(id, handler);
+        local.shared.caller.table.insert(id, handler, local.shared.game_release);
         Ok(())
     }
 

@@ -112,6 +112,7 @@ use super::{
         Shared,
         departures::Departures,
         disconnect_log::DisconnectLog,
+        failed_admissions::FailedAdmissions,
         lease_deadline::LeaseDeadline,
         lost_rooms::LostRooms,
         restore_queue::RestoreQueue,
@@ -166,11 +167,12 @@ impl DistributedRoomManager {
         let (seat_releases, release_writer) = SeatReleases::new(Arc::clone(&adapter), server.subscribe());
         let waker = Arc::new(Waker::new(Arc::clone(&adapter)));
         let peers = Peers::new(Arc::clone(&adapter), options.server_id.clone(), options.clock.clone());
+        let game_release = options.registration().metadata.release();
         let shared = Shared {
             adapter: Arc::clone(&adapter),
             clock: options.clock.clone(),
             crash_markers: CrashMarkers::new(adapter.as_ref()),
-            game_release: options.registration().metadata.release(),
+            game_release,
             server_id: options.server_id.clone(),
             registration: server.subscribe(),
             departures: Departures::default(),
@@ -178,7 +180,7 @@ impl DistributedRoomManager {
             sessions: Arc::new(Sessions::default()),
             seat_releases,
             dispatcher: Dispatcher::new(peers.clone(), Arc::clone(&waker)),
-            caller: Arc::new(Caller::new(peers.clone())),
+            caller: Arc::new(Caller::new(peers.clone(), game_release)),
             peers,
             waker,
             turns: Turns::new(options.snapshot_interval),
@@ -188,6 +190,7 @@ impl DistributedRoomManager {
             panic_reports: PanicReports::default(),
             disconnect_log: DisconnectLog::default(),
             admissions: Arc::new(tokio::sync::Semaphore::new(ADMISSIONS_MAX)),
+            failed_admissions: FailedAdmissions::default(),
             work: ServerWork::default(),
             rollout: Rollout::default(),
             health: Health::default(),

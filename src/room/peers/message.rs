@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::{
     model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomEpoch, ServerId},
+    registry::ServiceCall,
     room::{
         requests::{Outcome, RemoteAnswer, ReturnAddress},
         shared::health_finding::HealthFinding,
@@ -24,6 +25,11 @@ pub(crate) enum PeerMessage {
     Answer(RemoteAnswer),
     #[serde(rename = "roomraft:service-answer")]
     ServiceAnswer { id: String, outcome: Outcome },
+    /// Asks a server of a newer release to call its service, and to [answer](Self::Attempted).
+    #[serde(rename = "roomraft:attempt")]
+    Attempt { to: ServerId, attempt: Box<RemoteAttempt> },
+    #[serde(rename = "roomraft:attempted")]
+    Attempted { ticket: u64, result: Attempted },
     #[serde(rename = "roomraft:kick", rename_all = "camelCase")]
     Kick { player_id: PlayerId, reason: String },
     /// Asks all servers to free a player's seat. Only one that has done so [confirms](Self::Left).
@@ -48,6 +54,25 @@ pub(crate) struct StartQuestion {
     pub(crate) room: RoomEpoch,
     pub(crate) needs_save: bool,
     pub(crate) address: ReturnAddress,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct RemoteAttempt {
+    pub(crate) call: ServiceCall,
+    pub(crate) attempt: u32,
+    pub(crate) address: ReturnAddress,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Attempted {
+    /// The server lacks the service, or is stopping.
+    Declined,
+    Done(Outcome),
+    Failed {
+        text: String,
+        is_permanent: bool,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -98,7 +123,11 @@ impl PeerMessage {
     }
 
     pub(super) fn recipient(&self) -> Option<&ServerId> {
-        if let Self::Start { to, .. } | Self::Export { to, .. } = self { Some(to) } else { None }
+        if let Self::Start { to, .. } | Self::Attempt { to, .. } | Self::Export { to, .. } = self {
+            Some(to)
+        } else {
+            None
+        }
     }
 
     /// `None` unless this is a reply.
@@ -106,6 +135,7 @@ impl PeerMessage {
         match self {
             Self::Answer(answer) => Some(Subject::Ticket(answer.address.ticket)),
             Self::ServiceAnswer { id, .. } => Some(Subject::ServiceCall(id.clone())),
+            Self::Attempted { ticket, .. } => Some(Subject::Ticket(*ticket)),
             Self::Left(request) => Some(Subject::Leave(request.clone())),
             Self::Export { message: ExportStep::Request(_), .. } => None,
             Self::Export { transfer, .. } => Some(Subject::Export(*transfer)),

@@ -7,7 +7,9 @@ use std::{collections::HashMap, fmt, sync::Arc};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-pub(crate) use self::message::{ExportStep, HealthReport, LeaveRequest, PeerMessage, StartQuestion, Subject};
+pub(crate) use self::message::{
+    Attempted, ExportStep, HealthReport, LeaveRequest, PeerMessage, RemoteAttempt, StartQuestion, Subject,
+};
 use super::requests::{RemoteAnswer, ReturnAddress, limit_answer};
 use crate::{
     adapter::{AdapterResult, Backend},

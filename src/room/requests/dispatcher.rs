@@ -38,7 +38,7 @@ use crate::{
         reserved::REMOTE_REQUEST,
         waker::{Cause, Waker, check_target, lacks_owner},
     },
-    util::{backoff::Backoff, task::spawn},
+    util::{backoff::Backoff, log_limit::log_limited, task::spawn},
 };
 
 /// The JSON key for a [`Receipt`] in a [`REMOTE_REQUEST`] message. A receipt message has no other keys.
@@ -135,11 +135,19 @@ impl Dispatcher {
             Some(RemoteAnswer { outcome, wants_receipt, .. }) => {
                 Asked { outcome, may_arrive_again: attempts > 1, wants_receipt, found_no_room: false }
             }
-            None => Asked {
-                found_no_room: attempts == 0
-                    && matches!(last_error, Some(AdapterError::Rejected(Rejection::RoomUnknown(_)))),
-                ..Asked::unanswered(attempts > 0, last_error.map_or(cause, |error| error.to_string()))
-            },
+            None => {
+                let found_no_room =
+                    attempts == 0 && matches!(last_error, Some(AdapterError::Rejected(Rejection::RoomUnknown(_))));
+                // The closure may ignore the error, and so hide that a service's name is misspelled.
+                if let Some(room) = message.sender.filter(|_| found_no_room) {
+                    let (name, request_type) = (&message.request.target, &message.request.kind);
+                    log_limited!(warn, %room, %name, request_type, "a request is lost: no room or service has this name");
+                }
+                Asked {
+                    found_no_room,
+                    ..Asked::unanswered(attempts > 0, last_error.map_or(cause, |error| error.to_string()))
+                }
+            }
         }
     }
 

@@ -36,7 +36,7 @@ pub(super) use dispatcher::Dispatcher;
 pub(crate) use dispatcher::RemoteRequest;
 use handled::HandledRequests;
 pub use incoming::Reply;
-pub(crate) use outgoing::RestoredAnswer;
+pub(crate) use outgoing::{NoAnswer, RestoredAnswer};
 pub(crate) use receipts::{Receipt, Receipts};
 pub(crate) use request::OpenRequest;
 pub(crate) use request::Request;

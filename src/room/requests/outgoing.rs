@@ -16,8 +16,9 @@ use crate::{
     registry::CallContent,
     room::{
         Effect, RoomContext, Then,
-        services::{PendingCalls, Service, ServiceTable},
+        services::{PendingCalls, Service, ServiceTable, Wait},
     },
+    util::log_limit::log_limited,
 };
 
 /// Default request timeout. Longer than a failover with the default lease of any backend.
@@ -46,6 +47,9 @@ pub(super) struct Sent {
 /// The argument of `on_work_done` for a restored request, which has no callback.
 pub(crate) struct RestoredAnswer(pub(crate) RoomRequest, pub(crate) Result<Value, RequestError>);
 
+/// The argument of `on_work_done` for a request that wants no answer.
+pub(crate) struct NoAnswer;
+
 impl RoomContext {
     /// Sends a [request](crate::guide::requests) to a room on any server. The target's `on_remote_request` handles it
     /// once. `target` is a [`RoomId`] or the name of a single room. The request is retried for a minute, even while the
@@ -65,7 +69,7 @@ impl RoomContext {
         data: &(impl Serialize + ?Sized),
         then: impl FnOnce(&mut R, &mut Self, Result<T, RequestError>) + Send + 'static,
     ) {
-        self.send_request(target.as_ref(), Request::new(target.as_ref(), request_type, data), None, then);
+        self.send_request(target.as_ref(), Request::new(target.as_ref(), request_type, data), Wait::Default, then);
     }
 
     /// Like [`request`](Self::request), but with a custom timeout, which is capped at one hour. For a service, it
@@ -79,17 +83,37 @@ impl RoomContext {
         then: impl FnOnce(&mut R, &mut Self, Result<T, RequestError>) + Send + 'static,
     ) {
         let request = Request::new(target.as_ref(), request_type, data);
-        self.send_request(target.as_ref(), request, Some(timeout.min(TIMEOUT_MAX)), then);
+        self.send_request(target.as_ref(), request, Wait::For(timeout.min(TIMEOUT_MAX)), then);
+    }
+
+    /// Like [`request`](Self::request) to a [service](crate::guide::databases), for a write that needs no answer. If it
+    /// cannot be stored, because this server lacks the service or a limit refuses it, that is logged as an error.
+    pub fn send_to_service(&self, service: &str, request_type: &str, data: &(impl Serialize + ?Sized)) {
+        self.send_without_answer(service, request_type, Request::new(service, request_type, data));
+    }
+
+    fn send_without_answer(&self, name: &str, request_type: &str, request: Result<Request, RequestError>) {
+        let Some(service) = RoomId::new(name).ok().and_then(|name| self.service(&name)) else {
+            let room = self.id();
+            return log_limited!(error, service = name, %room, request_type, "a write is lost: this server has no such service");
+        };
+        match request.and_then(|request| self.open_request(request, Wait::NoAnswer)) {
+            Ok(open) => {
+                let then: Callback = Box::new(|_| Box::new(NoAnswer));
+                self.effects().send(Effect::Request(Box::new(OpenRequest { then: Some(then), ..open })));
+            }
+            Err(error) => service.note_refusal(self.id(), &error),
+        }
     }
 
     fn send_request<R: 'static, T: DeserializeOwned + Send + 'static>(
         &self,
         target: &str,
         request: Result<Request, RequestError>,
-        timeout: Option<Duration>,
+        wait: Wait,
         then: impl FnOnce(&mut R, &mut Self, Result<T, RequestError>) + Send + 'static,
     ) {
-        match request.and_then(|request| self.open_request(request, timeout)) {
+        match request.and_then(|request| self.open_request(request, wait)) {
             Ok(open) => {
                 let cause = self.blame.cause();
                 let then: Callback = Box::new(|outcome| {
@@ -111,17 +135,18 @@ impl RoomContext {
     }
 
     /// Adds a request to the saved state.
-    fn open_request(&self, request: Request, timeout: Option<Duration>) -> Result<OpenRequest, RequestError> {
+    fn open_request(&self, request: Request, wait: Wait) -> Result<OpenRequest, RequestError> {
         let wall_ms = self.clock().wall_ms();
         if let Some(service) = self.service(&request.target) {
             let content = CallContent::Request(request.kind.clone(), request.data.as_str().into());
             let call = service.new_call(self.id(), wall_ms, content)?;
             let (cause, has_ended) = (self.acting_player.clone(), self.core.ended.get().is_some());
-            let pending = self.with_requests(|requests| requests.calls.add(call, cause, timeout, has_ended))?;
+            let pending = self.with_requests(|requests| requests.calls.add(call, cause, wait, has_ended))?;
             self.save();
             return Ok(OpenRequest { request, timeout: pending.timeout(wall_ms), call: Some(pending), then: None });
         }
-        let (request, timeout) = (Request { cause: self.acting_player.clone(), ..request }, timeout.unwrap_or(TIMEOUT));
+        let (request, timeout) =
+            (Request { cause: self.acting_player.clone(), ..request }, wait.timeout().unwrap_or(TIMEOUT));
         let request = self.with_requests(|requests| requests.sent.add(request, wall_ms + millis(timeout)))?;
         Ok(OpenRequest { request, timeout, call: None, then: None })
     }
@@ -150,6 +175,7 @@ impl RoomContext {
         }
         match open.then {
             Some(then) => then(outcome),
+            None if open.call.as_ref().is_some_and(|pending| pending.wants_no_answer) => Box::new(NoAnswer),
             None => Box::new(RestoredAnswer(open.for_hook(self.id()), read_outcome(outcome))),
         }
     }

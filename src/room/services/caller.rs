@@ -8,47 +8,51 @@ use std::{
 use tokio::time::sleep;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::{PendingCall, ServiceTable, retry_pause};
+use super::{PendingCall, ServiceError, ServiceTable, retry_pause, table::UNSTORED_MAX};
 use crate::{
     adapter::{AdapterResult, DistributedAdapter},
     model::{RoomEpoch, RoomId},
     protocol::RequestError,
-    registry::StoredCall,
+    registry::{ServiceCall, StoredCall},
     room::{
         core::RoomCore,
         peers::{Awaiting, PeerMessage, Peers, Subject},
         requests::Outcome,
     },
-    util::backoff::Backoff,
+    util::{backoff::Backoff, log_limit::log_limited},
 };
 
 /// How long a room that could end or sleep waits for an answer.
 const IDLE_WAIT: Duration = Duration::from_secs(10);
 /// The pauses after which a waiting room adds its call again, in case the answer was lost.
 const REPEAT: Backoff = Backoff { first: Duration::from_secs(10), max: Duration::from_mins(1) };
-/// How many calls a server keeps in memory if the backend has no backlog.
-const UNSTORED_MAX: usize = 16_384;
-/// How often such a call checks whether an update has brought the backlog.
+/// How often a call that waits in memory checks whether an update has brought the backlog.
 const BACKLOG_POLL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) struct Caller {
     pub(super) adapter: Arc<dyn DistributedAdapter>,
     pub(super) peers: Peers,
+    /// The release of the game.
+    pub(super) release: u64,
     pub(in crate::room) table: ServiceTable,
     /// The service that is told of each room's end.
     pub(in crate::room) end_service: OnceLock<RoomId>,
     /// The workers, and the calls that are not in the backlog. A stopping server closes it, and waits.
     pub(super) tasks: TaskTracker,
     pub(super) stopping: CancellationToken,
+    /// Cancelled when a stopping server waits no longer for its running calls.
+    pub(super) given_up: CancellationToken,
     pub(in crate::room) stopped: CancellationToken,
 }
 
 impl Caller {
-    pub(in crate::room) fn new(peers: Peers) -> Self {
+    pub(in crate::room) fn new(peers: Peers, release: u64) -> Self {
         Self {
             adapter: Arc::clone(&peers.adapter),
             peers,
+            release,
+            given_up: CancellationToken::new(),
             table: ServiceTable::default(),
             end_service: OnceLock::new(),
             tasks: TaskTracker::new(),
@@ -129,9 +133,24 @@ impl Caller {
         }
     }
 
+    /// Ends an attempt with an error at a stop. Without an outcome, it would count as the cause of a crash.
+    pub(super) async fn until_given_up(
+        &self,
+        attempt: impl Future<Output = Result<Outcome, ServiceError>>,
+    ) -> Result<Outcome, ServiceError> {
+        self.given_up.run_until_cancelled(attempt).await.unwrap_or_else(|| Err("its server has stopped".into()))
+    }
+
     /// Returns a call's outcome for its room.
     pub(in crate::room) async fn ask(&self, pending: &Arc<PendingCall>, room: &RoomCore) -> Outcome {
-        let unanswered = |problem: &str| Err(RequestError::TimedOut(problem.to_owned()));
+        let unanswered = |problem: &str| {
+            if !pending.is_stored() {
+                let ServiceCall { service, sender: room, id, .. } = &pending.call;
+                let request_type = pending.call.request_type();
+                log_limited!(error, %service, %room, %id, request_type, problem, "a request to a service is not stored");
+            }
+            Err(RequestError::TimedOut(problem.to_owned()))
+        };
         tokio::select! {
             biased;
             () = pending.committed.cancelled() => {}
@@ -160,18 +179,21 @@ impl Caller {
 
     /// Returns `None` once the call is in the backlog. While the backend has none, calls the service directly.
     async fn store_or_call(&self, pending: &Arc<PendingCall>) -> Option<Outcome> {
-        let mut attempt = 0;
+        let service = self.table.service(&pending.call.service);
+        let (mut attempt, mut place) = (0, None);
         loop {
             attempt += 1;
             let is_reachable = self.store(std::slice::from_ref(pending)).await.is_ok();
             if pending.is_stored() {
                 return None;
             }
-            if is_reachable && let Some(service) = self.table.service(&pending.call.service) {
-                if attempt == 1 && self.tasks.len() > UNSTORED_MAX {
-                    service.count("refused");
-                    let problem = format!("this server has {UNSTORED_MAX} requests to services already");
-                    return Some(Err(RequestError::unanswered(!pending.is_new, problem)));
+            if is_reachable && let Some(service) = &service {
+                place = place.or_else(|| service.unstored.try_acquire().ok());
+                if place.is_none() {
+                    let problem = format!("this server has {UNSTORED_MAX} requests to that service already");
+                    let error = RequestError::unanswered(!pending.is_new, problem);
+                    service.note_refusal(&pending.call.sender, &error);
+                    return Some(Err(error));
                 }
                 let outcome = service.attempt(&pending.call, attempt).await.map_or_else(|error| error.outcome(), Some);
                 if outcome.is_some() {

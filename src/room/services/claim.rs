@@ -25,7 +25,8 @@ pub(super) struct Claim {
 }
 
 impl Claim {
-    pub(super) async fn run(self) {
+    /// Returns whether the call has succeeded.
+    pub(super) async fn run(self) -> bool {
         let renewal = CallChange::Renew(claim_ms(self.stored.unfinished));
         if let lost_attempts @ 1.. = self.stored.unfinished.saturating_sub(1) {
             let (service, room, id) = (&self.service.name, &self.stored.call.sender, &self.stored.call.id);
@@ -34,13 +35,13 @@ impl Claim {
         }
         let result = tokio::select! {
             biased;
-            result = self.service.attempt(&self.stored.call, self.stored.attempts) => result,
-            () = self.keep_renewing(&renewal) => return,
+            result = self.caller.until_given_up(self.caller.attempt(&self.service, &self.stored)) => result,
+            () = self.keep_renewing(&renewal) => return false,
         };
         let (outcome, change) = match result {
             Ok(outcome) => (Some(outcome), CallChange::Remove),
             Err(error) if error.is_permanent => (error.outcome(), CallChange::Fail(error.text)),
-            Err(error) => (None, CallChange::Postpone(millis(retry_pause(self.stored.attempts)), error.text)),
+            Err(error) => (None, CallChange::Postpone(self.pause_ms(), error.text)),
         };
         if let (Some(outcome), Some(server_id)) = (outcome, self.stored.reply_to.clone()) {
             self.caller
@@ -49,8 +50,15 @@ impl Claim {
         }
         self.record(&change).await;
         if matches!(change, CallChange::Postpone(..)) {
-            let _ = timeout(COOL_DOWN, self.service.succeeded.notified()).await;
+            self.caller.given_up.run_until_cancelled(timeout(COOL_DOWN, self.service.succeeded.notified())).await;
         }
+        change == CallChange::Remove
+    }
+
+    /// The random part separates the calls that have failed together.
+    fn pause_ms(&self) -> u64 {
+        let longest = if self.caller.given_up.is_cancelled() { 0 } else { millis(retry_pause(self.stored.attempts)) };
+        rand::random_range(longest / 2..=longest)
     }
 
     async fn keep_renewing(&self, renewal: &CallChange) {

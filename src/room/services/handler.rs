@@ -6,6 +6,7 @@ use futures_util::future::BoxFuture;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::dropped_fields::DroppedFields;
 use crate::{
     model::RoomId,
     protocol::RequestError,
@@ -27,22 +28,21 @@ pub struct ServiceRequest {
     data: Value,
     created_ms: u64,
     attempt: u32,
+    pub(crate) dropped: Arc<DroppedFields>,
 }
 
 impl ServiceRequest {
     pub(crate) fn new(call: &ServiceCall, attempt: u32) -> Self {
-        let (request_type, data) = match &call.content {
+        let data = match &call.content {
             // The room has checked that the data parses.
-            CallContent::Request(request_type, data) => {
-                (request_type.clone(), serde_json::from_str(data).unwrap_or_default())
+            CallContent::Request(_, data) => serde_json::from_str(data).unwrap_or_default(),
+            CallContent::RoomEnded(room_type, reason, metadata) => {
+                json!({ "roomId": call.sender, "roomType": room_type, "reason": reason, "metadata": metadata })
             }
-            CallContent::RoomEnded(room_type, reason, metadata) => (
-                "room.ended".to_owned(),
-                json!({ "roomId": call.sender, "roomType": room_type, "reason": reason, "metadata": metadata }),
-            ),
         };
+        let request_type = call.request_type().to_owned();
         let (id, sender) = (Arc::clone(&call.id), call.sender.clone());
-        Self { id, sender, request_type, data, created_ms: call.created_ms, attempt }
+        Self { id, sender, request_type, data, created_ms: call.created_ms, attempt, dropped: Arc::default() }
     }
 
     /// The request's unique id, of up to 64 letters, digits and dashes. It is the same in every attempt, so use it as
@@ -69,6 +69,10 @@ impl ServiceRequest {
     /// When the request was made, in milliseconds since 1970.
     pub fn created_ms(&self) -> u64 {
         self.created_ms
+    }
+
+    pub(super) fn reporting_to(self, dropped: Arc<DroppedFields>) -> Self {
+        Self { dropped, ..self }
     }
 
     /// The number of this attempt, from 1. The count starts again if a restored room repeats a finished request.
@@ -125,8 +129,8 @@ impl Handler {
         }))
     }
 
-    pub(crate) fn call(&self, call: &ServiceCall, attempt: u32) -> Attempt {
-        (self.0)(ServiceRequest::new(call, attempt))
+    pub(crate) fn call(&self, request: ServiceRequest) -> Attempt {
+        (self.0)(request)
     }
 }
 
@@ -136,7 +140,7 @@ impl fmt::Debug for Handler {
     }
 }
 
-/// The pause after a failed attempt with this number.
+/// The longest pause after a failed attempt with this number.
 pub(crate) fn retry_pause(attempt: u32) -> Duration {
     RETRY.pause(attempt.saturating_sub(1))
 }

@@ -14,17 +14,22 @@
 //! | the services of a server | `table` |
 //! | the calls that a room waits for | `pending` |
 //! | from a room to the backlog, and the answer's way back | `caller` |
-//! | from the backlog to the handler | `worker`, `claim` |
+//! | from the backlog to the handler | `worker`, `places`, `claim` |
+//! | a request with fields that only a newer release knows | `dropped_fields`, `newer` |
 
 mod caller;
 mod claim;
+mod dropped_fields;
 mod handler;
+mod newer;
 mod pending;
+mod places;
 mod table;
 mod worker;
 
 pub(super) use caller::Caller;
 pub(crate) use handler::{Handler, retry_pause};
 pub use handler::{ServiceError, ServiceRequest};
+pub(super) use pending::Wait;
 pub(crate) use pending::{PendingCall, PendingCalls};
 pub(crate) use table::{Service, ServiceTable};

@@ -21,7 +21,7 @@ use crate::{
     room::{peers::Awaiting, requests::Outcome},
 };
 
-/// Size limit of a room's pending calls, which its snapshot must hold.
+/// Size limit of a room's pending calls to one service, which its snapshot must hold.
 const PENDING_BYTES_MAX: u64 = 256 * 1024;
 /// A player, or the room itself, with less than this is checked against twice that limit.
 const RESERVED_BYTES: u64 = 4 * 1024;
@@ -30,6 +30,25 @@ const LAST_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// Above this size, a room waits only for [`BRIEF_WAIT`]. So it stays below its limit while a database is down.
 const PATIENT_BYTES_MAX: u64 = 64 * 1024;
 const BRIEF_WAIT: Duration = Duration::from_secs(2);
+
+/// How long a room waits for an answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::room) enum Wait {
+    Default,
+    For(Duration),
+    /// The room still waits briefly, so that `leave()` returns after the writes of `on_leave`.
+    NoAnswer,
+}
+
+impl Wait {
+    pub(in crate::room) fn timeout(self) -> Option<Duration> {
+        match self {
+            Self::Default => None,
+            Self::For(timeout) => Some(timeout),
+            Self::NoAnswer => Some(BRIEF_WAIT),
+        }
+    }
+}
 
 /// A call that a room waits for.
 #[derive(Debug, Serialize, Deserialize)]
@@ -40,6 +59,9 @@ pub(crate) struct PendingCall {
     deadline_ms: Option<u64>,
     /// Whether the call has reached the backlog.
     is_stored: AtomicBool,
+    /// Whether no hook gets the outcome.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(in crate::room) wants_no_answer: bool,
     #[serde(skip)]
     cause: Option<PlayerId>,
     /// Whether this run of the room has made the call.
@@ -92,13 +114,14 @@ impl PendingCalls {
         &mut self,
         call: ServiceCall,
         cause: Option<PlayerId>,
-        mut timeout: Option<Duration>,
+        wait: Wait,
         has_room_ended: bool,
     ) -> Result<Arc<PendingCall>, RequestError> {
-        let earlier_bytes = self.bytes(|_| true);
+        let mut timeout = wait.timeout();
+        let earlier_bytes = self.bytes(&call, |_| true);
         let bytes_max = if has_room_ended { LAST_BYTES_MAX } else { self.bytes_max(cause.as_ref(), &call) };
         if earlier_bytes + call.bytes() > bytes_max {
-            let problem = format!("a room may have {bytes_max} bytes of unanswered requests to services");
+            let problem = format!("a room may have {bytes_max} bytes of unanswered requests to a service");
             return Err(RequestError::NotHandled(problem));
         } else if earlier_bytes > PATIENT_BYTES_MAX {
             timeout = Some(timeout.unwrap_or(BRIEF_WAIT).min(BRIEF_WAIT));
@@ -107,6 +130,7 @@ impl PendingCalls {
             deadline_ms: timeout.map(|timeout| call.created_ms + millis(timeout)),
             call,
             is_stored: AtomicBool::new(false),
+            wants_no_answer: wait == Wait::NoAnswer,
             cause,
             is_new: true,
             committed: CancellationToken::new(),
@@ -119,12 +143,17 @@ impl PendingCalls {
     }
 
     fn bytes_max(&self, cause: Option<&PlayerId>, call: &ServiceCall) -> u64 {
-        let own_bytes = self.bytes(|pending| pending.cause.as_ref() == cause) + call.bytes();
+        let own_bytes = self.bytes(call, |pending| pending.cause.as_ref() == cause) + call.bytes();
         if own_bytes <= RESERVED_BYTES { 2 * PENDING_BYTES_MAX } else { PENDING_BYTES_MAX }
     }
 
-    fn bytes(&self, counts: impl Fn(&PendingCall) -> bool) -> u64 {
-        self.0.iter().filter(|pending| counts(pending)).map(|pending| pending.call.bytes()).sum()
+    /// Counts only calls to the same service as `call`, so that a failing service takes nothing from the others.
+    fn bytes(&self, call: &ServiceCall, counts: impl Fn(&PendingCall) -> bool) -> u64 {
+        self.0
+            .iter()
+            .filter(|pending| pending.call.service == call.service && counts(pending))
+            .map(|pending| pending.call.bytes())
+            .sum()
     }
 
     pub(in crate::room) fn unstored(&self) -> Vec<Arc<PendingCall>> {

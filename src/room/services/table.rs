@@ -1,7 +1,7 @@
 //! The services that a server runs.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     pin::pin,
     sync::{
         Arc,
@@ -16,7 +16,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{Handler, ServiceError};
+use super::{Handler, ServiceError, ServiceRequest, dropped_fields::DroppedFields};
 use crate::{
     model::RoomId,
     protocol::RequestError,
@@ -26,7 +26,11 @@ use crate::{
 };
 
 /// How many calls of one service run at once on a server.
-pub(super) const RUNNING_MAX: usize = 32;
+pub(super) const RUNNING_MAX: u32 = 32;
+/// How many dropped fields of a service are logged.
+const LOGGED_FIELDS_MAX: usize = 256;
+/// How many calls of one service a server keeps in memory if the backend has no backlog.
+pub(super) const UNSTORED_MAX: usize = 16_384;
 const ATTEMPT_MAX: Duration = Duration::from_secs(30);
 const BLOCKED_AFTER: Duration = ATTEMPT_MAX.saturating_add(Duration::from_secs(2));
 
@@ -45,12 +49,17 @@ pub(crate) struct Service {
     pub(super) succeeded: Notify,
     /// When a call last timed out, or failed again.
     pub(super) failed_at: Mutex<Option<Instant>>,
+    /// Limits the calls that wait in memory because the backend has no backlog.
+    pub(super) unstored: Semaphore,
     running: Semaphore,
+    /// Ends the ids of the calls that this release of the game makes.
+    release_hash: String,
+    logged_fields: Mutex<BTreeSet<(String, String)>>,
 }
 
 impl ServiceTable {
     /// Adds a service, replacing any with the same name.
-    pub(crate) fn insert(&self, name: RoomId, handler: Handler) {
+    pub(crate) fn insert(&self, name: RoomId, handler: Handler, release: u64) {
         let service = Service {
             name: name.clone(),
             handler,
@@ -58,7 +67,10 @@ impl ServiceTable {
             added: Notify::new(),
             succeeded: Notify::new(),
             failed_at: Mutex::default(),
-            running: Semaphore::new(RUNNING_MAX),
+            unstored: Semaphore::new(UNSTORED_MAX),
+            running: Semaphore::new(RUNNING_MAX as usize),
+            release_hash: format!("{:08x}", crc32fast::hash(&release.to_le_bytes())),
+            logged_fields: Mutex::default(),
         };
         self.0.write().insert(name, Arc::new(service));
     }
@@ -83,16 +95,50 @@ impl Service {
         if self.is_full.load(Ordering::Relaxed) {
             return Err(RequestError::NotHandled("the service's backlog is full".to_owned()));
         }
-        let id = format!("{:032x}", rand::random::<u128>()).into();
+        let id = format!("{:024x}{}", rand::random::<u128>() >> 32, self.release_hash).into();
         Ok(ServiceCall { id, service: self.name.clone(), sender: sender.clone(), created_ms, content })
+    }
+
+    /// Fields that such a call has, and the service ignores, are unknown on purpose.
+    pub(super) fn is_of_this_release(&self, call: &ServiceCall) -> bool {
+        call.id.ends_with(&self.release_hash)
     }
 
     /// Calls the handler once. A panic or a timeout is an error like any other, since a later release may fix it.
     pub(super) async fn attempt(&self, call: &ServiceCall, attempt: u32) -> Result<Outcome, ServiceError> {
+        self.attempt_or_leave(call, attempt, false).await.unwrap_or_else(|| Err("it was left to another server".into()))
+    }
+
+    /// With `may_leave`, returns `None` if the handler would drop fields, whatever it makes of the error of `read`.
+    pub(super) async fn attempt_or_leave(
+        &self,
+        call: &ServiceCall,
+        attempt: u32,
+        may_leave: bool,
+    ) -> Option<Result<Outcome, ServiceError>> {
         let _permit = self.running.acquire().await;
-        let result = self.call_handler(call, attempt).await;
+        let dropped = Arc::new(DroppedFields { may_leave, ..DroppedFields::default() });
+        let result = self.call_handler(ServiceRequest::new(call, attempt).reporting_to(Arc::clone(&dropped))).await;
+        if dropped.is_left() {
+            return None;
+        }
+        self.log_dropped(call, &dropped.found.lock());
+        self.log_attempt(call, attempt, &result);
+        Some(result)
+    }
+
+    fn log_dropped(&self, call: &ServiceCall, fields: &BTreeSet<String>) {
+        let (mut logged, request_type) = (self.logged_fields.lock(), call.request_type());
+        for field in fields {
+            if logged.len() < LOGGED_FIELDS_MAX && logged.insert((request_type.to_owned(), field.clone())) {
+                tracing::warn!(service = %self.name, request_type, field, "a service drops a field of its requests");
+            }
+        }
+    }
+
+    fn log_attempt(&self, call: &ServiceCall, attempt: u32, result: &Result<Outcome, ServiceError>) {
         let (service, room, id) = (&self.name, &call.sender, &call.id);
-        let outcome = match &result {
+        let outcome = match result {
             Ok(_) => {
                 self.succeeded.notify_waiters();
                 "done"
@@ -110,13 +156,12 @@ impl Service {
             }
         };
         self.count(outcome);
-        result
     }
 
     /// Waits for a handler that blocks its thread, so that the call keeps its claim and takes no second thread.
-    async fn call_handler(&self, call: &ServiceCall, attempt: u32) -> Result<Outcome, ServiceError> {
-        let (service, id) = (&self.name, &call.id);
-        let called = Box::pin(timeout(ATTEMPT_MAX, self.handler.call(call, attempt)));
+    async fn call_handler(&self, request: ServiceRequest) -> Result<Outcome, ServiceError> {
+        let (service, id) = (&self.name, request.id().to_owned());
+        let called = Box::pin(timeout(ATTEMPT_MAX, self.handler.call(request)));
         // Rust prints the thread's name after a panic or a stack overflow.
         let mut called = pin!(threads::isolated(format!("service {service}, request {id}"), called));
         let output = loop {
@@ -141,7 +186,7 @@ impl Service {
         log_limited!(error, service = %self.name, %room, %error, "a request to a service is refused");
     }
 
-    pub(super) fn count(&self, outcome: &'static str) {
+    fn count(&self, outcome: &'static str) {
         metrics::counter!("roomraft_service_calls_total", "service" => self.name.to_string(), "outcome" => outcome)
             .increment(1);
     }

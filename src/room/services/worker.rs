@@ -11,7 +11,11 @@ use tokio::{
     time::{Instant, MissedTickBehavior, interval, timeout},
 };
 
-use super::{Caller, Service, claim::Claim, table::RUNNING_MAX};
+use super::{
+    Caller, Service,
+    claim::Claim,
+    places::{Places, RETRIES_MAX},
+};
 use crate::{
     adapter::AdapterResult,
     health::{Health, HealthProblem, ProblemGuard, ProblemKind},
@@ -22,13 +26,17 @@ use crate::{
 const POLL: Duration = Duration::from_secs(1);
 /// How long a failed attempt counts as a health problem, if calls still wait. Longer than the longest pause.
 const FAILURE_SHOWN: Duration = Duration::from_mins(2);
+/// How long a stopping server takes to give its unfinished calls back.
+const RELEASE_MAX: Duration = Duration::from_secs(1);
 
 struct Worker {
     caller: Arc<Caller>,
     service: Arc<Service>,
     health: Health,
     problem: Option<ProblemGuard>,
-    running: JoinSet<()>,
+    places: Places,
+    first_attempts: JoinSet<bool>,
+    retries: JoinSet<bool>,
 }
 
 impl Caller {
@@ -36,7 +44,8 @@ impl Caller {
     pub(in crate::room) async fn start(self: &Arc<Self>, health: &Health) {
         for service in self.table.all() {
             let (caller, health) = (Arc::clone(self), health.clone());
-            let worker = Worker { caller, service, health, problem: None, running: JoinSet::new() };
+            let (problem, places, first_attempts, retries) = Default::default();
+            let worker = Worker { caller, service, health, problem, places, first_attempts, retries };
             spawn(self.tasks.track_future(self.stopped.clone().run_until_cancelled_owned(worker.run())).map(drop));
         }
         // A server without such a service ends the reports. Any server that still has one resumes them.
@@ -51,7 +60,10 @@ impl Caller {
     pub(in crate::room) async fn finish(&self, patience: Duration) {
         self.stopping.cancel();
         self.tasks.close();
-        let _ = timeout(patience, self.tasks.wait()).await;
+        if timeout(patience, self.tasks.wait()).await.is_err() {
+            self.given_up.cancel();
+            let _ = timeout(RELEASE_MAX, self.tasks.wait()).await;
+        }
     }
 }
 
@@ -67,7 +79,12 @@ impl Worker {
                 // The backend reports its own outages.
                 _ = poll.tick() => is_due |= self.survey().await.unwrap_or(false),
                 () = self.service.added.notified() => is_due = true,
-                Some(_) = self.running.join_next() => {}
+                Some(ended) = self.first_attempts.join_next() => self.note_end(false, ended.unwrap_or(false)),
+                Some(ended) = self.retries.join_next() => {
+                    let had_no_place = count(&self.retries) + 1 >= RETRIES_MAX;
+                    self.note_end(true, ended.unwrap_or(false));
+                    is_due |= had_no_place || self.places.allows_early();
+                }
             }
             is_due = is_due && self.claim().await.unwrap_or(false);
         }
@@ -75,22 +92,47 @@ impl Worker {
 
     async fn finish(&mut self) {
         let is_kept = !matches!(self.caller.adapter.writable().await, Ok(Some(backlog)) if !backlog.outlives_process());
-        while self.claim().await.unwrap_or(false) && !is_kept {
-            self.running.join_next().await;
-        }
-        while self.running.join_next().await.is_some() {}
+        while self.claim().await.unwrap_or(false) && !is_kept && self.join_next().await {}
+        while self.join_next().await {}
     }
 
-    /// Starts as many due calls as there are places. Returns whether more may be due.
-    async fn claim(&mut self) -> AdapterResult<bool> {
-        while self.running.try_join_next().is_some() {}
-        let Ok(places @ 1..) = u32::try_from(RUNNING_MAX - self.running.len()) else { return Ok(true) };
-        let Some(backlog) = self.caller.adapter.writable().await? else { return Ok(false) };
-        for stored in backlog.claim_calls(&self.service.name, places).await? {
-            let claim = Claim { caller: Arc::clone(&self.caller), service: Arc::clone(&self.service), stored };
-            self.running.spawn(boxed(claim.run()));
+    async fn join_next(&mut self) -> bool {
+        tokio::select! {
+            Some(_) = self.first_attempts.join_next() => true,
+            Some(_) = self.retries.join_next() => true,
+            else => false,
         }
-        Ok(self.running.len() == RUNNING_MAX)
+    }
+
+    fn note_end(&mut self, was_retry: bool, has_succeeded: bool) {
+        if has_succeeded { self.places.note_success(was_retry, Instant::now()) } else { self.places.note_failure() }
+    }
+
+    /// Starts as many calls as there are places. Returns whether more may be due.
+    async fn claim(&mut self) -> AdapterResult<bool> {
+        while let Some(ended) = self.first_attempts.try_join_next() {
+            self.note_end(false, ended.unwrap_or(false));
+        }
+        while let Some(ended) = self.retries.try_join_next() {
+            self.note_end(true, ended.unwrap_or(false));
+        }
+        let (places, retries_before) =
+            (self.places.free(count(&self.first_attempts), count(&self.retries)), count(&self.retries));
+        if places.all == 0 {
+            return Ok(true);
+        }
+        let Some(backlog) = self.caller.adapter.writable().await? else { return Ok(false) };
+        let calls = backlog.claim_calls(&self.service.name, places).await?;
+        let is_full = calls.len() == places.all as usize;
+        for stored in calls {
+            let running = if stored.attempts > 1 { &mut self.retries } else { &mut self.first_attempts };
+            let claim = Claim { caller: Arc::clone(&self.caller), service: Arc::clone(&self.service), stored };
+            running.spawn(boxed(claim.run()));
+        }
+        let lacks_places = is_full || count(&self.retries) + 1 >= RETRIES_MAX;
+        // With places left, no call pauses.
+        self.places.note_claim(if lacks_places { count(&self.retries) - retries_before } else { places.early });
+        Ok(is_full)
     }
 
     /// Publishes the state of the backlog. Returns whether a call is due.
@@ -110,7 +152,7 @@ impl Worker {
                 .set(u32::try_from(count).unwrap_or(u32::MAX));
         }
         self.report_failures(summary.waiting == 0);
-        Ok(summary.is_due)
+        Ok(summary.is_due || (summary.postponed_ms > 0 && self.places.allows_early()))
     }
 
     fn report_failures(&mut self, is_drained: bool) {
@@ -119,10 +161,14 @@ impl Worker {
         if failed_at.is_some() != self.problem.is_some() {
             let name = &self.service.name;
             let message = format!(
-                "service {name} keeps failing, and its requests wait: the log and /admin/service-requests show why"
+                "service {name} keeps failing, and its requests wait: the log and `roomraft backlog {name}` show why"
             );
             let problem = HealthProblem { kind: ProblemKind::FailingService, room_id: None, message };
             self.problem = failed_at.map(|_| self.health.report(problem));
         }
     }
+}
+
+fn count(running: &JoinSet<bool>) -> u32 {
+    u32::try_from(running.len()).unwrap_or(u32::MAX)
 }

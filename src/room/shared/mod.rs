@@ -3,6 +3,7 @@
 pub(super) mod departures;
 pub(super) mod dev_mode;
 pub(super) mod disconnect_log;
+pub(super) mod failed_admissions;
 pub(crate) mod health_finding;
 pub(super) mod lease_deadline;
 pub(super) mod lost_rooms;
@@ -72,6 +73,7 @@ pub(crate) struct Shared {
     pub(crate) disconnect_log: disconnect_log::DisconnectLog,
     /// Limits the admission checks that run at once.
     pub(crate) admissions: Arc<tokio::sync::Semaphore>,
+    pub(crate) failed_admissions: failed_admissions::FailedAdmissions,
     pub(crate) work: ServerWork,
     pub(crate) rollout: Rollout,
     pub(crate) health: Health,

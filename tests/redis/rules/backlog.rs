@@ -7,7 +7,8 @@ use roomraft::{
     adapter::{DistributedAdapter, MemoryAdapter, MemoryOptions},
     clock::Clock,
     internals::{
-        CallChange, CallContent, CallUpdate, InternalRegistry, KeyEntry, ServiceCall, StoredCall, internal_registry,
+        CallChange, CallContent, CallPlaces, CallUpdate, InternalRegistry, KeyEntry, ServiceCall, StoredCall,
+        internal_registry,
     },
     model::{NewRoom, NewServer, RoomId, RoomState, RoomTypeSpec, ServerEpoch},
     redis::{RedisAdapter, RedisOptions},
@@ -35,7 +36,14 @@ async fn step(registry: &dyn InternalRegistry, [kind, one, other]: [u8; 3]) -> S
     let (service, mut claimed) = (service(one), Vec::new());
     match kind % 6 {
         0 => registry.add_calls(vec![call(one, other), StoredCall { has_failed: kind < 50, ..call(other, one) }]).await,
-        1 => registry.claim_calls(&service, u32::from(other % 4)).await.map(|calls| claimed = calls),
+        1 => {
+            let [all, oldest, retries, early] =
+                [other % 4, other / 4 % 2, other / 8 % 3, other / 24 % 3].map(u32::from);
+            registry
+                .claim_calls(&service, CallPlaces { all, oldest, retries, early })
+                .await
+                .map(|calls| claimed = calls)
+        }
         _ => {
             let change = match kind % 6 {
                 2 => CallChange::Fail(format!("failure {one}")),
@@ -50,7 +58,9 @@ async fn step(registry: &dyn InternalRegistry, [kind, one, other]: [u8; 3]) -> S
     .unwrap();
     claimed.sort_by(|one, other| one.call.id.cmp(&other.call.id));
     let lists = (registry.list_calls(&service, false, 3).await, registry.list_calls(&service, true, 3).await);
-    format!("{claimed:?} {lists:?} {:?}", registry.backlogs().await.unwrap())
+    let (mut scanned, next) = registry.scan_calls(&service, one > 127, "").await.unwrap();
+    scanned.sort_by(|one, other| one.call.id.cmp(&other.call.id));
+    format!("{claimed:?} {lists:?} {scanned:?} {next:?} {:?}", registry.backlogs().await.unwrap())
 }
 
 async fn connect(server: &RedisServer, clock: &Clock) -> RedisAdapter {

@@ -70,6 +70,7 @@ pub(crate) async fn publish_problems(local: Arc<LocalServer>) {
 /// Returns this server's own problems.
 pub(super) fn own(local: &LocalServer) -> Vec<HealthFinding> {
     let problems = local.shared.health.problems().into_iter().chain(local.shared.restarts.problems());
+    let problems = problems.chain(local.shared.failed_admissions.problems());
     let store = local.adapter.store_status();
     let problems = problems.chain(store.iter().flat_map(storage_problems)).chain(data_loss(local));
     let mut problems: Vec<_> = problems.chain(local.adapter.problems()).collect();

@@ -81,7 +81,7 @@ pub(super) fn of_servers(servers: &[ServerRegistration]) -> Option<HealthFinding
 /// Finds the backlogs that need an operator, also if no server runs their service.
 pub(super) fn of_services(backlogs: &BTreeMap<RoomId, BacklogSummary>) -> Option<HealthFinding> {
     let problems: Vec<_> = backlogs.iter().filter_map(|(service, backlog)| backlog_problem(service, backlog)).collect();
-    let message = format!("{}: see /admin/service-requests", problems.join("; "));
+    let message = format!("{}: see `roomraft backlog`", problems.join("; "));
     (!problems.is_empty()).then(|| HealthFinding::new(ProblemKind::FailingService, message))
 }
 
