@@ -1,6 +1,12 @@
 //! The game of the drills. It has no bugs, and is one file that also compiles against the last release.
 
-use std::{thread::sleep, time::Duration};
+use std::{
+    collections::BTreeMap,
+    env, fs,
+    path::PathBuf,
+    thread::sleep,
+    time::{Duration, SystemTime},
+};
 
 use roomraft::prelude::*;
 
@@ -14,12 +20,31 @@ const GRACE: Duration = Duration::from_mins(5);
 enum Input {
     Deposit(String),
     End,
+    /// Answers with the coins and the items, or with null while an order is open.
+    Audit,
 }
 
-/// Saves after each request, and answers with all its coins.
+/// Saves after each request, and answers with all its coins. Each coin buys an item of the same name.
 #[derive(Default, Serialize, Deserialize)]
 struct Vault<const TICK_RATE: u32, const SLEEPS: bool> {
     coins: Vec<String>,
+    /// The items that are not delivered yet, by order id.
+    orders: BTreeMap<String, String>,
+    items: Vec<String>,
+}
+
+impl<const TICK_RATE: u32, const SLEEPS: bool> Vault<TICK_RATE, SLEEPS> {
+    fn pay(ctx: &RoomContext, order: String) {
+        ctx.request("bank", "pay", &order.clone(), |room: &mut Self, ctx, answer| room.deliver(ctx, order, &answer));
+    }
+
+    fn deliver(&mut self, ctx: &RoomContext, order: String, answer: &Result<Value, RequestError>) {
+        if answer.is_ok() {
+            self.items.extend(self.orders.remove(&order));
+        } else if self.orders.contains_key(&order) && !matches!(answer, Err(RequestError::NotHandled(_))) {
+            Self::pay(ctx, order);
+        }
+    }
 }
 
 impl<const TICK_RATE: u32, const SLEEPS: bool> Room for Vault<TICK_RATE, SLEEPS> {
@@ -31,11 +56,21 @@ impl<const TICK_RATE: u32, const SLEEPS: bool> Room for Vault<TICK_RATE, SLEEPS>
 
     fn on_request(&mut self, ctx: &mut RoomContext, _: &Player, input: Input) -> Result<Value, RoomError> {
         match input {
-            Input::Deposit(coin) => self.coins.push(coin),
+            Input::Deposit(coin) => {
+                let order = format!("{coin} {:?}", SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default());
+                self.orders.insert(order.clone(), coin.clone());
+                Self::pay(ctx, order);
+                self.coins.push(coin);
+            }
+            Input::Audit => return Ok(json!(self.orders.is_empty().then_some((&self.coins, &self.items)))),
             Input::End => ctx.dispose("finished"),
         }
         ctx.save();
         Ok(json!(self.coins))
+    }
+
+    fn on_restored_answer(&mut self, ctx: &mut RoomContext, request: RoomRequest, answer: Result<Value, RequestError>) {
+        self.deliver(ctx, request.data().as_str().unwrap_or_default().to_owned(), &answer);
     }
 
     fn on_tick(&mut self, _: &mut RoomContext, _: f32) {
@@ -57,5 +92,10 @@ fn main() -> Result<(), GameError> {
         .room::<Vault<15, false>>("arena")
         .room::<Vault<0, false>>("table")
         .named::<Vault<0, true>>("guild")
+        // A payment is a file with the order's name.
+        .service("bank", async |request| {
+            let order = request.data().as_str().ok_or("not an order")?;
+            Ok(fs::write(PathBuf::from(env::var("DRILL_BANK")?).join(order), "")?)
+        })
         .run()
 }

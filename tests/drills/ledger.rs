@@ -1,4 +1,5 @@
-//! The rules: no save that the surviving store has acknowledged is lost, no ended room returns, and no client gives up.
+//! The rules: no save that the surviving store has acknowledged is lost, no ended room returns, no client gives up,
+//! and each purchase is paid once and delivered once.
 //!
 //! Each save adds a coin with a name of its own. An answer normally proves that the surviving store has that coin. A
 //! *split* is the exception: it begins before a Redis replica falls behind, and ends when its master has been deposed.
@@ -42,6 +43,8 @@ pub struct Ledger {
     era: Era,
     rooms: BTreeMap<String, Account>,
     coins: usize,
+    /// The coins whose deposit no split can have undone and repeated.
+    bought_once: Coins,
     pub violations: Vec<String>,
 }
 
@@ -89,6 +92,27 @@ impl Ledger {
         let owed = &mut self.account(room).owed;
         owed.retain(|coin| !lost.contains(coin));
         owed.extend(coins);
+    }
+
+    pub fn bought(&mut self, call: &Call, coin: String) {
+        if self.is_whole_since(call.era) {
+            self.bought_once.insert(coin);
+        }
+    }
+
+    /// Checks a room that has no open order.
+    pub fn delivered(&mut self, room: &str, mut coins: Vec<String>, mut items: Vec<String>, payments: &[String]) {
+        coins.sort_unstable();
+        items.sort_unstable();
+        if coins != items {
+            self.violations.push(format!("{room} has the items {items:?} for the coins {coins:?}"));
+        }
+        for item in items {
+            let paid = payments.iter().filter(|coin| **coin == item).count();
+            if paid == 0 || (paid > 1 && self.bought_once.contains(&item)) {
+                self.violations.push(format!("{item} in {room} was paid {paid} times"));
+            }
+        }
     }
 
     /// Records that a room has confirmed its end.
@@ -145,6 +169,19 @@ mod tests {
     fn save(ledger: &mut Ledger, room: &str, letters: &str) {
         let call = ledger.call(room);
         ledger.saved(&call, coins(letters));
+    }
+
+    #[test]
+    fn purchase_is_paid_and_delivered_once() {
+        let list = |letters: &str| letters.chars().map(String::from).collect::<Vec<_>>();
+        for (items, payments, violations) in [("a", "a", 0), ("aa", "a", 1), ("", "a", 1), ("a", "", 1), ("a", "aa", 1)]
+        {
+            let mut ledger = Ledger::default();
+            let call = ledger.call("guild");
+            ledger.bought(&call, "a".to_owned());
+            ledger.delivered("guild", list("a"), list(items), &list(payments));
+            assert_eq!(ledger.violations.len(), violations, "{items}, {payments}");
+        }
     }
 
     #[test]

@@ -4,9 +4,9 @@
 
 use std::{
     fmt::Display,
-    fs::File,
+    fs::{self, File},
     io::Write,
-    path::Path,
+    path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, SystemTime},
 };
@@ -32,6 +32,8 @@ use crate::ledger::{Coins, Ledger};
 const PATIENCE: Duration = Duration::from_secs(45);
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 const LONGER_THAN_ANY_FAULT: Duration = Duration::from_mins(10);
+/// The directory with a file for each payment.
+pub const BANK: &str = "bank";
 const GUILDS: usize = 24;
 /// Rooms that run without players. They are restored last.
 pub const EMPTY_TABLES: usize = 24;
@@ -55,13 +57,16 @@ pub struct World {
     gateways: Vec<String>,
     ops: Vec<String>,
     journal: File,
+    bank: PathBuf,
 }
 
 impl World {
     pub fn new(nodes: &[Node], folder: &Path) -> Arc<Self> {
         let (gateways, ops) = nodes.iter().map(|node| (node.gateway.clone(), node.ops.clone())).unzip();
         let journal = File::options().create(true).append(true).open(folder.join("drill.log")).unwrap();
-        Arc::new(Self { ledger: Mutex::default(), gateways, ops, journal })
+        let bank = folder.join(BANK);
+        fs::create_dir(&bank).unwrap();
+        Arc::new(Self { ledger: Mutex::default(), gateways, ops, journal, bank })
     }
 
     /// Adds a line to `drill.log`, with the time of day as in the servers' logs.
@@ -77,17 +82,27 @@ impl World {
         self.ledger.lock().violations.push(text);
     }
 
-    /// Deposits a coin in each room that must exist, which shows what it has kept. The backend must work.
+    /// Deposits a coin in each room that must exist, which shows what it has kept, and checks its purchases. The
+    /// backend must work.
     pub async fn audit(self: &Arc<Self>) {
         let rooms = self.ledger.lock().open_rooms();
-        self.visit(rooms.iter().map(|room| by_id(RoomId::new(room).unwrap()))).await;
+        self.visit(rooms.iter().map(|room| by_id(RoomId::new(room).unwrap())), true).await;
     }
 
-    async fn visit(self: &Arc<Self>, rooms: impl IntoIterator<Item = Target>) {
+    /// The coin of each payment.
+    fn payments(&self) -> Vec<String> {
+        let orders = fs::read_dir(&self.bank).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
+        orders.map(|order| order.split_once(' ').unwrap().0.to_owned()).collect()
+    }
+
+    async fn visit(self: &Arc<Self>, rooms: impl IntoIterator<Item = Target>, audits: bool) {
         let visits = stream::iter(rooms).enumerate().for_each_concurrent(8, |(gateway, (room, options))| async move {
             let visit = async {
                 let seat = Seat::take(self, gateway, options).await?;
                 seat.deposit().await?;
+                if audits {
+                    seat.check_purchases().await?;
+                }
                 seat.leave().await;
                 Ok::<_, String>(())
             };
@@ -136,7 +151,7 @@ impl Players {
     pub async fn start(world: &Arc<World>, seed: u64) -> Self {
         let (mut random, mut tasks) = (StdRng::seed_from_u64(seed), JoinSet::new());
         let tables = (0..EMPTY_TABLES).map(|_| new_room("table", &mut random));
-        world.visit((0..GUILDS).map(guild).chain(tables)).await;
+        world.visit((0..GUILDS).map(guild).chain(tables), false).await;
         let habits = HABITS.into_iter().flat_map(|(habit, count)| std::iter::repeat_n(habit, count));
         let progress = habits.map(|habit| {
             let (progress, receiver) = watch::channel(Progress::default());
@@ -281,8 +296,22 @@ impl Seat {
         let coin = self.world.ledger.lock().new_coin();
         let call = self.world.ledger.lock().call(&self.room);
         let coins = self.request("deposit", json!(coin)).await?;
+        self.world.ledger.lock().bought(&call, coin);
         self.world.ledger.lock().saved(&call, coins);
         Ok(())
+    }
+
+    async fn check_purchases(&self) -> Result<(), String> {
+        let mut polls = tokio::time::interval(Duration::from_millis(100));
+        loop {
+            polls.tick().await;
+            let answer = self.client.request_with_timeout("audit", Value::Null, LONGER_THAN_ANY_FAULT).await;
+            let answer: Option<(Vec<String>, Vec<String>)> = answer.map_err(|error| error.to_string())?;
+            if let Some((coins, items)) = answer {
+                self.world.ledger.lock().delivered(&self.room, coins, items, &self.world.payments());
+                return Ok(());
+            }
+        }
     }
 
     /// An error breaks no rule, since a room that has ended cannot repeat a lost answer.

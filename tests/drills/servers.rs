@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use crate::{
     plan::{Plan, SERVERS, Setup},
-    players::EMPTY_TABLES,
+    players::{BANK, EMPTY_TABLES},
     wait::until,
 };
 
@@ -24,7 +24,13 @@ pub struct Servers {
 impl Servers {
     pub fn new(mut cluster: Cluster, plan: &Plan, game: &Path) -> Self {
         let flags = ["--fast-failover", &plan.fast_failover.to_string()];
-        let configure = |node: Node| node.with_game(game).with(&flags).with_variable("TOKIO_WORKER_THREADS", "2");
+        let bank = cluster.folder.path().join(BANK).display().to_string();
+        let configure = |node: Node| {
+            node.with_game(game)
+                .with(&flags)
+                .with_variable("TOKIO_WORKER_THREADS", "2")
+                .with_variable("DRILL_BANK", &bank)
+        };
         cluster.nodes = cluster.nodes.into_iter().map(configure).collect();
         Self { cluster, game: game.to_owned(), is_raft: plan.setup == Setup::Raft }
     }

@@ -11,36 +11,15 @@
 //! Each player passes its token to `client.reconnect`, and the first to send `grab` wins. The backend then prints
 //! `match.won` and `room.ended`, and the table `results` has a row. `DATABASE` names the file, `game.sqlite` by default.
 //!
-//! A file serves the servers of one machine. For a database server, replace `Database` with its driver's pool.
+//! `mine` and `inventory` have the recipes for progress, for a profile that must be current, and for a purchase.
 
-use std::{io, path::PathBuf, time::Duration};
+mod database;
+mod inventory;
+mod mine;
 
 use roomraft::prelude::*;
-use rusqlite::Connection;
 
-const SCHEMA: &str = "
-    CREATE TABLE IF NOT EXISTS results (id TEXT PRIMARY KEY, room TEXT, winner TEXT, prize INTEGER);
-    CREATE INDEX IF NOT EXISTS results_by_winner ON results (winner);";
-
-#[derive(Clone)]
-struct Database(PathBuf);
-
-impl Database {
-    /// The driver blocks, so it must not run on the threads of the rooms.
-    async fn run<T: Send + 'static>(
-        &self,
-        query: impl FnOnce(&Connection) -> rusqlite::Result<T> + Send + 'static,
-    ) -> io::Result<T> {
-        let path = self.0.clone();
-        let work = tokio::task::spawn_blocking(move || {
-            let connection = Connection::open(path)?;
-            connection.busy_timeout(Duration::from_secs(1))?;
-            connection.execute_batch(SCHEMA)?;
-            query(&connection)
-        });
-        work.await?.map_err(io::Error::other)
-    }
-}
+use self::{database::Database, inventory::Inventory, mine::Mine};
 
 #[derive(Deserialize)]
 enum Input {
@@ -76,10 +55,8 @@ impl Room for Match {
     }
 
     async fn admit(applicant: Applicant) -> Result<Value, AdmissionError> {
-        let (database, player) = (applicant.shared::<Database>(), applicant.id().to_string());
-        let select = "SELECT coalesce(sum(prize), 0) FROM results WHERE winner = ?1";
-        let gold: i64 = database.run(move |db| db.query_row(select, [player], |row| row.get(0))).await?;
-        Ok(json!(gold))
+        // Only to show it: writes may still be on their way.
+        Ok(json!(applicant.shared::<Database>().gold_of(applicant.id().to_string()).await?))
     }
 
     fn on_join(&mut self, _: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
@@ -90,7 +67,7 @@ impl Room for Match {
     fn on_input(&mut self, ctx: &mut RoomContext, player: &Player, Input::Grab: Input) -> Result<(), RoomError> {
         if self.winner.is_none() {
             self.winner = Some(player.id().clone());
-            ctx.request("webhook", "match.won", self, |_: &mut Self, _, _: Result<(), _>| {});
+            ctx.send_to_service("webhook", "match.won", self);
         }
         ctx.dispose("won");
         Ok(())
@@ -103,19 +80,28 @@ impl Room for Match {
     }
 
     fn on_dispose(&mut self, ctx: &mut RoomContext) {
-        ctx.request("results", "finished", self, |_: &mut Self, _, _: Result<(), _>| {});
+        ctx.send_to_service("results", "finished", self);
     }
+}
+
+async fn store_result(database: &Database, request: ServiceRequest) -> Result<(), ServiceError> {
+    let Write::Finished { winner, prize } = request.read()?;
+    // A repeated call has the same id, and so adds no row.
+    let insert = "INSERT INTO results VALUES (?1, ?2, ?3, ?4) ON CONFLICT DO NOTHING";
+    database.run(move |db| db.execute(insert, (request.id(), request.sender().as_str(), winner, prize))).await?;
+    Ok(())
 }
 
 fn main() -> Result<(), GameError> {
     let database = Database(std::env::var_os("DATABASE").unwrap_or_else(|| "game.sqlite".into()).into());
-    let game = Game::from_args().room::<Match>("match").share(database.clone());
-    game.service("results", async move |request| {
-        let Write::Finished { winner, prize } = request.read()?;
-        // A repeated call has the same id, and so adds no row.
-        let insert = "INSERT INTO results VALUES (?1, ?2, ?3, ?4) ON CONFLICT DO NOTHING";
-        database.run(move |db| db.execute(insert, (request.id(), request.sender().as_str(), winner, prize))).await?;
-        Ok(())
-    })
-    .run()
+    let [results, earnings, shop] = [(); 3].map(|()| database.clone());
+    Game::from_args()
+        .room::<Match>("match")
+        .room::<Mine>("mine")
+        .named::<Inventory>("inventory")
+        .share(database)
+        .service("results", async move |request| store_result(&results, request).await)
+        .service("earnings", async move |request| mine::store_earning(&earnings, request).await)
+        .service("shop", async move |request| inventory::pay(&shop, request).await)
+        .run()
 }

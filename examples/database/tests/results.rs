@@ -1,6 +1,8 @@
 //! Runs the example on three servers. `MATCHES=1000` gives the full run.
 #![expect(clippy::expect_used, reason = "a test fails by a panic")]
 
+mod recipes;
+
 use std::{
     cell::Cell,
     fs::{File, read_to_string},
