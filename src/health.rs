@@ -9,62 +9,121 @@ use tokio::time::timeout;
 use crate::model::RoomId;
 
 /// Why a server or one of its rooms does not work as it should.
+// The manual's reference is generated from the variants' docs: a condition, and then a remedy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ProblemKind {
-    /// The registry cannot be read, or refuses writes.
+    /// The registry cannot be read, or a Redis shard is full or refuses writes. The problems that only the registry
+    /// shows are then unknown.
+    ///
+    /// Follow the message.
     UnusableRegistry,
-    /// No server has a place for a new room.
+    /// No server has a place for another room of some type.
+    ///
+    /// Add servers, or raise `--capacity`.
     NoCapacity,
-    /// No server runs the type of a saved room.
+    /// Rooms are kept of a type that no server runs, as after a rename.
+    ///
+    /// Deploy a release with that type. Or list them with `roomraft rooms --type NAME`, and `dispose` of them.
     UnservedType,
-    /// A room's last restore failed.
+    /// A room's last restore failed, with any number of attempts, or it was parked for its faults.
+    ///
+    /// Fix the release or roll it back, then run `roomraft retry --all`.
     FailedRoom,
-    /// A room has waited too long for an owner.
+    /// A room has had no owner for 15 s, is parked while all servers are full, or has waited 10 s for a server of the
+    /// newer release that saved it.
+    ///
+    /// Add capacity, or start that server.
     WaitingRoom,
-    /// A sleeping room was not woken for its timer.
+    /// A sleeping room's timer is 30 s late.
+    ///
+    /// Add capacity, and enable failover on some server.
     OverdueTimer,
-    /// The store has reached 80% of its quota.
+    /// The Raft store has reached 80% of its quota.
+    ///
+    /// Delete rooms, add disk space, or raise a stated quota.
     FillingStore,
-    /// The store has reached 90% of its quota, and refuses growth.
+    /// The Raft store has reached 90% of its quota, and refuses growth.
+    ///
+    /// Delete rooms, add disk space, or raise a stated quota.
     FullStore,
-    /// A room takes too long to be created or restored.
+    /// A room has not been created or restored after 10 s.
+    ///
+    /// Check what its hook waits for.
     SlowStart,
-    /// A hook has not returned, and blocks a thread.
+    /// A hook blocks its thread.
+    ///
+    /// Fix the hook, and restart the server.
     BlockedHook,
-    /// After panics, a room refuses inputs of a whole group of senders.
+    /// After panics, a room refuses inputs of all programs or all new anonymous players.
+    ///
+    /// Fix the panic. The refusal ends after ten minutes.
     RefusedSenders,
-    /// A room cannot be saved.
+    /// A room's saves fail.
+    ///
+    /// Shrink or export it before its server stops.
     UnsavedRoom,
-    /// A game's service keeps failing, has a full backlog, or has requests that failed for good.
+    /// A request to a service fails repeatedly, has failed for good or is delayed by over 70 s, or the backlog is full.
+    ///
+    /// Repair the database or the service. Then retry or discard the failed requests.
     FailingService,
-    /// This server's wall clock disagrees with the cluster.
+    /// A server's clock disagrees with the cluster.
+    ///
+    /// Correct the clock.
     WrongClock,
-    /// This server has no keys to verify logins.
+    /// A server could not download its login keys yet.
+    ///
+    /// Check the provider.
     NoLoginKeys,
-    /// This node's disk is too small for the store, or will be soon.
+    /// The store has reached 80% of what a node's own disk holds with all its reserves.
+    ///
+    /// Free or add space there.
     SmallDisk,
-    /// This node's Raft storage has a fault that does not stop the node.
+    /// A node's Raft storage has a fault that does not stop the node.
+    ///
+    /// Follow the message.
     FaultyStorage,
-    /// Redis has recently lost acknowledged writes.
+    /// Redis has lost data in the last 15 minutes.
+    ///
+    /// Check its persistence and the rooms that the log names, and consider restoring its backup.
     LostData,
-    /// Redis may evict keys, keeps sleeping rooms only in memory, or cannot fail over.
+    /// Redis may evict keys, rooms sleep on a Redis without an append-only file, or most Sentinels do not name the
+    /// master.
+    ///
+    /// Follow the message.
     UnsafeRedis,
-    /// A server is not registered, and waits for its cluster, for Redis or for its name.
+    /// A server is not registered. It waits for its peers, for Redis, or until another process with its name has gone.
+    ///
+    /// Start what the message names.
     WaitingServer,
-    /// A configured peer belongs to another cluster, or has another secret.
+    /// A node among `--peers` belongs to another cluster, or has another secret.
+    ///
+    /// Correct the secret or `--peers`. To merge two clusters, export the rooms of one, and start its nodes with empty
+    /// data directories.
     RefusedPeer,
-    /// Stated timeouts are too short for the network.
+    /// Stated Raft timeouts are too short for the network.
+    ///
+    /// Remove or raise them.
     ShortTimeouts,
-    /// A server's standby is out of reach, or keeps refusing its copies.
+    /// For 10 s, a server has reached no standby, or that has refused its copies.
+    ///
+    /// Open the `--relay` port, or add servers.
     NoStandby,
-    /// Fast failover is enabled, but does not work.
+    /// `--fast-failover` is set, but two other servers do not watch this one.
+    ///
+    /// Open the `--relay` port for TCP.
     NoWitnesses,
     /// A certificate for other servers or for Redis expires soon, or is not valid.
+    ///
+    /// Renew it.
     ExpiringCertificate,
-    /// The `admit` of a room type keeps failing.
+    /// On some server, a type's `admit` has failed five times in a row, most recently within 30 s.
+    ///
+    /// Repair what it asks; the log has its errors.
     FailingAdmission,
-    /// A problem that a server with a newer version of this crate has reported.
+    /// A server with a newer roomraft reports a kind that this one does not know.
+    ///
+    /// Follow the message.
     #[serde(other)]
     Other,
 }

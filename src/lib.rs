@@ -31,7 +31,7 @@
 //! - [`server::Server`] embeds the parts in a program of your own.
 //! - The servers keep one registry of servers, rooms, seats, locks and snapshots: in a Raft group of their own, in Redis
 //!   or in memory, behind [`adapter::DistributedAdapter`].
-//! - The [architecture](guide::architecture) has the code map and the glossary.
+//! - `.github/ARCHITECTURE.md` in the repository has the code map and the glossary.
 //!
 //! # Features
 //! `raft`, `redis`, `gateway` (with the ops listener), `client` and `cli` are on by default; disable those you do not

@@ -36,6 +36,11 @@ install_dotnet() {
   has micromamba && micromamba create -y -q -p "$target/dotnet" -c conda-forge dotnet-sdk
 }
 
+install_mdbook() {
+  { has micromamba && micromamba create -y -q -p "$target/mdbook" -c conda-forge mdbook; } ||
+    cargo install --locked --root "$target/mdbook" mdbook
+}
+
 # leave_out WHAT REMEDY [PATTERN OF TESTS]
 leave_out() {
   left_out+=("$1: $2")
@@ -84,6 +89,8 @@ prepare_tools() {
   export NODE_PATH="$target/standardwebhooks/node_modules${NODE_PATH:+:$NODE_PATH}"
   [ -d "$target/standardwebhooks/node_modules" ] || install_from_npm standardwebhooks 1.1.1 ||
     leave_out "webhook signatures" "install npm" standardwebhooks
+  PATH="$PATH:$target/mdbook/bin"
+  has mdbook || install_mdbook || leave_out "the book" "install mdbook"
   has prometheus || unpack prometheus || leave_out "alerts and the dashboard" "install prometheus" prometheus
   release=$(tests/last_release commit 2>/dev/null) ||
     leave_out "compatibility with the last release" "use a full git clone (git fetch --unshallow)" last_release

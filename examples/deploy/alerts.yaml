@@ -99,7 +99,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }}: a room's state cannot be saved, so a crash or a move loses its progress"
-          action: "The log names the room and the field or limit. Do not stop this server: see 'A room cannot be saved' in the manual's emergencies"
+          action: "The log names the room and the field or limit. Do not stop this server: see src/guide/emergencies.md#a-room-cannot-be-saved"
       - alert: RoomraftLargeSnapshot
         expr: increase(roomraft_large_snapshots_total[60m]) > 0
         labels: { severity: ticket }

@@ -5,6 +5,8 @@
 //! Only Redis gets special treatment: its registry is in another process, so callers read less and repair lost writes.
 //!
 //! To wrap an adapter, see [`DistributedAdapter::forward_defaults_to`].
+//!
+#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
 
 mod backend;
 mod carry_over;
@@ -156,7 +158,7 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     ///
     /// A wrapper should return `Some(&self.inner)`. The trait's default methods then forward to the inner adapter,
     /// which preserves room sleep, saved logins, fast failover and the backend's other features. Snapshots and events
-    /// still go through the wrapper's own methods. The [guide](crate::guide::own_adapter#wrapping-an-adapter) lists the
+    /// still go through the wrapper's own methods. The [guide](crate::adapter#wrapping-an-adapter) lists the
     /// rules.
     fn forward_defaults_to(&self) -> Option<&dyn DistributedAdapter> {
         None
@@ -267,7 +269,7 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     /// Parks a room that its owner could not restore, and records the reason. Each server may attempt the restore once
     /// per registration. After three attempts, only a newer release of the game may claim the room, unless
     /// [`retry_room`](Self::retry_room) is called. Fails with `Rejected(SnapshotMissing)` if the room has no snapshot.
-    /// The built-in backends also [retry](crate::guide::failed_rooms) after a pause. Idempotent.
+    /// The built-in backends also [retry](crate::room#rooms-that-fail) after a pause. Idempotent.
     async fn park_failed_room(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
         if let Some(inner) = self.forward_defaults_to() {
             return inner.park_failed_room(room, reason).await;

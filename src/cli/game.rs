@@ -35,7 +35,7 @@ enum Command {
 impl Game {
     /// Like [`from_env`](Self::from_env), but also parses flags such as `--gateway`, which override the variables.
     ///
-    /// The [`dev`](crate::guide::development) subcommand keeps rooms across restarts without any configuration.
+    /// The [`dev`](crate::guide::first_game#edit-it-while-you-play) subcommand keeps rooms across restarts without any configuration.
     ///
     /// The program also gets the [operator commands](crate::guide::operation) of `roomraft`, such as `cert secret`,
     /// `status`, `rooms` and `backup`. This function exits the process after such a command, after `--help`, or on an

@@ -185,7 +185,7 @@ impl Client {
         Err(RequestError::unanswered(*was_sent.get_or_init(|| false), cause))
     }
 
-    /// Returns the time until a room [timer](crate::guide::timers) fires, or `None` if the timer is not set or not
+    /// Returns the time until a room [timer](crate::guide::rooms#ticks-and-timers) fires, or `None` if the timer is not set or not
     /// shown to players. The client counts down locally.
     pub fn time_left(&self, name: &str) -> Option<Duration> {
         let timers = self.timers.0.borrow();

@@ -45,6 +45,8 @@
 //! | rooms with a fixed step; rewind; visibility | `stepping`, `history`, `sight` |
 //! | how an imported state is checked | `import` |
 //! | the test kit | `testing` |
+//!
+#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
 
 mod exact;
 mod feed;

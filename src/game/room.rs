@@ -23,7 +23,7 @@ use crate::{
 ///
 /// A panic in a hook does not affect other rooms. The room restarts from its last saved state and keeps its players; it
 /// loses at most the changes since the last snapshot. A sender whose inputs keep causing panics is refused, and a room
-/// that panics for everybody is parked: see [faulty hooks](crate::guide::faulty_hooks).
+/// that panics for everybody is parked: see [faulty hooks](crate::game#panics).
 #[expect(unused_variables, reason = "the defaults use none of their arguments, whose names are the documentation")]
 pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
     /// The messages that players can send: an enum with one variant per message type.
@@ -45,7 +45,7 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
     /// Has no effect on a single room.
     const CLIENTS_MAY_CREATE: bool = true;
 
-    /// The names of the [timers](crate::guide::timers) whose remaining time is sent to all players. Clients count down
+    /// The names of the [timers](crate::guide::rooms#ticks-and-timers) whose remaining time is sent to all players. Clients count down
     /// locally.
     const SHOWN_TIMERS: &'static [&'static str] = &[];
 
@@ -56,7 +56,7 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
     /// Whether [`view_for`](Self::view_for) is also called for each spectator, with its id.
     const VIEW_FOR_SPECTATORS: bool = false;
 
-    /// Decides whether a player may create the [named room](crate::guide::named_rooms) with this key. Called before
+    /// Decides whether a player may create the [named room](crate::guide::lasting_rooms#named-rooms) with this key. Called before
     /// anything is stored. An error rejects the player, who receives the error text. Not called when another room or a
     /// program creates the room.
     fn check_create(key: &str, player_id: &PlayerId, login: &Login) -> Result<(), RoomError> {
@@ -142,7 +142,7 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
     /// was paused, for example during a network partition.
     fn on_tick(&mut self, ctx: &mut RoomContext, dt: f32) {}
 
-    /// Called when a [timer](crate::guide::timers) fires, with the timer's name and data.
+    /// Called when a [timer](crate::guide::rooms#ticks-and-timers) fires, with the timer's name and data.
     fn on_timer(&mut self, ctx: &mut RoomContext, name: &str, data: Value) {}
 
     /// Handles a message from a program, or one that another room sent with [`RoomContext::send_to_room`].
@@ -158,7 +158,7 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
     /// Called when the room ends permanently.
     fn on_dispose(&mut self, ctx: &mut RoomContext) {}
 
-    /// Called when a background operation such as a save fails, or a [limit](crate::guide::rooms#limits) is exceeded.
+    /// Called when a background operation such as a save fails, or a [limit](crate::guide::limits#what-a-room-sends-and-saves) is exceeded.
     /// The error has already been logged.
     fn on_error(&mut self, ctx: &mut RoomContext, error: &RoomError) {}
 
@@ -172,7 +172,7 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
 
     /// Converts a state saved by an older version of this room, before it is deserialized. The default returns it
     /// unchanged, which is enough if new fields have `#[serde(default)]`. With `readable_by`, it may be called
-    /// [again for the same room](crate::guide::game_updates#state-versions).
+    /// [again for the same room](crate::game#state-versions).
     fn upgrade(version: u32, state: Value) -> Result<Value, RoomError> {
         Ok(state)
     }

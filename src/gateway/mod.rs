@@ -15,6 +15,8 @@
 //!
 //! Players' messages go directly to their room, and rooms write directly to the players' sockets. A message goes
 //! through the connection's task only if it has to wait.
+//!
+#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
 
 mod accept;
 mod calls;

@@ -1,37 +1,68 @@
-//! The manual: one page for each topic.
+//! The manual. `src/guide/book/build` makes a book with search of the same pages.
 //!
-//! - **Write a game:** [`first_game`], [`development`], [`lifecycle`], [`rooms`], [`timers`], [`steps`], [`requests`], [`databases`], [`single_rooms`], [`named_rooms`], [`sleep`], [`room_lists`], [`matchmaking`], [`logins`], [`faulty_hooks`], [`testing`], [`game_updates`]
-//! - **Connect players:** [`browser`], [`csharp`], [`protocol`](crate::protocol)
-//! - **Use the library:** [`embedding`], [`esengine`], [`own_adapter`]
-//! - **Plan a cluster:** [`guarantees`], [`fast_failover`], [`backends`], [`sizing`], [`quota`], [`routing`], [`limits`]
-//! - **Set it up:** [`three_machines`], [`settings`], [`deployment`], [`storage`], [`certificates`], [`redis_setup`], [`redis_cluster`], [`production`]
-//! - **Run it:** [`operation`], [`health`], [`monitoring`], [`emergencies`], [`failed_rooms`], [`upgrades`]
-//! - **Read the source:** [`architecture`]
+//! - **Start:** [`first_game`], [`three_machines`], [`how_it_works`]
+//! - **Write:** [`rooms`], [`lasting_rooms`], [`requests`], [`databases`], [`matchmaking`], [`steps`], [`logins`], [`testing`]
+//! - **Connect:** [`browser`], [`csharp`]
+//! - **Embed:** [`embedding`], [`own_adapter`]
+//! - **Run:** [`deployment`], [`redis`], [`sizing`], [`operation`], [`troubleshooting`], [`emergencies`], [`upgrades`]
+//! - **Look up:** [`limits`], [`fast_failover`], [`rare_cases`], [`settings`], [`commands`], [`metrics`], [`problems`], [`routes`]
 //!
 #![doc = include_str!("overview.svg")]
 
 /// Makes a module of each page.
 ///
-/// Pages use reference links, with definitions such as `[rooms]: rooms.md` that work in the repository. This macro
-/// prepends definitions that work in rustdoc. They take precedence, because Markdown uses a link's first definition.
+/// Pages use reference links, with definitions such as `[rooms]: rooms.md` that work in the repository. The generated
+/// `links.txt` has definitions that work in rustdoc. They take precedence, because Markdown uses the first definition.
 macro_rules! pages {
     ($($page:ident)*) => {
-        pages!(@modules concat!($("[", stringify!($page), "]: crate::guide::", stringify!($page), "\n",)*), $($page)*);
-    };
-    (@modules $links:expr, $($page:ident)*) => {
         $(
-            #[doc = concat!($links, "[protocol]: crate::protocol\n\n", include_str!(concat!(stringify!($page), ".md")))]
+            #[doc = concat!(include_str!("links.txt"), include_str!(concat!(stringify!($page), ".md")))]
             pub mod $page {}
         )*
     };
 }
 
 pages! {
-    architecture backends browser certificates csharp databases deployment development embedding emergencies esengine
-    failed_rooms fast_failover faulty_hooks first_game game_updates guarantees health lifecycle limits logins
-    matchmaking monitoring named_rooms operation own_adapter production quota redis_cluster redis_setup requests
-    room_lists rooms routing settings single_rooms sizing sleep steps storage testing three_machines timers
-    upgrades
+    browser commands csharp databases deployment embedding emergencies fast_failover first_game how_it_works
+    lasting_rooms limits logins matchmaking metrics operation own_adapter problems rare_cases redis requests rooms
+    routes settings sizing steps testing three_machines troubleshooting upgrades
+}
+
+/// Keeps the names of pages that have moved.
+macro_rules! moved {
+    ($($page:ident: $place:literal,)*) => {
+        $(
+            #[doc = concat!("See [its new place](", $place, ").")]
+            #[deprecated(note = "this page has moved")]
+            pub mod $page {}
+        )*
+    };
+}
+
+moved! {
+    architecture: "crate::guide::how_it_works",
+    backends: "crate::guide::redis",
+    certificates: "crate::guide::deployment#certificates",
+    development: "crate::guide::first_game#edit-it-while-you-play",
+    esengine: "crate::guide::own_adapter#coming-from-esengine",
+    failed_rooms: "crate::room#rooms-that-fail",
+    faulty_hooks: "crate::game#panics",
+    game_updates: "crate::guide::testing#change-the-state",
+    guarantees: "crate::guide::how_it_works",
+    health: "crate::guide::problems",
+    lifecycle: "crate::guide::rooms#the-order-of-hooks",
+    monitoring: "crate::guide::operation#monitoring",
+    named_rooms: "crate::guide::lasting_rooms#named-rooms",
+    production: "crate::guide::deployment#checklist",
+    quota: "crate::guide::sizing#the-stores-quota",
+    redis_cluster: "crate::guide::redis#redis-cluster",
+    redis_setup: "crate::redis",
+    room_lists: "crate::guide::matchmaking#lists-of-rooms",
+    routing: "crate::routing",
+    single_rooms: "crate::guide::lasting_rooms#single-rooms",
+    sleep: "crate::guide::lasting_rooms#sleep",
+    storage: "crate::raft",
+    timers: "crate::guide::rooms#ticks-and-timers",
 }
 
 #[cfg(doctest)]

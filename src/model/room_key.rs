@@ -12,7 +12,7 @@ const KEY_BYTES_MAX: usize = 72;
 const ENCODED: char = '~';
 
 impl RoomId {
-    /// The id of the [named room](crate::guide::named_rooms) of a type with this key. Keys that are equal in Unicode's
+    /// The id of the [named room](crate::guide::lasting_rooms#named-rooms) of a type with this key. Keys that are equal in Unicode's
     /// normal form C give the same id.
     ///
     /// A key of ASCII letters, digits and dashes stays readable, as in `guild:red-foxes`. Other keys are encoded, so

@@ -93,7 +93,7 @@ impl Game {
         self
     }
 
-    /// Serves a [single room](crate::guide::single_rooms), such as a lobby or a leaderboard. It exists once in the
+    /// Serves a [single room](crate::guide::lasting_rooms#single-rooms), such as a lobby or a leaderboard. It exists once in the
     /// cluster, is created when first needed, and has its name as its id.
     pub fn single<R: Room>(mut self, name: &str) -> Self {
         let name = name.to_owned();
@@ -102,7 +102,7 @@ impl Game {
         self
     }
 
-    /// Serves a type of [named rooms](crate::guide::named_rooms), such as guilds. Each key has one room in the cluster,
+    /// Serves a type of [named rooms](crate::guide::lasting_rooms#named-rooms), such as guilds. Each key has one room in the cluster,
     /// which is created when first needed.
     pub fn named<R: Room>(mut self, room_type: &str) -> Self {
         let room_type = room_type.to_owned();

@@ -24,7 +24,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 const STEPS: &str = "To change it, finish each step on all nodes before the next: (1) keep the first line unchanged and make \
                      the output of `roomraft cert secret` the second line, (2) swap the two lines, (3) delete the old line. \
-                     The commands are in src/guide/emergencies.md";
+                     The commands are in src/guide/emergencies.md#the-secret-has-leaked";
 
 /// Rejects a malformed secret, or only warns if the cluster may already use it. Must run before anything is written to
 /// the data directory or to Redis.

@@ -18,6 +18,7 @@ use super::{
     OpsState,
     audit::{Audit, Outcome},
     backlog, failure, room_files, rooms,
+    route_names::{ACTIONS, names},
     token::authorize_operator,
 };
 use crate::{
@@ -155,7 +156,10 @@ async fn act(state: &OpsState, action: &str, details: Details, body: Body) -> Re
             let unbanned = state.manager.unban(&player(name)?).await.map_err(|error| backend(&error))?;
             Ok(done(json!({ "playerId": name, "wasBanned": unbanned }), (!unbanned).then_some("was not banned")))
         }
-        _ => Err((StatusCode::NOT_FOUND, format!("there is no administrative action {action:?}"))),
+        _ => Err((
+            StatusCode::NOT_FOUND,
+            format!("there is no administrative action {action:?}, only {}", names(&ACTIONS)),
+        )),
     }
 }
 

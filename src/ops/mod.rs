@@ -1,10 +1,12 @@
 //! HTTP for operators: health, readiness, status, rooms, metrics and administration.
 //!
-//! The guide lists the [routes and metrics](crate::guide::monitoring).
+//! The guide lists the [routes and metrics](crate::guide::operation#monitoring).
 //!
 //! The listener reads the registry with local consistency, gets the process's state from a [`NodeView`], and delegates
 //! node actions under `/admin/` to a [`NodeControl`]. Without the token or the key, it only serves requests addressed to an
 //! IP address, localhost or a configured host name.
+//!
+#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
 
 mod admin;
 mod audit;
@@ -14,11 +16,13 @@ mod history;
 mod hosts;
 mod journal;
 mod listener;
+mod metric_names;
 mod metrics;
 mod page;
 mod resting;
 mod room_files;
 mod rooms;
+mod route_names;
 mod status;
 mod token;
 
@@ -43,7 +47,11 @@ pub use metrics::install_metrics;
 pub use status::{ClusterStatus, MemberStatus, Role};
 pub use token::OpsToken;
 
-use self::{history::History, journal::Journal};
+use self::{
+    history::History,
+    journal::Journal,
+    route_names::{ROUTES, names},
+};
 use crate::room::{DistributedRoomManager, DrainReport};
 
 /// Timeout for handling a `GET` and for reading a request body. Actions under `/admin/` have no timeout.
@@ -137,7 +145,9 @@ fn router(state: OpsState, journal: Arc<Journal>, history: Arc<History>) -> Rout
         .route("/roomraft/create", post(backend::create))
         .route("/roomraft/request", post(backend::request))
         .route("/roomraft/end", post(backend::end))
-        .fallback(|| async { failure(StatusCode::NOT_FOUND, "no such path: GET / lists them") })
+        .fallback(|| async {
+            failure(StatusCode::NOT_FOUND, format!("no such path: operators have {}", names(&ROUTES)))
+        })
         .layer(listener::body_limit())
         // An import has a limit of its own. No other action reads its body.
         .route("/admin/{*action}", post(admin::admin))

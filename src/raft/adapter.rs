@@ -103,7 +103,7 @@ impl RaftAdapter {
         Self { format_max, ..self }
     }
 
-    /// States the [store's quota](crate::guide::quota) in bytes. The highest value of any member applies to the cluster. By
+    /// States the [store's quota](crate::guide::sizing#the-stores-quota) in bytes. The highest value of any member applies to the cluster. By
     /// default, or with 0, this node states none, and the quota is derived from the disks.
     #[must_use]
     pub fn with_store_quota(self, bytes: u64) -> Self {

@@ -17,6 +17,8 @@
 //! | backups, and how a lost cluster comes back | `recovery` |
 //! | what an entry of the log holds | `batch` |
 //! | the parts that are replaced in cluster simulations | `machine` |
+//!
+#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
 
 mod adapter;
 mod batch;

@@ -20,6 +20,8 @@
 //! Two things differ from the other backends. Acknowledged writes can be lost when Redis fails over or restarts without
 //! its data, and events are delivered at most once. New epochs are never below the current time, so epochs from before
 //! such a loss are never given out again.
+//!
+#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
 
 mod backlog;
 mod batches;
@@ -118,7 +120,7 @@ impl RedisAdapter {
 
     /// Like [`new`](Self::new), with a directory that keeps the node's id, instead of [`RedisOptions::node_id`]. A
     /// restarted server then need not wait for its former lease. The directory also takes crash markers and
-    /// [lost rooms](crate::guide::redis_setup#rooms-that-are-not-stored-again). Creates it if necessary, and blocks
+    /// [lost rooms](crate::redis#rooms-that-are-not-stored-again). Creates it if necessary, and blocks
     /// briefly. Never copy it to another server.
     ///
     /// # Errors

@@ -43,7 +43,7 @@ pub struct RedisOptions {
     /// Name of the Pub/Sub channel for events, appended to `prefix`; `distributed:events` by default.
     pub channel: String,
     /// Shards per room type, 1 to 64; 1 by default. Use more if one type is too busy for one Redis process. The first
-    /// adapter stores the number, and only [`raise-shards`](crate::guide::redis_cluster) changes it. An adapter with a
+    /// adapter stores the number, and only [`raise-shards`](crate::guide::redis#redis-cluster) changes it. An adapter with a
     /// lower number uses the stored one, and one with a higher number fails to connect.
     pub shards: u32,
     /// Timeout of a call, including retries; 5 s by default. The call then fails with `Unavailable` or `Timeout`.

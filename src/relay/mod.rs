@@ -22,6 +22,8 @@
 //! | the wire format | `frame` |
 //! | the gateway's side | `room_stream`, `session`, `backlog`, `timing` |
 //! | the room's side | `host`, `gateway_queue` |
+//!
+#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
 
 mod backlog;
 mod endpoint;

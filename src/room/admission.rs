@@ -75,7 +75,7 @@ impl Applicant {
         &self.room.room_id
     }
 
-    /// The key of a [named room](crate::guide::named_rooms); `None` for any other room.
+    /// The key of a [named room](crate::guide::lasting_rooms#named-rooms); `None` for any other room.
     pub fn room_key(&self) -> Option<String> {
         self.room.key()
     }

@@ -21,7 +21,7 @@ pub const RECONNECT_GRACE_LIMIT: Duration = Duration::from_hours(24);
 #[derive(Debug, Clone, PartialEq)]
 pub struct RoomConfig {
     /// Number of seats, 1 to [`MAX_PLAYERS_LIMIT`]. Default 16. A change also applies to
-    /// [existing rooms](crate::guide::game_updates#settings).
+    /// [existing rooms](crate::game#changed-settings).
     pub max_players: u32,
     /// Calls of `on_tick` per second, 0 (none) to [`TICK_RATE_LIMIT`]. Default 0.
     pub tick_rate: u32,

@@ -44,7 +44,7 @@ pub(crate) type Then<R> = Box<dyn FnOnce(&mut R, &mut RoomContext) + Send>;
 ///
 /// Changes to the room itself (a kick, a lock, disposal) take effect when the hook has returned. Messages are also sent
 /// when the hook has returned, or with the next patch if the players' view of the state has changed. `on_error` is
-/// called if a call exceeds a [limit](crate::guide::rooms#limits).
+/// called if a call exceeds a [limit](crate::guide::limits#what-a-room-sends-and-saves).
 #[derive(Debug)]
 pub struct RoomContext {
     pub(super) core: Arc<RoomCore>,
@@ -97,7 +97,7 @@ impl RoomContext {
         &self.core.room_type
     }
 
-    /// The key of a [named room](crate::guide::named_rooms), in Unicode's normal form C; `None` for any other room.
+    /// The key of a [named room](crate::guide::lasting_rooms#named-rooms), in Unicode's normal form C; `None` for any other room.
     pub fn key(&self) -> Option<String> {
         self.core.key()
     }
@@ -222,12 +222,12 @@ impl RoomContext {
     /// the save takes more than 2 s, or more than 4 MiB are held. If this server loses the room meanwhile, the held
     /// output is dropped. If the state cannot be saved at all, for example because it is too large, the held output is
     /// dropped and `on_error` is called. The room keeps the change, and later patches show it, unless that hook
-    /// [undoes it](crate::guide::guarantees#a-save-that-is-refused).
+    /// [undoes it](crate::game#a-save-that-is-refused).
     pub fn save(&self) {
         self.core.ask(Effect::Save);
     }
 
-    /// Sets a [timer](crate::guide::timers) that calls `on_timer` once with `name` and `data` when `after` has elapsed.
+    /// Sets a [timer](crate::guide::rooms#ticks-and-timers) that calls `on_timer` once with `name` and `data` when `after` has elapsed.
     /// Replaces any timer of the same name. Timers are saved with the state, and keep counting down while no server
     /// runs the room. Only for a [`game::Room`](crate::game::Room).
     ///
@@ -261,7 +261,7 @@ impl RoomContext {
     /// Runs `work`, such as a database query, in the background. When it finishes, `then` is called like a hook with
     /// its output. Only for a [`game::Room`](crate::game::Room); `R` must be the room's type.
     ///
-    /// If the room ends first, the work [goes on](crate::guide::rooms#work-at-a-rooms-end) for up to 30 s, and `then`
+    /// If the room ends first, the work [goes on](crate::game#work-at-a-rooms-end) for up to 30 s, and `then`
     /// is still called, even after `on_dispose`. A crash loses the work. To survive that, record the pending operation
     /// in the saved state and restart it in `on_restore`.
     #[track_caller]
@@ -282,7 +282,7 @@ impl RoomContext {
     /// Sends a message to a room on any server. The target's `on_remote_message` receives it at most once. Messages to
     /// one target arrive in order unless either room migrates. They are sent one at a time, and each takes about one
     /// round trip to the cluster's leader. If 1,000 messages are queued for a target, further ones are dropped. A
-    /// message to a sleeping room waits for [its turn to wake it](crate::guide::sleep#waking-many-rooms).
+    /// message to a sleeping room waits for [its turn to wake it](crate::game#waking-many-rooms).
     pub fn send_to_room(&self, room_id: &RoomId, message_type: &str, data: &(impl Serialize + ?Sized)) {
         let (waker, room_id, message_type) = (Arc::clone(&self.waker), room_id.clone(), message_type.to_owned());
         let (effects, attempt) = (self.effects().clone(), self.core.outbox.join_attempt());

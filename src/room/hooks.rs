@@ -24,11 +24,11 @@ use crate::{
 ///
 /// A panic in a hook does not affect other rooms. The room restarts from its last snapshot with a new value of this
 /// type. It ends instead if it has no snapshot, or if it is empty and would have been disposed of anyway.
-/// For repeated panics and hooks that block, see [faulty hooks](crate::guide::faulty_hooks).
+/// For repeated panics and hooks that block, see [faulty hooks](crate::game#panics).
 #[async_trait]
 #[expect(unused_variables, reason = "the defaults use none of their arguments, whose names are the documentation")]
 pub trait RoomHooks: Send + 'static {
-    /// Decides whether a player may create the [named room](crate::guide::named_rooms) with this key. Called on a
+    /// Decides whether a player may create the [named room](crate::guide::lasting_rooms#named-rooms) with this key. Called on a
     /// temporary instance. Return an error to refuse; the player receives the error's text.
     fn check_create(&self, key: &str, player_id: &PlayerId, login: &Login) -> Result<(), RoomError> {
         Ok(())
@@ -103,7 +103,7 @@ pub trait RoomHooks: Send + 'static {
         Ok(())
     }
 
-    /// A hook has failed, or the room has exceeded a [limit](crate::guide::rooms#limits). By default the error is logged.
+    /// A hook has failed, or the room has exceeded a [limit](crate::guide::limits#what-a-room-sends-and-saves). By default the error is logged.
     async fn on_error(&mut self, ctx: &mut RoomContext, error: &RoomError) {
         log_limited!(warn, room = %ctx.id(), %error, "a room's hook failed");
     }

@@ -21,6 +21,8 @@
 //! | hooks that panic, block or end the process | `faults` |
 //! | the work of `wait_for` | `work`, `actor::running_work`, `actor::ended_room` |
 //! | what all rooms of a server share: the lease, the standby, throttling of saves and restores | `shared` |
+//!
+#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
 
 mod actor;
 mod admission;

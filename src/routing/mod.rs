@@ -16,6 +16,8 @@
 //! A server whose place or round trip is unknown comes last.
 //!
 //! A game can write its own router and pass it to [`ManagerOptions`](crate::room::ManagerOptions):
+//!
+#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
 #![cfg_attr(feature = "gateway", doc = "```")]
 #![cfg_attr(not(feature = "gateway"), doc = "```ignore")]
 //! use std::sync::Arc;

@@ -126,7 +126,7 @@ impl Server {
         Ok(())
     }
 
-    /// Defines a [single room](crate::guide::single_rooms) from a [`Room`].
+    /// Defines a [single room](crate::guide::lasting_rooms#single-rooms) from a [`Room`].
     ///
     /// # Errors
     /// As [`room`](Self::room).
@@ -136,7 +136,7 @@ impl Server {
         Ok(())
     }
 
-    /// Defines a type of [named rooms](crate::guide::named_rooms) from a [`Room`].
+    /// Defines a type of [named rooms](crate::guide::lasting_rooms#named-rooms) from a [`Room`].
     ///
     /// # Errors
     /// As [`room`](Self::room).

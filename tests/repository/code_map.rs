@@ -9,7 +9,7 @@ use std::{
 
 use proc_macro2::{Ident, TokenStream, TokenTree};
 
-const ARCHITECTURE: &str = include_str!("../../src/guide/architecture.md");
+const ARCHITECTURE: &str = include_str!("../../.github/ARCHITECTURE.md");
 
 /// Returns the module names in each row of the code map in `architecture.md`, top row first.
 fn rows() -> Vec<Vec<&'static str>> {

@@ -4,6 +4,7 @@
 mod code_map;
 mod left_out;
 mod manual;
+mod reference;
 mod sdk_packages;
 mod snippets;
 mod three_nodes;

@@ -7,26 +7,9 @@ use std::{
     process::Command,
 };
 
-const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+pub(crate) const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
-#[test]
-fn the_settings_page_has_every_flag_with_its_default() {
-    let output = Command::new(env!("CARGO_BIN_EXE_roomraft")).args(["node", "--help"]).env("COLUMNS", "2000").output();
-    let help = String::from_utf8(output.expect("the binary runs").stdout).expect("text");
-    let (headings, entries) =
-        (help.lines().filter(|line| line.ends_with(':')).count(), help.split("\n      --").skip(1));
-    assert!(headings > 5, "{help}");
-    let flags = entries.map(|entry| {
-        let flag = entry.split_whitespace().next().expect("a flag");
-        format!("`--{flag}` {}", between(entry, "[default: ", "]").next().unwrap_or_default())
-    });
-    let page = read("src/guide/settings.md");
-    let rows = page.lines().filter(|line| line.starts_with("| `--")).map(|line| {
-        let cells: Vec<_> = line.split('|').map(str::trim).collect();
-        format!("{} {}", cells[1], cells[2].replace('`', ""))
-    });
-    assert_same(flags, rows);
-}
+pub(crate) const GENERATED: &str = "<!-- Generated from the code by tests/repository/reference.rs. -->";
 
 #[test]
 fn short_help_of_a_node_fits_on_two_screens() {
@@ -36,18 +19,22 @@ fn short_help_of_a_node_fits_on_two_screens() {
 }
 
 #[test]
-fn the_monitoring_page_has_every_metric() {
-    let code: String = files("src", "rs").iter().map(read).collect();
+fn every_metric_is_described() {
+    let code: String = files("src", "rs").iter().filter(|file| !file.ends_with("metric_names.rs")).map(read).collect();
     let names = between(&code, "\"roomraft_", "\"").filter(|name| !name.contains([' ', '{']));
     let metrics = names.map(|name| name.trim_end_matches("_sum").trim_end_matches("_count"));
-    assert_same(metrics, between(&read("src/guide/monitoring.md"), "| `roomraft_", "`"));
+    assert_same(metrics, between(&read("src/guide/metrics.md"), "| `roomraft_", "`"));
 }
 
 #[test]
-fn the_monitoring_page_has_every_route() {
-    let (ops, web, page) = (read("src/ops/mod.rs"), read("src/gateway/sdk_files.rs"), read("src/guide/monitoring.md"));
+fn every_route_is_described() {
+    let (ops, web, page) = (read("src/ops/mod.rs"), read("src/gateway/sdk_files.rs"), read("src/guide/routes.md"));
     let routes = between(&ops, ".route(\"", "(").map(|route| route.split_once("\", ").expect("a path and a method"));
-    let routes: Vec<_> = routes.chain(between(&web, "File::new(\"", "\"").map(|path| (path, "get"))).collect();
+    let routes: Vec<_> = routes.collect();
+    assert_same(
+        between(&web, "File::new(\"", "\""),
+        between(&read("src/ops/README.md"), "`GET ", "`").filter(|path| path.contains('.')),
+    );
     for method in ["get", "post"] {
         let paths = routes.iter().filter(|route| route.1 == method).map(|route| route.0);
         assert_same(paths, between(&page, &format!("`{} ", method.to_uppercase()), "`"));
@@ -76,6 +63,51 @@ fn links_and_source_paths_resolve() {
 }
 
 #[test]
+fn links_in_code_messages_and_alerts_resolve() {
+    let sources = [files("src", "rs"), files("examples", "rs"), files("examples", "yaml")].concat();
+    let mut broken = Vec::new();
+    for source in sources {
+        let text = read(&source);
+        let ends = |letter: char| !letter.is_alphanumeric() && !"/_-.#:".contains(letter);
+        let after = |start: &'static str| text.split(start).skip(1).filter_map(|rest| rest.split(ends).next());
+        let paths = after("src/guide/").map(|path| format!("src/guide/{}", path.trim_end_matches('.')));
+        // rustdoc checks the path of a link, but not its anchor.
+        let anchors = after("(crate::").filter_map(|link| link.split_once('#')).map(|(module, anchor)| {
+            match module.strip_prefix("guide::") {
+                Some(page) => format!("src/guide/{page}.md#{anchor}"),
+                None => format!("src/{module}/README.md#{anchor}"),
+            }
+        });
+        let links = paths.chain(anchors).filter(|link| !resolves(&Path::new(ROOT).join("README.md"), link));
+        broken.extend(links.map(|link| format!("{}: {link}", source.display())));
+    }
+    assert!(broken.is_empty(), "{broken:#?}");
+}
+
+/// A link to a page that the book lacks would be broken there.
+#[test]
+fn book_has_every_page() {
+    let (pages, contents): (Vec<_>, _) = (pages().collect(), read("src/guide/book/contents.txt"));
+    assert_same(pages.iter().filter_map(|page| page.strip_prefix(ROOT).ok()?.to_str()), between(&contents, "](", ")"));
+}
+
+#[test]
+fn manual_can_be_read_in_two_hours() {
+    let written = files("src/guide", "md").into_iter().map(read).filter(|text| !text.contains(GENERATED));
+    let pages: Vec<_> = written.chain([read("README.md")]).collect();
+    let count = pages.iter().flat_map(|page| page.split_whitespace()).count();
+    assert!(count <= 25_000, "{count} words: move what few readers need to the README.md of its module");
+}
+
+#[test]
+fn samples_have_no_hidden_lines() {
+    for page in pages() {
+        let has_hidden = |sample: &str| sample.lines().any(|line| line.starts_with("# "));
+        assert!(!between(&read(&page), "```rust", "```").any(has_hidden), "{}", page.display());
+    }
+}
+
+#[test]
 fn every_page_is_listed_in_the_readme_and_the_guide_module() {
     let pages = files("src/guide", "md");
     let names = || pages.iter().filter_map(|page| page.file_stem()?.to_str());
@@ -97,14 +129,17 @@ fn release_history_is_only_on_the_upgrades_page() {
     let mut mentions = Vec::new();
     for page in pages().filter(|page| !page.ends_with("src/guide/upgrades.md")) {
         let text = read(&page);
+        let formats = text.split("ata format ").skip(1).filter_map(|rest| words(rest).next()?.parse::<u8>().ok());
+        mentions.extend(formats.map(|format| format!("{}: format {format}", page.display())));
         let found = words(&text).filter(|word| names.contains(word));
         mentions.extend(found.map(|name| format!("{}: {name}", page.display())));
     }
     assert!(mentions.is_empty(), "move these to upgrades.md: {mentions:#?}");
 }
 
-fn pages() -> impl Iterator<Item = PathBuf> {
-    let pages = ["src", "examples", "bench", ".github"].into_iter().flat_map(|directory| files(directory, "md"));
+pub(crate) fn pages() -> impl Iterator<Item = PathBuf> {
+    let pages =
+        ["src", "examples", "bench", "tests", ".github"].into_iter().flat_map(|directory| files(directory, "md"));
     pages.chain([Path::new(ROOT).join("README.md")])
 }
 
@@ -136,15 +171,15 @@ fn assert_same<T: Ord + std::fmt::Debug>(actual: impl Iterator<Item = T>, docume
     assert!(actual == documented, "not in the manual: {missing:#?}\nonly in the manual: {stale:#?}");
 }
 
-fn between<'a>(text: &'a str, start: &'a str, end: &'a str) -> impl Iterator<Item = &'a str> {
+pub(crate) fn between<'a>(text: &'a str, start: &'a str, end: &'a str) -> impl Iterator<Item = &'a str> {
     text.split(start).skip(1).filter_map(move |rest| Some(rest.split_once(end)?.0))
 }
 
-fn read(path: impl AsRef<Path>) -> String {
+pub(crate) fn read(path: impl AsRef<Path>) -> String {
     fs::read_to_string(Path::new(ROOT).join(path)).expect("a readable file")
 }
 
-fn files(directory: impl AsRef<Path>, extension: &str) -> Vec<PathBuf> {
+pub(crate) fn files(directory: impl AsRef<Path>, extension: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(Path::new(ROOT).join(directory)).expect("a directory");
     let paths = entries.map(|entry| entry.expect("an entry").path());
     paths

@@ -57,7 +57,7 @@ async fn readme_blocks_work_one_after_the_other_with_redis() {
 #[tokio::test]
 #[ignore = "needs redis-server"]
 async fn nodes_on_redis_started_as_in_the_guide_survive_a_kill() {
-    let script = snippet("src/guide/backends.md", "Running on Redis", "sh");
+    let script = snippet("src/guide/redis.md", "Running on Redis", "sh");
     survives_a_kill(&with_redis_port(&script, "6380", free_port()), 1).await;
 }
 

@@ -36,12 +36,12 @@ impl TestGame {
         self.with(room_type, |manager, name| define::<R>(manager, name, RoomKind::Ordinary))
     }
 
-    /// Adds a [single room](crate::guide::single_rooms), replacing any with the same name.
+    /// Adds a [single room](crate::guide::lasting_rooms#single-rooms), replacing any with the same name.
     pub fn single<R: Room>(self, name: &str) -> Self {
         self.with(name, |manager, name| define::<R>(manager, name, RoomKind::Single))
     }
 
-    /// Adds a type of [named rooms](crate::guide::named_rooms), replacing any with the same name. Players join with
+    /// Adds a type of [named rooms](crate::guide::lasting_rooms#named-rooms), replacing any with the same name. Players join with
     /// [`TestCluster::join_room`](crate::game::TestCluster::join_room).
     pub fn named<R: Room>(self, room_type: &str) -> Self {
         self.with(room_type, |manager, name| define::<R>(manager, name, RoomKind::Named))

@@ -105,7 +105,7 @@ impl<R: Room> TestRoom<R> {
         Self::builder().create(options)
     }
 
-    /// Creates a [named room](crate::guide::named_rooms) with this key.
+    /// Creates a [named room](crate::guide::lasting_rooms#named-rooms) with this key.
     ///
     /// # Panics
     /// As [`new`](Self::new), and if the key is not valid.

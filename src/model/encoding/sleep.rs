@@ -71,7 +71,7 @@ pub(crate) enum RoomPhase {
 }
 
 impl RoomRegistration {
-    /// Whether the room is [asleep](crate::guide::sleep). A sleeping room's state is [`RoomState::Parked`].
+    /// Whether the room is [asleep](crate::guide::lasting_rooms#sleep). A sleeping room's state is [`RoomState::Parked`].
     pub fn is_asleep(&self) -> bool {
         matches!(self.phase(), RoomPhase::Asleep(_))
     }

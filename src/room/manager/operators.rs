@@ -84,7 +84,7 @@ impl RoomOrder {
 }
 
 impl DistributedRoomManager {
-    /// Returns the [report](crate::guide::faulty_hooks#repeat-a-panic) of the room's last panic on this server. It
+    /// Returns the [report](crate::guide::troubleshooting#a-hook-panics) of the room's last panic on this server. It
     /// contains players' data.
     pub fn panic_report(&self, room_id: &RoomId) -> Option<Value> {
         self.parts.local.shared.panic_reports.report(room_id)

@@ -30,7 +30,7 @@ impl DistributedRoomManager {
         read_outcome(self.ask(request, timeout).await?.outcome)
     }
 
-    /// Like [`request`](Self::request), but never creates a [named](crate::guide::named_rooms) or single room. Returns
+    /// Like [`request`](Self::request), but never creates a [named](crate::guide::lasting_rooms#named-rooms) or single room. Returns
     /// `None` if the room does not exist. A sleeping room exists, and is woken.
     ///
     /// # Errors

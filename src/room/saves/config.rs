@@ -59,7 +59,7 @@ impl SaveConfig {
         self
     }
 
-    /// Lets a room [sleep](crate::guide::sleep) once it has been empty for this time. It is then not disposed of
+    /// Lets a room [sleep](crate::guide::lasting_rooms#sleep) once it has been empty for this time. It is then not disposed of
     /// for being empty, whatever [`RoomConfig::auto_dispose`](crate::room::RoomConfig::auto_dispose) says.
     #[must_use]
     pub const fn sleep_after(mut self, empty_for: Duration) -> Self {
@@ -68,7 +68,7 @@ impl SaveConfig {
     }
 
     /// Deletes a room that has slept for this time without a break. No hook runs. By default, a sleeping room is kept
-    /// forever. A new value also applies to the rooms that [already sleep](crate::guide::sleep#changing-the-expiry).
+    /// forever. A new value also applies to the rooms that [already sleep](crate::game#changing-the-expiry).
     #[must_use]
     pub const fn expire_after(mut self, asleep_for: Duration) -> Self {
         self.expire_after = Some(asleep_for);

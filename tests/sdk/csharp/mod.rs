@@ -137,7 +137,7 @@ async fn party_is_matched_despite_a_gateway_crash(runtime: Runtime) {
 }
 
 async fn guide_samples_compile_and_the_first_one_runs(runtime: Runtime) {
-    let page = read("src/guide/csharp.md") + &read("src/guide/steps.md");
+    let page = read("src/guide/csharp.md") + &read("src/sdk/csharp/README.md");
     let samples: Vec<_> = page.split("```csharp\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     let stubs = read("tests/csharp/engines/Stubs.cs");
     let client = served_client().await;

@@ -13,7 +13,7 @@ use crate::{
 };
 
 impl DistributedRoomManager {
-    /// Defines a [single room](crate::guide::single_rooms): it exists once in the cluster, is created when first needed, and
+    /// Defines a [single room](crate::guide::lasting_rooms#single-rooms): it exists once in the cluster, is created when first needed, and
     /// has its name as its id. `auto_dispose` is ignored.
     ///
     /// # Errors
@@ -31,7 +31,7 @@ impl DistributedRoomManager {
         self.define_as(room_type, config.auto_dispose(false), Arc::new(move || Box::new(factory()))).map_err(invalid)
     }
 
-    /// Defines a type of [named rooms](crate::guide::named_rooms): each key has one room, which is created when first
+    /// Defines a type of [named rooms](crate::guide::lasting_rooms#named-rooms): each key has one room, which is created when first
     /// needed. `auto_dispose` is ignored.
     ///
     /// # Errors
