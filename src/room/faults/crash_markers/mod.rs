@@ -103,6 +103,7 @@ impl CrashMarkers {
     /// Replaces the connection to the partner, and sends it all markers.
     pub(crate) fn send_to(&self, partner: Option<PartnerSocket>) {
         let Slots { all, sinks, .. } = &mut *self.slots.lock();
+        sinks.clear_partner(all.len());
         let listed = all.iter().enumerate().filter(|(_, slot)| !slot.is_retired);
         sinks.connect(partner, listed.map(|(index, slot)| (index, table::entry(slot.state(), &slot.run))));
     }
@@ -194,5 +195,34 @@ impl Drop for OpenMarker {
 impl fmt::Debug for CrashMarkers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("CrashMarkers").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        io::Read,
+        net::{TcpListener, TcpStream},
+    };
+
+    use super::{table::*, *};
+    use crate::{adapter::MemoryAdapter, model::Epoch};
+
+    #[tokio::test]
+    async fn former_partner_keeps_no_open_marker() {
+        let (markers, listener) =
+            (CrashMarkers::new(&MemoryAdapter::default()), TcpListener::bind("127.0.0.1:0").unwrap());
+        let (writer, version) =
+            (Box::new(TcpStream::connect(listener.local_addr().unwrap()).unwrap()), StreamVersion::WithAborts);
+        markers.send_to(Some(PartnerSocket { writer, stream: None, version }));
+        let marker = markers.add(RoomEpoch { room_id: "a".parse().unwrap(), epoch: Epoch(1) }, false).await.unwrap();
+        let reference = MarkerRef::default();
+        reference.set(&marker);
+        let _open = reference.open();
+        markers.send_to(None);
+        let (mut table, mut bytes) = (MarkerTable::default(), Vec::new());
+        listener.accept().unwrap().0.read_to_end(&mut bytes).unwrap();
+        table.receive(version, &bytes);
+        assert!(!bytes.is_empty() && table.evidence().is_empty());
     }
 }

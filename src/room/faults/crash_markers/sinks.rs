@@ -7,7 +7,7 @@ use std::{
     path::PathBuf,
 };
 
-use super::table::{self, StreamVersion};
+use super::table::{self, State, StreamVersion};
 use crate::platform::{
     aborts::AbortNotice,
     files::{private_file, write_at},
@@ -44,6 +44,15 @@ impl Sinks {
                 self.file = Some((file, notice));
             }
             Err(error) => self.give_up_file(&error),
+        }
+    }
+
+    /// Call this before the connection is closed. Otherwise the partner could report the markers that are open now, if
+    /// this process is slow to answer or stops soon.
+    pub(super) fn clear_partner(&mut self, slots: usize) {
+        if let Some((partner, _)) = &self.partner {
+            (0..slots).for_each(|index| partner.version.push_update(&mut self.unsent, index, &[State::Unused as u8]));
+            self.flush();
         }
     }
 
