@@ -95,7 +95,7 @@ async fn growing_room_is_reported_and_outlasts_a_drain() {
         );
     }
     node.signal(nix::sys::signal::Signal::SIGTERM);
-    assert!(cluster.nodes[owner].exit().await.success());
+    assert_eq!(cluster.nodes[owner].exit().await.code(), Some(1));
     assert!(is_logged(&cluster.nodes[owner], "the last state was not saved"));
     let state = until("the room's next owner", async || {
         let player = Player::connect(&cluster.nodes[others[0]].gateway).await?;

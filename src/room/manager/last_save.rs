@@ -38,7 +38,11 @@ async fn ask_until_saved(local: &LocalServer) -> AdapterResult<()> {
     loop {
         let dependents = local.adapter.dependent_servers().await?;
         // Earlier releases do not know the request.
-        if dependents.iter().all(|server| saved.contains(&server.server_id) || !answers_starts(server)) {
+        let (updated, older): (Vec<_>, Vec<_>) = dependents.iter().partition(|server| answers_starts(server));
+        if updated.iter().all(|server| saved.contains(&server.server_id)) {
+            for server in older.iter().map(|server| &server.server_id) {
+                tracing::warn!(%server, "this stop takes the majority from a server that is not updated, and so does not save");
+            }
             return Ok(());
         }
         peers.send(None, &PeerMessage::SaveAndPause { request }).await?;

@@ -118,6 +118,13 @@ impl DistributedRoomManager {
         self.parts.local.shared.tally.unsaved.load(Ordering::Relaxed) + self.parts.hosting.unsaved_rooms().len()
     }
 
+    /// Whether this server has rooms, and all of them pause after their last save.
+    #[cfg(feature = "cli")]
+    pub(crate) fn has_only_saved_rooms(&self) -> bool {
+        let rooms = self.parts.hosting.table.rooms();
+        !rooms.is_empty() && rooms.iter().all(|room| room.core().is_at_last_save.load(Ordering::Acquire))
+    }
+
     /// Returns whether this server was running.
     pub(crate) async fn stop_alone(&self, graceful: bool) -> AdapterResult<bool> {
         let local = &self.parts.local;
