@@ -37,10 +37,17 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
         Some(service) => act(arguments, service)?,
         None => arguments.request.query.ask("/services")?,
     };
+    let is_empty =
+        answer["retried"] == 0 || answer["discarded"] == 0 || answer["requests"].as_array().is_some_and(Vec::is_empty);
+    if let Some(id) = arguments.only.as_deref().filter(|only| is_empty && !["waiting", "failed"].contains(only)) {
+        return Err(Failure::Fault(format!("no request has the id {id:?}; the states are `waiting` and `failed`")));
+    }
     if arguments.request.query.json {
         output::json(&answer);
     } else if arguments.service.is_none() {
         print_services(&answer["services"]);
+    } else if is_empty {
+        output::line("there is no such request: `roomraft backlog` lists the services that have some");
     } else if arguments.retry || arguments.discard {
         let done = if arguments.retry { "retried" } else { "discarded" };
         output::line(&format!("requests {done}: {}", answer[done]));

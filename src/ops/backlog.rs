@@ -67,7 +67,7 @@ pub(super) async fn first(state: &OpsState, service: &str) -> AdapterResult<Valu
 /// Lists about a page of requests, and in `next` the value of `after` for the following ones.
 pub(super) async fn page(state: &OpsState, selection: &Selection<'_>, after: &str) -> AdapterResult<Value> {
     let (registry, service) = (registry(state)?, RoomId::new(selection.service)?);
-    let (mut requests, mut next) = (Vec::new(), Some(Position::parse(after, selection.states())));
+    let (mut requests, mut next) = (Vec::new(), Some(Position::parse(after, selection.states())?));
     while let Some(position) = next.take_if(|_| requests.len() < CALL_PAGE as usize) {
         let (calls, cursor) = registry.scan_calls(&service, position.failed, &position.cursor).await?;
         requests.extend(calls.iter().filter(|stored| selection.has(stored)).map(describe));
@@ -77,15 +77,12 @@ pub(super) async fn page(state: &OpsState, selection: &Selection<'_>, after: &st
 }
 
 pub(super) async fn retry(state: &OpsState, selection: &Selection<'_>) -> AdapterResult<Value> {
-    // A request without attempts is due anyway.
-    let change = |stored: &StoredCall| {
-        (stored.has_failed || stored.attempts > 0).then(|| CallChange::Postpone(0, stored.error.clone()))
-    };
+    let change = |stored: &StoredCall| CallChange::Postpone(0, stored.error.clone());
     Ok(json!({ "retried": change_all(state, selection, change).await? }))
 }
 
 pub(super) async fn discard(state: &OpsState, selection: &Selection<'_>) -> AdapterResult<Value> {
-    let mut answer = json!({ "discarded": change_all(state, selection, |_| Some(CallChange::Remove)).await? });
+    let mut answer = json!({ "discarded": change_all(state, selection, |_| CallChange::Remove).await? });
     if let Some(id) = selection.id() {
         answer["request"] = id.into();
     }
@@ -95,17 +92,14 @@ pub(super) async fn discard(state: &OpsState, selection: &Selection<'_>) -> Adap
 async fn change_all(
     state: &OpsState,
     selection: &Selection<'_>,
-    change: fn(&StoredCall) -> Option<CallChange>,
+    change: fn(&StoredCall) -> CallChange,
 ) -> AdapterResult<usize> {
     let (registry, service) = (registry(state)?, RoomId::new(selection.service)?);
     // A retried request may fail again at once, and so be found twice.
-    let (mut changed, mut next) = (BTreeSet::new(), Some(Position::parse("", selection.states())));
+    let (mut changed, mut next) = (BTreeSet::new(), Some(Position::first(selection.states())));
     while let Some(position) = next {
         let (calls, cursor) = registry.scan_calls(&service, position.failed, &position.cursor).await?;
-        let updates = calls
-            .iter()
-            .filter(|stored| selection.has(stored))
-            .filter_map(|stored| Some(stored.update(change(stored)?)));
+        let updates = calls.iter().filter(|stored| selection.has(stored)).map(|stored| stored.update(change(stored)));
         let updates: Vec<CallUpdate> = updates.filter(|update| changed.insert(update.id.clone())).collect();
         if !updates.is_empty() {
             registry.update_calls(&service, updates).await?;
@@ -121,9 +115,21 @@ struct Position {
 }
 
 impl Position {
-    fn parse(text: &str, states: &[bool]) -> Self {
-        let (state, cursor) = text.split_once('.').unwrap_or_default();
-        Self { failed: state == state_name(true) || states == [true], cursor: cursor.to_owned() }
+    fn first(states: &[bool]) -> Self {
+        Self { failed: states == [true], cursor: String::new() }
+    }
+
+    fn parse(text: &str, states: &[bool]) -> Result<Self, Rejection> {
+        if text.is_empty() {
+            return Ok(Self::first(states));
+        }
+        let in_state = |&failed| {
+            Some(Self { failed, cursor: text.strip_prefix(state_name(failed))?.strip_prefix('.')?.to_owned() })
+        };
+        states
+            .iter()
+            .find_map(in_state)
+            .ok_or_else(|| Rejection::Invalid(format!("{text:?} is no position in this list")))
     }
 
     fn followed_by(self, cursor: Option<String>, states: &[bool]) -> Option<Self> {

@@ -92,6 +92,11 @@ async fn operate(cluster: &Cluster) {
         (after, pages) = (page["next"].as_str().map(|next| format!("--after {next}")), pages + 1);
     }
     assert!(ids.len() == 2 * EACH && pages > 1, "{} requests on {pages} pages", ids.len());
+    for mistake in [["--only", "Failed"], ["--after", "junk"]] {
+        let words =
+            [&["backlog", "shop", "--secret-file", "secret", "--ops", &cluster.any().ops], &mistake[..]].concat();
+        assert_eq!(run_in(cluster.folder.path(), &words).code, Some(1), "{mistake:?}");
+    }
     assert_eq!(backlog("shop --type gift --retry")["retried"], EACH);
     until_failed(EACH).await;
     assert_eq!(backlog("shop --type gift --only failed --discard")["discarded"], 0);
