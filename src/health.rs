@@ -28,7 +28,8 @@ pub enum ProblemKind {
     UnservedType,
     /// A room's last restore failed, with any number of attempts, or it was parked for its faults.
     ///
-    /// Fix the release or roll it back, then run `roomraft retry --all`.
+    /// Fix the release or roll it back, then run `roomraft retry --all`. Or export the room, repair its state, and
+    /// import it with `--replace`.
     FailedRoom,
     /// A room has had no owner for 15 s, is parked while all servers are full, or has waited 10 s for a server of the
     /// newer release that saved it.

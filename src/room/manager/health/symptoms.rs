@@ -108,7 +108,7 @@ fn failure_message(reason: &str) -> String {
     let reason = if reason.is_empty() { "each server ended while it tried" } else { reason };
     format!(
         "rooms could not be restored, and are kept ({reason}): remove the cause or roll the release back, then run \
-         `roomraft retry --all`"
+         `roomraft retry --all`; or repair their state with `export` and `import --replace`"
     )
 }
 
