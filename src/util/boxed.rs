@@ -24,7 +24,7 @@ macro_rules! boxed {
         @read [$type:ty, $name:ident, $this:ident, ($($output:ty)?), $body:block]
         [$($parameter:ident: $of:ty,)*] [$($used:lifetime)*] $free:tt $(,)?
     ) => {
-        #[allow(unused_parens, clippy::used_underscore_binding, reason = "the signature is the trait's")]
+        #[allow(unused_parens, clippy::used_underscore_binding, clippy::elidable_lifetime_names, clippy::needless_lifetimes, reason = "the signature is the trait's")]
         fn $name<'s: 'f, $($used: 'f,)* 'f>(&'f self, $($parameter: $of),*) -> futures_util::future::BoxFuture<'f, ($($output)?)> {
             trait Unbounded {
                 fn call<'f>(&'f self, $($parameter: $of),*) -> futures_util::future::BoxFuture<'f, ($($output)?)>;

@@ -85,7 +85,7 @@ async fn unserved_rooms_are_reported_listed_and_disposed_of() {
 #[tokio::test]
 #[ignore = "needs redis-server"]
 async fn unserved_rooms_are_reported_listed_and_disposed_of_on_redis() {
-    let redis = RedisServer::start(&[]);
+    let redis = RedisServer::start(&["--appendonly", "yes"]);
     unserved_rooms(&["--adapter", "redis", "--redis-url", &redis.url()]).await;
 }
 

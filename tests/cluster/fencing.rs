@@ -195,6 +195,19 @@ async fn redis_failures_never_give_a_room_two_owners() {
         })
         .await;
     };
+    // Wiping Redis deletes the ownership records, so the rooms stop. Their servers store them again, which they
+    // would not do right after their leases had expired.
+    beats_after(Duration::ZERO).await;
+    for place in &places {
+        until("a snapshot", || cluster.nodes[0].snapshot_version(&place.room_id)).await;
+    }
+    let flushed = metronome::journal(&cluster).iter().map(|line| line.at).max().expect("a beat");
+    redis.cli(&["flushall"]);
+    for place in &places {
+        let is_restore = |line: &Line| line.room == place.room_id && line.what == Deed::Restored && line.at > flushed;
+        until("a restore", async || metronome::journal(&cluster).iter().any(is_restore).then_some(()).ok_or("none"))
+            .await;
+    }
     // While Redis is paused, no server can renew its lease, so all rooms stop.
     redis.signal(Signal::SIGSTOP);
     let paused = silent(&cluster, &places).await;
@@ -205,14 +218,6 @@ async fn redis_failures_never_give_a_room_two_owners() {
     let killed = silent(&cluster, &places).await;
     redis.restart();
     beats_after(killed).await;
-    // Wiping Redis deletes the ownership records, so the rooms stop. Their servers store them again.
-    let flushed = metronome::journal(&cluster).iter().map(|line| line.at).max().expect("a beat");
-    redis.cli(&["flushall"]);
-    for place in &places {
-        let is_restore = |line: &Line| line.room == place.room_id && line.what == Deed::Restored && line.at > flushed;
-        until("a restore", async || metronome::journal(&cluster).iter().any(is_restore).then_some(()).ok_or("none"))
-            .await;
-    }
     for node in &cluster.nodes {
         node.ready().await;
     }

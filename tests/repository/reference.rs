@@ -106,7 +106,7 @@ fn describe_commands(parent: &str) -> String {
             .filter(|(heading, _)| *heading != "Commands")
             .flat_map(|(_, entries)| entries)
             .collect();
-        text += &if flags.is_empty() { describe_commands(&name) } else { format!("\n{}", flag_table(&flags)) };
+        text += &if flags.is_empty() { describe_commands(&name) } else { "\n".to_owned() + &flag_table(&flags) };
     }
     text
 }

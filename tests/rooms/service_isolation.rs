@@ -60,7 +60,7 @@ impl Room for Match {
             Input::Ask(kind) => {
                 ctx.request("shop", &kind, &"x".repeat(5_000), |room: &mut Self, _, answer: Result<(), _>| {
                     room.answers.push(answer.is_ok());
-                })
+                });
             }
         }
         Ok(())
@@ -201,7 +201,7 @@ async fn release<T: Serialize + serde::de::DeserializeOwned>(
     database: Option<&Shared>,
 ) -> DistributedRoomManager {
     let manager = bare(adapter, &format!("s{number}"), |options| options.release = number);
-    manager.define("match", Match::CONFIG, hosted::<Match>).unwrap();
+    manager.define("match", Match::CONFIG, hosted::<Match>).expect("a type");
     if let Some(database) = database.cloned() {
         let store = async move |request: ServiceRequest| {
             // This swallows the error, which must not end the request.
@@ -209,15 +209,15 @@ async fn release<T: Serialize + serde::de::DeserializeOwned>(
             database.lock().rows.push(json!([request.attempt(), result]));
             Ok(())
         };
-        manager.define_service("shop", store).unwrap();
+        manager.define_service("shop", store).expect("a service");
     }
-    manager.start().await.unwrap();
+    manager.start().await.expect("a start");
     manager
 }
 
 async fn add_results(manager: &DistributedRoomManager, count: usize) {
     let (service, content) =
-        (RoomId::new("shop").unwrap(), CallContent::Request("finished".into(), r#"{"score":1,"xp":2}"#.into()));
+        (RoomId::new("shop").expect("a name"), CallContent::Request("finished".into(), r#"{"score":1,"xp":2}"#.into()));
     let call = |id: usize| ServiceCall {
         id: id.to_string().into(),
         service: service.clone(),
@@ -226,7 +226,7 @@ async fn add_results(manager: &DistributedRoomManager, count: usize) {
         content: content.clone(),
     };
     let calls = (0..count).map(|id| StoredCall::new(call(id), None)).collect();
-    internal_registry(&**manager.adapter()).unwrap().add_calls(calls).await.unwrap();
+    internal_registry(&**manager.adapter()).expect("built in").add_calls(calls).await.expect("connected");
 }
 
 #[tokio::test(start_paused = true)]

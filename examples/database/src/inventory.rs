@@ -37,7 +37,7 @@ impl Inventory {
     fn ask_to_pay(ctx: &RoomContext, order: String) {
         let payment = json!({ "order": order, "player": ctx.key(), "price": PRICE });
         ctx.request("shop", "pay", &payment, move |room: &mut Self, ctx, is_paid| {
-            room.settle(ctx, &order, is_paid.ok())
+            room.settle(ctx, &order, is_paid.ok());
         });
     }
 

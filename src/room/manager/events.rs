@@ -109,7 +109,8 @@ impl Events {
         self.local.shared.departures.note(event);
         match (&event.kind, &event.server_id, &event.room_id) {
             (_, _, Some(room_id)) => {
-                if self.on_room_event(event, room_id).is_some_and(|check| checks.try_send(check).is_err()) {
+                let check = self.on_room_event(event, room_id);
+                if check.is_some_and(|check| checks.try_send(check).is_err()) {
                     self.hosting.compare_soon();
                 }
             }

@@ -131,24 +131,17 @@ impl Dispatcher {
         };
         let answer = timeout_at(deadline, asking).await.ok().flatten();
         let Progress { attempts, last_error } = progress.into_inner();
-        match answer {
-            Some(RemoteAnswer { outcome, wants_receipt, .. }) => {
-                Asked { outcome, may_arrive_again: attempts > 1, wants_receipt, found_no_room: false }
-            }
-            None => {
-                let found_no_room =
-                    attempts == 0 && matches!(last_error, Some(AdapterError::Rejected(Rejection::RoomUnknown(_))));
-                // The closure may ignore the error, and so hide that a service's name is misspelled.
-                if let Some(room) = message.sender.filter(|_| found_no_room) {
-                    let (name, request_type) = (&message.request.target, &message.request.kind);
-                    log_limited!(warn, %room, %name, request_type, "a request is lost: no room or service has this name");
-                }
-                Asked {
-                    found_no_room,
-                    ..Asked::unanswered(attempts > 0, last_error.map_or(cause, |error| error.to_string()))
-                }
-            }
+        if let Some(RemoteAnswer { outcome, wants_receipt, .. }) = answer {
+            return Asked { outcome, may_arrive_again: attempts > 1, wants_receipt, found_no_room: false };
         }
+        let found_no_room =
+            attempts == 0 && matches!(last_error, Some(AdapterError::Rejected(Rejection::RoomUnknown(_))));
+        // The closure may ignore the error, and so hide that a service's name is misspelled.
+        if let Some(room) = message.sender.filter(|_| found_no_room) {
+            let (name, request_type) = (&message.request.target, &message.request.kind);
+            log_limited!(warn, %room, %name, request_type, "a request is lost: no room or service has this name");
+        }
+        Asked { found_no_room, ..Asked::unanswered(attempts > 0, last_error.map_or(cause, |error| error.to_string())) }
     }
 
     /// Sends receipts in the background. Unlike other messages, a receipt never causes its target room to be created.
