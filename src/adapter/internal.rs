@@ -31,7 +31,7 @@ pub(crate) type ClaimDetails = (Option<RoomFailure>, RoomDetails);
 /// Writes fail with `Rejected(Invalid)` unless the backend [takes them](Self::takes_writes).
 #[async_trait]
 pub trait InternalRegistry: Send + Sync {
-    /// False on Raft before data format 8, and on another crate's [`RegistryBackend`]. A local read.
+    /// False on Raft before data format 8, and on another crate's `RegistryBackend`. A local read.
     async fn takes_writes(&self) -> AdapterResult<bool>;
     /// Summarizes the rooms without an owner, by a local read. On Redis it fails whenever Redis refuses writes.
     async fn survey(&self) -> AdapterResult<Vec<RoomSurvey>>;
