@@ -1,6 +1,6 @@
 //! The fields of a request that its service's `read` does not know.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, panic::RefUnwindSafe};
 
 use parking_lot::Mutex;
 
@@ -11,6 +11,9 @@ pub(crate) struct DroppedFields {
     pub(super) may_leave: bool,
     pub(super) found: Mutex<BTreeSet<String>>,
 }
+
+// Keeps `ServiceRequest` usable in `catch_unwind`. No code of a game runs under the lock.
+impl RefUnwindSafe for DroppedFields {}
 
 impl DroppedFields {
     /// Returns whether the handler must give up, because the request is left to a newer release.
