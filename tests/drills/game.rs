@@ -57,7 +57,7 @@ impl<const TICK_RATE: u32, const SLEEPS: bool> Room for Vault<TICK_RATE, SLEEPS>
     fn on_request(&mut self, ctx: &mut RoomContext, _: &Player, input: Input) -> Result<Value, RoomError> {
         match input {
             Input::Deposit(coin) => {
-                let order = format!("{coin} {:?}", SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default());
+                let order = format!("{:?} {coin}", SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default());
                 self.orders.insert(order.clone(), coin.clone());
                 Self::pay(ctx, order);
                 self.coins.push(coin);

@@ -92,7 +92,7 @@ impl World {
     /// The coin of each payment.
     fn payments(&self) -> Vec<String> {
         let orders = fs::read_dir(&self.bank).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
-        orders.map(|order| order.split_once(' ').unwrap().0.to_owned()).collect()
+        orders.map(|order| order.split_once(' ').unwrap().1.to_owned()).collect()
     }
 
     async fn visit(self: &Arc<Self>, rooms: impl IntoIterator<Item = Target>, audits: bool) {
