@@ -91,8 +91,8 @@ pub trait InternalRegistry: Send + Sync {
     async fn backlogs(&self) -> AdapterResult<BTreeMap<RoomId, BacklogSummary>>;
     /// Lists a service's first waiting or failed calls.
     async fn list_calls(&self, service: &RoomId, failed: bool, limit: u32) -> AdapterResult<Vec<StoredCall>>;
-    /// Returns a page of them, and the cursor of the next one. From an empty cursor, a scan finds each call that keeps
-    /// its state meanwhile, at least once.
+    /// Returns a page of them, and the cursor of the next one. From an empty cursor, a scan finds each call at least
+    /// once, unless its state changes or it is retried early meanwhile.
     async fn scan_calls(
         &self,
         service: &RoomId,

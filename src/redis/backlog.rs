@@ -73,11 +73,11 @@ impl Core {
         failed: bool,
         cursor: &str,
     ) -> AdapterResult<(Vec<StoredCall>, Option<String>)> {
-        let (state, cursor) = (state(failed), cursor.parse::<u64>().unwrap_or(0).to_string());
-        let call =
-            arguments!({ "op": "scan", "service": service, "state": state, "cursor": cursor, "limit": CALL_PAGE });
+        let (due_ms, id) = cursor.split_once('.').unwrap_or_default();
+        let (state, due_ms) = (state(failed), due_ms.parse::<u64>().unwrap_or(0).to_string());
+        let call = arguments!({ "op": "scan", "service": service, "state": state, "due": due_ms, "id": id, "limit": CALL_PAGE });
         let mut answer = self.backlog_call(call).await?;
-        Ok((stored_calls(&mut answer)?, Some(answer.text()?).filter(|next| next != "0")))
+        Ok((stored_calls(&mut answer)?, Some(answer.text()?).filter(|next| !next.is_empty())))
     }
 
     pub(super) async fn update_backlog(&self, service: &RoomId, updates: &[CallUpdate]) -> AdapterResult<()> {

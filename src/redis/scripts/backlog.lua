@@ -126,12 +126,29 @@ local function list()
   return records(redis.call('ZRANGEBYSCORE', index_key(call.state, call.service), '-inf', '+inf', 'LIMIT', 0, call.limit))
 end
 
-local function scan()
-  local page, ids = redis.call('ZSCAN', index_key(call.state, call.service), call.cursor, 'COUNT', call.limit), {}
-  for i = 1, #page[2], 2 do
-    ids[#ids + 1] = page[2][i]
+-- Compares as a sorted set does. Lua's own order depends on the locale.
+local function is_after(id, other)
+  local i = 1
+  while id:byte(i) and id:byte(i) == other:byte(i) do
+    i = i + 1
   end
-  return { 'OK', records(ids)[2], page[1] }
+  return (id:byte(i) or -1) > (other:byte(i) or -1)
+end
+
+-- Pages by time and id. ZSCAN would need another permission.
+local function scan()
+  local key, ids = index_key(call.state, call.service), {}
+  for _, id in ipairs(redis.call('ZRANGEBYSCORE', key, call.due, call.due)) do
+    if #ids < call.limit and is_after(id, call.id) then
+      ids[#ids + 1] = id
+    end
+  end
+  local due_ms = call.due
+  local later = redis.call('ZRANGEBYSCORE', key, '(' .. call.due, '+inf', 'WITHSCORES', 'LIMIT', 0, call.limit - #ids)
+  for i = 1, #later, 2 do
+    ids[#ids + 1], due_ms = later[i], later[i + 1]
+  end
+  return { 'OK', records(ids)[2], #ids == call.limit and due_ms .. '.' .. ids[#ids] or '' }
 end
 
 -- When the waiting call at this position is due.
