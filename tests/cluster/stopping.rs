@@ -5,10 +5,10 @@ use serde_json::json;
 use test_support::{
     player::Player,
     process::{Cluster, Node},
+    snapshots::until_saved,
     wait::until,
 };
 
-/// Each player gets a room on the server that it asks.
 const ROOMS: [&str; 4] = ["--room", "world=relay,auto_dispose=false", "--redirect", "never"];
 
 struct Game {
@@ -18,11 +18,13 @@ struct Game {
 }
 
 impl Game {
-    async fn on(node: &Node) -> Self {
+    async fn on(cluster: &Cluster, place: usize) -> Self {
+        let node = &cluster.nodes[place];
         let player = Player::connect(&node.gateway).await.expect("a connection");
         let (player, place) = player.join_with(json!({ "roomType": "world", "private": true })).await.expect("a room");
         assert_eq!(node.runs(&place.room_id).await, Ok(true));
-        until("the room's first snapshot", || node.snapshot_version(&place.room_id)).await;
+        // The next snapshot is then 30 s away.
+        until_saved(cluster, &place.room_id, 1, |_| true).await;
         Self { player, room_id: place.room_id, gold: 0 }
     }
 
@@ -54,7 +56,7 @@ async fn stop(node: &mut Node) -> Option<i32> {
 #[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn stops_in_turn_lose_nothing() {
     let mut cluster = Cluster::started(3, &ROOMS).await;
-    let mut game = Game::on(&cluster.nodes[2]).await;
+    let mut game = Game::on(&cluster, 2).await;
     for place in 0..2 {
         game.earn().await;
         assert_eq!(stop(&mut cluster.nodes[place]).await, Some(0));
@@ -69,8 +71,8 @@ async fn stops_in_turn_lose_nothing() {
 async fn stop_of_all_at_once_loses_nothing() {
     let mut cluster = Cluster::started(3, &ROOMS).await;
     let mut games = Vec::new();
-    for node in &cluster.nodes {
-        games.push(Game::on(node).await);
+    for place in 0..3 {
+        games.push(Game::on(&cluster, place).await);
     }
     for game in &mut games {
         game.earn().await;
@@ -89,7 +91,7 @@ async fn stop_of_all_at_once_loses_nothing() {
 #[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn stop_that_keeps_the_majority_pauses_no_room() {
     let mut cluster = Cluster::started(3, &ROOMS).await;
-    let mut game = Game::on(&cluster.nodes[2]).await;
+    let mut game = Game::on(&cluster, 2).await;
     assert_eq!(stop(&mut cluster.nodes[0]).await, Some(0));
     game.earn().await;
     assert!(!cluster.nodes[2].log().contains("takes the majority away"));
@@ -99,7 +101,7 @@ async fn stop_that_keeps_the_majority_pauses_no_room() {
 #[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn paused_room_goes_on_when_the_majority_returns() {
     let mut cluster = Cluster::started(3, &ROOMS).await;
-    let mut game = Game::on(&cluster.nodes[2]).await;
+    let mut game = Game::on(&cluster, 2).await;
     for place in 0..2 {
         assert_eq!(stop(&mut cluster.nodes[place]).await, Some(0));
     }
@@ -111,7 +113,7 @@ async fn paused_room_goes_on_when_the_majority_returns() {
 #[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn stop_after_the_majority_has_crashed_reports_its_loss() {
     let mut cluster = Cluster::started(3, &[&ROOMS[..], &["--lease-ms", "5000"]].concat()).await;
-    let mut game = Game::on(&cluster.nodes[2]).await;
+    let mut game = Game::on(&cluster, 2).await;
     cluster.nodes[..2].iter_mut().for_each(Node::kill);
     game.earn().await;
     assert_eq!(stop(&mut cluster.nodes[2]).await, Some(1));

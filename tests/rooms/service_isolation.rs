@@ -66,6 +66,10 @@ impl Room for Match {
         Ok(())
     }
 
+    fn on_request(&mut self, ctx: &mut RoomContext, player: &Player, input: Input) -> Result<Value, RoomError> {
+        self.on_input(ctx, player, input).map(|()| json!(self.answers))
+    }
+
     fn on_restored_answer(&mut self, _: &mut RoomContext, _: RoomRequest, answer: Result<Value, RequestError>) {
         self.answers.push(answer.is_ok());
     }
@@ -173,9 +177,8 @@ async fn write_without_an_answer_reaches_no_hook_after_a_restore() {
     cluster.kill(ada.server()).await;
     database.lock().is_down = false;
     time_until_rows(&database, 1).await;
-    ada.request("ask", "buy").await.unwrap();
     sleep(SECOND * 5).await;
-    assert_eq!(ada.sees(|state| state["answers"] != json!([])).await["answers"], json!([true]));
+    assert_eq!(ada.request("ask", "buy").await, Ok(json!([])));
 }
 
 #[derive(Deserialize)]
