@@ -202,7 +202,8 @@ impl Service {
         let mut answers = std::pin::pin!(self.raft.stream_append(requests));
         while let Some(answer) = answers.next().await {
             let answer: Answer<AppendAnswer> = match answer {
-                Ok(answer) => Ok(answer.into()),
+                Ok(answer) if self.registry.has_conflict_hints() => Ok(answer.into()),
+                Ok(answer) => Ok(AppendAnswer::from(answer).without_hint()),
                 Err(fatal) => Err(StreamRefusal::NotReady(text(fatal))),
             };
             write_message(&mut send, &answer).await.map_err(text)?;

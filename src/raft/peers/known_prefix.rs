@@ -1,8 +1,9 @@
 //! Shortens a new leader's search for the end of a remote follower's log. Does no I/O.
 //!
-//! If the follower lacks the leader's last entry, openraft bisects the whole log, and commits nothing meanwhile. Each
-//! step costs a round trip and a frame of entries. But a follower nearly always has the log up to the leader's last
-//! committed entry. One request verifies this, and openraft's probes for earlier entries are then answered locally.
+//! Needed before data format 9, in which a follower says where its log ends. If the follower lacks the leader's last
+//! entry, openraft bisects the whole log, and commits nothing meanwhile. Each step costs a round trip and a frame of
+//! entries. But a follower nearly always has the log up to the leader's last committed entry. One request verifies
+//! this, and openraft's probes for earlier entries are then answered locally.
 
 use openraft::raft::AppendEntriesRequest;
 

@@ -201,7 +201,7 @@ impl NetStreamAppend<TypeConfig> for NodeClient {
     {
         Box::pin(async move {
             let mut first = None;
-            if !self.for_heartbeats && self.timing.is_remote(self.target) {
+            if !self.for_heartbeats && self.timing.is_remote(self.target) && !self.registry.has_conflict_hints() {
                 let Some(mut request) = input.next().await else { return Ok(stream::empty().boxed()) };
                 self.check_prefix(&request, &option).await;
                 if self.known.trim(&mut request) {

@@ -6,7 +6,7 @@
 use openraft::{
     Membership,
     raft::{
-        AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
+        AppendEntriesRequest, AppendError, AppendResult, ConflictHint, TransferLeaderError, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
     vote::leader_id_adv::LeaderId,
@@ -163,13 +163,28 @@ pub(in crate::raft) enum AppendAnswer {
     Conflict(WireLogId),
     /// The follower's vote is higher than the leader's.
     HigherVote(WireVote),
+    /// A conflict, with log ids that show the leader where the follower's log ends. Sent only since data format 9.
+    HintedConflict(WireLogId, Vec<WireLogId>),
+}
+
+impl AppendAnswer {
+    /// Returns the answer in a form that earlier releases read.
+    pub(in crate::raft) fn without_hint(self) -> Self {
+        match self {
+            Self::HintedConflict(id, _) => Self::Conflict(id),
+            other => other,
+        }
+    }
 }
 
 impl From<AppendResult<TypeConfig>> for AppendAnswer {
     fn from(result: AppendResult<TypeConfig>) -> Self {
         match result {
             Ok(matching) => Self::Matching(matching.map(Into::into)),
-            Err(AppendError::Conflict { log_id, .. }) => Self::Conflict(log_id.into()),
+            Err(AppendError::Conflict { log_id, hint: None }) => Self::Conflict(log_id.into()),
+            Err(AppendError::Conflict { log_id, hint: Some(hint) }) => {
+                Self::HintedConflict(log_id.into(), hint.log_ids.into_iter().map(Into::into).collect())
+            }
             Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote.into()),
         }
     }
@@ -180,6 +195,10 @@ impl From<AppendAnswer> for AppendResult<TypeConfig> {
         match answer {
             AppendAnswer::Matching(matching) => Ok(matching.map(Into::into)),
             AppendAnswer::Conflict(id) => Err(AppendError::Conflict { log_id: id.into(), hint: None }),
+            AppendAnswer::HintedConflict(id, hint) => {
+                let hint = Some(ConflictHint::new(hint.into_iter().map(Into::into).collect()));
+                Err(AppendError::Conflict { log_id: id.into(), hint })
+            }
             AppendAnswer::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
         }
     }
