@@ -93,6 +93,11 @@ impl Backend {
         self.subscribe(if self.is_remote() { own_events_filter() } else { EventFilter::All }, None).await
     }
 
+    /// The longest known round trip to another server. Unlike `round_trips`, it starts no measurements.
+    pub(crate) fn longest_round_trip(&self) -> Option<Duration> {
+        self.internal().map_or_else(|| self.round_trips().into_values().max(), InternalRegistry::longest_round_trip)
+    }
+
     /// The servers that are online.
     pub(crate) async fn server_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {
         match self.remote_registry() {

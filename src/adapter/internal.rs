@@ -1,6 +1,6 @@
 //! Backend calls that are not part of the public API. Other crates cannot reach them, so any release may change them.
 
-use std::{any::Any, collections::BTreeMap, path::Path};
+use std::{any::Any, collections::BTreeMap, path::Path, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -56,6 +56,10 @@ pub trait InternalRegistry: Send + Sync {
     fn problems(&self) -> Vec<HealthProblem>;
     /// The id of this node.
     fn node(&self) -> NodeId;
+    /// The longest known round trip to another server.
+    fn longest_round_trip(&self) -> Option<Duration> {
+        None
+    }
     /// The other servers with rooms, if they lose their majority when this node stops.
     async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>>;
     /// For a downcast to the Raft adapter.

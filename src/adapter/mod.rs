@@ -164,7 +164,8 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
         None
     }
     /// Round-trip times from this server to the others, by server id, as far as the backend knows them.
-    /// Raft measures them on its connections. Empty by default.
+    /// Raft measures them on its connections; a learner knows all of them a few seconds after the first call. Empty by
+    /// default.
     fn round_trips(&self) -> BTreeMap<String, Duration> {
         self.forward_defaults_to().map(DistributedAdapter::round_trips).unwrap_or_default()
     }

@@ -68,6 +68,11 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     fn roomraft_voters(&self, _: Sealed) -> Vec<NodeId> {
         Vec::new()
     }
+    /// The longest of the round trips that are known without further measurements.
+    #[doc(hidden)]
+    fn roomraft_longest_round_trip(&self, _: Sealed) -> Option<Duration> {
+        self.round_trips_known().into_values().max()
+    }
     /// The lease length and renewal interval configured for this adapter.
     fn lease_terms(&self) -> Lease;
     /// How large snapshots may be, and how long they are kept.

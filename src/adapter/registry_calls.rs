@@ -163,6 +163,10 @@ impl<B: RegistryBackend> InternalRegistry for B {
         self.node_id()
     }
 
+    fn longest_round_trip(&self) -> Option<Duration> {
+        self.roomraft_longest_round_trip(Sealed)
+    }
+
     async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>> {
         let (own, voters) = (self.node_id(), self.roomraft_voters(Sealed));
         if !voters.contains(&own) {

@@ -321,6 +321,10 @@ impl RegistryBackend for RaftAdapter {
         self.running().iter().flat_map(RaftNode::voters).map(NodeId).collect()
     }
 
+    fn roomraft_longest_round_trip(&self, _: Sealed) -> Option<Duration> {
+        self.running()?.measured_round_trips().into_values().max()
+    }
+
     fn lease_terms(&self) -> Lease {
         lease_of(self.running().map_or(self.options.node.lease, |node| node.timing().current().lease))
     }

@@ -193,8 +193,13 @@ impl RaftNode {
         self.shared.parts.raft.metrics().borrow_watched().membership_config.voter_ids().collect()
     }
 
-    /// Round-trip times to the other reachable members, by server id.
+    /// Round-trip times to the other reachable members, by server id. The first call makes a learner measure them all.
     pub fn round_trips(&self) -> BTreeMap<String, Duration> {
+        self.timing().latencies().is_wanted = true;
+        self.measured_round_trips()
+    }
+
+    pub(in crate::raft) fn measured_round_trips(&self) -> BTreeMap<String, Duration> {
         let parts = &self.shared.parts;
         let members: Vec<(NodeNumber, Member)> = {
             let metrics = parts.raft.metrics();

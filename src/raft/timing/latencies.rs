@@ -22,6 +22,8 @@ const MEASURE_EVERY: Duration = Duration::from_mins(10);
 #[derive(Debug, Default)]
 pub(in crate::raft) struct Latencies {
     samples: BTreeMap<NodeNumber, VecDeque<(Instant, Duration)>>,
+    /// Whether the application has asked for the round trips to all members.
+    pub(in crate::raft) is_wanted: bool,
 }
 
 impl Latencies {

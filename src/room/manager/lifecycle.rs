@@ -56,6 +56,10 @@ impl DistributedRoomManager {
         // Resets the phase on an error, or if this future is dropped.
         let _again = ResetPhaseGuard(local);
         local.adapter.connect().await?;
+        if local.options.router.wants_round_trips() {
+            // A Raft learner measures them only once it has been asked.
+            local.adapter.round_trips();
+        }
         // Report before registering, which hands the previous process's rooms to new owners.
         local.shared.crash_markers.report_previous_process(&local.adapter, &local.options.server_id).await;
         // Subscribe first: once this server is registered, it may be assigned rooms and receive their messages.

@@ -108,7 +108,7 @@ impl Joins {
         if self.shortcut_pause.lock().is_some_and(|at| at.elapsed() < PAUSE) {
             return false;
         }
-        let is_distant = self.local.adapter.round_trips().values().any(|round_trip| *round_trip > ROUND_TRIP_MIN);
+        let is_distant = self.local.adapter.longest_round_trip() > Some(ROUND_TRIP_MIN);
         if !is_distant {
             self.pause_shortcut();
         }
