@@ -23,7 +23,7 @@ use super::{
 use crate::raft::storage::{data_dir::RESERVE_BYTES, snapshots::CHECKPOINT_FORMAT};
 
 /// How long changes are batched before a write.
-const PAUSE: Duration = Duration::from_millis(250);
+const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(10);
 /// An estimate of the disk space that a room takes in sled.
 const BYTES_PER_ROOM: u64 = 1024;
