@@ -12,6 +12,7 @@
 //! | how timeouts adapt to the network's latency | `timing` |
 //! | who belongs to the cluster: forming it, joining, voters and learners, leaving | `membership` |
 //! | how members talk: connections, messages, replication | `peers` |
+//! | how a large cluster replicates in batches | `learners` |
 //! | what is on disk: log, state, snapshots | `storage` |
 //! | how much the cluster may store | `quota` |
 //! | backups, and how a lost cluster comes back | `recovery` |
@@ -27,6 +28,7 @@ mod config;
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) mod decoders;
 mod heartbeats;
+mod learners;
 mod machine;
 mod member;
 mod membership;

@@ -46,6 +46,7 @@ use self::{
 };
 use super::{
     heartbeats::Urgency,
+    learners::{Learners, audience::Audience},
     member::{RaftNode, service::PeerHandler},
     peers::messages::{ApplicationRefusal, ApplicationRequest, ApplicationResponse, ReadIndex},
     quota::{keeper::QuotaKeeper, meter::SpaceMeter},
@@ -161,6 +162,7 @@ impl RaftCalls {
         let handler = RequestHandler {
             raft,
             leader: Arc::clone(&leader),
+            learners: node.learners().clone(),
             leases: Arc::clone(&leases),
             meter: Arc::clone(&meter),
             hub: hub.clone(),
@@ -435,6 +437,7 @@ fn encode_limited(event: &DistributedEvent) -> AdapterResult<Vec<u8>> {
 struct RequestHandler {
     raft: RaftHandle,
     leader: Arc<Leader>,
+    learners: Learners,
     leases: Arc<Leases>,
     meter: Arc<SpaceMeter>,
     hub: EventHub,
@@ -455,7 +458,10 @@ impl PeerHandler for RequestHandler {
                         .map_or_else(ApplicationResponse::Refused, ApplicationResponse::Replies)
                 }
                 ApplicationRequest::ReadIndex => match self.leader.confirm(Urgency::Now).await {
-                    Ok(log_id) => ApplicationResponse::ReadIndex(ReadIndex::new(log_id)),
+                    Ok(log_id) => {
+                        self.learners.send_now(&Audience::Nodes(vec![from]), log_id.index);
+                        ApplicationResponse::ReadIndex(ReadIndex::new(log_id))
+                    }
                     Err(refusal) => ApplicationResponse::Refused(refusal),
                 },
                 ApplicationRequest::Heartbeat(server) => match self.leases.heartbeat(&server).await {

@@ -35,6 +35,7 @@ use self::{
 use super::{
     config::RaftConfig,
     heartbeats::Heartbeats,
+    learners::Learners,
     membership::Membership,
     peers::{
         gate::Gate,
@@ -234,6 +235,10 @@ impl RaftNode {
 
     pub(in crate::raft) fn heartbeats(&self) -> &Heartbeats {
         &self.shared.parts.heartbeats
+    }
+
+    pub(in crate::raft) fn learners(&self) -> &Learners {
+        &self.shared.parts.learners
     }
 
     /// Whether the disk is so slow that an election takes seconds.

@@ -15,6 +15,7 @@ use crate::{
     raft::{
         config::RaftConfigError,
         heartbeats::Heartbeats,
+        learners::Learners,
         membership::departure::Departure,
         peers::links::Links,
         storage::{RaftHandle, error::StorageError, log::LogStore, state::shared_registry::SharedRegistry},
@@ -78,6 +79,7 @@ pub(in crate::raft) struct Parts {
     pub(in crate::raft) answered: Arc<Mutex<BTreeMap<NodeNumber, u64>>>,
     pub(in crate::raft) timing: Timing,
     pub(in crate::raft) heartbeats: Heartbeats,
+    pub(in crate::raft) learners: Learners,
     pub(in crate::raft) log: LogStore,
     pub(in crate::raft) runtime: tokio::runtime::Handle,
 }

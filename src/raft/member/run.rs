@@ -34,6 +34,7 @@ use crate::{
     raft::{
         config::RaftConfig,
         heartbeats::Heartbeats,
+        learners::Learners,
         membership::{
             Membership,
             bootstrap::{decide::Own, discovery::Discovery, run::Bootstrapper},
@@ -126,6 +127,7 @@ struct Running {
     leadership: Leadership,
     timing: Timing,
     heartbeats: Heartbeats,
+    learners: Learners,
     tasks: JoinSet<()>,
     handler: HandlerCell,
     answered: Arc<Mutex<BTreeMap<u64, u64>>>,
@@ -153,16 +155,20 @@ impl Running {
             }
         };
         let links = Links::new(endpoint.clone(), Arc::clone(&record));
+        let learners = Learners::default();
         let factory = NetworkFactory::new(
             links.clone(),
             storage.registry().clone(),
             timing.clone(),
             config.timing.install_snapshot,
+            learners.clone(),
         );
         let settings = openraft_settings(config).validate();
         let settings = Arc::new(settings.map_err(|error| RaftNodeError::Raft(error.to_string()))?);
-        let raft = Raft::new(own.node, settings, factory, storage.log(), storage.state_machine()).await;
+        let state_machine = storage.state_machine().with_learners(learners.clone());
+        let raft = Raft::new(own.node, settings, factory, storage.log(), state_machine).await;
         let raft = raft.map_err(|error| RaftNodeError::Raft(error.to_string()))?;
+        learners.follow(raft.server_metrics());
         let voter_settings = VoterSettings {
             voters_max: config.voters_max,
             replace_after: config.voter_silence_max,
@@ -190,6 +196,7 @@ impl Running {
             leadership,
             timing,
             heartbeats,
+            learners,
             tasks,
             handler,
             answered,
@@ -240,6 +247,7 @@ impl Running {
             answered: Arc::clone(&self.answered),
             timing: self.timing.clone(),
             heartbeats: self.heartbeats.clone(),
+            learners: self.learners.clone(),
             log: self.storage.log(),
             runtime: tokio::runtime::Handle::current(),
         }

@@ -35,6 +35,7 @@ use super::{
 use crate::{
     quic::{read_message, write_message},
     raft::{
+        learners::Learners,
         storage::{
             snapshots::Snapshot,
             state::{shared_registry::SharedRegistry, view::StateView},
@@ -55,6 +56,7 @@ pub(in crate::raft) struct NetworkFactory {
     registry: SharedRegistry,
     timing: Timing,
     snapshot_time: Duration,
+    learners: Learners,
     acknowledged: Acknowledged,
 }
 
@@ -64,8 +66,9 @@ impl NetworkFactory {
         registry: SharedRegistry,
         timing: Timing,
         snapshot_time: Duration,
+        learners: Learners,
     ) -> Self {
-        Self { links, registry, timing, snapshot_time, acknowledged: Acknowledged::default() }
+        Self { links, registry, timing, snapshot_time, learners, acknowledged: Acknowledged::default() }
     }
 }
 
@@ -84,6 +87,7 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
             for_heartbeats: false,
             is_offline: Arc::default(),
             known: KnownPrefix::Unchecked,
+            learners: self.learners.clone(),
             acknowledged: self.acknowledged.clone(),
         }
     }
@@ -106,6 +110,7 @@ pub(in crate::raft) struct NodeClient {
     /// Whether the last append stream could not be opened.
     is_offline: Arc<AtomicBool>,
     known: KnownPrefix,
+    learners: Learners,
     acknowledged: Acknowledged,
 }
 
@@ -223,6 +228,7 @@ impl NetStreamAppend<TypeConfig> for NodeClient {
                 // openraft sends no further heartbeat until this stream ends.
                 return Ok(answers.take(1).take_until(sleep(option.hard_ttl())).boxed());
             }
+            let input = self.learners.pace(target, input.boxed());
             let replicate = |input| append_stream::replicate(streams, input, links, timing, target);
             Ok(self.acknowledged.guard(target, self.address(), input, replicate))
         })

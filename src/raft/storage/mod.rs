@@ -193,7 +193,7 @@ impl Storage {
 
     /// Returns a handle to the Raft state machine.
     pub fn state_machine(&self) -> StateMachine {
-        StateMachine { registry: self.registry.clone() }
+        StateMachine::new(self.registry.clone())
     }
 
     /// Returns this node's copy of the registry.

@@ -31,8 +31,11 @@ use self::{
 use super::snapshots::{CHECKPOINT, Snapshot};
 use crate::{
     codec::CodecError,
-    raft::types::{EntryPayload, LogId, SnapshotMeta, StoredMembership, TypeConfig},
-    registry::{AnyCommand, Applied, Registry},
+    raft::{
+        learners::{Learners, audience::Audience},
+        types::{Entry, EntryPayload, LogId, SnapshotMeta, StoredMembership, TypeConfig},
+    },
+    registry::{AnyCommand, Applied, Registry, Reply},
     util::threads,
 };
 
@@ -40,9 +43,47 @@ use crate::{
 #[derive(Debug, Clone)]
 pub struct StateMachine {
     pub(super) registry: SharedRegistry,
+    learners: Learners,
 }
 
 impl StateMachine {
+    pub(super) fn new(registry: SharedRegistry) -> Self {
+        Self { registry, learners: Learners::default() }
+    }
+
+    /// Tells `learners` whom each applied entry concerns.
+    pub(in crate::raft) fn with_learners(self, learners: Learners) -> Self {
+        Self { learners, ..self }
+    }
+
+    fn apply_entry(&self, Entry { log_id, payload }: Entry) -> io::Result<Vec<Reply>> {
+        let (has_learners, mut audience) = (self.learners.exist(), Audience::Everyone);
+        // Without hints, a new leader needs many round trips to find the end of a late learner's log.
+        let may_batch = has_learners && self.registry.has_conflict_hints();
+        let replies = match payload {
+            EntryPayload::Normal(batch) => {
+                let commands = batch.commands().map_err(|error| unknown_operation(log_id, &error))?;
+                self.registry.apply(log_id, |StateView { registry, .. }| {
+                    let named = may_batch.then(|| Audience::of_commands(registry, &commands));
+                    let applied = apply_all(registry, &commands);
+                    if let Some(named) = named {
+                        audience = named.with_effects(registry, &applied.changes, &applied.events);
+                    }
+                    applied
+                })?
+            }
+            EntryPayload::Membership(membership) => self.registry.apply(log_id, |state| {
+                state.applied.membership = StoredMembership::new(Some(log_id), membership);
+                EntryApplied::default()
+            })?,
+            EntryPayload::Blank => self.registry.apply(log_id, |_| EntryApplied::default())?,
+        };
+        if has_learners {
+            self.learners.send_now(&audience, log_id.index);
+        }
+        Ok(replies)
+    }
+
     /// Returns the metadata of the snapshot on disk, with the current state as its data. Keeping the older state for
     /// peers would keep replaced rooms. A peer that installs a newer state skips the entries that it then receives twice.
     fn current_snapshot(&self) -> Option<Snapshot> {
@@ -86,18 +127,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     {
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
-            let log_id = entry.log_id;
-            let replies = match entry.payload {
-                EntryPayload::Normal(batch) => {
-                    let commands = batch.commands().map_err(|error| unknown_operation(log_id, &error))?;
-                    self.registry.apply(log_id, |state| apply_all(&mut state.registry, &commands))?
-                }
-                EntryPayload::Membership(membership) => self.registry.apply(log_id, |state| {
-                    state.applied.membership = StoredMembership::new(Some(log_id), membership);
-                    EntryApplied::default()
-                })?,
-                EntryPayload::Blank => self.registry.apply(log_id, |_| EntryApplied::default())?,
-            };
+            let replies = self.apply_entry(entry)?;
             if let Some(responder) = responder {
                 responder.send(replies);
             }

@@ -1,0 +1,138 @@
+//! Batches a leader's replication in a cluster that has learners.
+//!
+//! A frame costs a node about the same with one entry as with many. No commit waits for a learner, so it gets its
+//! entries in batches. A voter gets entries at once, but the commit index only with the next entry or batch. Any node is
+//! brought up to date at once if it waits for a read index, or if it is in an entry's [`audience`].
+
+pub(in crate::raft) mod audience;
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use futures_util::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
+use openraft::{async_runtime::WatchReceiver, metrics::RaftServerMetrics, raft::AppendEntriesRequest};
+use parking_lot::Mutex;
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout_at},
+};
+
+use self::audience::Audience;
+use super::types::{NodeNumber, TypeConfig};
+
+/// The longest time between two batches.
+const INTERVAL_MAX: Duration = Duration::from_millis(98);
+/// The nodes' intervals differ by up to this many milliseconds, so that their batches are not all sent together.
+const INTERVAL_SPREAD: u64 = 8;
+
+type Frame = AppendEntriesRequest<TypeConfig>;
+type Frames = BoxStream<'static, Frame>;
+type Role = openraft::alias::WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
+
+/// What the other nodes wait for while this one leads. Cheap to clone.
+#[derive(Clone, Default)]
+pub(in crate::raft) struct Learners {
+    role: Arc<OnceLock<Role>>,
+    /// For each replication stream's target, the index that it must get at once.
+    awaited: Arc<Mutex<BTreeMap<NodeNumber, watch::Sender<u64>>>>,
+}
+
+impl fmt::Debug for Learners {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Learners").finish_non_exhaustive()
+    }
+}
+
+impl Learners {
+    /// Sets the source of the membership. Until then, no node counts as a learner.
+    pub(in crate::raft) fn follow(&self, role: Role) {
+        self.role.get_or_init(|| role);
+    }
+
+    /// Whether this node leads and has learners.
+    pub(in crate::raft) fn exist(&self) -> bool {
+        self.any(|_| true)
+    }
+
+    fn any(&self, is_wanted: impl FnMut(NodeNumber) -> bool) -> bool {
+        self.role.get().is_some_and(|role| {
+            let role = role.borrow_watched();
+            role.state.is_leader() && role.membership_config.membership().non_write_voter_ids().any(is_wanted)
+        })
+    }
+
+    /// Has the log sent to `audience` without delay, until it knows that `index` is committed.
+    pub(in crate::raft) fn send_now(&self, audience: &Audience, index: u64) {
+        for (_, awaited) in self.awaited.lock().iter().filter(|(node, _)| audience.includes(**node)) {
+            awaited.send_modify(|awaited| *awaited = index.max(*awaited));
+        }
+    }
+
+    /// Spaces out the frames of a new replication stream.
+    pub(in crate::raft) fn pace(&self, target: NodeNumber, frames: Frames) -> Frames {
+        let mut all = self.awaited.lock();
+        all.retain(|node, awaited| *node == target || !awaited.is_closed());
+        let awaited = all.entry(target).or_default().subscribe();
+        let pacing = Pacing { learners: self.clone(), target, awaited, has_sent: false, pause: None };
+        let paced = stream::unfold((pacing, frames.fuse().boxed()), |(mut pacing, mut frames)| async move {
+            let frame = pacing.next(&mut frames).await?;
+            pacing.record(&frame);
+            Some((frame, (pacing, frames)))
+        });
+        paced.boxed()
+    }
+}
+
+/// The state of one replication stream.
+struct Pacing {
+    learners: Learners,
+    target: NodeNumber,
+    awaited: watch::Receiver<u64>,
+    has_sent: bool,
+    /// The end of the pause after the last frame, and the commit index that this frame carried.
+    pause: Option<(Instant, u64)>,
+}
+
+impl Pacing {
+    /// Returns the next frame once it is due. openraft builds a frame when it is asked, with all entries until then.
+    async fn next(&mut self, frames: &mut Frames) -> Option<Frame> {
+        if self.learners.any(|node| node == self.target) {
+            self.pause().await;
+        }
+        let mut frame = frames.next().await?;
+        while frame.entries.is_empty() {
+            tokio::select! {
+                biased;
+                () = self.pause() => break,
+                later = frames.next() => match later {
+                    Some(later) => frame = later,
+                    None => break,
+                },
+            }
+        }
+        Some(frame)
+    }
+
+    async fn pause(&mut self) {
+        if let Some((end, committed)) = self.pause {
+            let _ = timeout_at(end, self.awaited.wait_for(|awaited| *awaited > committed)).await;
+            self.pause = None;
+        }
+    }
+
+    fn record(&mut self, frame: &Frame) {
+        let last = frame.entries.last().map(|entry| entry.log_id).or(frame.prev_log_id);
+        // A stream may end after its first frame, and openraft opens the next one only then.
+        let is_first = !std::mem::replace(&mut self.has_sent, true);
+        let may_pause = !is_first && last >= frame.leader_commit && self.learners.exist();
+        let interval = INTERVAL_MAX.saturating_sub(Duration::from_millis(self.target % INTERVAL_SPREAD));
+        self.pause = frame.leader_commit.filter(|_| may_pause).map(|commit| (Instant::now() + interval, commit.index));
+    }
+}
