@@ -6,6 +6,7 @@ use rand::Rng;
 use roomraft::{
     model::{RoomId, ServerStatus},
     quic::ClusterSecret,
+    raft::RaftRole,
     registry::Registry,
 };
 
@@ -53,6 +54,8 @@ pub(crate) struct Cluster {
     pub(crate) tcp: Arc<Tcp>,
     pub(crate) nodes: Vec<Node>,
     pub(crate) players: Vec<Player>,
+    /// Whether each node is a voter, as last seen on a leader.
+    votes: Vec<bool>,
     /// The game's players, used instead of `players` when a game is selected.
     session: Option<Session>,
     _folder: tempfile::TempDir,
@@ -61,7 +64,8 @@ pub(crate) struct Cluster {
 /// Runs one seed, with only the faults whose index satisfies `chosen`.
 pub(crate) fn run(seed: u64, game: Option<Game>, round_trip_ms: u64, chosen: impl Fn(usize) -> bool) -> Outcome {
     let mut draws = dice(seed, "plan");
-    let nodes = if draws.random_bool(0.2) { 5 } else { 3 };
+    let voters = if draws.random_bool(0.2) { 5 } else { 3 };
+    let nodes = if dice(seed, "learners").random_bool(0.3) { voters + 3 } else { voters };
     let (mut faults, mut further) = (plan::draw(&mut draws, nodes), dice(seed, "witnesses"));
     faults.extend(witnesses::draw(&mut further, &faults, nodes));
     let mut for_copies = dice(seed, "copies");
@@ -74,7 +78,7 @@ pub(crate) fn run(seed: u64, game: Option<Game>, round_trip_ms: u64, chosen: imp
     }
     let faults: Vec<_> = faults.into_iter().enumerate().filter(|(number, _)| chosen(*number)).collect();
     let players = if game.is_some() { 0 } else { draws.random_range(2..12) };
-    let mut cluster = Cluster::with_game(seed, nodes, players, game);
+    let mut cluster = Cluster::with_game(seed, (nodes, voters), players, game);
     cluster.session = game.map(|game| Session::new(game, seed, &cluster, &faults, &Bug::draw(seed)));
     copies::choose_older(&cluster, &mut for_copies);
     witnesses::choose_watched(&mut cluster, &mut further);
@@ -90,7 +94,7 @@ pub(crate) fn run_outages(seed: u64, game: Game, outage: plan::Outage) -> Outcom
 
 /// Plays the game with bugs on three nodes, without other faults.
 pub(crate) fn run_bugs(seed: u64, bugs: &[Bug]) -> Outcome {
-    let mut cluster = Cluster::with_game(seed, 3, 0, Some(Game::Bugs));
+    let mut cluster = Cluster::with_game(seed, (3, 3), 0, Some(Game::Bugs));
     cluster.session = Some(Session::new(Game::Bugs, seed, &cluster, &[], bugs));
     witnesses::choose_watched(&mut cluster, &mut dice(seed, "witnesses"));
     cluster.run(&[]);
@@ -106,7 +110,7 @@ pub(crate) fn run_deployment(seed: u64) -> Outcome {
 
 fn run_script(seed: u64, game: Game, faults: Vec<Fault>) -> Outcome {
     let faults: Vec<_> = faults.into_iter().enumerate().collect();
-    let mut cluster = Cluster::with_game(seed, 3, 0, Some(game));
+    let mut cluster = Cluster::with_game(seed, (3, 3), 0, Some(game));
     cluster.session = Some(Session::new(game, seed, &cluster, &faults, &Bug::draw(seed)));
     cluster.run(&faults);
     cluster.outcome(faults)
@@ -119,10 +123,15 @@ fn folder() -> std::io::Result<tempfile::TempDir> {
 
 impl Cluster {
     pub(crate) fn new(seed: u64, nodes: usize, players: usize) -> Self {
-        Self::with_game(seed, nodes, players, None)
+        Self::with_game(seed, (nodes, 5), players, None)
     }
 
-    fn with_game(seed: u64, nodes: usize, players: usize, game: Option<Game>) -> Self {
+    /// A cluster of three voters and some learners.
+    pub(crate) fn with_learners(seed: u64, learners: usize, players: usize) -> Self {
+        Self::with_game(seed, (3 + learners, 3), players, None)
+    }
+
+    fn with_game(seed: u64, (nodes, voters_max): (usize, usize), players: usize, game: Option<Game>) -> Self {
         let folder = folder().expect("a folder for the nodes' data");
         let world = Arc::new(World::new(nodes));
         let network = Arc::new(Network::new(Arc::clone(&world), dice(seed, "network")));
@@ -133,13 +142,15 @@ impl Cluster {
             tcp: Arc::clone(&tcp),
             secret: ClusterSecret::parse("the secret of simulated nodes").expect("long enough"),
             nodes,
+            voters_max,
             folder: folder.path().to_owned(),
             game,
         };
         let node = |number| Node::new(number, common.clone(), dice(seed, &format!("node {number}")));
         let player = |number| Player::new(number, Arc::clone(&world), dice(seed, &format!("player {number}")));
+        let votes = vec![true; nodes];
         let (nodes, players) = ((0..nodes).map(node).collect(), (0..players).map(player).collect());
-        Self { world, network, tcp, nodes, players, session: None, _folder: folder }
+        Self { world, network, tcp, nodes, players, votes, session: None, _folder: folder }
     }
 
     pub(crate) fn outcome(&self, faults: Vec<(usize, Fault)>) -> Outcome {
@@ -225,12 +236,20 @@ impl Cluster {
                 .map(|node| node.server().is_some_and(|server| server.manager.is_serving()))
                 .collect(),
             runs: self.nodes.iter().map(|node| node.server().is_some()).collect(),
+            votes: self.votes.clone(),
             reaches: links(&|from, to| self.network.link(from, to).cuts == 0),
             is_good: links(&is_good),
         }
     }
 
-    fn look(&self) {
+    fn look(&mut self) {
+        let statuses = self.nodes.iter().filter_map(|node| node.server()?.adapter.status());
+        if let Some(status) = statuses.filter(|status| status.role == RaftRole::Leader).max_by_key(|status| status.term)
+        {
+            let votes =
+                |node| status.members.iter().any(|member| member.voter && member.server_id == format!("s{node}"));
+            self.votes = (0..self.nodes.len()).map(votes).collect();
+        }
         for node in &self.nodes {
             if let Some(registry) = node.registry() {
                 self.world.check(|rules, _| rules.registries.seen(node.number, &registry));

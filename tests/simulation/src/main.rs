@@ -11,6 +11,7 @@
 //! |---|---|
 //! | which faults there are, and how they are drawn | `plan` |
 //! | scripted runs on wide-area networks | `layouts` |
+//! | how late learners may be | `learners` |
 //! | how soon one connection is back after a cut | `redials` |
 //! | standbys: their faults, and nodes without them | `copies` |
 //! | fast failover: its faults, scripted runs and TCP | `witnesses`, `deaths`, `tcp` |
@@ -34,6 +35,7 @@ mod games;
 mod hall;
 mod kill_switch;
 mod layouts;
+mod learners;
 mod lock_user;
 mod log;
 mod machine;
@@ -98,6 +100,9 @@ struct Run {
     /// Runs this wide-area layout instead of random faults.
     #[arg(long, conflicts_with = "only")]
     layout: Option<layouts::Layout>,
+    /// Checks how late the nodes are in a cluster with learners, instead of random faults.
+    #[arg(long, conflicts_with_all = ["game", "bugs", "only", "layout", "death", "bad_links", "redials", "round_trip_ms"])]
+    learners: bool,
     /// Runs this fast failover scenario instead of random faults.
     #[arg(long, conflicts_with_all = ["only", "layout", "round_trip_ms"])]
     death: Option<deaths::Scenario>,
@@ -126,8 +131,7 @@ fn main() -> ExitCode {
 
 /// Runs one seed on a new thread, whose random stream is still unused.
 fn run(options: Run) -> bool {
-    let Run { seed, only, game, each_node, bugs, deployment, layout, death, bad_links, redials, round_trip_ms, log } =
-        options;
+    let Run { seed, only, game, each_node, bugs, layout, death, bad_links, redials, round_trip_ms, log, .. } = options;
     if let Some(level) = log {
         log::show(level);
     }
@@ -146,7 +150,8 @@ fn run(options: Run) -> bool {
             (.., Some(seconds), _) => deaths::run_bad_links(seed, seconds),
             (.., Some(cuts)) => redials::run(seed, round_trip_ms, cuts),
             _ if !bugs.is_empty() => cluster::run_bugs(seed, &bugs),
-            _ if deployment => cluster::run_deployment(seed),
+            _ if options.learners => learners::run(seed),
+            _ if options.deployment => cluster::run_deployment(seed),
             _ if let Some((game, outage)) = game.zip(each_node) => cluster::run_outages(seed, game, outage),
             _ => cluster::run(seed, game, round_trip_ms, |number| {
                 only.as_ref().is_none_or(|only| only.contains(&number))

@@ -39,6 +39,7 @@ pub(crate) struct Common {
     pub(crate) tcp: Arc<Tcp>,
     pub(crate) secret: ClusterSecret,
     pub(crate) nodes: usize,
+    pub(crate) voters_max: usize,
     pub(crate) folder: PathBuf,
     /// The game that replaces the default room and lock workload.
     pub(crate) game: Option<Game>,

@@ -84,6 +84,7 @@ impl Server {
         let endpoint = Endpoint::on(common.network.socket(partners_address(node)), identity, &security);
         let endpoint = endpoint.expect("a usable secret");
         let mut config = RaftConfig::new(name.clone(), data_dir, security);
+        config.voters_max = common.voters_max;
         config.listen = address(node);
         config.peers = (0..common.nodes).map(|node| address(node).to_string()).collect();
         // Use the smallest log size limit, so that lagging nodes have to catch up from Raft snapshots.

@@ -32,6 +32,8 @@ pub(crate) struct Situation {
     pub(crate) acts: Vec<bool>,
     /// Whether the node's process runs.
     pub(crate) runs: Vec<bool>,
+    /// Whether the node is a voter.
+    pub(crate) votes: Vec<bool>,
     /// `reaches[from][to]`: whether datagrams can arrive.
     pub(crate) reaches: Vec<Vec<bool>>,
     /// `is_good[from][to]`: whether the link is up with low loss and jitter.
@@ -47,13 +49,14 @@ impl Leases {
     pub(crate) fn pass(&mut self, from_ms: u64, to_ms: u64, now: &Situation) {
         let nodes = self.missed.len();
         self.act.clone_from(&now.acts);
+        let voters = (0..nodes).filter(|node| now.votes[*node]);
         let can_lead = |leader: &usize| {
             let talks = |other: &usize| {
                 other != leader && now.reaches[*leader][*other] && now.reaches[*other][*leader] && now.runs[*other]
             };
-            now.runs[*leader] && ((0..nodes).filter(talks).count() + 1) * 2 > nodes
+            now.runs[*leader] && (voters.clone().filter(talks).count() + 1) * 2 > voters.clone().count()
         };
-        let leaders: Vec<usize> = (0..nodes).filter(can_lead).collect();
+        let leaders: Vec<usize> = voters.clone().filter(can_lead).collect();
         if leaders.is_empty() {
             self.leaderless_ms += to_ms - from_ms;
             return;

@@ -51,6 +51,14 @@ fn a_far_learner_keeps_its_lease() {
 }
 
 #[test]
+fn learners_get_batches_but_wait_for_nothing_that_concerns_them() {
+    let report = simulate(&["run", "1", "--learners"]);
+    for situation in ["gets a batch", "of its own room", "of a move", "of the end of a move", "of a takeover"] {
+        assert!(report.contains(situation), "the run lacks {situation:?}: {report}");
+    }
+}
+
+#[test]
 fn timeouts_adapt_to_latency_changes() {
     play_layout("slow-route");
 }
