@@ -167,12 +167,11 @@ impl DistributedRoomManager {
         let (seat_releases, release_writer) = SeatReleases::new(Arc::clone(&adapter), server.subscribe());
         let waker = Arc::new(Waker::new(Arc::clone(&adapter)));
         let peers = Peers::new(Arc::clone(&adapter), options.server_id.clone(), options.clock.clone());
-        let game_release = options.registration().metadata.release();
         let shared = Shared {
             adapter: Arc::clone(&adapter),
             clock: options.clock.clone(),
             crash_markers: CrashMarkers::new(adapter.as_ref()),
-            game_release,
+            game_release: options.registration().metadata.release(),
             server_id: options.server_id.clone(),
             registration: server.subscribe(),
             departures: Departures::default(),
@@ -180,7 +179,7 @@ impl DistributedRoomManager {
             sessions: Arc::new(Sessions::default()),
             seat_releases,
             dispatcher: Dispatcher::new(peers.clone(), Arc::clone(&waker)),
-            caller: Arc::new(Caller::new(peers.clone(), game_release)),
+            caller: Arc::new(Caller::new(peers.clone())),
             peers,
             waker,
             turns: Turns::new(options.snapshot_interval),

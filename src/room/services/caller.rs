@@ -33,8 +33,6 @@ const BACKLOG_POLL: Duration = Duration::from_secs(1);
 pub(crate) struct Caller {
     pub(super) adapter: Arc<dyn DistributedAdapter>,
     pub(super) peers: Peers,
-    /// The release of the game.
-    pub(super) release: u64,
     pub(in crate::room) table: ServiceTable,
     /// The service that is told of each room's end.
     pub(in crate::room) end_service: OnceLock<RoomId>,
@@ -47,11 +45,10 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    pub(in crate::room) fn new(peers: Peers, release: u64) -> Self {
+    pub(in crate::room) fn new(peers: Peers) -> Self {
         Self {
             adapter: Arc::clone(&peers.adapter),
             peers,
-            release,
             given_up: CancellationToken::new(),
             table: ServiceTable::default(),
             end_service: OnceLock::new(),

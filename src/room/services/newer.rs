@@ -31,14 +31,14 @@ impl Caller {
     pub(super) async fn attempt(&self, service: &Service, stored: &StoredCall) -> Result<Outcome, ServiceError> {
         let StoredCall { call, attempts, .. } = stored;
         let may_be_newer = *attempts <= ATTEMPTS_MAX && !service.is_of_this_release(call);
-        let newer = if may_be_newer { self.newer_servers().await } else { Vec::new() };
+        let newer = if may_be_newer { self.newer_servers(service).await } else { Vec::new() };
         if !newer.is_empty()
-            && let Some(result) = service.attempt_or_leave(call, *attempts, true).await
+            && let Some(result) = service.attempt_or_leave(call, *attempts).await
         {
             return result;
         }
         for server in &newer {
-            match self.ask_to_attempt(server, stored).await? {
+            match self.ask_to_attempt(server, service, stored).await? {
                 Attempted::Declined => {}
                 Attempted::Done(outcome) => return Ok(outcome),
                 Attempted::Failed { text, is_permanent } => return Err(ServiceError { text, is_permanent }),
@@ -48,16 +48,21 @@ impl Caller {
     }
 
     /// The newest comes first.
-    async fn newer_servers(&self) -> Vec<ServerId> {
+    async fn newer_servers(&self, service: &Service) -> Vec<ServerId> {
         let mut servers = self.adapter.server_list(Freshness::Cached).await.unwrap_or_default().to_vec();
-        let is_newer = |server: &ServerRegistration| server.metadata.release() > self.release;
+        let is_newer = |server: &ServerRegistration| server.metadata.release() > service.release;
         // Earlier versions of this crate do not know the message.
         servers.retain(|server| server.status != ServerStatus::Offline && is_newer(server) && answers_starts(server));
         servers.sort_by_cached_key(|server| (Reverse(server.metadata.release()), rand::random::<u32>()));
         servers.into_iter().map(|server| server.server_id).collect()
     }
 
-    async fn ask_to_attempt(&self, server: &ServerId, stored: &StoredCall) -> Result<Attempted, ServiceError> {
+    async fn ask_to_attempt(
+        &self,
+        server: &ServerId,
+        service: &Service,
+        stored: &StoredCall,
+    ) -> Result<Attempted, ServiceError> {
         let (address, mut answers, _awaiting) = self.peers.return_address();
         let attempt = Box::new(RemoteAttempt { call: stored.call.clone(), attempt: stored.attempts, address });
         self.peers.send(Some(server), &PeerMessage::Attempt { to: server.clone(), attempt }).await?;
@@ -66,7 +71,7 @@ impl Caller {
             if let Ok(Some(PeerMessage::Attempted { result, .. })) = timeout(LIVENESS_POLL, answers.recv()).await {
                 return Ok(result);
             }
-            if began.elapsed() > ANSWER_MAX || !self.newer_servers().await.contains(server) {
+            if began.elapsed() > ANSWER_MAX || !self.newer_servers(service).await.contains(server) {
                 return Err(format!("server {server}, of a newer release, has not answered").into());
             }
         }

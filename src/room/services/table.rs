@@ -52,8 +52,8 @@ pub(crate) struct Service {
     /// Limits the calls that wait in memory because the backend has no backlog.
     pub(super) unstored: Semaphore,
     running: Semaphore,
-    /// Ends the ids of the calls that this release of the game makes.
-    release_hash: String,
+    /// The release of the game that has defined the service.
+    pub(super) release: u64,
     logged_fields: Mutex<BTreeSet<(String, String)>>,
 }
 
@@ -69,7 +69,7 @@ impl ServiceTable {
             failed_at: Mutex::default(),
             unstored: Semaphore::new(UNSTORED_MAX),
             running: Semaphore::new(RUNNING_MAX as usize),
-            release_hash: format!("{:08x}", crc32fast::hash(&release.to_le_bytes())),
+            release,
             logged_fields: Mutex::default(),
         };
         self.0.write().insert(name, Arc::new(service));
@@ -95,41 +95,47 @@ impl Service {
         if self.is_full.load(Ordering::Relaxed) {
             return Err(RequestError::NotHandled("the service's backlog is full".to_owned()));
         }
-        let id = format!("{:024x}{}", rand::random::<u128>() >> 32, self.release_hash).into();
+        let id = format!("{:024x}{}", rand::random::<u128>() >> 32, self.release_hash()).into();
         Ok(ServiceCall { id, service: self.name.clone(), sender: sender.clone(), created_ms, content })
     }
 
     /// Fields that such a call has, and the service ignores, are unknown on purpose.
     pub(super) fn is_of_this_release(&self, call: &ServiceCall) -> bool {
-        call.id.ends_with(&self.release_hash)
+        call.id.ends_with(&self.release_hash())
+    }
+
+    /// Ends the ids of the calls that this release makes.
+    fn release_hash(&self) -> String {
+        format!("{:08x}", crc32fast::hash(&self.release.to_le_bytes()))
     }
 
     /// Calls the handler once. A panic or a timeout is an error like any other, since a later release may fix it.
     pub(super) async fn attempt(&self, call: &ServiceCall, attempt: u32) -> Result<Outcome, ServiceError> {
-        self.attempt_or_leave(call, attempt, false).await.unwrap_or_else(|| Err("it was left to another server".into()))
+        let dropped = Arc::default();
+        let result = self.call_handler(ServiceRequest::new(call, attempt).reporting_to(Arc::clone(&dropped))).await;
+        self.log_dropped(call, &dropped);
+        self.log_attempt(call, attempt, &result);
+        result
     }
 
-    /// With `may_leave`, returns `None` if the handler would drop fields, whatever it makes of the error of `read`.
+    /// Returns `None` if the handler would drop fields, whatever it makes of the error of `read`.
     pub(super) async fn attempt_or_leave(
         &self,
         call: &ServiceCall,
         attempt: u32,
-        may_leave: bool,
     ) -> Option<Result<Outcome, ServiceError>> {
-        let _permit = self.running.acquire().await;
-        let dropped = Arc::new(DroppedFields { may_leave, ..DroppedFields::default() });
+        let dropped = Arc::new(DroppedFields { may_leave: true, ..DroppedFields::default() });
         let result = self.call_handler(ServiceRequest::new(call, attempt).reporting_to(Arc::clone(&dropped))).await;
         if dropped.is_left() {
             return None;
         }
-        self.log_dropped(call, &dropped.found.lock());
         self.log_attempt(call, attempt, &result);
         Some(result)
     }
 
-    fn log_dropped(&self, call: &ServiceCall, fields: &BTreeSet<String>) {
+    fn log_dropped(&self, call: &ServiceCall, dropped: &DroppedFields) {
         let (mut logged, request_type) = (self.logged_fields.lock(), call.request_type());
-        for field in fields {
+        for field in dropped.found.lock().iter() {
             if logged.len() < LOGGED_FIELDS_MAX && logged.insert((request_type.to_owned(), field.clone())) {
                 tracing::warn!(service = %self.name, request_type, field, "a service drops a field of its requests");
             }
@@ -160,6 +166,7 @@ impl Service {
 
     /// Waits for a handler that blocks its thread, so that the call keeps its claim and takes no second thread.
     async fn call_handler(&self, request: ServiceRequest) -> Result<Outcome, ServiceError> {
+        let _permit = self.running.acquire().await;
         let (service, id) = (&self.name, request.id().to_owned());
         let called = Box::pin(timeout(ATTEMPT_MAX, self.handler.call(request)));
         // Rust prints the thread's name after a panic or a stack overflow.
