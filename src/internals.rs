@@ -37,6 +37,11 @@ pub fn internal_registry(adapter: &dyn crate::adapter::DistributedAdapter) -> Op
     adapter.internal()
 }
 
+/// Returns how many rooms have lost their last changes in the stop. A node exits with 1 unless it is 0.
+pub fn unsaved_rooms(manager: &crate::room::DistributedRoomManager) -> usize {
+    manager.unsaved_rooms()
+}
+
 /// Returns every decoder of untrusted input, for fuzz tests: a name, and a function that decodes and re-encodes.
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub fn decoders() -> impl Iterator<Item = (&'static str, crate::codec::Decoder)> {

@@ -19,6 +19,7 @@ use super::{
     effect::{Effect, Effects},
     faults::crash_markers::MarkerRef,
     output::outbox::Outbox,
+    saved_mark::SavedMark,
     saves::health::{SaveFailure, SaveHealth},
     shared::shared_values::SharedValues,
 };
@@ -76,8 +77,7 @@ pub(crate) struct RoomCore {
     pub(crate) ended: OnceLock<Ended>,
     /// Whether the room was removed because nobody had used it.
     pub(crate) ended_unused: AtomicBool,
-    /// Whether the room was saved for a stop, and no hook has run since.
-    pub(crate) is_at_last_save: AtomicBool,
+    pub(crate) saved_for_stop: SavedMark,
     /// Cancelled when the room's task has ended.
     pub(crate) gone: CancellationToken,
     /// When the background work is given up. Set after `gone`.
@@ -214,7 +214,7 @@ impl RoomCore {
             awaited: Notify::new(),
             ended: OnceLock::new(),
             ended_unused: AtomicBool::new(false),
-            is_at_last_save: AtomicBool::new(false),
+            saved_for_stop: SavedMark::default(),
             gone: CancellationToken::new(),
             work_deadline: OnceLock::new(),
             stats: Mutex::default(),

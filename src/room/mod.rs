@@ -50,6 +50,7 @@ mod player_message;
 pub(crate) mod requests;
 pub(crate) mod reserved;
 mod sampling;
+mod saved_mark;
 mod saved_timers;
 mod saves;
 mod seat_contention;

@@ -1,7 +1,5 @@
 //! Ends a room on this server.
 
-use std::sync::atomic::Ordering;
-
 use super::{EndedRoom, RoomActor, leave_to_others, unregister};
 use crate::{
     adapter::{AdapterError, Pauses, Retryable, retry},
@@ -96,10 +94,10 @@ impl RoomActor {
                 None => "the room is lost, because it has no snapshot",
             };
             tracing::error!(%room, snapshot_version, %error, "the last state was not saved: {loss}");
-            self.shared.tally.unsaved.fetch_add(1, Ordering::Relaxed);
+            self.shared.tally.unsaved.lock().insert(room.clone());
+        } else {
+            self.core().saved_for_stop.set();
         }
-        // Saved, or counted as lost.
-        self.core().is_at_last_save.store(true, Ordering::Release);
         self.release_ownership().await
     }
 

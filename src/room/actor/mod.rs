@@ -51,7 +51,7 @@ use std::{
     any::Any,
     collections::{BTreeMap, BTreeSet},
     pin::{Pin, pin},
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
 };
 
 use futures_util::FutureExt;
@@ -293,7 +293,7 @@ impl RoomActor {
                 if stood_still {
                     self.timers.resume_after_pause();
                 }
-                self.core().is_at_last_save.store(false, Ordering::Release);
+                self.core().saved_for_stop.clear();
                 return Ok(());
             }
             stood_still = true;

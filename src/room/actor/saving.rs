@@ -1,11 +1,6 @@
 //! Executes the steps from [`Saves`](crate::room::saves::Saves): takes and writes snapshots, and controls the gate.
 
-use std::{
-    collections::VecDeque,
-    pin::pin,
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{collections::VecDeque, pin::pin, sync::Arc, time::Duration};
 
 use tokio::{
     sync::oneshot,
@@ -149,8 +144,9 @@ impl RoomActor {
     pub(super) async fn save_and_pause(&mut self, saved: oneshot::Sender<()>, over: CancellationToken) {
         let shared = Arc::clone(&self.shared);
         let turn = shared.turns.ending().await;
-        let is_saved = matches!(self.save_now().await, Ok(_) | Err(RoomError::NothingToSave));
-        self.core().is_at_last_save.store(is_saved, Ordering::Release);
+        if matches!(self.save_now().await, Ok(_) | Err(RoomError::NothingToSave)) {
+            self.core().saved_for_stop.set();
+        }
         drop((turn, saved));
         over.run_until_cancelled(wait_for_stop(&mut self.receivers.stop)).await;
         self.timers.resume_after_pause();

@@ -1,11 +1,8 @@
 //! Starts the manager and stops it.
 
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{
     DistributedRoomManager, Parts,
@@ -23,7 +20,7 @@ use crate::{
     room::{RoomHandle, actor::Stop},
     util::{
         log_limit::{self, log_limited},
-        task::spawn,
+        task::{join_all, spawn},
     },
 };
 
@@ -117,16 +114,17 @@ impl DistributedRoomManager {
     }
 
     /// How many rooms have lost their last changes in the stop, or would if the process ended now.
-    #[cfg(feature = "cli")]
     pub(crate) fn unsaved_rooms(&self) -> usize {
-        self.parts.local.shared.tally.unsaved.load(Ordering::Relaxed) + self.parts.hosting.unsaved_rooms().len()
+        let mut rooms = self.parts.local.shared.tally.unsaved.lock().clone();
+        rooms.extend(self.parts.hosting.unsaved_rooms().iter().map(|room| room.id().clone()));
+        rooms.len()
     }
 
     /// Whether this server has rooms, and all of them pause after their last save.
     #[cfg(feature = "cli")]
     pub(crate) fn has_only_saved_rooms(&self) -> bool {
         let rooms = self.parts.hosting.table.rooms();
-        !rooms.is_empty() && rooms.iter().all(|room| room.core().is_at_last_save.load(Ordering::Acquire))
+        !rooms.is_empty() && rooms.iter().all(|room| room.core().saved_for_stop.is_set())
     }
 
     /// Returns whether this server was running.
@@ -199,21 +197,19 @@ impl Hosting {
     /// Aborts the tasks of the remaining rooms, without running their final hooks. This is normal when a whole cluster
     /// stops, because the last nodes have no quorum and cannot park their rooms.
     async fn abort_rooms(&self) {
-        let began = Instant::now();
-        while !self.unsaved_rooms().is_empty() && began.elapsed() < CHECK_MAX {
-            tokio::time::sleep(CHECK_MAX / 50).await;
-        }
+        let rooms = self.unsaved_rooms();
+        let saved = rooms.iter().map(|room| room.core().gone.run_until_cancelled(room.core().saved_for_stop.wait()));
+        let _ = timeout(CHECK_MAX, join_all(saved)).await;
         for room in self.unsaved_rooms() {
             log_limited!(warn, room = %room.id(), "a room could not be moved or parked: changes since its last snapshot are lost");
-            room.core().is_at_last_save.store(true, Ordering::Release);
-            self.local.shared.tally.unsaved.fetch_add(1, Ordering::Relaxed);
+            self.local.shared.tally.unsaved.lock().insert(room.id().clone());
         }
         self.table.abort_all();
     }
 
     fn unsaved_rooms(&self) -> Vec<RoomHandle> {
         let mut rooms = self.table.rooms();
-        rooms.retain(|room| !room.has_ended() && !room.core().is_at_last_save.load(Ordering::Acquire));
+        rooms.retain(|room| !room.has_ended() && !room.core().saved_for_stop.is_set());
         rooms
     }
 

@@ -1,8 +1,13 @@
 //! Logs one summary line for the rooms that have started or ended. Individual rooms are logged at DEBUG.
 
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::{
+    collections::BTreeSet,
+    sync::atomic::{AtomicU64, Ordering},
+};
 
-use crate::room::core::Ended;
+use parking_lot::Mutex;
+
+use crate::{model::RoomId, room::core::Ended};
 
 /// How many rooms have started and ended on this server since the last summary.
 #[derive(Debug, Default)]
@@ -16,7 +21,7 @@ pub(crate) struct RoomTally {
     lost: AtomicU64,
     failed: AtomicU64,
     /// Rooms that were given up without their last state in a drain or a stop.
-    pub(crate) unsaved: AtomicUsize,
+    pub(crate) unsaved: Mutex<BTreeSet<RoomId>>,
 }
 
 impl RoomTally {
