@@ -75,7 +75,7 @@ impl Backend {
         self.internal().map(InternalRegistry::problems).unwrap_or_default()
     }
 
-    /// The other servers with rooms, if they lose their majority when this node stops.
+    /// The other servers, if they lose their majority when this node stops.
     pub(crate) async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>> {
         let Some(registry) = self.internal() else { return Ok(Vec::new()) };
         registry.dependent_servers().await

@@ -7,7 +7,7 @@
 use std::{pin::pin, time::Duration};
 
 use tokio::time::{Instant, sleep, timeout};
-use tracing::{info, warn};
+use tracing::warn;
 
 use super::NodeFault;
 use crate::{adapter::RegistryBackend, raft::RaftAdapter, registry::Operation, server::Server};
@@ -23,8 +23,6 @@ const PROBE_MAX: Duration = Duration::from_secs(1);
 const STALL_MAX: Duration = Duration::from_secs(8);
 /// Timeout for the rest of the shutdown when the cluster is unhealthy.
 const DEGRADED_MAX: Duration = Duration::from_secs(7);
-/// The same if no room has anything to save. It leaves time to close the players' connections.
-const SAVED_MAX: Duration = Duration::from_secs(2);
 
 /// Fails if a room has lost its last changes.
 pub(super) async fn stop(server: &Server) -> Result<(), NodeFault> {
@@ -47,10 +45,6 @@ async fn stop_and_disconnect(server: &Server) -> Result<(), NodeFault> {
         is_unregistered = &mut stopped => {
             let is_healthy = is_unregistered && raft.status().is_some_and(|status| status.quorum);
             if is_healthy { disconnect(server).await } else { disconnect_in_time(server).await }
-        }
-        () = saved_without_majority(server, raft) => {
-            info!("the majority has stopped, and this server's rooms are saved");
-            tokio::join!(disconnect_in_time(server), timeout(SAVED_MAX, stopped)).0
         }
         () = stalled(raft) => {
             warn!("the cluster commits nothing: the rooms that are left will be restored from their last snapshots");
@@ -76,13 +70,6 @@ async fn disconnect(server: &Server) -> Result<(), NodeFault> {
 async fn disconnect_in_time(server: &Server) -> Result<(), NodeFault> {
     let problem = "the data directory was not closed in time: check its disk. The next start rebuilds the store";
     timeout(DEGRADED_MAX, disconnect(server)).await.map_err(|_| NodeFault::Backend(problem.to_owned()))?
-}
-
-/// Returns once no room can move, and none needs to.
-async fn saved_without_majority(server: &Server, raft: &RaftAdapter) {
-    while raft.status().is_some_and(|status| status.quorum) || !server.manager().has_only_saved_rooms() {
-        sleep(CHECK_EVERY).await;
-    }
 }
 
 /// Returns once this node has seen no commit for too long.

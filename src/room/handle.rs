@@ -127,8 +127,10 @@ impl RoomHandle {
     /// Returns once the room is saved, cannot be saved, or has ended. It then pauses until `over` is cancelled.
     pub(crate) async fn save_and_pause(&self, over: CancellationToken) {
         let (saved, done) = oneshot::channel();
-        if self.command(RoomCommand::SaveAndPause { saved, over }).await.is_ok() {
-            let _ = self.reply(done).await;
+        match self.command(RoomCommand::SaveAndPause { saved, over }).await {
+            Ok(()) => _ = self.reply(done).await,
+            // The room is ending, and may not have written its final state yet.
+            Err(_) => self.wait_until_ended().await,
         }
     }
 

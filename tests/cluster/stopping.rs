@@ -87,6 +87,16 @@ async fn stop_of_all_at_once_loses_nothing() {
     }
 }
 
+/// The lease outlasts the test's patience.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+async fn last_node_without_rooms_does_not_wait_for_the_majority() {
+    let mut cluster = Cluster::started(3, &["--lease-ms", "60000"]).await;
+    for node in &mut cluster.nodes {
+        assert_eq!(stop(node).await, Some(0));
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn stop_that_keeps_the_majority_pauses_no_room() {

@@ -148,8 +148,11 @@ impl RoomActor {
             self.core().saved_for_stop.set();
         }
         drop((turn, saved));
-        over.run_until_cancelled(wait_for_stop(&mut self.receivers.stop)).await;
-        self.timers.resume_after_pause();
+        match over.run_until_cancelled(wait_for_stop(&mut self.receivers.stop)).await {
+            // Leave the mailbox unhandled, since no further change could be saved.
+            Some(stop) => self.ending = Some(stop.into()),
+            None => self.timers.resume_after_pause(),
+        }
     }
 
     /// Replaces a snapshot that the backend has lost. After a failure, the next reconciliation triggers a retry.

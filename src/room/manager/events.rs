@@ -12,7 +12,6 @@ use super::{
     handovers::Handovers,
     health::reports::HealthReports,
     hosting::{Hosting, reconcile::PERIOD},
-    last_save::LastSave,
     local_server::{LocalServer, Phase},
     operators::carry_out_kick,
     room_messages::RoomMessages,
@@ -42,7 +41,6 @@ pub(super) struct Events {
     hosting: Arc<Hosting>,
     handovers: Arc<Handovers>,
     messages: Arc<RoomMessages>,
-    last_save: Arc<LastSave>,
     /// Server events. [`EventItem::Lagged`] is sent at the start, and whenever events may have been missed.
     pub(super) about_servers: broadcast::Sender<EventItem>,
     pub(super) health_reports: HealthReports,
@@ -52,15 +50,13 @@ impl Events {
     pub(super) fn new(hosting: Arc<Hosting>, handovers: Arc<Handovers>) -> Self {
         let about_servers = broadcast::Sender::new(SERVER_EVENTS_KEPT);
         let messages = Arc::new(RoomMessages::new(Arc::clone(&hosting)));
-        let (health_reports, last_save) = Default::default();
         Self {
             local: Arc::clone(&hosting.local),
             hosting,
             handovers,
             messages,
-            last_save,
             about_servers,
-            health_reports,
+            health_reports: HealthReports::default(),
         }
     }
 
@@ -184,7 +180,9 @@ impl Events {
             PeerMessage::Start { question, .. } => self.hosting.answer_when_started(question),
             PeerMessage::Attempt { attempt, .. } => self.local.shared.caller.attempt_for_older(*attempt),
             PeerMessage::Kick { player_id, reason } => carry_out_kick(&self.hosting, &player_id, &reason),
-            PeerMessage::SaveAndPause { request } => self.last_save.on_request(&self.hosting, sender, request),
+            PeerMessage::SaveAndPause { request } => {
+                self.hosting.last_save.on_request(&self.local, || self.hosting.table.rooms(), sender, request);
+            }
             PeerMessage::Health(report) if *sender != self.local.options.server_id => {
                 self.health_reports.set(sender, Some(report));
             }

@@ -1,19 +1,25 @@
 //! Has all servers save before a stop takes the Raft majority away, since no save succeeds afterwards.
 //!
 //! A saved room pauses, so that it does not change while the majority still exists. It goes on once a heartbeat is
-//! acknowledged after that pause: at once if the majority has stayed after all.
+//! acknowledged after that pause: at once if the majority has stayed after all. A server whose own stop meets the
+//! pause does not wait for the majority, since it has nothing left to lose.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ptr,
+    sync::Arc,
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::{hosting::Hosting, local_server::LocalServer};
+use super::local_server::LocalServer;
 use crate::{
     adapter::{AdapterResult, EventItem},
-    model::{RoomEpoch, ServerId},
-    room::{peers::PeerMessage, shared::rollout::answers_starts},
+    model::{RoomId, ServerId},
+    room::{RoomHandle, peers::PeerMessage, shared::rollout::answers_starts},
     util::task::spawn,
 };
 
@@ -40,7 +46,7 @@ async fn ask_until_saved(local: &LocalServer) -> AdapterResult<()> {
         // Earlier releases do not know the request.
         let (updated, older): (Vec<_>, Vec<_>) = dependents.iter().partition(|server| answers_starts(server));
         if updated.iter().all(|server| saved.contains(&server.server_id)) {
-            for server in older.iter().map(|server| &server.server_id) {
+            for server in older.iter().filter(|server| server.room_count > 0).map(|server| &server.server_id) {
                 tracing::warn!(%server, "this stop takes the majority from a server that is not updated, and so does not save");
             }
             return Ok(());
@@ -66,13 +72,31 @@ pub(super) struct LastSave(Mutex<Option<Pause>>);
 struct Pause {
     until: Instant,
     over: CancellationToken,
-    rooms: BTreeSet<RoomEpoch>,
+    rooms: BTreeMap<RoomId, RoomHandle>,
     saving: TaskTracker,
 }
 
+impl Pause {
+    /// Asks each run of a room only once, whatever its epoch: a paused room would not answer again.
+    fn include(&mut self, room: &RoomHandle) {
+        let known = self.rooms.insert(room.id().clone(), room.clone());
+        if known.is_none_or(|known| !ptr::eq(known.core(), room.core())) {
+            let (room, over) = (room.clone(), self.over.clone());
+            spawn(self.saving.track_future(async move { room.save_and_pause(over).await }));
+        }
+    }
+}
+
 impl LastSave {
-    pub(super) fn on_request(self: &Arc<Self>, hosting: &Hosting, sender: &ServerId, request: u32) {
-        let (local, mut pause) = (&hosting.local, self.0.lock());
+    /// `rooms` is called under the lock, so that a room that starts meanwhile is not missed.
+    pub(super) fn on_request(
+        self: &Arc<Self>,
+        local: &Arc<LocalServer>,
+        rooms: impl FnOnce() -> Vec<RoomHandle>,
+        sender: &ServerId,
+        request: u32,
+    ) {
+        let mut pause = self.0.lock();
         let pause = pause.get_or_insert_with(|| {
             tracing::info!(server = %sender, "a stop takes the majority away: all rooms are saved, and pause");
             local.spawn_until_stopped(Arc::clone(self).end_pause(Arc::clone(local)));
@@ -80,24 +104,34 @@ impl LastSave {
             Pause { until: Instant::now(), over, rooms, saving }
         });
         pause.until = Instant::now() + PAUSE;
-        for room in hosting.table.rooms().into_iter().filter(|room| pause.rooms.insert(room.core().room_epoch())) {
-            let over = pause.over.clone();
-            spawn(pause.saving.track_future(async move { room.save_and_pause(over).await }));
+        for room in rooms() {
+            pause.include(&room);
         }
         if pause.saving.is_empty() {
+            local.majority_leaves.send_replace(true);
             // To all, because the sender is no longer registered.
             local.shared.peers.send_soon(None, PeerMessage::Saved { request });
         }
     }
 
+    /// Makes a room that starts during the pause join it.
+    pub(super) fn on_launch(&self, room: &RoomHandle) {
+        if let Some(pause) = &mut *self.0.lock() {
+            pause.include(room);
+        }
+    }
+
     async fn end_pause(self: Arc<Self>, local: Arc<LocalServer>) {
-        loop {
+        let pause = loop {
             let Some(until) = self.0.lock().as_ref().map(|pause| pause.until) else { return };
             sleep_until(until).await;
             if let Some(pause) = self.0.lock().take_if(|pause| pause.until <= Instant::now()) {
-                local.pause_until_confirmed();
-                return pause.over.cancel();
+                break pause;
             }
-        }
+        };
+        local.pause_until_confirmed();
+        pause.over.cancel();
+        local.shared.lease.renewed().await;
+        local.majority_leaves.send_replace(false);
     }
 }

@@ -120,13 +120,6 @@ impl DistributedRoomManager {
         rooms.len()
     }
 
-    /// Whether this server has rooms, and all of them pause after their last save.
-    #[cfg(feature = "cli")]
-    pub(crate) fn has_only_saved_rooms(&self) -> bool {
-        let rooms = self.parts.hosting.table.rooms();
-        !rooms.is_empty() && rooms.iter().all(|room| room.core().saved_for_stop.is_set())
-    }
-
     /// Returns whether this server was running.
     pub(crate) async fn stop_alone(&self, graceful: bool) -> AdapterResult<bool> {
         let local = &self.parts.local;
@@ -159,7 +152,11 @@ impl DistributedRoomManager {
             tracing::warn!(kib, "messages still wait for their rooms to wake: they are lost when this process ends");
         }
         let server = local.registration();
-        local.shared.seat_releases.flush().await;
+        tokio::select! {
+            biased;
+            () = local.shared.seat_releases.flush() => {}
+            () = local.lease_lost() => {}
+        }
         local.cancel.cancel();
         let outcome = match server {
             // Unregistering a server deletes the snapshots of its rooms. If this server still owns rooms, stay
@@ -209,7 +206,7 @@ impl Hosting {
 
     fn unsaved_rooms(&self) -> Vec<RoomHandle> {
         let mut rooms = self.table.rooms();
-        rooms.retain(|room| !room.has_ended() && !room.core().saved_for_stop.is_set());
+        rooms.retain(|room| room.core().has_started() && !room.has_ended() && !room.core().saved_for_stop.is_set());
         rooms
     }
 

@@ -46,6 +46,8 @@ pub(crate) struct LocalServer {
     pub(super) registered: watch::Sender<Option<ServerEpoch>>,
     /// Triggers an immediate heartbeat, to check whether the registration is still valid.
     pub(super) heartbeat_now: Notify,
+    /// Set while the rooms are saved and pause, because another node's stop takes the majority away.
+    pub(super) majority_leaves: watch::Sender<bool>,
     pub(super) cancel: CancellationToken,
 }
 
@@ -127,9 +129,17 @@ impl LocalServer {
     }
 
     /// Waits until this server's lease has been expired for longer than an election takes. At that point the cluster
-    /// has no quorum or is unreachable, so waiting longer does not help.
+    /// has no quorum or is unreachable, so waiting longer does not help. Waits less if the majority has announced its stop.
     pub(crate) async fn lease_lost(&self) {
-        self.shared.lease.over_for(LEASE_LOST_AFTER).await;
+        let mut majority_leaves = self.majority_leaves.subscribe();
+        loop {
+            let patience = if *majority_leaves.borrow_and_update() { LEASE_PATIENCE } else { LEASE_LOST_AFTER };
+            tokio::select! {
+                biased;
+                () = self.shared.lease.over_for(patience) => return,
+                _ = majority_leaves.changed() => {}
+            }
+        }
     }
 
     /// Pauses the rooms until a new heartbeat is sent and acknowledged.

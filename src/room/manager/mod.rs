@@ -12,6 +12,7 @@
 //! | `local_server`, `room_types` | this server's backend, phase, registration and room types |
 //! | `seats` | takes and frees seats in the registry |
 //! | `handovers` | waits for a room to change its owner; knows the servers that are suspected to be dead |
+//! | `last_save` | has all servers save before a stop takes the majority away |
 //! | `hosting` | starts, takes over, moves and drains rooms, and compares them with the registry |
 //! | `placement` | chooses the server of a new room |
 //! | `join` | joins, spectators and reconnects |
@@ -21,7 +22,6 @@
 //! | `old_failures` | retries the rooms that failed before the registry stored pauses |
 //! | `sleep_rules` | tells the registry how long the rooms of each type may sleep |
 //! | `room_messages` | passes messages from the cluster to their rooms |
-//! | `last_save` | has all servers save before a stop takes the majority away |
 //! | `room_files` | exports and imports a room |
 //! | `health` | finds the cluster's problems, and tells the other servers about those of this one |
 //! | `events` | reacts to the backend's events |
@@ -211,6 +211,7 @@ impl DistributedRoomManager {
             phase: Mutex::new(Phase::New),
             registered: server,
             heartbeat_now: Notify::new(),
+            majority_leaves: watch::Sender::new(false),
             cancel: CancellationToken::new(),
         });
         let (hosting, handovers) = (Arc::new(Hosting::new(Arc::clone(&local))), Arc::<Handovers>::default());

@@ -99,7 +99,11 @@ impl Drain {
         let mut drained = BTreeMap::new();
         // Loop, because a join that began before the drain may still start a room.
         while self.hosting.table.len() > 0 {
-            self.move_rooms(&mut drained).await;
+            tokio::select! {
+                biased;
+                () = self.local.lease_lost() => {}
+                () = self.move_rooms(&mut drained) => {}
+            }
             let left = self.hosting.table.rooms();
             self.park_rooms(&left, unsaved, &mut drained).await;
             if left.iter().any(|room| !room.has_ended()) {
@@ -115,11 +119,7 @@ impl Drain {
         for _ in 0..ROUNDS {
             let rooms: Vec<RoomHandle> =
                 self.hosting.table.rooms().into_iter().filter(|room| !room.has_ended()).collect();
-            let servers = tokio::select! {
-                servers = self.local.adapter.servers(Consistency::Linearizable) => servers,
-                () = self.local.lease_lost() => return,
-            };
-            let servers = match servers {
+            let servers = match self.local.adapter.servers(Consistency::Linearizable).await {
                 Ok(servers) => servers,
                 Err(error) => return tracing::warn!(%error, "no room was moved: the servers could not be listed"),
             };

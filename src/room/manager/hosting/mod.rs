@@ -24,11 +24,12 @@ use std::sync::{
 use tokio::sync::Notify;
 
 use self::table::RoomTable;
-use super::local_server::LocalServer;
+use super::{last_save::LastSave, local_server::LocalServer};
 
 pub(crate) struct Hosting {
     pub(super) local: Arc<LocalServer>,
     pub(super) table: Arc<RoomTable>,
+    pub(super) last_save: Arc<LastSave>,
     #[cfg(feature = "gateway")]
     pub(super) match_watchers: match_watchers::MatchWatchers,
     /// Triggers an immediate reconciliation with the registry.
@@ -45,6 +46,7 @@ impl Hosting {
         Self {
             local,
             table: Arc::default(),
+            last_save: Arc::default(),
             #[cfg(feature = "gateway")]
             match_watchers: match_watchers::MatchWatchers::default(),
             compare_now: Notify::new(),
