@@ -204,6 +204,8 @@ impl RoomActor {
                     (NextStep::Reclaim(room), _) => {
                         if room.epoch != offered.epoch {
                             "it could not run the room".clone_into(&mut reason);
+                        } else if !late {
+                            "it is draining, or has stopped".clone_into(&mut reason);
                         }
                         if let Some(kept) = self.reclaim(order, &room, version, late).await? {
                             self.continue_here(&kept, &room != offered).await;
