@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     calls::{CallTimeouts, RaftCalls, leases::Renewal, wall_clocks},
     config::RaftConfig,
-    member::{RaftNode, parts::RaftNodeError, status::RaftStatus},
+    member::{RaftNode, StoppingNode, parts::RaftNodeError, status::RaftStatus},
     quota::meter::SpaceMeter,
     recovery,
     timing::FixedTimeouts,
@@ -74,6 +74,8 @@ pub struct RaftAdapter {
     changing: Mutex<()>,
     /// Cancels a startup that is still searching for the cluster, since the search has no timeout.
     starting: RwLock<Option<CancellationToken>>,
+    /// The last node that was told to stop. A dropped `connect` cannot wait for it.
+    stopping: RwLock<StoppingNode>,
 }
 
 impl RaftAdapter {
@@ -93,6 +95,7 @@ impl RaftAdapter {
             node,
             changing,
             starting,
+            stopping: RwLock::default(),
         }
     }
 
@@ -191,6 +194,18 @@ impl RaftAdapter {
         self.calls.read().clone().ok_or(AdapterError::Disconnected)
     }
 
+    fn begin_stop(&self) {
+        if let Some(node) = self.node.send_replace(None) {
+            *self.stopping.write() = node.begin_stop();
+        }
+    }
+
+    async fn stopped(&self) -> AdapterResult<()> {
+        let stopping = std::mem::take(&mut *self.stopping.write());
+        let problem = || AdapterError::Startup("consensus did not stop, and was given up".to_owned());
+        stopping.ended().await.then_some(()).ok_or_else(problem)
+    }
+
     /// Starts the node. If its data directory turns out to be outdated, restarts the node as a new member.
     async fn start(&self, cancel: &CancellationToken) -> AdapterResult<RaftCalls> {
         let started = self.start_once(cancel).await;
@@ -272,7 +287,7 @@ fn broken(reason: &str) -> AdapterError {
     AdapterError::Startup(format!("this node cannot go on: {reason}"))
 }
 
-/// Drops the node if startup fails or is cancelled. Dropping the last clone of a node stops it.
+/// Stops the node if startup fails or is cancelled.
 struct StartGuard<'a> {
     adapter: &'a RaftAdapter,
 }
@@ -280,7 +295,7 @@ struct StartGuard<'a> {
 impl Drop for StartGuard<'_> {
     fn drop(&mut self) {
         if !self.adapter.is_open() {
-            self.adapter.node.send_replace(None);
+            self.adapter.begin_stop();
         }
     }
 }
@@ -388,6 +403,7 @@ impl RegistryBackend for RaftAdapter {
                 let failure = self.running().and_then(|node| node.fatal().now_or_never());
                 return failure.map_or(Ok(()), |reason| Err(broken(&reason)));
             }
+            self.stopped().await?;
             self.hub.reopen();
             let cancel = CancellationToken::new();
             *self.starting.write() = Some(cancel.clone());
@@ -403,16 +419,12 @@ impl RegistryBackend for RaftAdapter {
             }
             let _changing = self.changing.lock().await;
             let calls = self.calls.write().take();
-            if let Some(calls) = calls {
-                self.node.send_replace(None);
+            if calls.is_some() {
+                self.begin_stop();
                 self.hub.close();
-                let node = calls.node().clone();
-                drop(calls);
-                if !node.stop().await {
-                    return Err(AdapterError::Startup("consensus did not stop, and was given up".to_owned()));
-                }
             }
-            Ok(())
+            drop(calls);
+            self.stopped().await
         },
         async fn propose(&self, operation: Operation) -> AdapterResult<Reply> {
             self.propose_any(AnyOperation::Public(operation)).await

@@ -129,3 +129,24 @@ async fn stop_after_the_majority_has_crashed_reports_its_loss() {
     assert_eq!(stop(&mut cluster.nodes[2]).await, Some(1));
     assert!(cluster.nodes[2].log().contains("the last changes of 1 rooms were not saved"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+async fn stop_while_waiting_for_peers_is_clean() {
+    let mut cluster = Cluster::new(3, &[]);
+    // First as a new node, then as a member.
+    for _ in 0..2 {
+        let node = &mut cluster.nodes[0];
+        node.start();
+        until("an open data directory", async || {
+            node.status().await?["node_id"].as_str().map(drop).ok_or(String::new())
+        })
+        .await;
+        assert_eq!(stop(node).await, Some(0));
+        cluster.start().await;
+        assert!(!cluster.nodes[0].log().contains("sled is rebuilt"), "{}", cluster.nodes[0].log());
+        for node in &mut cluster.nodes {
+            assert_eq!(stop(node).await, Some(0));
+        }
+    }
+}

@@ -362,8 +362,23 @@ impl RaftNode {
     /// Transfers leadership if this node leads, then stops the node, which remains a member. Does nothing if already
     /// stopped. Returns false on timeout, for example if the disk hangs.
     pub async fn stop(&self) -> bool {
+        self.begin_stop().ended().await
+    }
+
+    pub(in crate::raft) fn begin_stop(&self) -> StoppingNode {
         self.shared.stopping.cancel();
-        let Some(thread) = self.shared.thread.lock().take() else { return true };
+        StoppingNode(self.shared.thread.lock().take())
+    }
+}
+
+/// A node that may still be closing its data directory.
+#[derive(Debug, Default)]
+pub(in crate::raft) struct StoppingNode(Option<OwnThread>);
+
+impl StoppingNode {
+    /// Returns false on timeout.
+    pub(in crate::raft) async fn ended(self) -> bool {
+        let Some(thread) = self.0 else { return true };
         let stopped = timeout(STOP_MAX, thread.ended()).await.is_ok();
         if !stopped {
             warn!("consensus does not stop, perhaps because the disk hangs: the next start rebuilds the store");
