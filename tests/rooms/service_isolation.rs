@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use roomraft::{
     game::{TestCluster, TestGame, hosted},
-    internals::{CallContent, ServiceCall, StoredCall, internal_registry},
+    internals::{CallContent, CallPlaces, ServiceCall, StoredCall, internal_registry},
     prelude::*,
 };
 use tokio::time::{Instant, sleep};
@@ -249,4 +249,17 @@ async fn request_goes_on_if_no_newer_server_has_the_service() {
     add_results(&old, 1).await;
     assert!(time_until_rows(&database, 1).await < SECOND * 2);
     assert_eq!(database.lock().rows, [json!([1, { "score": 1 }])]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn stop_claims_no_call_that_it_has_given_up() {
+    let manager = bare(&backend(), "s1", |_| {});
+    manager.define_service("shop", |_| std::future::pending::<Result<(), ServiceError>>()).expect("a service");
+    manager.start().await.expect("a start");
+    add_results(&manager, 40).await;
+    manager.stop(true).await.expect("a stop");
+    let (backlog, shop) = (internal_registry(&**manager.adapter()).expect("built in"), RoomId::new("shop").unwrap());
+    let calls = backlog.claim_calls(&shop, CallPlaces::in_order(40)).await.expect("connected");
+    assert_eq!(calls.len(), 40);
+    assert_eq!(calls.iter().map(|call| call.attempts).max(), Some(2), "one attempt, and this claim");
 }

@@ -92,7 +92,12 @@ impl Worker {
 
     async fn finish(&mut self) {
         let is_kept = !matches!(self.caller.adapter.writable().await, Ok(Some(backlog)) if !backlog.outlives_process());
-        while self.claim().await.unwrap_or(false) && !is_kept && self.join_next().await {}
+        // A call that is given up is due again at once.
+        while !self.caller.given_up.is_cancelled()
+            && self.claim().await.unwrap_or(false)
+            && !is_kept
+            && self.join_next().await
+        {}
         while self.join_next().await {}
     }
 
