@@ -42,6 +42,8 @@ enum Input {
     /// A service, a type, a count and a size.
     Send(String, String, usize, usize),
     Ask(String),
+    /// Fills the room's limit for each of these services.
+    Flood(Vec<String>),
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -56,6 +58,11 @@ impl Room for Match {
         match input {
             Input::Send(service, kind, count, bytes) => {
                 (0..count).for_each(|_| ctx.send_to_service(&service, &kind, &"x".repeat(bytes)));
+            }
+            Input::Flood(services) => {
+                for service in services {
+                    (0..4).for_each(|_| ctx.send_to_service(&service, "hang", &"x".repeat(60_000)));
+                }
             }
             Input::Ask(kind) => {
                 ctx.request("shop", &kind, &"x".repeat(5_000), |room: &mut Self, _, answer: Result<(), _>| {
@@ -103,6 +110,17 @@ async fn hanging_service_takes_no_bytes_and_no_time_from_another_in_a_room() {
     ada.say("ask", "slow").await;
     let state = ada.sees(|state| state["answers"] != json!([])).await;
     assert_eq!(state["answers"], json!([true]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn bursts_to_many_services_leave_a_room_savable() {
+    let (database, services) = (Shared::default(), ["a", "b", "c", "d", "e"]);
+    let hang = |_| std::future::pending::<Result<(), ServiceError>>();
+    let cluster = services.iter().fold(game(&database), |game, name| game.service(name, hang)).start(1).await;
+    let mut ada = cluster.join("ada").await;
+    ada.say("flood", services).await;
+    ada.say("send", ("shop", "buy", 1, 0)).await;
+    assert!(time_until_rows(&database, 1).await < SECOND);
 }
 
 #[tokio::test(start_paused = true)]

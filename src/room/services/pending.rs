@@ -25,6 +25,9 @@ use crate::{
 const PENDING_BYTES_MAX: u64 = 256 * 1024;
 /// A player, or the room itself, with less than this is checked against twice that limit.
 const RESERVED_BYTES: u64 = 4 * 1024;
+/// How far the calls to all services together may exceed the limit for one. A snapshot that is too large would block
+/// them all, since a call leaves its room only after a save.
+const OTHER_SERVICES_BYTES: u64 = 128 * 1024;
 /// The limit in the last hooks, after which no snapshot is taken.
 const LAST_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// Above this size, a room waits only for [`BRIEF_WAIT`]. So it stays below its limit while a database is down.
@@ -123,7 +126,14 @@ impl PendingCalls {
         if earlier_bytes + call.bytes() > bytes_max {
             let problem = format!("a room may have {bytes_max} bytes of unanswered requests to a service");
             return Err(RequestError::NotHandled(problem));
-        } else if earlier_bytes > PATIENT_BYTES_MAX {
+        }
+        let (total_bytes, total_max) =
+            (self.0.iter().map(|pending| pending.call.bytes()).sum::<u64>(), bytes_max + OTHER_SERVICES_BYTES);
+        if !has_room_ended && total_bytes + call.bytes() > total_max {
+            let problem = format!("a room may have {total_max} bytes of unanswered requests to all services");
+            return Err(RequestError::NotHandled(problem));
+        }
+        if earlier_bytes > PATIENT_BYTES_MAX {
             timeout = Some(timeout.unwrap_or(BRIEF_WAIT).min(BRIEF_WAIT));
         }
         let pending = Arc::new(PendingCall {
@@ -147,7 +157,7 @@ impl PendingCalls {
         if own_bytes <= RESERVED_BYTES { 2 * PENDING_BYTES_MAX } else { PENDING_BYTES_MAX }
     }
 
-    /// Counts only calls to the same service as `call`, so that a failing service takes nothing from the others.
+    /// Counts only calls to the same service as `call`, so that a failing service leaves space for the others.
     fn bytes(&self, call: &ServiceCall, counts: impl Fn(&PendingCall) -> bool) -> u64 {
         self.0
             .iter()
