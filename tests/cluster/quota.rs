@@ -153,8 +153,11 @@ async fn refused_saves_skip_the_log_and_survive_a_stop() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs user namespaces"]
 async fn stalled_backups_do_not_fill_a_small_disk_in_user_namespace() {
-    let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1", "--snapshot-log-bytes", "2000000"]);
+    // Idle players answer no pings.
+    let arguments = ["--bootstrap-expect", "1", "--snapshot-log-bytes", "2000000", "--ping-interval-ms", "60000"];
+    let mut cluster = Cluster::new(1, &arguments);
     let node = &mut cluster.nodes[0];
+    node.failpoints = "backup::patient=return".to_owned();
     node.serve_by("quota::serve");
     node.set_flags_as_variables();
     node.set_variable("ROOMRAFT_OPS_TOKEN", "a-token-for-this-test");
@@ -172,9 +175,9 @@ async fn stalled_backups_do_not_fill_a_small_disk_in_user_namespace() {
         let request = ureq::post(format!("http://{}/admin/backup", node.ops)).config().proxy(None).build();
         backups.extend(request.header("x-roomraft-token", "a-token-for-this-test").send_empty());
     }
+    assert!(node.log().contains("the disk is too full to keep the rooms"), "{}", node.log_tail());
     let is_complete = |backup: &mut ureq::Body| std::io::copy(&mut backup.as_reader(), &mut std::io::sink()).is_ok();
     assert!(!is_complete(backups[0].body_mut()), "the reader learns that its backup was given up");
-    assert!(node.log().contains("the disk is too full to keep the rooms"), "{}", node.log_tail());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -31,6 +31,12 @@ const PIECES_MAX: usize = 4;
 /// snapshots forever.
 const READ_MAX: Duration = Duration::from_secs(30);
 
+/// A test lifts the timeout, to reach the disk's limit first on any machine.
+fn read_max() -> Duration {
+    fail::fail_point!("backup::patient", |_| Duration::MAX);
+    READ_MAX
+}
+
 /// Streams a backup of the current state. If the stream yields an error, the backup is unusable.
 ///
 /// `wall_ms_of` converts the backup's cluster time to wall-clock time, which a reader of the file could not do.
@@ -49,7 +55,7 @@ pub(in crate::raft) fn stream(
         let mut snapshot = OutgoingSnapshot::prepare(&shared, shifted.await?, skips_damaged).await?;
         while let Some(piece) = snapshot.next_chunk().await? {
             snapshot
-                .await_reader(pieces.send_timeout(Ok(piece.into()), READ_MAX))
+                .await_reader(pieces.send_timeout(Ok(piece.into()), read_max()))
                 .await?
                 .map_err(|_| io::ErrorKind::BrokenPipe)?;
         }
