@@ -73,7 +73,9 @@ impl RoomHooks for Hall {
         let Some((server, epoch)) = self.act(context, "on_message") else { return Ok(()) };
         self.count += 1;
         self.moment = server.world.rules(|rules| rules.timelines.step(context.id().as_str(), epoch, self.moment));
+        server.world.rules(|rules| rules.stops.changed(context.id().as_str(), server.node, self.count));
         if message_type == "panic" {
+            server.world.rules(|rules| rules.stops.undone(context.id().as_str()));
             // Unlike `panic!`, this skips the panic hook, which would fail the run.
             std::panic::resume_unwind(Box::new("a fault of the game"));
         }
@@ -100,6 +102,7 @@ impl RoomHooks for Hall {
         if let Some((server, _)) = self.act(context, "on_dispose") {
             server.world.check(|rules, _| {
                 rules.rooms.disposed(context.id().as_str());
+                rules.stops.undone(context.id().as_str());
                 Ok(())
             });
         }
@@ -116,6 +119,7 @@ impl RoomHooks for Hall {
         [self.count, self.moment] = ["count", "moment"].map(|field| state[field].as_u64().unwrap_or_default());
         if let Some((server, epoch)) = self.act(context, "restore") {
             server.world.check(|rules, _| rules.rooms.restored(context.id().as_str(), epoch, self.count));
+            server.world.check(|rules, _| rules.stops.restored(context.id().as_str(), self.count));
             let stored = server.adapter.load_snapshot(context.id()).await.ok().flatten();
             // Recheck the epoch: a new owner may have taken over the room and saved it while the snapshot was being
             // read.

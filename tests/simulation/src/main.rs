@@ -15,6 +15,7 @@
 //! | how soon one connection is back after a cut | `redials` |
 //! | standbys: their faults, and nodes without them | `copies` |
 //! | fast failover: its faults, scripted runs and TCP | `witnesses`, `deaths`, `tcp` |
+//! | stops of a whole cluster | `stops` |
 //! | what must always hold | `rules` |
 //! | a run from its beginning to its end | `cluster` |
 //! | how a node runs, is paused and crashes | `node`, `kill_switch`, `machine`, `network` |
@@ -46,6 +47,7 @@ mod player;
 mod redials;
 mod rules;
 mod server;
+mod stops;
 mod tcp;
 mod witnesses;
 mod world;
@@ -97,6 +99,9 @@ struct Run {
     /// Plays the game `releases` with only its deployments and a wrong clock.
     #[arg(long, conflicts_with_all = ["game", "bugs", "only", "layout", "death", "bad_links", "redials"])]
     deployment: bool,
+    /// Stops and restarts the whole cluster several times, instead of random faults.
+    #[arg(long, conflicts_with_all = ["game", "bugs", "deployment", "only", "layout", "death", "bad_links", "redials", "round_trip_ms"])]
+    stops: bool,
     /// Runs this wide-area layout instead of random faults.
     #[arg(long, conflicts_with = "only")]
     layout: Option<layouts::Layout>,
@@ -150,6 +155,7 @@ fn run(options: Run) -> bool {
             (.., Some(seconds), _) => deaths::run_bad_links(seed, seconds),
             (.., Some(cuts)) => redials::run(seed, round_trip_ms, cuts),
             _ if !bugs.is_empty() => cluster::run_bugs(seed, &bugs),
+            _ if options.stops => stops::run(seed),
             _ if options.learners => learners::run(seed),
             _ if options.deployment => cluster::run_deployment(seed),
             _ if let Some((game, outage)) = game.zip(each_node) => cluster::run_outages(seed, game, outage),

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use roomraft::{
     adapter::{AdapterError, DistributedAdapter, EventFilter, EventItem},
     clock::Clock,
-    internals::{Attribute, Partners, QueueEntrance, RaftNode},
+    internals::{Attribute, Partners, QueueEntrance, RaftNode, unsaved_rooms},
     model::{DistributedEvent, EventKind, EventPayload, Metadata, NodeId, RoomId, ServerId},
     quic::{ClusterSecurity, Endpoint, Identity},
     raft::{RaftAdapter, RaftConfig, RaftOptions, SnapshotLimits},
@@ -159,6 +159,7 @@ impl Server {
                 *self.stopping_node.lock() = self.adapter.node();
                 let _ = self.adapter.disconnect().await;
                 self.stopping_node.lock().take();
+                self.world.rules(|rules| rules.stops.stopped(self.node, unsaved_rooms(&self.manager)));
                 STOPPED.to_owned()
             }
         };

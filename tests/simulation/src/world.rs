@@ -7,7 +7,7 @@ use parking_lot::{Mutex, MutexGuard};
 use crate::rules::{
     aborts::Aborts, expiries::Expiries, leases::Leases, locks::Locks, matches::Matches, moments::Moments,
     outputs::Outputs, prizes::Prizes, registries::Registries, requests::Requests, rooms::Rooms, service::Service,
-    statuses::Statuses, timelines::Timelines, witnesses::Witnesses, writes::Writes,
+    statuses::Statuses, stops::Stops, timelines::Timelines, witnesses::Witnesses, writes::Writes,
 };
 
 /// Global state of a simulation run: the clock, the event trace and the invariant checkers.
@@ -35,6 +35,7 @@ pub(crate) struct Rules {
     pub(crate) timelines: Timelines,
     pub(crate) registries: Registries,
     pub(crate) witnesses: Witnesses,
+    pub(crate) stops: Stops,
     pub(crate) games: GameRules,
 }
 
@@ -62,6 +63,7 @@ impl World {
             timelines: Timelines::default(),
             registries: Registries::default(),
             witnesses: Witnesses::default(),
+            stops: Stops::default(),
             games: GameRules::default(),
         };
         let state =

@@ -16,6 +16,7 @@ pub(crate) mod requests;
 pub(crate) mod rooms;
 pub(crate) mod service;
 pub(crate) mod statuses;
+pub(crate) mod stops;
 pub(crate) mod timelines;
 pub(crate) mod witnesses;
 pub(crate) mod writes;

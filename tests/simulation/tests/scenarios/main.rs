@@ -4,6 +4,7 @@ mod bugs;
 mod fast_failover;
 mod games;
 mod seeds;
+mod stops;
 
 use std::process::Command;
 
