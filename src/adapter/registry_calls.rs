@@ -169,16 +169,21 @@ impl<B: RegistryBackend> InternalRegistry for B {
 
     async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>> {
         let (own, voters) = (self.node_id(), self.roomraft_voters(Sealed));
-        let is_other = |server: &&ServerRegistration| server.node_id != own && server.status != ServerStatus::Offline;
-        // The last node to stop may have no majority for the read below.
-        if !voters.contains(&own) || self.view(Consistency::Local).await?.servers().find(is_other).is_none() {
+        if !voters.contains(&own) {
             return Ok(Vec::new());
         }
         // A stopping node unregisters before it asks. So of two that stop together, at least one knows of the other.
-        let registry = self.view(Consistency::Linearizable).await?;
-        let others = || registry.servers().filter(is_other);
-        let staying = voters.iter().filter(|voter| others().any(|server| server.node_id == **voter)).count();
-        Ok(others().filter(|_| 2 * staying <= voters.len()).cloned().collect())
+        // The local copy comes first, because the majority for a linearizable read may have left already.
+        for consistency in [Consistency::Local, Consistency::Linearizable] {
+            let registry = self.view(consistency).await?;
+            let others =
+                || registry.servers().filter(|server| server.node_id != own && server.status != ServerStatus::Offline);
+            let staying = voters.iter().filter(|voter| others().any(|server| server.node_id == **voter)).count();
+            if 2 * staying <= voters.len() {
+                return Ok(others().cloned().collect());
+            }
+        }
+        Ok(Vec::new())
     }
 
     fn as_any(&self) -> &dyn Any {

@@ -4,22 +4,21 @@
 //! acknowledged after that pause: at once if the majority has stayed after all. A server whose own stop meets the
 //! pause does not wait for the majority, since it has nothing left to lose.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ptr,
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, ptr, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::local_server::LocalServer;
 use crate::{
-    adapter::{AdapterResult, EventItem},
-    model::{RoomId, ServerId},
-    room::{RoomHandle, peers::PeerMessage, shared::rollout::answers_starts},
+    adapter::{AdapterError, AdapterResult, EventItem, EventStream},
+    model::{EventKind, RoomId, ServerId, ServerRegistration},
+    room::{
+        RoomHandle,
+        peers::{PeerMessage, Peers},
+        shared::rollout::answers_starts,
+    },
     util::task::spawn,
 };
 
@@ -38,30 +37,47 @@ pub(super) async fn ask_others(local: &LocalServer) {
 }
 
 async fn ask_until_saved(local: &LocalServer) -> AdapterResult<()> {
-    let (peers, request) = (&local.shared.peers, rand::random());
     // This server's event loop has ended.
-    let (mut events, mut saved) = (local.adapter.own_events().await?, BTreeSet::new());
-    loop {
-        let dependents = local.adapter.dependent_servers().await?;
-        // Earlier releases do not know the request.
-        let (updated, older): (Vec<_>, Vec<_>) = dependents.iter().partition(|server| answers_starts(server));
-        if updated.iter().all(|server| saved.contains(&server.server_id)) {
-            for server in older.iter().filter(|server| server.room_count > 0).map(|server| &server.server_id) {
-                tracing::warn!(%server, "this stop takes the majority from a server that is not updated, and so does not save");
-            }
-            return Ok(());
+    let events = local.adapter.own_events().await?;
+    // Earlier releases do not know the request.
+    let (updated, older): (Vec<_>, Vec<_>) =
+        local.adapter.dependent_servers().await?.into_iter().partition(answers_starts);
+    for server in older.iter().filter(|server| server.room_count > 0).map(|server| &server.server_id) {
+        tracing::warn!(%server, "this stop takes the majority from a server that is not updated, and so does not save");
+    }
+    let (peers, request) = (&local.shared.peers, rand::random());
+    // The last server to stop takes the majority with it, so a request may still be under way.
+    tokio::select! {
+        biased;
+        saved = await_answers(peers, events, request, updated) => saved,
+        error = repeat_request(peers, request) => Err(error),
+    }
+}
+
+/// Returns once each of the servers has saved or is offline.
+async fn await_answers(
+    peers: &Peers,
+    mut events: EventStream,
+    request: u32,
+    mut servers: Vec<ServerRegistration>,
+) -> AdapterResult<()> {
+    while !servers.is_empty() {
+        if let EventItem::Event(event) = events.next().await.ok_or(AdapterError::Disconnected)?
+            && (event.kind == EventKind::ServerOffline
+                || matches!(peers.receive(&event), Some(PeerMessage::Saved { request: answered }) if answered == request))
+        {
+            servers.retain(|server| event.server_id.as_ref() != Some(&server.server_id));
         }
-        peers.send(None, &PeerMessage::SaveAndPause { request }).await?;
-        let collect = async {
-            while let Some(item) = events.next().await {
-                if let EventItem::Event(event) = item
-                    && matches!(peers.receive(&event), Some(PeerMessage::Saved { request: answered }) if answered == request)
-                {
-                    saved.extend(event.server_id.clone());
-                }
-            }
-        };
-        let _ = timeout(REPEAT, collect).await;
+    }
+    Ok(())
+}
+
+async fn repeat_request(peers: &Peers, request: u32) -> AdapterError {
+    loop {
+        if let Err(error) = peers.send(None, &PeerMessage::SaveAndPause { request }).await {
+            return error;
+        }
+        sleep(REPEAT).await;
     }
 }
 

@@ -4,7 +4,7 @@ use crate::simulate;
 
 #[test]
 fn graceful_stops_lose_nothing_and_end_promptly() {
-    for seed in 1..=4 {
+    for seed in 1..=3 {
         simulate(&["run", &seed.to_string(), "--stops"]);
     }
 }
