@@ -145,3 +145,24 @@ async fn migrated_empty_room_ends_only_if_it_had_players() {
     assert_eq!(record(&backend, &left).await, None);
     assert!(record(&backend, waiting.id()).await.is_some());
 }
+
+#[tokio::test(start_paused = true)]
+async fn drain_waits_for_a_room_that_its_target_has_parked_only_if_a_server_can_take_it() {
+    for has_third in [false, true] {
+        let (backend, script, hanging) = (backend(), Script::saving(), Script::saving());
+        hanging.hang_restore.store(true, Ordering::SeqCst);
+        let source = serving(&backend, "s1", seats(4), &script).await;
+        let room = source.create(&probe_type(), Value::Null).await.expect("capacity");
+        let target = serving(&backend, "s2", seats(4), &hanging).await;
+        let _third = if has_third { Some(serving(&backend, "s3", seats(4), &script).await) } else { None };
+        let began = tokio::time::Instant::now();
+        let (report, _) = tokio::join!(source.drain(), async {
+            eventually("the restore", async || hanging.count("restoring") == 1).await;
+            target.drain().await
+        });
+        assert!(began.elapsed() < source.options().migration_timeout / 2, "{report:?}");
+        assert_eq!(report.moved(), usize::from(has_third), "{report:?}");
+        let state = record(&backend, room.id()).await.expect("it is kept").state;
+        assert_eq!(state, if has_third { RoomState::Live } else { RoomState::Parked });
+    }
+}

@@ -4,7 +4,7 @@
 //! server claims it again. Otherwise the mailbox is forwarded to the new owner, and the players are
 //! redirected there.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use tokio::{
     sync::futures::Notified,
@@ -22,7 +22,7 @@ use crate::{
         MigrationError, RoomError,
         core::{Ended, RoomCore},
         entry::token::SessionToken,
-        migration::{Forwarded, FrozenRoom, NextStep},
+        migration::{Forwarded, FrozenRoom, NextStep, RoomToMove, spread},
         output::packets::redirect_message,
         reserved::FORWARDED,
         shared::Shared,
@@ -247,8 +247,11 @@ impl RoomActor {
             Ok(_) => Err(self.lost("another server has saved a newer state of the room".to_owned())),
             Err(error) if error.is_temporary() => Ok(None),
             Err(AdapterError::Rejected(Rejection::RoomOwned(_))) => Ok(None),
-            // Another server will claim the room.
-            Err(AdapterError::Rejected(Rejection::ServerDraining(_) | Rejection::ServerFull(_))) if !late => Ok(None),
+            Err(AdapterError::Rejected(Rejection::ServerDraining(_) | Rejection::ServerFull(_)))
+                if !late && may_be_claimed(&self.shared, self.core()).await =>
+            {
+                Ok(None)
+            }
             Err(error) => Err(self.lost(error.to_string())),
         }
     }
@@ -337,6 +340,13 @@ impl RoomActor {
             log_limited!(warn, room = %room_id, %error, "a message could not be forwarded to its room");
         }
     }
+}
+
+/// Whether another server may still claim a room that the target has parked. None does when a whole cluster stops.
+async fn may_be_claimed(shared: &Shared, core: &RoomCore) -> bool {
+    let Ok(servers) = shared.adapter.servers(Consistency::Local).await else { return true };
+    let room = RoomToMove { room_type: core.saved_type.clone(), excluded: BTreeSet::new() };
+    spread(&[room], &servers, &shared.server_id).iter().any(Option::is_some)
 }
 
 /// Detects a completed migration without querying the leader, by reading the local record after each registry event.
