@@ -153,7 +153,10 @@ async fn drain_waits_for_a_room_that_its_target_has_parked_only_if_a_server_can_
         hanging.hang_restore.store(true, Ordering::SeqCst);
         let source = serving(&backend, "s1", seats(4), &script).await;
         let room = source.create(&probe_type(), Value::Null).await.expect("capacity");
-        let target = serving(&backend, "s2", seats(4), &hanging).await;
+        // The target first tries to pass the room on.
+        let target = bare(&backend, "s2", |options| options.migration_timeout = Duration::from_secs(1));
+        define(&target, seats(4), &hanging);
+        target.start().await.expect("connected");
         let _third = if has_third { Some(serving(&backend, "s3", seats(4), &script).await) } else { None };
         let began = tokio::time::Instant::now();
         let (report, _) = tokio::join!(source.drain(), async {

@@ -120,7 +120,8 @@ async fn bursts_to_many_services_leave_a_room_savable() {
     let mut ada = cluster.join("ada").await;
     ada.say("flood", services).await;
     ada.say("send", ("shop", "buy", 1, 0)).await;
-    assert!(time_until_rows(&database, 1).await < SECOND);
+    sleep(SECOND).await;
+    assert_eq!(database.lock().rows, ["buy"]);
 }
 
 #[tokio::test(start_paused = true)]
