@@ -60,7 +60,7 @@ pub trait InternalRegistry: Send + Sync {
     fn longest_round_trip(&self) -> Option<Duration> {
         None
     }
-    /// The other servers with rooms, if they lose their majority when this node stops.
+    /// The other servers, if they lose their majority when this node stops.
     async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>>;
     /// For a downcast to the Raft adapter.
     fn as_any(&self) -> &dyn Any;

@@ -9,7 +9,9 @@ use test_support::{
     wait::until,
 };
 
-const ROOMS: [&str; 4] = ["--room", "world=relay,auto_dispose=false", "--redirect", "never"];
+/// A player answers no pings while the test restarts nodes.
+const ROOMS: [&str; 6] =
+    ["--room", "world=relay,auto_dispose=false", "--redirect", "never", "--ping-interval-ms", "60000"];
 
 struct Game {
     player: Player,

@@ -129,7 +129,8 @@ impl LocalServer {
     }
 
     /// Waits until this server's lease has been expired for longer than an election takes. At that point the cluster
-    /// has no quorum or is unreachable, so waiting longer does not help. Waits less if the majority has announced its stop.
+    /// has no quorum or is unreachable, so waiting longer does not help. Waits less if the majority has announced its
+    /// stop.
     pub(crate) async fn lease_lost(&self) {
         let mut majority_leaves = self.majority_leaves.subscribe();
         loop {
