@@ -5,6 +5,7 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
+use futures_util::future::join;
 use tokio::time::timeout;
 
 use super::{
@@ -19,8 +20,13 @@ use crate::{
     model::{ServerId, ServerRegistration},
     redis::{
         core::Core,
-        keys::servers_base,
-        scripts::{self, answer::Fields, arguments::arguments, records},
+        keys::{ShardName, servers_base},
+        scripts::{
+            self,
+            answer::{Answer, Fields},
+            arguments::arguments,
+            records,
+        },
     },
     util::task::join_all,
 };
@@ -70,18 +76,23 @@ impl Core {
     async fn read_changes(&self, list: &mut List) -> AdapterResult<()> {
         let mut call = arguments!({ "op": "changes" });
         call.extend(list.since.clone().map(|since| ("since".to_owned(), since.into())));
-        list.apply_records(&mut self.servers_call(&call).await?)?;
-        let reads = list.shards.iter().map(|(shard, loads)| async move {
-            let call = arguments!({ "op": "loads", "since": loads.since.to_string() });
-            (shard.clone(), timeout(PART_MAX, self.shard_part(&scripts::READS, shard, call)).await)
+        let known: Vec<_> = list.shards.iter().map(|(shard, loads)| (shard.clone(), loads.since)).collect();
+        let (changes, mut loads) = join(self.servers_call(&call), self.read_loads(&known)).await;
+        list.apply_records(&mut changes?)?;
+        let is_new = |shard: &&ShardName| known.binary_search_by(|(known, _)| known.cmp(shard)).is_err();
+        let new: Vec<_> = list.shards.keys().filter(is_new).map(|shard| (shard.clone(), 0)).collect();
+        loads.extend(self.read_loads(&new).await);
+        loads.into_iter().try_for_each(|(shard, mut answer)| list.apply_loads(shard, &mut answer))
+    }
+
+    /// Reads the loads that have changed in each shard since its stamp. Leaves out an unresponsive shard, whose rooms
+    /// cannot change while it is down.
+    async fn read_loads(&self, shards: &[(ShardName, u64)]) -> Vec<(ShardName, Answer)> {
+        let reads = shards.iter().map(|(shard, since)| async move {
+            let call = arguments!({ "op": "loads", "since": since.to_string() });
+            Some((shard.clone(), timeout(PART_MAX, self.shard_part(&scripts::READS, shard, call)).await.ok()?.ok()?))
         });
-        for (shard, answer) in join_all(reads).await {
-            // Keep the last counts of an unresponsive shard. Its rooms cannot change while it is down.
-            if let Ok(Ok(mut answer)) = answer {
-                list.apply_loads(shard, &mut answer)?;
-            }
-        }
-        Ok(())
+        join_all(reads).await.into_iter().flatten().collect()
     }
 
     /// Returns a server's record, from the cache if possible. Room and player counts are not filled in.
