@@ -27,6 +27,7 @@ use super::{
         arguments::{Arguments, arguments, number, time},
         encoded_call::EncodedCall,
     },
+    vacancies::Vacancies,
 };
 use crate::{
     adapter::{AdapterError, AdapterResult},
@@ -48,6 +49,7 @@ pub(super) struct Core {
     pub(super) cache: ServerCache,
     pub(super) directory: Directory,
     pub(super) data_loss: DataLoss,
+    pub(super) vacancies: Vacancies,
     pub(super) data_dir: Option<DataDir>,
     pub(super) health: Health,
     /// Listed while the last attempt to connect has failed.
@@ -94,6 +96,7 @@ impl Core {
             census: Mutex::default(),
             directory: Directory::default(),
             data_loss: DataLoss::default(),
+            vacancies: Vacancies::default(),
             persistence_check: Mutex::default(),
             link: Mutex::new(None),
             cache: ServerCache::default(),
@@ -228,7 +231,7 @@ impl Core {
                     self.fetch_copy(shard, call, &server_id, again).await?;
                     fetched.push(server_id);
                 }
-                Outcome::Counts(server_id, here) => self.add_room_counts(shard, call, &server_id, here).await?,
+                Outcome::Counts(server_id, here) => self.add_room_counts(shard, call, &server_id, Some(here)).await?,
             }
         }
     }

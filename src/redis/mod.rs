@@ -30,6 +30,7 @@ pub(crate) mod data_dir;
 mod data_loss;
 mod events;
 mod fleet;
+mod founding;
 pub(crate) mod growth;
 mod internal;
 mod keys;
@@ -50,6 +51,7 @@ mod sharded;
 mod sleep_rules;
 mod stalls;
 mod survey;
+mod vacancies;
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 

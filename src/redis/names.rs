@@ -3,6 +3,7 @@
 //! A name key is in a different slot than its room, so a Redis Cluster can lose the key and keep the room. If a key is
 //! missing, the adapter searches the shards for the room and rewrites the key.
 
+use futures_util::future::join;
 use tokio::time::timeout;
 
 use super::{
@@ -34,14 +35,14 @@ impl Core {
         if let Some(shard) = ShardName::in_room_id(room_id) {
             return Ok(Some(shard));
         }
-        let mut get = redis::cmd("GET");
-        get.arg(format!("{}shard", name_base(&self.options.prefix, room_id)));
-        let shard = match self.link()?.query(&get).await? {
-            redis::Value::BulkString(bytes) => {
-                let text = String::from_utf8_lossy(&bytes);
-                text.rsplit_once('|').map(|(shard, _)| ShardName::stored(shard))
-            }
-            _ => self.recover_name(room_id, searched).await,
+        let shard = if searched.is_some() && self.shard_counts.is_settled() {
+            // The room is not in its home, so its name key is most likely missing too.
+            let (named, found) = Box::pin(join(self.read_name(room_id), self.recover_name(room_id, searched))).await;
+            named?.or(found)
+        } else if let Some(named) = self.read_name(room_id).await? {
+            Some(named)
+        } else {
+            self.recover_name(room_id, searched).await
         };
         match shard {
             // A room that moves arrives before its name key changes.
@@ -52,6 +53,12 @@ impl Core {
         }
     }
 
+    async fn read_name(&self, room_id: &RoomId) -> AdapterResult<Option<ShardName>> {
+        let get = redis::Cmd::get(format!("{}shard", name_base(&self.options.prefix, room_id)));
+        let redis::Value::BulkString(bytes) = self.link()?.query(&get).await? else { return Ok(None) };
+        Ok(String::from_utf8_lossy(&bytes).rsplit_once('|').map(|(shard, _)| ShardName::stored(shard)))
+    }
+
     /// Runs `attempt` in the shard `likely`, and then in the room's shard, until it gives neither `None` nor `RoomUnknown`.
     /// Follows a room that moves to another shard meanwhile.
     pub(super) async fn in_shard_of<T, F: Future<Output = AdapterResult<Option<T>>>>(
@@ -60,16 +67,23 @@ impl Core {
         likely: Option<ShardName>,
         attempt: impl Fn(ShardName) -> F,
     ) -> AdapterResult<Option<T>> {
-        let is_miss = |outcome: &AdapterResult<Option<T>>| {
-            matches!(outcome, Ok(None) | Err(AdapterError::Rejected(Rejection::RoomUnknown(_))))
-        };
         if let Some(shard) = &likely {
             let outcome = attempt(shard.clone()).await;
             if !is_miss(&outcome) {
                 return outcome;
             }
         }
-        let mut next = self.look_up(room_id, likely.as_ref()).await?;
+        self.in_found_shard(room_id, likely.as_ref(), attempt).await
+    }
+
+    /// Like [`in_shard_of`](Self::in_shard_of), for a caller that has missed the room in the shard `searched`.
+    pub(super) async fn in_found_shard<T, F: Future<Output = AdapterResult<Option<T>>>>(
+        &self,
+        room_id: &RoomId,
+        searched: Option<&ShardName>,
+        attempt: impl Fn(ShardName) -> F,
+    ) -> AdapterResult<Option<T>> {
+        let mut next = self.look_up(room_id, searched).await?;
         while let Some(shard) = next {
             let outcome = attempt(shard.clone()).await;
             if !is_miss(&outcome) || !shard.has_named_rooms() || !Box::pin(self.catch_up_with(&shard)).await? {
@@ -125,6 +139,11 @@ impl Core {
     pub(super) async fn take_name(&self, room_id: &RoomId, shard: &ShardName) -> AdapterResult<()> {
         // Restore a lost name key first, so that a conflict with a room of another shard is detected.
         self.recover_name(room_id, Some(shard)).await;
+        self.take_searched_name(room_id, shard).await
+    }
+
+    /// Like [`take_name`](Self::take_name), for an id that has just been looked up.
+    pub(super) async fn take_searched_name(&self, room_id: &RoomId, shard: &ShardName) -> AdapterResult<()> {
         let base = name_base(&self.options.prefix, room_id);
         let mut call = arguments!({ "shard": shard.as_str() });
         for _ in 0..2 {
@@ -173,6 +192,11 @@ impl Core {
         let base = name_base(&self.options.prefix, room_id);
         self.link()?.unless_stalled(&base, Box::pin(self.call(&scripts::NAMES, &base, &call, &[]))).await.map(drop)
     }
+}
+
+/// Whether an attempt in a shard has not found its room.
+pub(super) fn is_miss<T>(outcome: &AdapterResult<Option<T>>) -> bool {
+    matches!(outcome, Ok(None) | Err(AdapterError::Rejected(Rejection::RoomUnknown(_))))
 }
 
 /// Extracts the room type from a private room's id, such as `arena-K7QM2XWP`.

@@ -19,11 +19,27 @@ type Numbered = (u64, RoomRegistration);
 
 impl Core {
     pub(super) async fn room(&self, room_id: &RoomId) -> AdapterResult<Option<RoomRegistration>> {
-        self.in_shard_of(room_id, None, |shard| async move { self.room_in(&shard, room_id).await }).await
+        let likely = self.likely_shard(room_id);
+        if let Some(shard) = &likely
+            && let Some(room) = self.read_room(shard, room_id, false).await?
+        {
+            return Ok(Some(room));
+        }
+        self.in_found_shard(room_id, likely.as_ref(), |shard| async move { self.room_in(&shard, room_id).await }).await
     }
 
+    /// Reads a room in the shard that its id or its name key tells.
     pub(super) async fn room_in(&self, shard: &ShardName, room_id: &RoomId) -> AdapterResult<Option<RoomRegistration>> {
-        let call = arguments!({ "op": "room", "room": room_id, "named": ShardName::in_room_id(room_id).is_none() });
+        self.read_room(shard, room_id, ShardName::in_room_id(room_id).is_none()).await
+    }
+
+    async fn read_room(
+        &self,
+        shard: &ShardName,
+        room_id: &RoomId,
+        has_name_key: bool,
+    ) -> AdapterResult<Option<RoomRegistration>> {
+        let call = arguments!({ "op": "room", "room": room_id, "named": has_name_key });
         let fields = self.shard_plain(&scripts::READS, shard, call).await?.fields()?;
         if fields.is_empty() { Ok(None) } else { records::room(&fields).map(Some) }
     }

@@ -3,6 +3,7 @@
 use std::{slice, time::Duration};
 
 use bytes::Bytes;
+use futures_util::future::join;
 
 use super::{
     backlog::OutboxEntry,
@@ -35,7 +36,11 @@ impl Core {
         creator: Creator,
     ) -> AdapterResult<RoomRegistration> {
         let usual = self.usual_shard(server, room);
-        if room.room_type.kind().has_fixed_id() && self.loss_in_any(slice::from_ref(&usual)).await.is_recovering {
+        let is_vacant = room.room_id.as_ref().is_some_and(|room_id| self.take_vacancy(room_id, &usual));
+        if !is_vacant
+            && room.room_type.kind().has_fixed_id()
+            && self.loss_in_any(slice::from_ref(&usual)).await.is_recovering
+        {
             // An empty room under this id would keep out the one that its last owner is about to store again.
             return Err(AdapterError::Unavailable(
                 "Redis has just lost data, and rooms are being recovered".to_owned(),
@@ -43,7 +48,7 @@ impl Core {
         }
         let mut call = new_room_arguments("register", server, room)?;
         call.insert("for_join".to_owned(), (creator == Creator::Join).into());
-        let (shard, mut answer) = self.create_in_shard(room, usual, &mut call, &[]).await?;
+        let (shard, mut answer) = self.create_in_shard(room, usual, is_vacant, &mut call, &[]).await?;
         let room = records::room(&answer.fields()?)?;
         if self.keeps_capacity(&shard, &call, &room).await? {
             self.name_for_rollback(&room);
@@ -61,23 +66,30 @@ impl Core {
         // An id stays with its shard while its room exists, and for a while afterwards.
         let present = self.shard_of(&import.room_id).await?.filter(|shard| shard.is_of_type(&import.room_type));
         let usual = present.unwrap_or_else(|| self.usual_shard(&import.server, &room));
-        self.create_in_shard(&room, usual, &mut call, bytes).await.map(drop)
+        self.create_in_shard(&room, usual, false, &mut call, bytes).await.map(drop)
     }
 
     /// Reserves a new room's id, and runs the call that creates it. Adds the data that the script has needed to `call`.
+    /// `is_vacant` tells that the shards other than `usual` have just been searched for the room.
     pub(super) async fn create_in_shard(
         &self,
         room: &NewRoom,
         usual: ShardName,
+        is_vacant: bool,
         call: &mut Arguments,
         extra: &[u8],
     ) -> AdapterResult<(ShardName, Answer)> {
         for _ in 0..CREATIONS_MAX {
-            let mut attempt = call.clone();
-            let shard = match room.room_id.as_ref().filter(|room_id| usual.is_placed_by_hash(room_id)) {
-                Some(room_id) => self.reserve_home(&usual, room_id, &mut attempt).await?,
-                None => self.reserve_shard(room, usual.clone()).await?,
-            };
+            let reserve = Box::pin(async {
+                match room.room_id.as_ref().filter(|room_id| usual.is_placed_by_hash(room_id)) {
+                    Some(room_id) => self.reserve_home(&usual, room_id, is_vacant).await,
+                    None => Ok((self.reserve_shard(room, usual.clone()).await?, Arguments::new())),
+                }
+            });
+            let (reserved, counted) = join(reserve, self.with_room_counts(&usual, call)).await;
+            let (shard, conditions) = reserved?;
+            let mut attempt = if shard == usual { counted? } else { call.clone() };
+            attempt.extend(conditions);
             if let Some(answer) = self.shard_call_maybe(&scripts::NEW_DATA, &shard, &mut attempt, extra).await? {
                 *call = attempt;
                 return Ok((shard, answer));
@@ -87,22 +99,24 @@ impl Core {
         Err(AdapterError::Damaged("a room was neither registered nor refused".to_owned()))
     }
 
-    /// Reserves a named room's id in its home among the siblings of `shard`, or returns the former home that has the room.
+    /// Reserves a named room's id in its home among the siblings of `usual`, or returns the former home that has the room.
+    /// Also returns the arguments with which that shard checks the choice.
     async fn reserve_home(
         &self,
-        shard: &ShardName,
+        usual: &ShardName,
         room_id: &RoomId,
-        call: &mut Arguments,
-    ) -> AdapterResult<ShardName> {
+        is_vacant: bool,
+    ) -> AdapterResult<(ShardName, Arguments)> {
         // An older dump can bring a room back to a home that the settled count excludes.
-        let first = shard.home_of(room_id, self.shard_counts.settled()).number().min(shard.number());
-        let (shard, count) = self.search_homes(&shard.sibling(first), room_id).await?;
-        if count.is_some() {
-            self.take_name(room_id, &shard).await?;
+        let first = usual.home_of(room_id, self.shard_counts.settled()).number().min(usual.number());
+        let (shard, count) = self.search_homes(&usual.sibling(first), room_id).await?;
+        match count {
+            Some(_) if is_vacant && shard == *usual => self.take_searched_name(room_id, &shard).await?,
+            Some(_) => self.take_name(room_id, &shard).await?,
+            None => {}
         }
         // With 0, a former home refuses to create the room if it has left by then.
-        call.insert("shard_count".to_owned(), count.unwrap_or(0).into());
-        Ok(shard)
+        Ok((shard, arguments!({ "shard_count": count.unwrap_or(0) })))
     }
 
     fn usual_shard(&self, server: &ServerEpoch, room: &NewRoom) -> ShardName {
@@ -238,7 +252,11 @@ impl Core {
     pub(super) async fn send_to_room(&self, room_id: &RoomId, event: &DistributedEvent) -> AdapterResult<()> {
         let call = arguments!({ "op": "message", "once": call_name(), "room": room_id });
         let payload = records::json_text(&event.to_json()["payload"])?;
-        self.room_call(&scripts::ROOMS, room_id, call, payload.as_bytes()).await.map(|_| ())
+        let (call, payload) = (&call, payload.as_bytes());
+        let attempt =
+            |shard| async move { self.shard_call(&scripts::ROOMS, &shard, call.clone(), payload).await.map(Some) };
+        let sent = self.in_shard_or_vacant(room_id, attempt).await?;
+        sent.map(drop).ok_or_else(|| Rejection::RoomUnknown(room_id.clone()).into())
     }
 }
 

@@ -93,7 +93,7 @@ impl Core {
         call.insert("room".to_owned(), room_id.as_str().into());
         let call = &call;
         let attempt = |shard| async move { self.join_in(&shard, &mut call.clone()).await };
-        self.in_shard_of(room_id, self.likely_shard(room_id), attempt).await
+        self.in_shard_or_vacant(room_id, attempt).await
     }
 
     async fn reserve_by_type(

@@ -8,7 +8,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::server_cache::{Cached, Counts};
+use super::server_cache::{Cached, Counts, Presence};
 use crate::{
     adapter::{AdapterError, AdapterResult, ServerList},
     model::{Epoch, ServerId, ServerRegistration, ServerStatus},
@@ -19,6 +19,7 @@ use crate::{
             records,
         },
     },
+    util::gather::Gather,
 };
 
 #[derive(Debug)]
@@ -39,6 +40,11 @@ impl ServerRecord {
     pub(in crate::redis) fn registration(&self) -> String {
         let epoch = self.fields.get("epoch").map_or("0", String::as_str);
         format!("{}@{epoch}", self.server_id)
+    }
+
+    pub(super) fn presence(&self) -> Presence {
+        let shards = self.shards.iter().cloned().gather();
+        Presence { server_id: self.server_id.clone(), registration: self.registration(), shards }
     }
 }
 

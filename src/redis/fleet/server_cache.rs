@@ -1,18 +1,24 @@
 //! Caches the last server list, and each server's room and player counts per shard.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 
 use super::estimates::Estimates;
 use crate::{
     adapter::AdapterResult,
-    model::ServerRegistration,
+    model::{ServerId, ServerRegistration},
     redis::{keys::ShardName, scripts::answer::Answer},
 };
 
 /// Maximum number of (shard, server registration) pairs whose room and player counts are cached.
 const COUNTS_KEPT: usize = 65_536;
+/// Maximum number of servers whose presence is cached.
+const PRESENCES_KEPT: usize = 4_096;
 
 /// A server, and how many rooms are offered to it.
 #[derive(Debug, Clone)]
@@ -26,6 +32,14 @@ impl ServerView {
     pub(in crate::redis) fn rooms_left(&self) -> u32 {
         self.registration.capacity.saturating_sub(self.registration.room_count).saturating_sub(self.offered)
     }
+}
+
+/// Where a server's rooms are counted, and under which name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Presence {
+    pub(super) server_id: ServerId,
+    pub(super) registration: String,
+    pub(super) shards: BTreeSet<ShardName>,
 }
 
 /// A server's numbers of rooms, seats, players and offers, in one shard or summed over all shards.
@@ -42,6 +56,11 @@ impl Counts {
         let mut part = answer.list()?;
         let (rooms, seats, players, offered) = (part.number()?, part.number()?, part.number()?, part.number()?);
         Ok(Self { rooms, seats, players, offered })
+    }
+
+    /// How much of the server's capacity is taken.
+    pub(super) fn places(&self) -> u32 {
+        self.rooms.saturating_add(self.offered)
     }
 
     pub(super) fn write_to(self, server: &mut ServerRegistration) {
@@ -62,6 +81,7 @@ pub(in crate::redis) struct ServerCache {
     pub(in crate::redis) newest: tokio::sync::Mutex<Option<Cached<ServerView>>>,
     /// Last known room and player counts, keyed by shard and server registration.
     counts: Mutex<HashMap<(ShardName, String), Counts>>,
+    presences: Mutex<HashMap<ServerId, Presence>>,
     pub(super) estimates: Mutex<Estimates>,
 }
 
@@ -82,6 +102,20 @@ impl ServerCache {
         let kept = self.counts.lock();
         let last = |name: &String| kept.get(&(shard.clone(), name.clone())).copied().unwrap_or_default();
         registrations.iter().map(last).collect()
+    }
+
+    pub(super) fn remember_presences(&self, presences: &[Presence]) {
+        let mut kept = self.presences.lock();
+        if kept.len() > PRESENCES_KEPT {
+            kept.clear();
+        }
+        kept.extend(presences.iter().map(|presence| (presence.server_id.clone(), presence.clone())));
+    }
+
+    /// Returns the last known presences of these servers, or none unless all are known.
+    pub(super) fn recall_presences(&self, servers: &[&ServerId]) -> Vec<Presence> {
+        let kept = self.presences.lock();
+        servers.iter().map(|server_id| kept.get(*server_id).cloned()).collect::<Option<_>>().unwrap_or_default()
     }
 }
 

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::join;
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -13,7 +14,7 @@ use super::{
     census::LOCAL_AGE,
     directory::{ServerRecord, stored},
     pending::Pending,
-    server_cache::{Cached, Counts, ServerView},
+    server_cache::{Cached, Counts, Presence, ServerView},
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency},
@@ -59,6 +60,24 @@ impl Core {
 
     pub(in crate::redis) async fn records(&self, servers: &[&ServerId]) -> AdapterResult<Vec<ServerRecord>> {
         self.servers_call(&arguments!({ "op": "records", "servers": servers })).await?.list()?.each(ServerRecord::read)
+    }
+
+    /// Reads the records of `servers`, and has `count` read their shards. Both share a round trip, unless a server is
+    /// new to this adapter, or has another registration or other shards than last time.
+    pub(super) async fn records_and<T, F: Future<Output = AdapterResult<T>>>(
+        &self,
+        servers: &[&ServerId],
+        count: impl Fn(Vec<Presence>) -> F,
+    ) -> AdapterResult<(Vec<ServerRecord>, T)> {
+        let expected = self.cache.recall_presences(servers);
+        let (records, counted) = join(self.records(servers), count(expected.clone())).await;
+        let records = records?;
+        let found: Vec<Presence> = records.iter().map(ServerRecord::presence).collect();
+        if found == expected {
+            return Ok((records, counted?));
+        }
+        self.cache.remember_presences(&found);
+        Ok((records, count(found).await?))
     }
 
     /// Returns all servers in any status, sorted by id. Unless the result is cached, first tries to complete pending
@@ -112,7 +131,8 @@ impl Core {
     }
 
     async fn with_counts(&self, servers: Vec<ServerRecord>) -> AdapterResult<Vec<ServerView>> {
-        let counts = self.counts(&servers, None).await?;
+        let presences: Vec<Presence> = servers.iter().map(ServerRecord::presence).collect();
+        let counts = self.counts(&presences, |_| true).await?;
         let views = servers.into_iter().map(|record| {
             let counts = counts.get(&record.server_id).copied().unwrap_or_default();
             let mut registration = records::server(record.server_id.as_str(), &record.fields)?;
@@ -122,17 +142,18 @@ impl Core {
         views.collect()
     }
 
-    /// Sums each server's room and player counts over all shards, skipping the shard `except`. For an unresponsive
-    /// shard, uses cached counts, since rooms cannot change while their shard is down.
+    /// Sums each server's room and player counts over the wanted shards. For an unresponsive shard, uses cached counts,
+    /// since rooms cannot change while their shard is down.
     pub(super) async fn counts(
         &self,
-        servers: &[ServerRecord],
-        except: Option<&ShardName>,
+        servers: &[Presence],
+        is_wanted: impl Fn(&ShardName) -> bool,
     ) -> AdapterResult<BTreeMap<ServerId, Counts>> {
-        let shards: BTreeSet<&ShardName> = servers.iter().flat_map(|record| &record.shards).gather();
-        let reads = shards.into_iter().filter(|shard| Some(*shard) != except).map(|shard| async move {
-            let there: Vec<&ServerRecord> = servers.iter().filter(|record| record.shards.contains(shard)).collect();
-            let names: Vec<String> = there.iter().map(|record| record.registration()).collect();
+        let mut shards: BTreeSet<&ShardName> = servers.iter().flat_map(|server| &server.shards).gather();
+        shards.retain(|shard| is_wanted(shard));
+        let reads = shards.into_iter().map(|shard| async move {
+            let there: Vec<&Presence> = servers.iter().filter(|server| server.shards.contains(shard)).collect();
+            let names: Vec<String> = there.iter().map(|server| server.registration.clone()).collect();
             let call = arguments!({ "op": "counts", "registrations": &names });
             let answer = timeout(PART_MAX, self.shard_part(&scripts::READS, shard, call)).await;
             let counts = match answer {
@@ -140,7 +161,7 @@ impl Core {
                 Ok(Err(AdapterError::Disconnected)) => return Err(AdapterError::Disconnected),
                 Ok(Err(_)) | Err(_) => self.cache.recall(shard, &names),
             };
-            let ids = there.into_iter().map(|record| record.server_id.clone());
+            let ids = there.into_iter().map(|server| server.server_id.clone());
             AdapterResult::Ok(ids.zip(counts).collect::<Vec<_>>())
         });
         let mut sums: BTreeMap<ServerId, Counts> = BTreeMap::new();

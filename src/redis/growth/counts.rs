@@ -29,6 +29,11 @@ impl ShardCounts {
         self.settled.load(SeqCst)
     }
 
+    /// Whether all named rooms are in their homes.
+    pub(in crate::redis) fn is_settled(&self) -> bool {
+        self.settled() >= self.current()
+    }
+
     pub(in crate::redis) fn note(&self, count: u32) {
         if SHARDS.contains(&count) {
             self.notify_if_above(self.current.fetch_max(count, SeqCst));

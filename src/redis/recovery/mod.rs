@@ -101,7 +101,7 @@ impl Core {
             "own_max": lost.has_own_max_players,
             "seats": seats.collect::<Value>(),
         }));
-        Ok(self.create_in_shard(&lost.record, shard, &mut call, &bytes).await?.1.text()? == "1")
+        Ok(self.create_in_shard(&lost.record, shard, false, &mut call, &bytes).await?.1.text()? == "1")
     }
 }
 
