@@ -6,7 +6,7 @@
 use super::shared::rollout;
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, Creator, DistributedAdapter, Freshness},
-    model::{NewRoom, RoomId, RoomKind, RoomRegistration, RoomType, ServerRegistration, ServerStatus},
+    model::{NewRoom, RoomId, RoomKind, RoomRegistration, RoomType, RoomTypeSpec, ServerRegistration, ServerStatus},
     registry::Rejection,
 };
 
@@ -22,7 +22,8 @@ pub(super) async fn ensure(
     let record = match adapter.room(name, Consistency::Local).await? {
         Some(record) => record,
         None if adapter.is_served(&room_type, freshness).await? => {
-            register(adapter, name, &room_type, Creator::Game).await?
+            let servers = adapter.server_list(Freshness::Current).await?;
+            register(adapter, &servers, name, &room_type, Creator::Game).await?
         }
         None => return Ok(None),
     };
@@ -32,17 +33,13 @@ pub(super) async fn ensure(
 /// Registers the room on the server with the fewest rooms, unless another caller registers it first.
 pub(super) async fn register(
     adapter: &dyn DistributedAdapter,
+    servers: &[ServerRegistration],
     name: &RoomId,
     room_type: &RoomType,
     creator: Creator,
 ) -> AdapterResult<RoomRegistration> {
-    let servers = adapter.server_list(Freshness::Current).await?;
-    check_rollout(room_type, &servers)?;
-    let mut servers: Vec<&ServerRegistration> =
-        servers.iter().filter(|server| server.status == ServerStatus::Online).collect();
-    servers.sort_by_key(|server| server.room_count);
-    for server in servers {
-        let Some(spec) = server.room_types.get(room_type) else { continue };
+    check_rollout(room_type, servers)?;
+    for (server, spec) in candidates(servers, room_type) {
         let room = NewRoom { room_id: Some(name.clone()), ..NewRoom::new(room_type.clone(), spec.clone()) };
         match adapter.register_room_for(creator, &server.server_epoch(), room).await {
             Err(AdapterError::Rejected(Rejection::RoomExists(_))) => {
@@ -54,6 +51,17 @@ pub(super) async fn register(
         }
     }
     Err(Rejection::NoCapacity(room_type.defined()).into())
+}
+
+/// The servers that can run a room of this type, each with its settings. The one with the fewest rooms comes first.
+pub(super) fn candidates<'s>(
+    servers: &'s [ServerRegistration],
+    room_type: &RoomType,
+) -> Vec<(&'s ServerRegistration, &'s RoomTypeSpec)> {
+    let online = servers.iter().filter(|server| server.status == ServerStatus::Online);
+    let mut able: Vec<_> = online.filter_map(|server| Some((server, server.room_types.get(room_type)?))).collect();
+    able.sort_by_key(|(server, _)| server.room_count);
+    able
 }
 
 /// Fails for a type of named rooms while a server runs a release without them.

@@ -36,7 +36,7 @@ use crate::{
     room::{
         peers::{PeerMessage, Peers},
         reserved::REMOTE_REQUEST,
-        waker::{Cause, Waker, check_target, lacks_owner},
+        waker::{Cause, Waker, check_target, lacks_owner, lacks_room},
     },
     util::{backoff::Backoff, log_limit::log_limited, task::spawn},
 };
@@ -173,11 +173,12 @@ impl Dispatcher {
             progress.lock().attempts += 1;
             let sent = self.peers.adapter.send_to_room(&target, REMOTE_REQUEST, data, None).await;
             let needs_start = !std::mem::take(&mut has_just_started) && sent.as_ref().is_err_and(lacks_owner);
+            let is_missing = sent.as_ref().is_err_and(lacks_room);
             progress.lock().sent(sent);
             if needs_start {
                 progress.lock().last_error =
                     Some(AdapterError::Unavailable(format!("room {target} waits for a free place")));
-                let Err(error) = Box::pin(self.waker.start(&target, cause)).await else {
+                let Err(error) = Box::pin(self.waker.start(&target, cause, is_missing)).await else {
                     has_just_started = true;
                     continue;
                 };

@@ -86,6 +86,11 @@ pub(super) fn lacks_owner(error: &AdapterError) -> bool {
     matches!(error, AdapterError::Rejected(Rejection::RoomOrphaned(_) | Rejection::RoomUnknown(_)))
 }
 
+/// Whether a send has found no room at all.
+pub(super) fn lacks_room(error: &AdapterError) -> bool {
+    matches!(error, AdapterError::Rejected(Rejection::RoomUnknown(_)))
+}
+
 /// Rejects internal room ids, because the target of a message or request may come from a player.
 pub(super) fn check_target(room_id: &RoomId) -> AdapterResult<()> {
     room_id.check_names().map_err(|_| Rejection::RoomUnknown(room_id.clone()).into())
@@ -119,7 +124,9 @@ impl Waker {
         drop(turn);
         match sent {
             // Boxed to keep the futures of all other messages small.
-            Err(error) if lacks_owner(&error) => Box::pin(self.start_and_send(room_id, message)).await,
+            Err(error) if lacks_owner(&error) => {
+                Box::pin(self.start_and_send(room_id, message, lacks_room(&error))).await
+            }
             sent => sent,
         }
     }
@@ -144,9 +151,16 @@ impl Waker {
     }
 
     /// Waits for a place, and assigns a sleeping or missing room to its server. The room may have lost its owner again
-    /// when this returns.
-    pub(super) async fn start(&self, room_id: &RoomId, cause: Cause) -> AdapterResult<()> {
-        let Some(target) = self.find(room_id, cause).await? else { return Ok(()) };
+    /// when this returns. `is_missing` tells that a send has just found no room.
+    pub(super) async fn start(&self, room_id: &RoomId, cause: Cause, is_missing: bool) -> AdapterResult<()> {
+        // A named room needs no second look, since the registry refuses to create it twice.
+        let may_create = is_missing && cause.if_missing() == IfMissing::Create;
+        let target = if may_create && let Some(named) = Target::of_named(&*self.adapter, room_id).await? {
+            Some(named)
+        } else {
+            self.find(room_id, cause).await?
+        };
+        let Some(target) = target else { return Ok(()) };
         let mut lost_time = Duration::ZERO;
         while let Some(place) = self.wait_for_place(&target, cause).await? {
             let began = Instant::now();
@@ -185,10 +199,10 @@ impl Waker {
         send_internal(&*self.adapter, room_id, message_type, data, IfMissing::Fail).await
     }
 
-    async fn start_and_send(&self, room_id: &RoomId, message: &Message) -> AdapterResult<()> {
+    async fn start_and_send(&self, room_id: &RoomId, message: &Message, is_missing: bool) -> AdapterResult<()> {
         let _space = self.reserve_space(message)?;
-        for _ in 0..WAKES_MAX {
-            self.start(room_id, Cause::Message).await?;
+        for wake in 0..WAKES_MAX {
+            self.start(room_id, Cause::Message, is_missing && wake == 0).await?;
             let deadline = Instant::now() + RETRY_MAX;
             loop {
                 match self.send_now(room_id, message).await {

@@ -44,12 +44,17 @@ impl Target {
         {
             return Ok(None);
         }
-        match room_id.type_and_key() {
-            Some((room_type, _)) if adapter.is_served(&room_type, Freshness::Cached).await? => {
-                Ok(Some(Self::Missing(room_id.clone(), room_type)))
-            }
-            _ => Err(Rejection::RoomUnknown(room_id.clone()).into()),
-        }
+        let named = Self::of_named(adapter, room_id).await?;
+        named.map(Some).ok_or_else(|| Rejection::RoomUnknown(room_id.clone()).into())
+    }
+
+    /// Returns the target for a missing room without looking it up, if it is a named room.
+    pub(super) async fn of_named(adapter: &dyn DistributedAdapter, room_id: &RoomId) -> AdapterResult<Option<Self>> {
+        let Some((room_type, _)) = room_id.type_and_key() else { return Ok(None) };
+        let servers = adapter.server_list(Freshness::Cached).await?;
+        let is_served = |room_type: &RoomType| servers.iter().any(|server| server.room_types.contains_key(room_type));
+        let is_single = RoomType::of_single(room_id).as_ref().is_some_and(is_served);
+        Ok((!is_single && is_served(&room_type)).then(|| Self::Missing(room_id.clone(), room_type)))
     }
 
     pub(super) fn room_id(&self) -> &RoomId {

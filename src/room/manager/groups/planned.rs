@@ -80,7 +80,7 @@ impl DistributedRoomManager {
             GroupPlan::Refuse(error) => Err(error),
             GroupPlan::Only(room_id) => {
                 if attempt.groups.may_create(&room_id, request) && attempt.groups.record(&room_id).await?.is_none() {
-                    attempt.groups.local.shared.waker.start(&room_id, Cause::Request).await.map_err(refusal)?;
+                    attempt.groups.local.shared.waker.start(&room_id, Cause::Request, false).await.map_err(refusal)?;
                 }
                 attempt.in_existing(&room_id).await?.ok_or_else(|| room_not_open(&room_id))
             }

@@ -2,19 +2,18 @@
 
 use super::Joins;
 use crate::{
-    adapter::{Creator, Freshness},
-    model::{RoomId, RoomType},
+    adapter::Freshness,
+    model::{RoomId, RoomState, RoomType},
     room::{
         JoinError, Redirect,
         entry::attempt::Join,
         manager::refusal::{refusal, room_not_open},
-        single,
     },
 };
 
 impl Joins {
-    /// Registers a named room. If this server does not define the room's type, returns a redirect to a server that
-    /// does.
+    /// Registers a named room. Returns a redirect if another server is to take the player's seat: one that defines the
+    /// room's type if this server does not, or the new room's owner if the player is relayed.
     pub(super) async fn create_named(&self, room_id: &RoomId, join: &mut Join) -> Result<Option<Redirect>, JoinError> {
         let (room_type, key) = room_id.type_and_key().ok_or_else(|| room_not_open(room_id))?;
         self.local.types.check_creation(&room_type)?;
@@ -32,8 +31,11 @@ impl Joins {
         // Count the room toward the IP address's room limit before registering the room. A registration that times out
         // may still create the room. If no room was created, the entry soon stops counting toward the limit.
         join.budget.record(room_id);
-        single::register(self.local.adapter.as_ref(), room_id, &room_type, Creator::Join).await.map_err(refusal)?;
-        Ok(None)
+        let record = self.placement.register_named(room_id, &room_type).await.map_err(refusal)?;
+        let is_elsewhere = record.server_id.as_ref().is_some_and(|owner| *owner != self.local.options.server_id);
+        // A relayed player arrives at once, so holding its seat would only cost a command and a read.
+        let is_relayed = is_elsewhere && join.request.connection.gateway_reconnects();
+        Ok((is_relayed && record.state == RoomState::Creating).then(|| Redirect::to(&record, None)))
     }
 
     async fn redirect_to_type(&self, room_id: &RoomId, room_type: RoomType) -> Result<Redirect, JoinError> {

@@ -105,9 +105,9 @@ impl Joins {
                 }
             }
             Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => {
-                if self.placement.ensure_single(room_id).await?.is_none()
-                    && let Some(redirect) = Box::pin(self.create_named(room_id, join)).await?
-                {
+                let is_single =
+                    self.placement.is_single(room_id).await? && self.placement.ensure_single(room_id).await?.is_some();
+                if !is_single && let Some(redirect) = Box::pin(self.create_named(room_id, join)).await? {
                     return Ok(Found::Elsewhere(redirect));
                 }
                 self.seats.reserve_in_room(seat, room_id).await.map_err(|error| match error {

@@ -39,6 +39,8 @@ pub(crate) struct Placement {
     hosting: Arc<Hosting>,
     handovers: Arc<Handovers>,
     forecast: Mutex<Forecast>,
+    /// Apart, because named rooms take no turns of the router.
+    named_forecast: Mutex<Forecast>,
 }
 
 /// The result of a request that may create a room.
@@ -80,7 +82,8 @@ impl Drop for PendingGuard<'_> {
 
 impl Placement {
     pub(super) fn new(hosting: Arc<Hosting>, handovers: Arc<Handovers>) -> Self {
-        Self { local: Arc::clone(&hosting.local), hosting, handovers, forecast: Mutex::default() }
+        let (forecast, named_forecast) = Default::default();
+        Self { local: Arc::clone(&hosting.local), hosting, handovers, forecast, named_forecast }
     }
 
     /// Calls `attempt` with the router's plan and the server list used for that plan. With a remote registry, the

@@ -1,11 +1,12 @@
-//! Defines single and named rooms, and resolves joins by room type to single rooms.
+//! Defines and registers single and named rooms, and resolves joins by room type to single rooms.
 
 use std::sync::Arc;
 
-use super::Placement;
+use super::{PendingGuard, Placement};
 use crate::{
-    adapter::Freshness,
-    model::{RoomId, RoomRegistration, RoomType},
+    adapter::{AdapterError, AdapterResult, Creator, Freshness},
+    model::{RoomId, RoomRegistration, RoomType, ServerRegistration},
+    registry::Rejection,
     room::{
         DistributedRoomManager, InvalidRoomType, JoinError, JoinTarget, RoomConfig, RoomHooks,
         manager::refusal::refusal, single,
@@ -64,6 +65,43 @@ impl Placement {
         }
     }
 
+    /// Whether any server defines a single room of this name.
+    pub(crate) async fn is_single(&self, name: &RoomId) -> Result<bool, JoinError> {
+        let Some(registered) = RoomType::of_single(name) else { return Ok(false) };
+        let is_listed = self.local.adapter.is_served(&registered, Freshness::Cached);
+        Ok(self.local.types.defines_single(name) || is_listed.await.map_err(refusal)?)
+    }
+
+    /// Registers a named room for a join, on the server that is expected to have the fewest rooms.
+    pub(crate) async fn register_named(&self, name: &RoomId, room_type: &RoomType) -> AdapterResult<RoomRegistration> {
+        let adapter = self.local.adapter.as_ref();
+        let listed = adapter.server_list(Freshness::Cached).await?;
+        let (expected, guard) = {
+            let mut forecast = self.named_forecast.lock();
+            let expected = forecast.expected(&listed, 1);
+            let pending =
+                single::candidates(&expected, room_type).first().map(|(first, _)| forecast.begin(&first.server_id, 1));
+            (expected, pending.map(|pending| PendingGuard { forecast: &self.named_forecast, pending, owner: None }))
+        };
+        let record = match single::register(adapter, &expected, name, room_type, Creator::Join).await {
+            // The cached list may lack a server that has just started.
+            Err(AdapterError::Rejected(Rejection::NoCapacity(_))) => {
+                let tried = single::candidates(&listed, room_type);
+                let is_new = |server: &&ServerRegistration| {
+                    tried.iter().all(|(old, _)| old.server_epoch() != server.server_epoch())
+                };
+                let new: Vec<_> =
+                    adapter.server_list(Freshness::Current).await?.iter().filter(is_new).cloned().collect();
+                single::register(adapter, &new, name, room_type, Creator::Join).await?
+            }
+            outcome => outcome?,
+        };
+        if let Some(mut guard) = guard {
+            guard.owner.clone_from(&record.server_id);
+        }
+        Ok(record)
+    }
+
     /// If `target` requests a room type whose name belongs to a single room, changes `target` to request the single
     /// room.
     pub(crate) async fn resolve_single(&self, target: &mut JoinTarget) -> Result<(), JoinError> {
@@ -72,9 +110,7 @@ impl Placement {
             return Ok(());
         }
         let name = room_type.as_room_id();
-        let Some(registered) = RoomType::of_single(&name) else { return Ok(()) };
-        let is_listed = self.local.adapter.is_served(&registered, Freshness::Cached);
-        if self.local.types.defines_single(&name) || is_listed.await.map_err(refusal)? {
+        if self.is_single(&name).await? {
             *target = JoinTarget::Room(name);
         }
         Ok(())
