@@ -5,6 +5,7 @@
 #![allow(clippy::expect_used, clippy::unwrap_used, reason = "a test fails by a panic")]
 
 mod cluster_changes;
+mod founding;
 mod growth;
 mod handles;
 mod nodes;

@@ -1,10 +1,14 @@
 //! Proxies between an adapter and Redis.
 
+use std::{sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
 use test_support::redis::RedisServer;
 use tokio::{
     io::{self, AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},
     sync::{mpsc, oneshot, watch},
+    time::{Instant, sleep_until},
 };
 
 /// Works like a DNS name: new connections go to the current target, and open connections are unaffected.
@@ -65,6 +69,54 @@ async fn forward(client: TcpStream, port: u16, word: String, report: mpsc::Unbou
             break;
         }
         to_redis.write_all(&chunk[..length]).await?;
+    }
+    Ok(())
+}
+
+/// What a [`counting`] proxy has passed on.
+#[derive(Debug, Default)]
+pub struct Traffic {
+    /// The length of the longest chain of requests in which each was sent after the one before had reached Redis.
+    pub round_trips: usize,
+    pub commands: Vec<String>,
+}
+
+/// Returns the URL of a proxy that delays all requests, so that concurrent ones count as one round trip.
+pub async fn counting(redis: &RedisServer) -> (String, Arc<Mutex<Traffic>>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("redis://{}", listener.local_addr().unwrap());
+    let (port, traffic) = (redis.port, Arc::default());
+    let shared = Arc::clone(&traffic);
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            tokio::spawn(delay(client, port, Arc::clone(&shared)));
+        }
+    });
+    (url, traffic)
+}
+
+async fn delay(client: TcpStream, port: u16, traffic: Arc<Mutex<Traffic>>) -> io::Result<()> {
+    let redis = TcpStream::connect(("127.0.0.1", port)).await?;
+    client.set_nodelay(true).and(redis.set_nodelay(true))?;
+    let ((mut requests, mut to_client), (mut replies, mut to_redis)) = (client.into_split(), redis.into_split());
+    tokio::spawn(async move { io::copy(&mut replies, &mut to_client).await });
+    let (queue, mut queued) = mpsc::unbounded_channel();
+    let shared = Arc::clone(&traffic);
+    tokio::spawn(async move {
+        let mut chunk = vec![0; 1 << 16];
+        while let Ok(length @ 1..) = requests.read(&mut chunk).await {
+            let due = Instant::now() + Duration::from_millis(25);
+            let _ = queue.send((due, shared.lock().round_trips + 1, chunk[..length].to_vec()));
+        }
+    });
+    while let Some((due, round_trip, bytes)) = queued.recv().await {
+        sleep_until(due).await;
+        {
+            let mut traffic = traffic.lock();
+            traffic.round_trips = traffic.round_trips.max(round_trip);
+            traffic.commands.extend(String::from_utf8_lossy(&bytes).split("\r\n*").map(str::to_owned));
+        }
+        to_redis.write_all(&bytes).await?;
     }
     Ok(())
 }
