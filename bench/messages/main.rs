@@ -3,7 +3,7 @@
 //! - *In a room*: `roomraft loadtest` runs pairs of players on three `roomraft node` processes, one room per pair.
 //!   One player sends and the other replies. Both connect to the room's server, so no message crosses servers.
 //! - *Between servers*: a room calls `send_to_remote_room`, and a room on another server replies from
-//!   `on_remote_message`. The round trip is timed. Each direction looks up the owner with a linearizable read.
+//!   `on_remote_message`. The round trip is timed.
 //! - *Memory*: one node with default settings is measured idle, with 1,000 connections, and with those players in
 //!   rooms of four.
 //!

@@ -7,8 +7,8 @@ use std::{path::Path, sync::Arc, time::Duration};
 
 use super::{
     AdapterResult, ClaimDetails, Consistency, DistributedAdapter, EventFilter, EventStream, Freshness,
-    InternalRegistry, RawSnapshot, Sealed, ServerList, ShardedRegistry, StoreStatus, remote::own_events_filter, retry,
-    wrapping::innermost,
+    InternalRegistry, RawSnapshot, Recipient, Sealed, ServerList, ShardedRegistry, StoreStatus,
+    remote::own_events_filter, retry, wrapping::innermost,
 };
 use crate::{
     health::HealthProblem,
@@ -96,6 +96,13 @@ impl Backend {
     /// The longest known round trip to another server. Unlike `round_trips`, it starts no measurements.
     pub(crate) fn longest_round_trip(&self) -> Option<Duration> {
         self.internal().map_or_else(|| self.round_trips().into_values().max(), InternalRegistry::longest_round_trip)
+    }
+
+    /// Lets the backend ask `recipient` whether it accepts a message, for as long as that exists.
+    pub(crate) fn add_recipient(&self, recipient: &Arc<dyn Recipient>) {
+        if let Some(recipients) = self.internal().and_then(InternalRegistry::recipients) {
+            recipients.add(recipient);
+        }
     }
 
     /// The servers that are online.

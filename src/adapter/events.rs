@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::watch;
 
+use super::recipients::Recipients;
 use crate::model::{DistributedEvent, EventKind, EventPayload, Revision};
 
 /// How many events are kept for slow subscribers.
@@ -136,6 +137,7 @@ pub struct EventHub {
     end: watch::Sender<Option<u64>>,
     published: watch::Sender<()>,
     wall_time: WallTime,
+    recipients: Recipients,
 }
 
 /// Converts the registry's time, which stands still while a cluster is down.
@@ -162,12 +164,23 @@ impl EventHub {
         let (entries, forgotten, capacity) = (VecDeque::new(), Revision::default(), capacity.max(1));
         let ring = Ring { first: 0, entries, forgotten, capacity, bytes: 0 };
         let (end, published) = (watch::Sender::new(Some(0)), watch::Sender::new(()));
-        Self { ring: Arc::new(Mutex::new(ring)), end, published, wall_time: WallTime::default() }
+        Self {
+            ring: Arc::new(Mutex::new(ring)),
+            end,
+            published,
+            wall_time: WallTime::default(),
+            recipients: Recipients::default(),
+        }
     }
 
     /// Gives the registry's events the time of day from now on.
     pub(crate) fn convert_time(&self, conversion: impl Fn(u64) -> u64 + Send + 'static) {
         *self.wall_time.0.lock() = Some(Box::new(conversion));
+    }
+
+    /// The servers that take this hub's messages to their rooms.
+    pub(crate) fn recipients(&self) -> &Recipients {
+        &self.recipients
     }
 
     pub(crate) fn is_closed(&self) -> bool {

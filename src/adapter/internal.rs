@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use super::{AdapterResult, Consistency, RawSnapshot, ShardedRegistry, StoreStatus};
+use super::{AdapterResult, Consistency, RawSnapshot, Recipients, ShardedRegistry, StoreStatus};
 use crate::{
     clock::{Clock, ClockReading},
     health::HealthProblem,
@@ -66,6 +66,10 @@ pub trait InternalRegistry: Send + Sync {
     fn as_any(&self) -> &dyn Any;
     /// The calls for faults of single shards, if the backend has shards.
     fn sharded(&self) -> Option<&dyn ShardedRegistry> {
+        None
+    }
+    /// The servers that this backend may ask whether they accept a message, if it ever does.
+    fn recipients(&self) -> Option<&Recipients> {
         None
     }
     /// Reads what the reply to a claim lacks; `None` if the room no longer has this epoch.

@@ -21,6 +21,7 @@ pub(crate) mod lost_room;
 mod memory;
 mod outcome;
 mod raw_snapshot;
+mod recipients;
 mod registry_backend;
 mod registry_calls;
 mod remote;
@@ -65,6 +66,7 @@ pub(crate) use lost_room::{LeaseGap, RunOrigin};
 pub(crate) use lost_room::{LostRoom, Recovery};
 pub use memory::{MemoryAdapter, MemoryOptions};
 pub(crate) use raw_snapshot::{RawSnapshot, SnapshotContent};
+pub(crate) use recipients::{Recipient, Recipients, owner_of};
 pub use registry_backend::{RegistryBackend, SnapshotTerms};
 #[cfg(feature = "redis")]
 pub(crate) use registry_backend::{decode_snapshot, decode_with_logins, encode_snapshot};

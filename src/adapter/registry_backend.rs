@@ -8,13 +8,14 @@ use std::{collections::BTreeMap, fmt, path::Path, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use rand::seq::SliceRandom;
 use tokio::time::{Instant, sleep};
 
 use super::{
     AdapterError, AdapterResult, ClockRequest, Consistency, DeathReport, DistributedAdapter, EventFilter, EventHub,
     EventStream, HeldLock, InternalRegistry, Lease, RawSnapshot, SaveArguments, Sealed, StoreStatus, Support, Totals,
-    outcome, save_arguments, take_recipient,
+    outcome, owner_of, save_arguments, take_recipient,
 };
 use crate::{
     clock::{Clock, millis},
@@ -149,6 +150,16 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     async fn broadcast(&self, event: DistributedEvent) -> AdapterResult<()>;
     /// Sends an event to the subscribers of one node's adapter.
     async fn deliver(&self, node: NodeId, event: DistributedEvent) -> AdapterResult<()>;
+    /// Tries to address and deliver a room's message without a linearizable read. Nothing is sent if this returns `None`
+    /// or yields `false`.
+    #[doc(hidden)]
+    fn roomraft_deliver_conditionally(
+        &self,
+        _: Sealed,
+        _: &mut DistributedEvent,
+    ) -> Option<BoxFuture<'static, AdapterResult<bool>>> {
+        None
+    }
 }
 
 /// How large snapshots may be, and how long they are kept.
@@ -508,13 +519,9 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         data: serde_json::Value,
         player_id: Option<&PlayerId>,
     ) -> AdapterResult<()> {
-        let registry = self.view(Consistency::Linearizable).await?;
-        let room = registry.room(room_id).ok_or_else(|| Rejection::RoomUnknown(room_id.clone()))?;
-        let owner = room.server_id.as_ref().and_then(|server_id| registry.server(server_id));
-        let owner = owner.ok_or_else(|| Rejection::RoomOrphaned(room_id.clone()))?;
-        let event = DistributedEvent {
+        let mut event = DistributedEvent {
             kind: EventKind::RoomMessage,
-            server_id: Some(owner.server_id.clone()),
+            server_id: None,
             room_id: Some(room_id.clone()),
             payload: EventPayload::Message {
                 message_type: message_type.to_owned(),
@@ -524,7 +531,14 @@ impl<B: RegistryBackend> DistributedAdapter for B {
             timestamp: self.clock().wall_ms(),
             revision: None,
         };
-        self.deliver(owner.node_id, event).await
+        if let Some(is_sent) = self.roomraft_deliver_conditionally(Sealed, &mut event)
+            && is_sent.await?
+        {
+            return Ok(());
+        }
+        let registry = self.view(Consistency::Linearizable).await?;
+        let owner = owner_of(&registry, room_id)?;
+        self.deliver(owner.node_id, DistributedEvent { server_id: Some(owner.server_id.clone()), ..event }).await
     }
 
     async fn acquire_lock(&self, key: &str, ttl: Duration) -> AdapterResult<Option<LockToken>> {

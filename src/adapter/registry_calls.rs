@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    AdapterError, AdapterResult, ClaimDetails, ClockRequest, Consistency, InternalRegistry, RawSnapshot,
+    AdapterError, AdapterResult, ClaimDetails, ClockRequest, Consistency, InternalRegistry, RawSnapshot, Recipients,
     RegistryBackend, Sealed, StoreStatus, Support, outcome, registry_backend::encode_snapshot,
 };
 use crate::{
@@ -60,6 +60,10 @@ impl<B: RegistryBackend> InternalRegistry for B {
     async fn takes_writes(&self) -> AdapterResult<bool> {
         let has_format = self.look(Consistency::Local, Registry::check_internal_operations).await?.is_ok();
         Ok(has_format && self.roomraft_backend_support(Sealed) == Support::BuiltIn)
+    }
+
+    fn recipients(&self) -> Option<&Recipients> {
+        (self.roomraft_backend_support(Sealed) == Support::BuiltIn).then(|| self.hub().recipients())
     }
 
     async fn import_room(&self, import: RoomImport, snapshot: &RoomSnapshot) -> AdapterResult<()> {

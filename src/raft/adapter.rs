@@ -376,6 +376,14 @@ impl RegistryBackend for RaftAdapter {
         self.running().as_ref().map(wall_clocks::ask_voters).unwrap_or_default()
     }
 
+    fn roomraft_deliver_conditionally(
+        &self,
+        _: Sealed,
+        message: &mut DistributedEvent,
+    ) -> Option<BoxFuture<'static, AdapterResult<bool>>> {
+        self.calls().ok()?.deliver_conditionally(message)
+    }
+
     fn look<'s: 'f, 'f, T, F>(&'f self, consistency: Consistency, read: F) -> BoxFuture<'f, AdapterResult<T>>
     where
         T: Send + 'f,

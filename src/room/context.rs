@@ -281,8 +281,8 @@ impl RoomContext {
 
     /// Sends a message to a room on any server. The target's `on_remote_message` receives it at most once. Messages to
     /// one target arrive in order unless either room migrates. They are sent one at a time, and each takes about one
-    /// round trip to the cluster's leader. If 1,000 messages are queued for a target, further ones are dropped. A
-    /// message to a sleeping room waits for [its turn to wake it](crate::game#waking-many-rooms).
+    /// round trip to the cluster's leader or to the target's server. If 1,000 messages are queued for a target, further
+    /// ones are dropped. A message to a sleeping room waits for [its turn to wake it](crate::game#waking-many-rooms).
     pub fn send_to_room(&self, room_id: &RoomId, message_type: &str, data: &(impl Serialize + ?Sized)) {
         let (waker, room_id, message_type) = (Arc::clone(&self.waker), room_id.clone(), message_type.to_owned());
         let (effects, attempt) = (self.effects().clone(), self.core.outbox.join_attempt());

@@ -56,6 +56,8 @@ pub(crate) struct RoomCore {
     pub(crate) claimed_at: u64,
     /// True while the room is frozen for a migration. The manager then leaves ownership checks to the room's task.
     moving: AtomicBool,
+    /// Set before the room asks the registry to end it, park it or put it to sleep.
+    pub(crate) is_closing: AtomicBool,
     /// Whether the start of the room has had to wait for a server of a newer release.
     pub(crate) awaits_release: AtomicBool,
     /// Notified when the room's record may have changed.
@@ -200,6 +202,7 @@ impl RoomCore {
             epoch: AtomicU64::new(record.epoch.0),
             claimed_at: record.updated_at,
             moving: AtomicBool::new(false),
+            is_closing: AtomicBool::new(false),
             awaits_release: AtomicBool::new(false),
             record_changed: Notify::new(),
             config,

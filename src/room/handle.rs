@@ -1,6 +1,6 @@
 //! A handle to a room on this server.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -233,6 +233,17 @@ impl RoomHandle {
             }
             counts
         });
+    }
+
+    /// Whether the room runs, and has begun nothing that gives it up.
+    pub(crate) fn is_staying(&self) -> bool {
+        let is_leaving = self.core.is_moving() || self.core.is_closing.load(Ordering::Acquire);
+        self.core.has_started() && !is_leaving && self.core.ended.get().is_none() && self.stop.borrow().is_none()
+    }
+
+    /// How many commands wait in the mailbox.
+    pub(crate) fn backlog(&self) -> usize {
+        self.mailbox.max_capacity() - self.mailbox.capacity()
     }
 
     /// Delivers a message from elsewhere in the cluster; drops it if the mailbox is full. Returns `false` if the caller

@@ -1,19 +1,23 @@
 //! Sends events to other nodes' subscribers: at most once, in order per sender.
 //!
 //! Each other node has a bounded queue and a sender task, with one frame in flight at a time. Events that cannot be
-//! delivered are dropped and counted.
+//! delivered are dropped and counted. [Conditional messages](super::conditional) share the queue, which keeps the order.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use metrics::counter;
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot},
+    time::Instant,
+};
 
+use super::event_frame::{Frame, Outgoing};
 use crate::{
     adapter::{AdapterError, AdapterResult},
     raft::{
-        member::RaftNode,
-        peers::messages::{ApplicationRequest, ApplicationResponse},
+        member::{AskError, RaftNode},
+        peers::messages::{ApplicationRefusal, ApplicationResponse},
         types::NodeNumber,
     },
     util::task::boxed,
@@ -23,13 +27,18 @@ use crate::{
 const QUEUE_MAX: usize = 8192;
 /// Maximum size of the queued events per node, in bytes.
 const QUEUE_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// A frame is full once it has this many bytes.
-const FRAME_BYTES: usize = 1024 * 1024;
-/// Maximum number of events in a frame.
-const FRAME_EVENTS_MAX: usize = 1024;
+/// A node is *prompt* while it has answered a frame that is at most this old. Only such a node gets conditional
+/// messages, because their senders wait for it, and cannot turn to another owner if it has died.
+pub(super) const PROMPT_MAX: Duration = Duration::from_millis(5);
+/// How long a node gets no conditional messages after a refusal, which has cost a round trip in vain.
+const REFUSAL_PAUSE: Duration = Duration::from_millis(100);
 
 /// Maximum size of an event, in bytes.
 pub(in crate::raft) const EVENT_BYTES_MAX: usize = 1024 * 1024;
+
+/// Whether a conditional message is accepted; an error if that is unknown. Closing this drops the condition: unless a
+/// verdict has arrived, the message is then delivered like any event, in its order.
+pub(super) type Verdict = oneshot::Receiver<bool>;
 
 /// The outgoing event queues, one per peer.
 #[derive(Debug)]
@@ -46,20 +55,45 @@ struct Queue {
     events: mpsc::Sender<QueuedEvent>,
     /// The queue's remaining capacity, as one permit per byte.
     free_bytes: Arc<Semaphore>,
+    answers: Arc<Mutex<Answers>>,
+}
+
+/// When the last frame that a node has answered was sent, and the last one with a refusal.
+#[derive(Debug, Default)]
+struct Answers {
+    any: Option<Instant>,
+    refusal: Option<Instant>,
 }
 
 /// An encoded event, with the permit that counts its size against the queue limit.
 #[derive(Debug)]
 struct QueuedEvent {
-    bytes: Vec<u8>,
+    event: Outgoing,
     _permit: OwnedSemaphorePermit,
 }
 
 impl Queue {
-    fn put(&self, bytes: Vec<u8>) -> Option<()> {
+    fn new() -> (Self, mpsc::Receiver<QueuedEvent>) {
+        let (events, inbox) = mpsc::channel(QUEUE_MAX);
+        (Self { events, free_bytes: Arc::new(Semaphore::new(QUEUE_BYTES_MAX)), answers: Arc::default() }, inbox)
+    }
+
+    fn put(&self, bytes: Vec<u8>, verdict: Option<oneshot::Sender<bool>>) -> Option<()> {
         let size = u32::try_from(bytes.len()).ok()?;
         let permit = Arc::clone(&self.free_bytes).try_acquire_many_owned(size).ok()?;
-        self.events.try_send(QueuedEvent { bytes, _permit: permit }).ok()
+        self.events.try_send(QueuedEvent { event: Outgoing { bytes, verdict }, _permit: permit }).ok()
+    }
+}
+
+impl Answers {
+    fn record(&mut self, sent: Instant, has_refusal: bool) {
+        self.any = Some(sent);
+        self.refusal = if has_refusal { Some(sent) } else { self.refusal };
+    }
+
+    fn suggest_acceptance(&self, now: Instant) -> bool {
+        self.any.is_some_and(|sent| now - sent <= PROMPT_MAX)
+            && self.refusal.is_none_or(|sent| now - sent > REFUSAL_PAUSE)
     }
 }
 
@@ -75,14 +109,32 @@ impl EventQueues {
     pub(in crate::raft) fn post(&self, to: NodeNumber, event: Vec<u8>) -> AdapterResult<()> {
         let mut queues = self.queues.lock();
         let queue = queues.entry(to).or_insert_with(|| {
-            let (events, inbox) = mpsc::channel(QUEUE_MAX);
-            self.node.runtime().spawn(boxed(send_events(self.node.clone(), to, self.answer_max, inbox)));
-            Queue { events, free_bytes: Arc::new(Semaphore::new(QUEUE_BYTES_MAX)) }
+            let (queue, inbox) = Queue::new();
+            let answers = Arc::clone(&queue.answers);
+            self.node.runtime().spawn(boxed(send_events(self.node.clone(), to, self.answer_max, inbox, answers)));
+            queue
         });
-        queue.put(event).ok_or_else(|| {
+        queue.put(event, None).ok_or_else(|| {
             counter!("roomraft_events_undelivered_total").increment(1);
             AdapterError::Unavailable(format!("node {to:016x} does not take events fast enough"))
         })
+    }
+
+    /// Whether a conditional message to a node is likely to be accepted, and sooner than a read would end.
+    pub(super) fn suits_conditional(&self, to: NodeNumber) -> bool {
+        let is_likely = |queue: &Queue| queue.answers.lock().suggest_acceptance(Instant::now());
+        if !self.queues.lock().get(&to).is_some_and(is_likely) {
+            return false;
+        }
+        let voters = self.node.other_voters();
+        self.node.timing().latencies().is_as_near_as(to, &voters)
+    }
+
+    /// Queues a conditional message; `None` if there is no space.
+    pub(super) fn post_conditional(&self, to: NodeNumber, event: Vec<u8>) -> Option<Verdict> {
+        let (sender, verdict) = oneshot::channel();
+        self.queues.lock().get(&to)?.put(event, Some(sender))?;
+        Some(verdict)
     }
 
     /// Queues an encoded event for every other member. Skips members whose queue is full.
@@ -97,26 +149,57 @@ impl EventQueues {
     }
 }
 
-async fn send_events(node: RaftNode, to: NodeNumber, answer_max: Duration, mut events: mpsc::Receiver<QueuedEvent>) {
-    while let Some(first) = events.recv().await {
-        let mut bytes = first.bytes.len();
-        let mut frame = vec![first.bytes];
-        while bytes < FRAME_BYTES && frame.len() < FRAME_EVENTS_MAX {
-            let Ok(event) = events.try_recv() else { break };
-            bytes += event.bytes.len();
-            frame.push(event.bytes);
+async fn send_events(
+    node: RaftNode,
+    to: NodeNumber,
+    answer_max: Duration,
+    mut inbox: mpsc::Receiver<QueuedEvent>,
+    answers: Arc<Mutex<Answers>>,
+) {
+    let mut frame = Frame::default();
+    loop {
+        if frame.is_empty() {
+            let Some(first) = inbox.recv().await else { return };
+            frame.push(first.event);
         }
-        let count = frame.len() as u64;
-        match node.ask(to, ApplicationRequest::Publish(frame), answer_max).await {
-            Ok(ApplicationResponse::Done) => {}
-            Ok(other) => count_undelivered(to, count, &format!("{other:?}")),
-            Err(error) => count_undelivered(to, count, &error.to_string()),
+        while !frame.is_full()
+            && let Ok(next) = inbox.try_recv()
+        {
+            frame.push(next.event);
         }
+        let (count, sent) = (frame.len(), Instant::now());
+        let (request, conditional) = frame.seal();
+        frame = match accepted_of(node.ask(to, request, answer_max).await) {
+            Ok(accepted) => {
+                answers.lock().record(sent, accepted < conditional.len());
+                Frame::after_verdicts(conditional, accepted)
+            }
+            Err(AskError::Unsent(reason)) => {
+                count_undelivered(to, count - conditional.len(), &reason);
+                answers.lock().any = None;
+                Frame::after_verdicts(conditional, 0)
+            }
+            Err(AskError::Unknown(reason)) => {
+                count_undelivered(to, count, &reason);
+                answers.lock().any = None;
+                Frame::default()
+            }
+        };
     }
 }
 
-fn count_undelivered(to: NodeNumber, count: u64, reason: &str) {
-    counter!("roomraft_events_undelivered_total").increment(count);
+/// How many of a frame's conditional messages are accepted.
+fn accepted_of(answer: Result<ApplicationResponse, AskError>) -> Result<usize, AskError> {
+    match answer? {
+        ApplicationResponse::Done => Ok(0),
+        ApplicationResponse::Accepted(count) => Ok(count as usize),
+        ApplicationResponse::Refused(ApplicationRefusal::NotReady(reason)) => Err(AskError::Unsent(reason)),
+        other => Err(AskError::Unknown(format!("{other:?}"))),
+    }
+}
+
+fn count_undelivered(to: NodeNumber, count: usize, reason: &str) {
+    counter!("roomraft_events_undelivered_total").increment(count as u64);
     tracing::debug!(node = to, count, reason, "events were not delivered");
 }
 
@@ -126,11 +209,24 @@ mod tests {
 
     #[test]
     fn queue_enforces_its_byte_limit() {
-        let (events, mut inbox) = mpsc::channel(QUEUE_MAX);
-        let queue = Queue { events, free_bytes: Arc::new(Semaphore::new(QUEUE_BYTES_MAX)) };
-        let taken = (0..QUEUE_MAX).take_while(|_| queue.put(vec![0; EVENT_BYTES_MAX]).is_some()).count();
+        let (queue, mut inbox) = Queue::new();
+        let taken = (0..QUEUE_MAX).take_while(|_| queue.put(vec![0; EVENT_BYTES_MAX], None).is_some()).count();
         assert_eq!(taken, QUEUE_BYTES_MAX / EVENT_BYTES_MAX);
         drop(inbox.try_recv().expect("an event"));
-        assert!(queue.put(vec![0; EVENT_BYTES_MAX]).is_some(), "what was sent frees its bytes");
+        assert!(queue.put(vec![0; EVENT_BYTES_MAX], None).is_some(), "what was sent frees its bytes");
+    }
+
+    #[test]
+    fn only_a_prompt_node_without_a_recent_refusal_gets_conditional_messages() {
+        let (mut answers, start) = (Answers::default(), Instant::now());
+        assert!(!answers.suggest_acceptance(start));
+        answers.record(start, false);
+        assert!(answers.suggest_acceptance(start + PROMPT_MAX));
+        assert!(!answers.suggest_acceptance(start + 2 * PROMPT_MAX));
+        answers.record(start, true);
+        for (after, expected) in [(REFUSAL_PAUSE, false), (2 * REFUSAL_PAUSE, true)] {
+            answers.record(start + after, false);
+            assert_eq!(answers.suggest_acceptance(start + after), expected);
+        }
     }
 }

@@ -9,9 +9,11 @@
 
 mod applied;
 pub(in crate::raft) mod cluster_clock;
+mod conditional;
 mod death_reports;
 mod death_tally;
 pub(in crate::raft) mod event_codec;
+mod event_frame;
 pub(in crate::raft) mod event_queues;
 pub(in crate::raft) mod formats;
 pub(in crate::raft) mod leader;
@@ -27,6 +29,7 @@ pub(in crate::raft) mod wall_clocks;
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use tokio::{
     sync::oneshot,
     task::JoinSet,
@@ -36,6 +39,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use self::{
+    conditional::{Finding, PresumedOwner},
     event_codec::{decode_event, encode_event},
     event_queues::{EVENT_BYTES_MAX, EventQueues},
     leader::Leader,
@@ -161,6 +165,7 @@ impl RaftCalls {
         let leases = Arc::new(leases);
         let handler = RequestHandler {
             raft,
+            registry,
             leader: Arc::clone(&leader),
             learners: node.learners().clone(),
             leases: Arc::clone(&leases),
@@ -380,6 +385,22 @@ impl RaftCalls {
         self.shared.queues.post(node.0, encode_limited(&event)?)
     }
 
+    /// Addresses a room's message to its presumed owner, and sends it as a [`conditional`] one if that is likely to
+    /// save time. The future tells whether it is sent.
+    pub(in crate::raft) fn deliver_conditionally(
+        self,
+        message: &mut DistributedEvent,
+    ) -> Option<BoxFuture<'static, AdapterResult<bool>>> {
+        let owner = self.registry().read(|registry| PresumedOwner::of(registry, message.room_id.as_ref()?));
+        let owner = owner.filter(|owner| self.shared.queues.suits_conditional(owner.node_id.0))?;
+        message.server_id = Some(owner.server_id.clone());
+        let verdict = self.shared.queues.post_conditional(owner.node_id.0, encode_limited(message).ok()?)?;
+        Some(Box::pin(conditional::outcome(verdict, async move {
+            let check = |()| self.registry().read(|current| owner.check(current));
+            self.catch_up().await.map_or(Finding::Unconfirmed, check)
+        })))
+    }
+
     /// Retries `attempt` on the Raft runtime until it succeeds or the call times out.
     async fn retry<T, F>(&self, attempt: impl Fn() -> F + Send + Sync + 'static) -> AdapterResult<T>
     where
@@ -436,6 +457,7 @@ fn encode_limited(event: &DistributedEvent) -> AdapterResult<Vec<u8>> {
 #[derive(Debug)]
 struct RequestHandler {
     raft: RaftHandle,
+    registry: SharedRegistry,
     leader: Arc<Leader>,
     learners: Learners,
     leases: Arc<Leases>,
@@ -485,6 +507,9 @@ impl PeerHandler for RequestHandler {
                 ApplicationRequest::Publish(events) => {
                     self.hub.publish(events.iter().filter_map(|event| decode_event(event)));
                     ApplicationResponse::Done
+                }
+                ApplicationRequest::PublishConditional(events) => {
+                    ApplicationResponse::Accepted(conditional::receive(&events, &self.registry, &self.hub))
                 }
             }
         }

@@ -133,6 +133,9 @@ pub enum ApplicationRequest {
     Space,
     /// Pace saves by this free space of the fullest voter, in bytes. Answered by `Done`. Sent only since data format 9.
     LeastFree(Option<u64>),
+    /// Like `Publish`, but the events marked with `true` are messages to rooms that the receiver may refuse. Answered by
+    /// `Accepted`. Sent only since data format 9.
+    PublishConditional(Vec<(bool, Vec<u8>)>),
 }
 
 /// The answer to an [`ApplicationRequest`].
@@ -156,6 +159,8 @@ pub enum ApplicationResponse {
     WallClock(Option<ClockReading>),
     /// The node's disk space and stated quota.
     Space(SpaceReport),
+    /// This many of the conditional messages are delivered, from the first on. The others had no effect.
+    Accepted(u32),
 }
 
 /// A voter's response to a witness's report that a server has died.

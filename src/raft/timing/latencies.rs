@@ -17,6 +17,8 @@ const ALIVE_FOR: Duration = Duration::from_secs(3);
 const KEEP_FOR: Duration = Duration::from_secs(30);
 /// Interval between latency measurements for nodes that are not polled regularly.
 const MEASURE_EVERY: Duration = Duration::from_mins(10);
+/// Round trips that differ by no more than this count as equal.
+const TOLERANCE: Duration = Duration::from_millis(1);
 
 /// The latest samples for each node, oldest first.
 #[derive(Debug, Default)]
@@ -45,6 +47,12 @@ impl Latencies {
     pub(in crate::raft) fn round_trip(&self, node: NodeNumber) -> Option<Duration> {
         let samples = self.samples.get(&node).filter(|samples| samples.len() == SAMPLES)?;
         samples.iter().map(|(_, round_trip)| *round_trip).min()
+    }
+
+    /// Whether `node` is known to be as near as the nearest of `others`.
+    pub(in crate::raft) fn is_as_near_as(&self, node: NodeNumber, others: &[NodeNumber]) -> bool {
+        let nearest = others.iter().filter_map(|other| self.round_trip(*other)).min();
+        self.round_trip(node).zip(nearest).is_some_and(|(round_trip, nearest)| round_trip <= nearest + TOLERANCE)
     }
 
     pub(in crate::raft) fn needs_sample(&self, node: NodeNumber, now: Instant) -> bool {
@@ -92,6 +100,16 @@ mod tests {
             latencies.round_trip(2)
         });
         assert_eq!(seen, [None, None, Some(MS(1)), Some(MS(1)), Some(MS(150)), Some(MS(2))]);
+    }
+
+    #[test]
+    fn node_is_compared_with_the_nearest_measured_one() {
+        let mut latencies = Latencies::default();
+        for (node, round_trip) in [(1, 1), (2, 2), (3, 4)].repeat(SAMPLES) {
+            latencies.record(node, MS(round_trip), Instant::now());
+        }
+        assert_eq!([2, 3, 4].map(|node| latencies.is_as_near_as(node, &[1, 3, 4])), [true, false, false]);
+        assert!(!latencies.is_as_near_as(1, &[]));
     }
 
     #[test]

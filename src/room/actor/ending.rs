@@ -11,6 +11,7 @@ use crate::{
 impl RoomActor {
     /// Ends the room on this server. Depending on `ended`, also unregisters or parks the room before returning.
     pub(super) async fn end(mut self, ended: Ended) -> Option<Box<EndedRoom>> {
+        self.core().is_closing.store(true, Ordering::Release);
         if self.core().ended.get().is_some() {
             // The room was ended from outside while a hook blocked this task.
             self.handle.wait_until_ended().await;

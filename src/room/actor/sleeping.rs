@@ -3,7 +3,11 @@
 //! The registry refuses to put a room to sleep while a seat is taken, so no join is lost. Messages that arrive while
 //! the room is falling asleep are resent, which wakes the room.
 
-use std::{pin::pin, sync::Arc, time::Duration};
+use std::{
+    pin::pin,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use tokio::time::Instant;
 
@@ -91,6 +95,7 @@ impl RoomActor {
         let (shared, room) = (Arc::clone(&self.shared), self.core().room_epoch());
         let wakes_at = self.context.next_timer_in().map(|wait| shared.clock.wall_ms().saturating_add(millis(wait)));
         let terms = Sleep::new(wakes_at, self.saving.expire_after.map(millis));
+        self.core().is_closing.store(true, Ordering::Release);
         let is_refused = tokio::select! {
             biased;
             // Treat lost ownership as success: an earlier attempt may have put the room to sleep.
@@ -98,6 +103,7 @@ impl RoomActor {
             _ = wait_for_abandon(&mut self.receivers.stop) => false,
         };
         if is_refused {
+            self.core().is_closing.store(false, Ordering::Release);
             self.timers.sleep_at = Some(Instant::now() + PAUSE);
         } else {
             self.ending = Some(Ended::Asleep);

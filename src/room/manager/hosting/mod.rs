@@ -1,5 +1,6 @@
 //! The rooms that run on this server: starts them, takes them over, moves them, and reconciles them with the registry.
 
+mod acceptance;
 mod blocked_room;
 pub(super) mod drain;
 pub(super) mod launch;
@@ -23,8 +24,9 @@ use std::sync::{
 
 use tokio::sync::Notify;
 
-use self::table::RoomTable;
+use self::{acceptance::Acceptance, table::RoomTable};
 use super::{last_save::LastSave, local_server::LocalServer};
+use crate::adapter::Recipient;
 
 pub(crate) struct Hosting {
     pub(super) local: Arc<LocalServer>,
@@ -39,20 +41,27 @@ pub(crate) struct Hosting {
     comparison_due: AtomicBool,
     /// Set while this server may have capacity reserved for ownerless rooms.
     reserving: AtomicBool,
+    /// The backend has only a weak reference to it.
+    _acceptance: Arc<dyn Recipient>,
 }
 
 impl Hosting {
     pub(super) fn new(local: Arc<LocalServer>) -> Self {
+        let table = Arc::<RoomTable>::default();
+        let (server_id, lease) = (local.options.server_id.clone(), Arc::clone(&local.shared.lease));
+        let acceptance: Arc<dyn Recipient> = Arc::new(Acceptance { server_id, lease, table: Arc::clone(&table) });
+        local.adapter.add_recipient(&acceptance);
         Self {
             local,
-            table: Arc::default(),
             last_save: Arc::default(),
+            table,
             #[cfg(feature = "gateway")]
             match_watchers: match_watchers::MatchWatchers::default(),
             compare_now: Notify::new(),
             claim_now: Notify::new(),
             comparison_due: AtomicBool::new(false),
             reserving: AtomicBool::new(false),
+            _acceptance: acceptance,
         }
     }
 

@@ -3,6 +3,7 @@
 use std::{
     collections::{HashMap, VecDeque},
     sync::Arc,
+    time::Duration,
 };
 
 use parking_lot::Mutex;
@@ -103,6 +104,17 @@ impl RoomTable {
 
     pub(crate) fn room(&self, room_id: &RoomId) -> Option<RoomHandle> {
         self.inner.lock().rooms.get(room_id).map(|entry| entry.handle.clone())
+    }
+
+    /// Also `false` if the table stays locked for `patience`.
+    pub(crate) fn has_room(
+        &self,
+        room_id: &RoomId,
+        patience: Duration,
+        is_wanted: impl Fn(&RoomHandle) -> bool,
+    ) -> bool {
+        let inner = self.inner.try_lock_for(patience);
+        inner.is_some_and(|inner| inner.rooms.get(room_id).is_some_and(|entry| is_wanted(&entry.handle)))
     }
 
     pub(crate) fn waitlist(&self, room_id: &RoomId) -> Option<Arc<Waitlist>> {
