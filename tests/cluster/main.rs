@@ -32,6 +32,7 @@ mod requests;
 mod restart;
 mod rollbacks;
 mod rolling;
+mod room_messages;
 mod rotation;
 mod sessions;
 mod slow_disk;

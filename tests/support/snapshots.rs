@@ -16,7 +16,8 @@ pub async fn until_saved(cluster: &Cluster, room_id: &str, players: usize, is_wa
     .await;
 }
 
-fn operators_token(cluster: &Cluster) -> String {
+/// The token that the cluster's `/admin` routes need.
+pub fn operators_token(cluster: &Cluster) -> String {
     let derived = || {
         let secret = cluster.folder.path().join("secret").display().to_string();
         run(&["cert", "token", "--secret-file", &secret]).stdout.trim().to_owned()
