@@ -185,6 +185,19 @@ impl Kind {
         )
     }
 
+    /// Whether the fault may lose a message between two nodes.
+    pub(crate) fn separates(&self, one: usize, other: usize) -> bool {
+        match *self {
+            Self::Crash { node, .. }
+            | Self::Stop { node }
+            | Self::Deploy { node, .. }
+            | Self::Pause { node }
+            | Self::FullDisk { node }
+            | Self::Reset { node, .. } => node == one || node == other,
+            _ => self.concerns(one, other) || self.concerns(other, one),
+        }
+    }
+
     fn switch_links(&self, begins: bool, nodes: &[Node]) {
         let all = (0..nodes.len()).flat_map(|from| (0..nodes.len()).map(move |to| (from, to)));
         let network = nodes[0].network();

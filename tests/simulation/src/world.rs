@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::rules::{
-    aborts::Aborts, expiries::Expiries, leases::Leases, locks::Locks, matches::Matches, moments::Moments,
-    outputs::Outputs, prizes::Prizes, registries::Registries, requests::Requests, rooms::Rooms, service::Service,
-    statuses::Statuses, stops::Stops, timelines::Timelines, witnesses::Witnesses, writes::Writes,
+    aborts::Aborts, expiries::Expiries, leases::Leases, letters::Letters, locks::Locks, matches::Matches,
+    moments::Moments, outputs::Outputs, prizes::Prizes, registries::Registries, requests::Requests, rooms::Rooms,
+    service::Service, statuses::Statuses, stops::Stops, timelines::Timelines, witnesses::Witnesses, writes::Writes,
 };
 
 /// Global state of a simulation run: the clock, the event trace and the invariant checkers.
@@ -52,6 +52,7 @@ pub(crate) struct GameRules {
     pub(crate) expiries: Expiries,
     pub(crate) statuses: Statuses,
     pub(crate) writes: Writes,
+    pub(crate) letters: Letters,
 }
 
 impl World {

@@ -3,7 +3,7 @@
 //!
 //! | to understand | read |
 //! |---|---|
-//! | the rooms of a game, and what its players do | `alarms`, `bank`, `bugs`, `chests`, `queue`, `releases`, `results` |
+//! | the rooms of a game, and what its players do | `alarms`, `bank`, `bugs`, `chests`, `letters`, `queue`, `releases`, `results` |
 //! | how hooks tell the rules what they do | `observer` |
 //! | how players join, repeat requests and come back | `client`, `socket` |
 //! | what the registry has stored | `records` |
@@ -14,6 +14,7 @@ mod bank;
 mod bugs;
 mod chests;
 mod client;
+mod letters;
 mod observer;
 mod queue;
 mod records;
@@ -50,6 +51,8 @@ pub(crate) enum Game {
     Bugs,
     /// Rooms that award one prize and then close.
     Chests,
+    /// Programs send series of messages to rooms that move, sleep and end.
+    Letters,
     /// Parties and single players wait in a queue for matches of two teams.
     Queue,
     /// A second release of the game is deployed node by node, and rolled back.
@@ -75,6 +78,7 @@ impl Game {
             Self::Releases => releases::define(manager, release),
             Self::Results => results::define(manager, Arc::clone(world)),
             Self::Chests => chests::define(manager),
+            Self::Letters => letters::define(manager),
             Self::Queue => return Some(queue::define(manager)),
         }
         None
@@ -130,6 +134,7 @@ impl Session {
                 Game::Bank => bank::start(&shared),
                 Game::Results => results::start(&shared),
                 Game::Chests => chests::start(&shared),
+                Game::Letters => letters::start(&shared),
                 Game::Queue => queue::start(&shared),
                 Game::Bugs => bugs::start(&shared, bugs),
                 Game::Releases => releases::start(&shared),
@@ -168,6 +173,7 @@ impl Session {
             Game::Results => {
                 waiting.map(|it| format!("{it} cannot score")).or_else(|| results::unfinished(&self.shared))
             }
+            Game::Letters => waiting.map(|it| format!("{it} cannot send")),
             Game::Queue => waiting.map(|it| format!("{it} gets no match")),
             Game::Bugs => waiting.map(|it| format!("{it} cannot deposit")),
             Game::Releases => {

@@ -73,3 +73,16 @@ pub(super) fn handles(ctx: &RoomContext, request: &str, moment: Moment) {
     let world = &ctx.shared::<Observer>().world;
     world.check(|rules, _| rules.games.requests.handled(request, moment, &rules.games.moments));
 }
+
+/// Records that the room handles a letter.
+pub(super) fn gets_letter(ctx: &RoomContext, number: usize) {
+    let Some(server) = ctx.shared::<Observer>().server.upgrade() else { return };
+    let (world, node) = (&server.world, server.node);
+    world.check(|rules, now_ms| rules.games.letters.handled(number, node, now_ms));
+    if world.rules(|rules| rules.games.letters.is_awaited(number, node)) {
+        world.print_once("a letter arrives without a read");
+    }
+    if world.rules(|rules| rules.games.letters.follows_change(number)) {
+        world.print_once("a room changes its owner between two letters");
+    }
+}

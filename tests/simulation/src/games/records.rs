@@ -81,6 +81,7 @@ impl Records {
             if let Some(release) = record.release.filter(|_| self.game == Game::Releases && room.is_asleep()) {
                 world.check(|_, _| releases::check_seats(name, room.max_players, release));
             }
+            world.rules(|rules| rules.games.letters.owned(name, room.server_id.as_ref().map(|_| room.epoch.0)));
             record.update(&room, &releases, world.now_ms());
             record.awaits_player = registry.seats(&room.room_id).iter().any(|seat| seat.state == SeatState::Away);
             let stored_by = registry.snapshot_meta(&room.room_id).map(|snapshot| snapshot.index);
@@ -89,6 +90,9 @@ impl Records {
                 record.store(name, state(node, &room.room_id), world);
             }
             self.rooms.insert(name.to_owned(), record);
+        }
+        for room in before.keys() {
+            world.rules(|rules| rules.games.letters.owned(room, None));
         }
         for (room, record) in before.iter().filter(|_| self.game.keeps_rooms()) {
             record.check_deletion(room, world);

@@ -6,6 +6,7 @@ pub(crate) mod aborts;
 pub(crate) mod coins;
 pub(crate) mod expiries;
 pub(crate) mod leases;
+pub(crate) mod letters;
 pub(crate) mod locks;
 pub(crate) mod matches;
 pub(crate) mod moments;

@@ -37,3 +37,9 @@ fn service_gets_each_saved_request_and_no_other() {
     assert!(report.contains("the database down"), "{report}");
     simulate(&["run", "11", "--game", "results"]);
 }
+
+#[test]
+fn messages_follow_their_rooms_in_order() {
+    let report = simulate(&["run", "1", "--game", "letters", "--each-node", "kill"]);
+    assert!(report.contains("without a read") && report.contains("between two letters"), "{report}");
+}
