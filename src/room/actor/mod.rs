@@ -26,6 +26,7 @@ mod gate;
 mod guard;
 mod hook;
 mod joining;
+mod lease;
 mod leaving;
 mod lost_room;
 mod mailbox;
@@ -72,6 +73,7 @@ use gate::Gate;
 use guard::{HookOf, guard_call};
 pub(crate) use hook::HOOK_LIMIT;
 use hook::Hook;
+use lease::{wait_for, wait_for_abandon, wait_for_stop};
 pub(crate) use mailbox::{Mailbox, WeakMailbox};
 pub(crate) use move_in::{FormerOwner, leave_to_others, park_failed};
 use record::Record;
@@ -279,37 +281,6 @@ impl RoomActor {
         }
         self.push_update();
         Ok(())
-    }
-
-    /// Pauses the room until the server's lease is valid. Returns an error if the room is abandoned.
-    async fn wait_for_lease(&mut self) -> Result<(), Ended> {
-        let mut stood_still = false;
-        loop {
-            // Check ownership first: a server that has registered again has a valid lease, but has lost its old rooms.
-            if let Some(stop @ Stop::Abandon(_)) = &*self.receivers.stop.borrow() {
-                return Err(stop.clone().into());
-            }
-            if self.shared.lease.may_act() {
-                if stood_still {
-                    self.timers.resume_after_pause();
-                }
-                self.core().saved_for_stop.clear();
-                return Ok(());
-            }
-            stood_still = true;
-            tokio::select! {
-                () = self.shared.lease.renewed() => {}
-                stop = wait_for_abandon(&mut self.receivers.stop) => return Err(stop.into()),
-            }
-        }
-    }
-
-    /// Waits for a valid lease in the middle of handling an [`Item`]. Returns `false` if this server has lost the room;
-    /// the room then ends after the item.
-    async fn is_still_owner(&mut self) -> bool {
-        let Err(ended) = self.wait_for_lease().await else { return true };
-        self.ending = Some(ended);
-        false
     }
 
     async fn next(&mut self, stopped: Pin<&mut impl Future<Output = Stop>>) -> Item {
@@ -542,23 +513,6 @@ impl RoomActor {
 
     fn core(&self) -> &RoomCore {
         self.handle.core()
-    }
-}
-
-/// Waits for a request to end the room.
-fn wait_for_stop(stop: &mut watch::Receiver<Option<Stop>>) -> impl Future<Output = Stop> {
-    wait_for(stop, |_| true)
-}
-
-/// Waits for [`Stop::Abandon`].
-fn wait_for_abandon(stop: &mut watch::Receiver<Option<Stop>>) -> impl Future<Output = Stop> {
-    wait_for(stop, |stop| matches!(stop, Stop::Abandon(_)))
-}
-
-async fn wait_for(stop: &mut watch::Receiver<Option<Stop>>, counts: impl Fn(&Stop) -> bool) -> Stop {
-    match stop.wait_for(|stop| stop.as_ref().is_some_and(&counts)).await.ok().and_then(|stop| stop.clone()) {
-        Some(stop) => stop,
-        None => std::future::pending().await,
     }
 }
 

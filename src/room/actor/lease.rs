@@ -1,0 +1,56 @@
+//! Pauses a room while its server has no lease, and waits for requests to stop.
+
+use tokio::sync::watch;
+
+use super::{RoomActor, Stop};
+use crate::room::core::Ended;
+
+impl RoomActor {
+    /// Pauses the room until the server's lease is valid. Returns an error if the room is abandoned.
+    pub(super) async fn wait_for_lease(&mut self) -> Result<(), Ended> {
+        let mut stood_still = false;
+        loop {
+            // Check ownership first: a server that has registered again has a valid lease, but has lost its old rooms.
+            if let Some(stop @ Stop::Abandon(_)) = &*self.receivers.stop.borrow() {
+                return Err(stop.clone().into());
+            }
+            if self.shared.lease.may_act() {
+                if stood_still {
+                    self.timers.resume_after_pause();
+                }
+                self.core().saved_for_stop.clear();
+                return Ok(());
+            }
+            stood_still = true;
+            tokio::select! {
+                () = self.shared.lease.renewed() => {}
+                stop = wait_for_abandon(&mut self.receivers.stop) => return Err(stop.into()),
+            }
+        }
+    }
+
+    /// Waits for a valid lease in the middle of handling an [`Item`]. Returns `false` if this server has lost the room;
+    /// the room then ends after the item.
+    pub(super) async fn is_still_owner(&mut self) -> bool {
+        let Err(ended) = self.wait_for_lease().await else { return true };
+        self.ending = Some(ended);
+        false
+    }
+}
+
+/// Waits for a request to end the room.
+pub(super) fn wait_for_stop(stop: &mut watch::Receiver<Option<Stop>>) -> impl Future<Output = Stop> {
+    wait_for(stop, |_| true)
+}
+
+/// Waits for [`Stop::Abandon`].
+pub(super) fn wait_for_abandon(stop: &mut watch::Receiver<Option<Stop>>) -> impl Future<Output = Stop> {
+    wait_for(stop, |stop| matches!(stop, Stop::Abandon(_)))
+}
+
+pub(super) async fn wait_for(stop: &mut watch::Receiver<Option<Stop>>, counts: impl Fn(&Stop) -> bool) -> Stop {
+    match stop.wait_for(|stop| stop.as_ref().is_some_and(&counts)).await.ok().and_then(|stop| stop.clone()) {
+        Some(stop) => stop,
+        None => std::future::pending().await,
+    }
+}
