@@ -51,6 +51,17 @@ pub(in crate::gateway) struct Reader {
     memory: Arc<Semaphore>,
 }
 
+/// What the reader does after a packet.
+enum Next {
+    Read,
+    /// Queue the call, which counts `cost` bytes against [`WAITING_BYTES_MAX`].
+    Queue {
+        call: Call,
+        cost: u32,
+    },
+    Close(CloseReason),
+}
+
 impl Reader {
     pub(in crate::gateway) fn new(
         shared: Arc<Shared>,
@@ -71,7 +82,7 @@ impl Reader {
             let now = Instant::now();
             self.state.hear(now);
             let bytes = match message {
-                Ok(Message::Text(text)) => text.into(),
+                Ok(Message::Text(text)) => Bytes::from(text),
                 Ok(Message::Binary(bytes)) => bytes,
                 Ok(Message::Pong(answer)) => {
                     if answer == self.state.question() {
@@ -88,7 +99,15 @@ impl Reader {
                 continue;
             }
             let pause = self.byte_rate.take(bytes.len(), now);
-            if let Some(end) = self.take(bytes, now).await {
+            let next = self.take(&bytes, now);
+            // Free the raw text before waiting for queue space.
+            drop(bytes);
+            let end = match next {
+                Next::Read => None,
+                Next::Queue { call, cost } => self.queue(call, cost).await,
+                Next::Close(end) => Some(end),
+            };
+            if let Some(end) = end {
                 break end;
             }
             if let Some(until) = pause {
@@ -117,23 +136,23 @@ impl Reader {
         found
     }
 
-    /// Handles one message. Returns a reason if the connection must close.
-    async fn take(&mut self, bytes: Bytes, now: Instant) -> Option<CloseReason> {
+    /// Handles one packet as far as that needs no waiting.
+    fn take(&mut self, bytes: &[u8], now: Instant) -> Next {
         self.shared.messages.increment(1);
         if !self.packet_rate.admit(now) {
-            let refusal = self.packet_rate.refusal(&bytes, now);
+            let refusal = self.packet_rate.refusal(bytes, now);
             if !matches!(refusal, Some(Packet::Error { .. })) {
                 count_dropped("rate");
             }
             if let Some(refusal) = refusal {
                 send(&self.connection, &refusal);
             }
-            return None;
+            return Next::Read;
         }
-        let shape = check_message(&bytes);
+        let shape = check_message(bytes);
         let action = match &shape {
-            Ok(_) => self.sorter.sort(&bytes),
-            Err(problem) => self.sorter.refuse(&bytes, problem),
+            Ok(_) => self.sorter.sort(bytes),
+            Err(problem) => self.sorter.refuse(bytes, problem),
         };
         match action {
             Action::Ignore(reason) => count_dropped(reason),
@@ -152,19 +171,17 @@ impl Reader {
                 if let Some(packet) = packet {
                     send(&self.connection, &packet);
                 }
-                return Some(CloseReason::Malformed);
+                return Next::Close(CloseReason::Malformed);
             }
             Action::Call(call) => {
                 self.announce_limits(&call);
                 self.announce_addresses(&call);
                 let values = shape.map_or(0, |shape| shape.values);
                 let cost = (bytes.len() + values * VALUE_BYTES).min(WAITING_BYTES_MAX);
-                // Free the raw text before waiting for queue space.
-                drop(bytes);
-                return self.dispatch(call, u32::try_from(cost).unwrap_or(u32::MAX)).await;
+                return self.dispatch(call, u32::try_from(cost).unwrap_or(u32::MAX));
             }
         }
-        None
+        Next::Read
     }
 
     fn announce_addresses(&self, call: &Call) {
@@ -194,12 +211,16 @@ impl Reader {
         }
     }
 
-    /// Passes a call to the room or the queue. Returns a close reason if the queue is closed.
-    async fn dispatch(&self, mut call: Call, cost: u32) -> Option<CloseReason> {
-        if let Call::RoomMessage(message) = call {
-            let memory = Arc::clone(&self.memory).try_acquire_many_owned(cost).ok();
-            call = Call::RoomMessage(self.state.say(message, memory)?);
-        }
+    /// Passes a message directly to the room if possible.
+    fn dispatch(&self, call: Call, cost: u32) -> Next {
+        let Call::RoomMessage(message) = call else { return Next::Queue { call, cost } };
+        let memory = Arc::clone(&self.memory).try_acquire_many_owned(cost).ok();
+        let refused = self.state.say(message, memory);
+        refused.map_or(Next::Read, |message| Next::Queue { call: Call::RoomMessage(message), cost })
+    }
+
+    /// Queues a call for the connection's task. Returns a close reason if the queue is closed.
+    async fn queue(&self, call: Call, cost: u32) -> Option<CloseReason> {
         let space = async {
             let memory = Arc::clone(&self.memory).acquire_many_owned(cost).await.ok()?;
             Some((memory, self.calls.reserve().await.ok()?))

@@ -1,5 +1,7 @@
 //! Ends a room on this server.
 
+use std::sync::atomic::Ordering;
+
 use super::{EndedRoom, RoomActor, leave_to_others, unregister};
 use crate::{
     adapter::{AdapterError, Pauses, Retryable, retry},

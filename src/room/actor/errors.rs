@@ -17,7 +17,12 @@ use crate::{
 impl RoomActor {
     /// Passes a hook's error to `on_error`. A panic or timeout ends the room's task.
     pub(super) async fn check(&mut self, outcome: Result<(), RoomError>) {
-        let Err(error) = outcome else { return };
+        if let Err(error) = outcome {
+            Box::pin(self.handle_error(error)).await;
+        }
+    }
+
+    async fn handle_error(&mut self, error: RoomError) {
         if error.is_fatal() {
             self.context.saves.end();
             self.report_panic(&error);

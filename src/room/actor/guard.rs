@@ -46,7 +46,7 @@ pub(super) async fn guard<T>(
             progress
         });
         let late = |_| RoomError::TimedOut { hook: name.1, seconds: limit.as_secs() };
-        timeout(limit, measured).await.map_err(late)?
+        Box::pin(timeout(limit, measured)).await.map_err(late)?
     };
     outcome.unwrap_or_else(|panic| Err(panicked(&*panic)))
 }

@@ -8,25 +8,12 @@ use crate::room::core::Ended;
 impl RoomActor {
     /// Pauses the room until the server's lease is valid. Returns an error if the room is abandoned.
     pub(super) async fn wait_for_lease(&mut self) -> Result<(), Ended> {
-        let mut stood_still = false;
-        loop {
-            // Check ownership first: a server that has registered again has a valid lease, but has lost its old rooms.
-            if let Some(stop @ Stop::Abandon(_)) = &*self.receivers.stop.borrow() {
-                return Err(stop.clone().into());
-            }
-            if self.shared.lease.may_act() {
-                if stood_still {
-                    self.timers.resume_after_pause();
-                }
-                self.core().saved_for_stop.clear();
-                return Ok(());
-            }
-            stood_still = true;
-            tokio::select! {
-                () = self.shared.lease.renewed() => {}
-                stop = wait_for_abandon(&mut self.receivers.stop) => return Err(stop.into()),
-            }
+        if !self.may_act()? {
+            Box::pin(self.wait_for_renewal()).await?;
+            self.timers.resume_after_pause();
         }
+        self.core().saved_for_stop.clear();
+        Ok(())
     }
 
     /// Waits for a valid lease in the middle of handling an [`Item`]. Returns `false` if this server has lost the room;
@@ -35,6 +22,24 @@ impl RoomActor {
         let Err(ended) = self.wait_for_lease().await else { return true };
         self.ending = Some(ended);
         false
+    }
+
+    fn may_act(&self) -> Result<bool, Ended> {
+        // Check ownership first: a server that has registered again has a valid lease, but has lost its old rooms.
+        if let Some(stop @ Stop::Abandon(_)) = &*self.receivers.stop.borrow() {
+            return Err(stop.clone().into());
+        }
+        Ok(self.shared.lease.may_act())
+    }
+
+    async fn wait_for_renewal(&mut self) -> Result<(), Ended> {
+        while !self.may_act()? {
+            tokio::select! {
+                () = self.shared.lease.renewed() => {}
+                stop = wait_for_abandon(&mut self.receivers.stop) => return Err(stop.into()),
+            }
+        }
+        Ok(())
     }
 }
 

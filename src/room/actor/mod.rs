@@ -10,6 +10,9 @@
 //! Hooks run one at a time; while one runs, the room does nothing else. Most calls to the registry
 //! do not block the loop: they run as *work*, and their answers come back as items of the same loop.
 //! The lease is checked before each item, before each hook (`hook`), and before output leaves (`gate`).
+//!
+//! Futures of rare steps are boxed. A future is as large as its largest branch, and is copied on each call, so a large
+//! branch would slow down every message and enlarge every room.
 
 mod admitting;
 mod after_panic;
@@ -386,13 +389,13 @@ impl RoomActor {
             Item::Timer(Timer::Snapshot) => {
                 self.context.expire_requests();
                 self.send_receipts();
-                self.perform(self.context.saves.interval_passed()).await;
+                Box::pin(self.perform(self.context.saves.interval_passed())).await;
             }
             Item::Timer(Timer::Game) => Box::pin(self.fire_game_timer()).await,
             Item::Timer(Timer::Sleep) => Box::pin(self.try_to_sleep()).await,
             Item::Timer(Timer::Unused) => Box::pin(self.remove_if_unused()).await,
             Item::Timer(Timer::Copy) => self.copy().await,
-            Item::Timer(Timer::Grace) => self.remove_expired().await,
+            Item::Timer(Timer::Grace) => Box::pin(self.remove_expired()).await,
             Item::Timer(Timer::Vacancy) => self.ask_vacancy(),
             // These timers only wake the loop, which sends due patches and messages after every item.
             Item::Timer(Timer::Patch | Timer::Flush) => {}
@@ -439,15 +442,17 @@ impl RoomActor {
     async fn handle_command(&mut self, command: RoomCommand) {
         if matches!(command, RoomCommand::Leave { .. } | RoomCommand::Settle { .. }) {
             // Flush first: a player receives nothing after leaving.
-            self.flush_events().await;
+            Box::pin(self.flush_events()).await;
         }
         match command {
             RoomCommand::Join(join) => Box::pin(self.admit(*join, Way::Join)).await,
             RoomCommand::Watch(join) => Box::pin(self.admit(*join, Way::Watch)).await,
             RoomCommand::Reconnect(back) => self.ask_reconnect(*back),
-            RoomCommand::Disconnected { player_id, connection } => self.disconnected(&player_id, connection).await,
+            RoomCommand::Disconnected { player_id, connection } => {
+                Box::pin(self.disconnected(&player_id, connection)).await;
+            }
             RoomCommand::Leave { player_id, leaver, reason, done } => {
-                self.leave(&player_id, leaver, &reason).await;
+                Box::pin(self.leave(&player_id, leaver, &reason)).await;
                 // The caller may have stopped waiting.
                 let _ = done.send(());
             }
@@ -456,7 +461,7 @@ impl RoomActor {
                 self.deliver(&player_id, &message_type, data).await;
                 message.set_handled();
             }
-            RoomCommand::Forwarded(item) => self.handle_forwarded(item).await,
+            RoomCommand::Forwarded(item) => Box::pin(self.handle_forwarded(item)).await,
             RoomCommand::Remote { message_type, data, .. }
                 if message_type == REMOTE_REQUEST && !self.room.takes_requests() =>
             {
@@ -470,8 +475,7 @@ impl RoomActor {
                 self.call_hook(Hook::RemoteMessage(&message_type, data, player_id.as_ref())).await;
             }
             RoomCommand::Settle { done } => self.gate.settle(done),
-            RoomCommand::Save { reply } => _ = reply.send(self.save_now().await),
-            // Boxed to keep the room's future small.
+            RoomCommand::Save { reply } => _ = reply.send(Box::pin(self.save_now()).await),
             RoomCommand::SaveAndPause { saved, over } => Box::pin(self.save_and_pause(saved, over)).await,
             RoomCommand::MoveOut(order) => Box::pin(self.move_out(*order)).await,
         }
@@ -498,14 +502,14 @@ impl RoomActor {
         match effect {
             Effect::Remove { player_id, reason } => {
                 self.kick_spectator(&player_id, &reason);
-                self.kick(&player_id, &reason).await;
+                Box::pin(self.kick(&player_id, &reason)).await;
             }
             Effect::Lost { reason } => self.ending = Some(Ended::Lost(reason)),
             Effect::Dispose { reason } => self.ending = Some(Ended::Disposed(reason)),
             Effect::Save => self.context.saves.request(),
             Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
             Effect::Report(_, error) => self.check(Err(error)).await,
-            Effect::SaveAgain => self.save_again().await,
+            Effect::SaveAgain => Box::pin(self.save_again()).await,
             Effect::Inspect(reply) => _ = reply.send(self.inspect()),
             output => self.gate.add(output),
         }

@@ -164,7 +164,9 @@ impl RoomActor {
     /// Sends or holds the last hook's output. The caller has applied the hook's effects and checked the lease.
     pub(super) async fn pass_gate(&mut self) {
         let steps = self.context.saves.hook_returned(Instant::now);
-        self.perform(steps).await;
+        if !steps.is_empty() {
+            Box::pin(self.perform(steps)).await;
+        }
         if !self.gate.awaits_on_error {
             self.show_state().await;
         }
