@@ -4,7 +4,7 @@
 //!
 //! - `bun`: one `roomraft node` on the memory backend against Bun (uWebSockets). Each has one thread, on a core that
 //!   the players do not use. Covers rooms of 4 and 50, with and without TLS, and bursts.
-//! - `overload`: the same servers at a rising message rate until p99 exceeds 50 ms, then at twice that rate.
+//! - `overload`: the same servers at a rising message rate until p99 exceeds 50 ms, then at twice Bun's limit.
 //! - `direct`: three Raft nodes against three Node processes with `ws`. Players connect to their room's server.
 //! - `relayed`: like `direct`, but players connect to another server.
 //! - `flushed`: like `direct`, with a `flush_interval` of 20 ms.

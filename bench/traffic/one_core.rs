@@ -78,10 +78,10 @@ pub fn rows(options: &Options) -> Vec<Figure> {
 const OVERLOAD_FIGURES: [(&str, &str); 6] = [
     ("delivered", "messages/s"),
     ("the server's share of its core", "cores"),
-    ("at twice that, delivered", "messages/s"),
-    ("at twice that, p99", "ms"),
-    ("at twice that, connections lost", "players"),
-    ("at twice that, memory", "MiB"),
+    ("at twice Bun's limit, delivered", "messages/s"),
+    ("at twice Bun's limit, p99", "ms"),
+    ("at twice Bun's limit, connections lost", "players"),
+    ("at twice Bun's limit, memory", "MiB"),
 ];
 
 pub fn overload(options: &Options) -> Vec<Figure> {
@@ -89,8 +89,9 @@ pub fn overload(options: &Options) -> Vec<Figure> {
     let servers = servers();
     let mut results = vec![Vec::new(); servers.len()];
     for _ in 0..turns {
+        let mut overload_rate = None;
         for ((name, server), results) in servers.iter().zip(&mut results) {
-            results.push(saturate(&mut start(name, server.clone(), SMALL), seconds));
+            results.push(saturate(&mut start(name, server.clone(), SMALL), seconds, &mut overload_rate));
         }
     }
     let of =
@@ -107,7 +108,10 @@ pub fn overload(options: &Options) -> Vec<Figure> {
 
 /// Finds the highest sustainable message rate. Raises the rate in steps of 20 % until p99 exceeds [`OVERLOAD_MS`] twice
 /// in a row, since one slow measurement may be noise.
-fn saturate(side: &mut Side, seconds: usize) -> [f64; 6] {
+///
+/// Then overloads the server at `overload_rate`, which the first server sets to twice its limit. All get the same
+/// rate, because a server cannot deliver more than it is offered.
+fn saturate(side: &mut Side, seconds: usize, overload_rate: &mut Option<usize>) -> [f64; 6] {
     let mut talk = |per_second| {
         let turn = side.talk(Load { keeps_rate: true, ..Load::steady(per_second, seconds) });
         let (name, cores, p99) = (side.name, turn.servers_cores, turn.heard.p99_ms);
@@ -120,7 +124,7 @@ fn saturate(side: &mut Side, seconds: usize) -> [f64; 6] {
         let Some(turn) = (0..2).map(|_| talk(rate)).find(|turn| turn.heard.p99_ms <= OVERLOAD_MS) else { break };
         best = (rate, turn);
     }
-    let (most, twice) = (best.1, talk(best.0 * 2).heard);
+    let (most, twice) = (best.1, talk(*overload_rate.get_or_insert(best.0 * 2)).heard);
     let memory = count(usize::try_from(side.resident() / 1024).expect("not that much")) / 1024.0;
     [most.heard.per_second, most.servers_cores, twice.per_second, twice.p99_ms, count(twice.lost), memory]
 }
