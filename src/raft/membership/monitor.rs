@@ -132,12 +132,16 @@ impl MemberMonitor {
     }
 
     /// Returns the members to poll next, with those whose latency must be measured. A voter needs all latencies in case
-    /// it is elected. A learner measures them only on demand, since each costs a connection.
+    /// it is elected. A learner opens no connection for them, unless the application has asked.
     fn polled(&self, members: &BTreeMap<NodeNumber, Member>, polling: &Polling) -> BTreeMap<NodeNumber, Member> {
         let (answered, now) = (self.applied.lock().clone(), Instant::now());
         let measures_all = polling.voters.contains(&self.own.node) || self.timing.latencies().is_wanted;
-        let needs_sample =
-            |node| measures_all && answered.contains_key(&node) && self.timing.latencies().needs_sample(node, now);
+        let is_connected = |node| self.links.round_trip(&self.links.address_of(node, "")).is_some();
+        let needs_sample = |node| {
+            answered.contains_key(&node)
+                && (measures_all || is_connected(node))
+                && self.timing.latencies().needs_sample(node, now)
+        };
         let is_polled = |node| node != self.own.node && (polling.polls(node) || needs_sample(node));
         members.iter().filter(|(node, _)| is_polled(**node)).map(|(node, member)| (*node, member.clone())).gather()
     }
