@@ -39,6 +39,8 @@ use crate::{
 
 /// Maximum interval between lease checks.
 const CHECK_EVERY: Duration = Duration::from_millis(50);
+/// The same on a learner, which cannot be elected.
+const LEARNER_CHECK_EVERY: Duration = Duration::from_millis(250);
 /// Minimum interval between proposals.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 /// How long a heartbeat waits for the log to be applied.
@@ -126,13 +128,16 @@ impl Leases {
         let (mut proposed, mut metrics) = (JoinSet::new(), self.raft.metrics());
         loop {
             self.leader.observe_time();
-            drop(metrics.borrow_and_update());
+            let is_learner = {
+                let now = metrics.borrow_and_update();
+                now.state.is_learner() && now.current_leader.is_some()
+            };
             let term = self.leader.term();
             let awaits_election = term.is_none() && self.has_dead_server();
             let pause = match term {
                 None => {
                     self.watch.lock().step_down();
-                    CHECK_EVERY
+                    if is_learner { LEARNER_CHECK_EVERY } else { CHECK_EVERY }
                 }
                 Some(term) => {
                     let due = self.check(term);
