@@ -27,7 +27,7 @@ use crate::{
 /// A room's owner by this node's registry, which may be stale.
 #[derive(Debug)]
 pub(super) struct PresumedOwner {
-    room_id: RoomId,
+    room: RoomId,
     pub(super) server_id: ServerId,
     pub(super) node_id: NodeId,
 }
@@ -45,14 +45,14 @@ impl PresumedOwner {
     /// `None` also while a member may be too old for conditional messages.
     pub(super) fn of(registry: &Registry, room_id: &RoomId) -> Option<Self> {
         let owner = owner_of(registry, room_id).ok().filter(|_| registry.format() >= Format::Ninth)?;
-        Some(Self { room_id: room_id.clone(), server_id: owner.server_id.clone(), node_id: owner.node_id })
+        Some(Self { room: room_id.clone(), server_id: owner.server_id.clone(), node_id: owner.node_id })
     }
 
     pub(super) fn check(&self, current: &Registry) -> Finding {
         let server = current.server(&self.server_id);
         if !server.is_some_and(|server| server.node_id == self.node_id && server.status != ServerStatus::Offline) {
             Finding::Offline
-        } else if owns(current, &self.server_id, &self.room_id) {
+        } else if owns(current, &self.server_id, &self.room) {
             Finding::Owner
         } else {
             Finding::Unconfirmed

@@ -15,7 +15,7 @@ pub(crate) struct Letters {
     pub(crate) faults: Vec<Fault>,
     rooms: BTreeMap<String, Ownership>,
     /// A letter's number is its place here.
-    letters: Vec<Letter>,
+    sent: Vec<Letter>,
 }
 
 #[derive(Debug, Default)]
@@ -49,22 +49,14 @@ impl Letters {
     /// Records that the node `sender` begins a send. Returns the letter's number.
     pub(crate) fn begun(&mut self, room: &str, sender: usize, previous: Option<usize>, began_ms: u64) -> usize {
         let (room, changes_before) = (room.to_owned(), self.changes(room));
-        self.letters.push(Letter {
-            room,
-            sender,
-            previous,
-            began_ms,
-            changes_before,
-            is_sent: None,
-            is_handled: false,
-        });
-        self.letters.len() - 1
+        self.sent.push(Letter { room, sender, previous, began_ms, changes_before, is_sent: None, is_handled: false });
+        self.sent.len() - 1
     }
 
     pub(crate) fn returned(&mut self, number: usize, error: Option<String>, now_ms: u64) -> Result<(), String> {
-        self.letters[number].is_sent = Some(error.is_none());
+        self.sent[number].is_sent = Some(error.is_none());
         match error {
-            Some(error) if self.faults_since(self.letters[number].began_ms, now_ms).next().is_none() => {
+            Some(error) if self.faults_since(self.sent[number].began_ms, now_ms).next().is_none() => {
                 Err(format!("letter {number} is not sent, although nothing has failed: {error}"))
             }
             _ => Ok(()),
@@ -72,20 +64,20 @@ impl Letters {
     }
 
     pub(crate) fn handled(&mut self, number: usize, node: usize, now_ms: u64) -> Result<(), String> {
-        if std::mem::replace(&mut self.letters[number].is_handled, true) {
+        if std::mem::replace(&mut self.sent[number].is_handled, true) {
             return Err(format!("letter {number} is handled twice"));
         }
-        let Letter { room, previous, .. } = &self.letters[number];
-        let earlier = std::iter::successors(*previous, |earlier| self.letters[*earlier].previous);
+        let Letter { room, previous, .. } = &self.sent[number];
+        let earlier = std::iter::successors(*previous, |earlier| self.sent[*earlier].previous);
         let is_overdue = |letter: &Letter| {
             let mut faults = self.faults_since(letter.began_ms, now_ms);
             (letter.is_sent, letter.is_handled, letter.changes_before) == (Some(true), false, self.changes(room))
                 && !faults.any(|fault| fault.kind.separates(letter.sender, node))
         };
-        match earlier.filter(|earlier| is_overdue(&self.letters[*earlier])).min() {
+        match earlier.filter(|earlier| is_overdue(&self.sent[*earlier])).min() {
             Some(missing) => Err(format!(
                 "room {room} gets letter {number} on s{node}, but not yet letter {missing}: {:?}",
-                self.letters[missing]
+                self.sent[missing]
             )),
             None => Ok(()),
         }
@@ -93,13 +85,13 @@ impl Letters {
 
     /// Whether a letter is on another node before its send has returned, which a send after a read never waits for.
     pub(crate) fn is_awaited(&self, number: usize, node: usize) -> bool {
-        self.letters[number].is_sent.is_none() && self.letters[number].sender != node
+        self.sent[number].is_sent.is_none() && self.sent[number].sender != node
     }
 
     /// Whether a letter's room has left an owner since the send of the letter before it began.
     pub(crate) fn follows_change(&self, number: usize) -> bool {
-        let letter = &self.letters[number];
-        letter.previous.is_some_and(|previous| self.letters[previous].changes_before != letter.changes_before)
+        let letter = &self.sent[number];
+        letter.previous.is_some_and(|previous| self.sent[previous].changes_before != letter.changes_before)
     }
 
     fn changes(&self, room: &str) -> usize {
