@@ -139,6 +139,7 @@ async fn answer(
     mut accepted: Accepted,
     shared: &Shared,
 ) -> io::Result<()> {
+    // No other option helps: thin-stream timeouts, a lower minimum timeout and BBR repair a lost packet no sooner.
     stream.set_nodelay(true)?;
     let limit = shared.config.handshake_timeout;
     if shared.is_proxy(accepted.remote)

@@ -1,7 +1,8 @@
 //! The Lua scripts. Each is assembled from constants and a list of source files.
 //!
 //! A call's argument `op` names a top-level function. Redis gets one script for each such operation, with only the
-//! definitions that it uses.
+//! definitions that it uses. Redis functions would save about a tenth of its CPU, but need further permissions, and stay
+//! in Redis after an update.
 
 pub(super) mod answer;
 pub(super) mod arguments;
