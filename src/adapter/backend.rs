@@ -5,6 +5,8 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
+use tokio::time::timeout;
+
 use super::{
     AdapterResult, ClaimDetails, Consistency, DistributedAdapter, EventFilter, EventStream, Freshness,
     InternalRegistry, RawSnapshot, Recipient, Sealed, ServerList, ShardedRegistry, StoreStatus,
@@ -91,6 +93,24 @@ impl Backend {
     /// Subscribes to the events that concern this server; others may arrive too.
     pub(crate) async fn own_events(&self) -> AdapterResult<EventStream> {
         self.subscribe(if self.is_remote() { own_events_filter() } else { EventFilter::All }, None).await
+    }
+
+    /// Whether this node gets others' writes in batches.
+    pub(crate) fn is_batched(&self) -> bool {
+        self.internal().is_some_and(|registry| registry.batch_delay().is_some())
+    }
+
+    /// Fetches the batch that the leader may be holding back. For local reads whose result a caller acts on, or shows
+    /// to somebody who has just written through another node. Unlike a linearizable read, it needs no quorum.
+    pub(crate) async fn fetch_batch(&self) {
+        if let Some(delay) = self.internal().and_then(InternalRegistry::batch_delay) {
+            // After that time the batch is sent anyway.
+            let _ = timeout(
+                delay,
+                self.rooms(&RoomQuery { limit: Some(1), ..RoomQuery::default() }, Consistency::Linearizable),
+            )
+            .await;
+        }
     }
 
     /// The longest known round trip to another server. Unlike `round_trips`, it starts no measurements.

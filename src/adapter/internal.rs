@@ -56,6 +56,10 @@ pub trait InternalRegistry: Send + Sync {
     fn problems(&self) -> Vec<HealthProblem>;
     /// The id of this node.
     fn node(&self) -> NodeId;
+    /// How late this node's registry may be, if it gets others' writes in batches.
+    fn batch_delay(&self) -> Option<Duration> {
+        None
+    }
     /// The longest known round trip to another server.
     fn longest_round_trip(&self) -> Option<Duration> {
         None

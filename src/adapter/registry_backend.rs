@@ -69,6 +69,11 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     fn roomraft_voters(&self, _: Sealed) -> Vec<NodeId> {
         Vec::new()
     }
+    /// How much later than others' writes this node's registry may change, because it gets them in batches.
+    #[doc(hidden)]
+    fn roomraft_batch_delay(&self, _: Sealed) -> Option<Duration> {
+        None
+    }
     /// The longest of the round trips that are known without further measurements.
     #[doc(hidden)]
     fn roomraft_longest_round_trip(&self, _: Sealed) -> Option<Duration> {

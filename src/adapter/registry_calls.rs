@@ -167,6 +167,10 @@ impl<B: RegistryBackend> InternalRegistry for B {
         self.node_id()
     }
 
+    fn batch_delay(&self) -> Option<Duration> {
+        self.roomraft_batch_delay(Sealed)
+    }
+
     fn longest_round_trip(&self) -> Option<Duration> {
         self.roomraft_longest_round_trip(Sealed)
     }

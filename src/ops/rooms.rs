@@ -47,6 +47,7 @@ pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<Roo
         // The registry lacks these filters, so read all rooms and paginate here.
         (query.limit, query.offset) = (None, None);
     }
+    state.manager.adapter().fetch_batch().await;
     match read_rooms(state.manager.adapter().as_ref(), &query).await {
         Ok(mut rooms) => {
             if is_filtered {
@@ -93,6 +94,7 @@ pub(super) async fn room_by_query(state: State<OpsState>, query: Result<Query<Id
 }
 
 pub(super) async fn room(State(state): State<OpsState>, Path(name): Path<String>) -> Response {
+    state.manager.adapter().fetch_batch().await;
     let room_id = match find_id(&state, &name, Consistency::Local).await {
         Ok(room_id) => room_id,
         Err((status, problem)) => return failure(status, problem),

@@ -336,6 +336,10 @@ impl RegistryBackend for RaftAdapter {
         self.running().iter().flat_map(RaftNode::voters).map(NodeId).collect()
     }
 
+    fn roomraft_batch_delay(&self, _: Sealed) -> Option<Duration> {
+        self.running()?.learners().delay()
+    }
+
     fn roomraft_longest_round_trip(&self, _: Sealed) -> Option<Duration> {
         self.running()?.measured_round_trips().into_values().max()
     }

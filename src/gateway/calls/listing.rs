@@ -27,6 +27,7 @@ pub(in crate::gateway) async fn list(manager: &DistributedRoomManager, input: Li
     // Fetch one extra room to detect truncation.
     let limit = Some(input.limit.unwrap_or(usize::MAX).min(ROOMS_MAX + 1));
     let query = RoomQuery { limit, ..RoomQuery::from(input) };
+    manager.adapter().fetch_batch().await;
     let found = manager.query_distributed_rooms(&query).await?;
     let count = found.len();
     let rooms = fitting(found.into_iter().take(ROOMS_MAX).map(RoomInfo::from), BYTES_MAX);

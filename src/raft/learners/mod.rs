@@ -61,6 +61,13 @@ impl Learners {
         self.any(|_| true)
     }
 
+    /// How late this node gets what does not concern it; `None` if it leads, or there are no learners.
+    pub(in crate::raft) fn delay(&self) -> Option<Duration> {
+        let role = self.role.get()?.borrow_watched();
+        let has_learners = role.membership_config.membership().non_write_voter_ids().next().is_some();
+        (has_learners && !role.state.is_leader()).then_some(INTERVAL_MAX)
+    }
+
     fn any(&self, is_wanted: impl FnMut(NodeNumber) -> bool) -> bool {
         self.role.get().is_some_and(|role| {
             let role = role.borrow_watched();

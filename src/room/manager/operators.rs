@@ -149,6 +149,8 @@ impl DistributedRoomManager {
     /// # Errors
     /// The backend's error.
     pub async fn kick(&self, player_id: &PlayerId, reason: &str) -> AdapterResult<Option<RoomId>> {
+        // An earlier leave must not be taken for the result.
+        self.adapter().fetch_batch().await;
         let mut events = self.adapter().subscribe(EventFilter::Kind(EventKind::PlayerLeft), None).await?;
         let kick = PeerMessage::Kick { player_id: player_id.clone(), reason: reason.to_owned() };
         self.parts.local.shared.peers.send(None, &kick).await?;

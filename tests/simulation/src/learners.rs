@@ -11,13 +11,18 @@ use roomraft::{
     adapter::{Consistency, DistributedAdapter, EventFilter, EventItem},
     model::{DistributedEvent, EventKind, PlayerId, Revision, RoomId},
     raft::RaftRole,
+    room::GroupRequest,
 };
-use tokio::time::{Instant, sleep};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep},
+};
 
 use crate::{
     cluster::{Cluster, Outcome},
     layouts::{Checked, in_role, settle},
     node::Node,
+    server::{Server, TYPES},
 };
 
 /// How much later than the leader a node may get what concerns it: a new leader's probe, and its last frame's sync.
@@ -48,6 +53,7 @@ fn play(cluster: &mut Cluster) -> Checked {
         record_events(&cluster.nodes[*node], &arrivals);
     }
     check_reads_and_bans(&cluster.nodes[learners[0]], &cluster.nodes[leader]);
+    check_reservations(&cluster.nodes[learners[1]], &cluster.nodes[learners[2]]);
     pass(cluster);
 
     let stopped = take_busiest(cluster, &mut learners);
@@ -110,6 +116,31 @@ fn check_reads_and_bans(learner: &Node, leader: &Node) {
             sleep(Duration::from_millis(PROMPT_MS)).await;
             if !matches!(learning.manager.banned_for(&player_id).await, Ok(Some(_))) {
                 leading.world.fail("a learner learns of a ban late");
+            }
+        }
+    });
+}
+
+/// Two reservations for the same kind of room, one right after the other, must get one room on any two nodes.
+fn check_reservations(first: &Node, second: &Node) {
+    let reserve = async |server: &Server, number: u32| {
+        let player_id = PlayerId::new(format!("friend{number}-{}", server.node)).expect("a valid id");
+        let mut request = GroupRequest::new(TYPES[0].parse().expect("a valid type"), vec![player_id]);
+        request.metadata = [("table", number)].into_iter().collect();
+        server.manager.reserve(request).await.expect("there is a place").room_id
+    };
+    let [one, other] = [first, second].map(|node| Arc::clone(node.server().expect("it runs")));
+    let (sender, mut reserved) = mpsc::unbounded_channel();
+    first.spawn(async move {
+        for number in 0..10 {
+            sleep(Duration::from_millis(230)).await;
+            let _ = sender.send((number, reserve(&one, number).await));
+        }
+    });
+    second.spawn(async move {
+        while let Some((number, room_id)) = reserved.recv().await {
+            if reserve(&other, number).await != room_id {
+                other.world.fail("a learner has made a second room beside an open one");
             }
         }
     });

@@ -68,6 +68,7 @@ impl Hosting {
                 Err(error) => return Err(refusal(error)),
             }
         }
+        self.local.adapter.fetch_batch().await;
         let servers = self.local.server_list(Freshness::Current).await?;
         let Some(other) = least_loaded_other(&servers, &server.server_id, &record.room_type) else {
             let full = format!("no server has the capacity to restore room {}: try again", record.room_id);

@@ -169,6 +169,7 @@ impl Joins {
                     ..RoomQuery::default()
                 };
                 let query = RoomQuery { limit: Some(1), is_private: Some(false), ..query };
+                self.local.adapter.fetch_batch().await;
                 let rooms = self.local.adapter.rooms(&query, Consistency::Local).await.map_err(refusal)?;
                 let none = || JoinError::NotFound(format!("there is no room of type {room_type} to watch"));
                 rooms.into_iter().next().ok_or_else(none)?.room_id

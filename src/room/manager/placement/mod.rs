@@ -88,7 +88,7 @@ impl Placement {
 
     /// Calls `attempt` with the router's plan and the server list used for that plan. With a remote registry, the
     /// cheapest list is tried first: this server alone (if the router prefers it), then the cached list, then a fresh
-    /// list. Only a `NoCapacity` error moves on to the next list.
+    /// list. A node that gets batches also tries a fresh list. Only a `NoCapacity` error moves on to the next list.
     pub(super) async fn place<T: Placed, F: Future<Output = AdapterResult<T>>>(
         &self,
         request: &RoutingRequest,
@@ -99,6 +99,9 @@ impl Placement {
         }
         let mut later: &[Freshness] = &[];
         let mut servers = if !self.local.adapter.is_remote() {
+            if self.local.adapter.is_batched() {
+                later = &[Freshness::Current];
+            }
             self.local.server_list(Freshness::Current).await?
         } else if let Some(own) = self.own_record().filter(|own| self.local.options.router.chooses_local(request, own))
         {
@@ -124,6 +127,7 @@ impl Placement {
             if !matches!(outcome, Err(AdapterError::Rejected(Rejection::NoCapacity(_)))) {
                 break;
             }
+            self.local.adapter.fetch_batch().await;
             let next = self.local.server_list(*freshness).await?;
             if !Arc::ptr_eq(&next, &servers) {
                 servers = next;

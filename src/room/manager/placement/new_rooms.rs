@@ -69,6 +69,7 @@ impl Placement {
             limit: Some(ROOMS_MAX),
             ..RoomQuery::open(request.room_type.clone(), request.metadata.clone())
         };
+        self.local.adapter.fetch_batch().await;
         let mut rooms = self.local.adapter.rooms(&query, Consistency::Local).await.map_err(refusal)?;
         let fits = |room: &RoomRegistration| free_seats(room) >= request.players.len().max(1);
         rooms.retain(|room| room.server_id.is_some() && fits(room) && is_wanted(room));

@@ -23,6 +23,7 @@ impl DistributedRoomManager {
             is_private: Some(false),
             ..request.query.clone().unwrap_or_default()
         };
+        adapter.fetch_batch().await;
         let rooms = adapter.rooms(&query, Consistency::Local).await?;
         if room_type.is_none() {
             let open = route_to_open_room(&rooms, own);
