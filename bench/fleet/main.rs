@@ -3,14 +3,14 @@
 //! | part | runs |
 //! |---|---|
 //! | `redis` | 3, 30 and 100 `roomraft node` processes on one Redis, with WebSocket players |
-//! | `raft` | 3, 30 and 60 processes as one Raft cluster |
+//! | `raft` | 3, 10 and 30 processes as one Raft cluster |
 //! | `far` | three Raft nodes 150 ms apart; three servers 150 ms from their Redis |
 //! | `thousand` | 30 and 1,000 room managers in six processes, on one Redis |
 //! | `cluster` | the same on a Redis Cluster of three masters with a replica each |
 //!
 //! ```sh
 //! cargo bench --bench fleet -- redis --quick
-//! cargo bench --bench fleet -- raft --servers 100 --turns 1
+//! cargo bench --bench fleet -- raft --servers 20 --turns 1
 //! ROOMRAFT_PEER=path/to/another/roomraft cargo bench --bench fleet -- --json
 //! ```
 //! `ROOMRAFT_PEER` names a baseline binary for `redis` and `raft`, such as an optimised build of the last release. The
@@ -51,7 +51,7 @@ fn measure(options: &Options) -> Vec<Figure> {
         0 => usual.to_vec(),
         servers => vec![servers],
     };
-    for (backend, usual) in [("redis", [3, 30, 100]), ("raft", [3, 30, 60])] {
+    for (backend, usual) in [("redis", [3, 30, 100]), ("raft", [3, 10, 30])] {
         let mut runs: Vec<_> = sizes(backend, &usual).into_iter().map(|size| (size, Vec::new(), Vec::new())).collect();
         for _ in 0..turns {
             for (servers, ours, theirs) in &mut runs {
