@@ -22,6 +22,7 @@ mod memory;
 mod outcome;
 mod raw_snapshot;
 mod recipients;
+mod registry_adapter;
 mod registry_backend;
 mod registry_calls;
 mod remote;
@@ -66,10 +67,10 @@ pub(crate) use lost_room::{LeaseGap, RunOrigin};
 pub(crate) use lost_room::{LostRoom, Recovery};
 pub use memory::{MemoryAdapter, MemoryOptions};
 pub(crate) use raw_snapshot::{RawSnapshot, SnapshotContent};
+#[cfg(feature = "redis")]
+pub(crate) use raw_snapshot::{decode_snapshot, decode_with_logins, encode_snapshot};
 pub(crate) use recipients::{Recipient, Recipients, owner_of};
 pub use registry_backend::{RegistryBackend, SnapshotTerms};
-#[cfg(feature = "redis")]
-pub(crate) use registry_backend::{decode_snapshot, decode_with_logins, encode_snapshot};
 #[cfg(feature = "redis")]
 pub(crate) use remote::own_events_filter;
 pub(crate) use remote::{CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, RemoteRegistry, ServerList};

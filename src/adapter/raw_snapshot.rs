@@ -119,3 +119,34 @@ fn text(value: &impl Serialize) -> AdapterResult<String> {
 fn unsavable(problem: impl Display) -> AdapterError {
     Rejection::Invalid(format!("the room's state cannot be saved: {problem}")).into()
 }
+
+/// Encodes a snapshot as JSON: see [`RawSnapshot::encode`].
+pub(crate) fn encode_snapshot(snapshot: &RoomSnapshot, logins: &SavedLogins, bytes_max: usize) -> AdapterResult<Bytes> {
+    RawSnapshot::of(snapshot)?.encode(logins, bytes_max)
+}
+
+/// Decodes a snapshot, if there is one, and its logins.
+pub(crate) fn decode_with_logins(
+    room_id: &RoomId,
+    bytes: Option<&[u8]>,
+) -> AdapterResult<Option<(RoomSnapshot, SavedLogins)>> {
+    bytes.map(|bytes| Ok((decode_snapshot(room_id, bytes)?, decode_logins(bytes)))).transpose()
+}
+
+/// Decodes the logins of a snapshot; empty if they are missing or unreadable.
+fn decode_logins(bytes: &[u8]) -> SavedLogins {
+    #[derive(Deserialize)]
+    struct Encoded {
+        logins: SavedLogins,
+    }
+    serde_json::from_slice::<Encoded>(bytes).map(|encoded| encoded.logins).unwrap_or_default()
+}
+
+/// Decodes a snapshot from JSON.
+///
+/// # Errors
+/// [`AdapterError::Damaged`] if the bytes are not a snapshot.
+pub(crate) fn decode_snapshot(room_id: &RoomId, bytes: &[u8]) -> AdapterResult<RoomSnapshot> {
+    serde_json::from_slice(bytes)
+        .map_err(|error| AdapterError::Damaged(format!("the snapshot of room {room_id}: {error}")))
+}

@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{
     AdapterError, AdapterResult, ClaimDetails, ClockRequest, Consistency, InternalRegistry, RawSnapshot, Recipients,
-    RegistryBackend, Sealed, StoreStatus, Support, outcome, registry_backend::encode_snapshot,
+    RegistryBackend, Sealed, StoreStatus, Support, outcome, raw_snapshot::encode_snapshot,
 };
 use crate::{
     clock::{Clock, millis},

@@ -16,6 +16,7 @@ pub(in crate::raft) mod event_codec;
 mod event_frame;
 pub(in crate::raft) mod event_queues;
 pub(in crate::raft) mod formats;
+mod handler;
 pub(in crate::raft) mod leader;
 pub(in crate::raft) mod lease_watch;
 pub(in crate::raft) mod leases;
@@ -40,30 +41,27 @@ use tracing::info;
 
 use self::{
     conditional::{Finding, PresumedOwner},
-    event_codec::{decode_event, encode_event},
+    event_codec::encode_event,
     event_queues::{EVENT_BYTES_MAX, EventQueues},
+    handler::RequestHandler,
     leader::Leader,
     leases::{Leases, Renewal},
     proposer::Proposer,
     reads::Reads,
-    route::{COMMIT_MAX, Route},
+    route::Route,
 };
 use super::{
-    heartbeats::Urgency,
-    learners::{Learners, audience::Audience},
-    member::{RaftNode, service::PeerHandler},
-    peers::messages::{ApplicationRefusal, ApplicationRequest, ApplicationResponse, ReadIndex},
+    member::RaftNode,
+    peers::messages::{ApplicationRefusal, ApplicationRequest, ApplicationResponse},
     quota::{keeper::QuotaKeeper, meter::SpaceMeter},
-    storage::{RaftHandle, state::shared_registry::SharedRegistry},
-    types::NodeNumber,
+    storage::state::shared_registry::SharedRegistry,
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, EventHub, StoreStatus},
-    clock::{Clock, millis},
+    clock::Clock,
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId},
     registry::{AnyOperation, Format, Operation, Registry, Rejection, Reply},
     util::{
-        boxed::boxed,
         gather::Gather,
         open_files::shortage,
         task::{boxed, spawn},
@@ -451,67 +449,4 @@ fn encode_limited(event: &DistributedEvent) -> AdapterResult<Vec<u8>> {
         return Err(AdapterError::TooLarge { what, bytes: encoded.len(), limit: EVENT_BYTES_MAX });
     }
     Ok(encoded)
-}
-
-/// Handles requests of other nodes. Holding a [`RaftNode`] here would create a reference cycle.
-#[derive(Debug)]
-struct RequestHandler {
-    raft: RaftHandle,
-    registry: SharedRegistry,
-    leader: Arc<Leader>,
-    learners: Learners,
-    leases: Arc<Leases>,
-    meter: Arc<SpaceMeter>,
-    hub: EventHub,
-    clock: Clock,
-}
-
-impl PeerHandler for RequestHandler {
-    boxed!(
-        RequestHandler,
-        async fn handle(&self, from: NodeNumber, request: ApplicationRequest) -> ApplicationResponse {
-            match request {
-                ApplicationRequest::Forward(batch) => {
-                    // The forwarding node stops waiting after this timeout too.
-                    let proposed = timeout(COMMIT_MAX, self.leader.propose_for_another(batch)).await;
-                    let silence = || Err(ApplicationRefusal::Unknown("no quorum answered".to_owned()));
-                    proposed
-                        .unwrap_or_else(|_| silence())
-                        .map_or_else(ApplicationResponse::Refused, ApplicationResponse::Replies)
-                }
-                ApplicationRequest::ReadIndex => match self.leader.confirm(Urgency::Now).await {
-                    Ok(log_id) => {
-                        self.learners.send_now(&Audience::Nodes(vec![from]), log_id.index);
-                        ApplicationResponse::ReadIndex(ReadIndex::new(log_id))
-                    }
-                    Err(refusal) => ApplicationResponse::Refused(refusal),
-                },
-                ApplicationRequest::Heartbeat(server) => match self.leases.heartbeat(&server).await {
-                    Ok(Renewal::Granted(Some(length))) => ApplicationResponse::Lease(millis(length)),
-                    Ok(Renewal::Granted(None)) => ApplicationResponse::Replies(vec![Reply::Done]),
-                    Ok(Renewal::Over(reply)) => ApplicationResponse::Replies(vec![reply]),
-                    Err(refusal) => ApplicationResponse::Refused(refusal),
-                },
-                ApplicationRequest::LastHeartbeats => {
-                    ApplicationResponse::LastHeartbeats(self.leases.last_heartbeats().into_iter().collect())
-                }
-                ApplicationRequest::ReportDeath(server) => ApplicationResponse::ReportReceipt(
-                    death_reports::receive(&self.raft, &self.leases, &server, from).await,
-                ),
-                ApplicationRequest::Space => ApplicationResponse::Space(self.meter.report()),
-                ApplicationRequest::LeastFree(bytes) => {
-                    self.meter.set_least_free(bytes);
-                    ApplicationResponse::Done
-                }
-                ApplicationRequest::WallClock => ApplicationResponse::WallClock(self.clock.reading()),
-                ApplicationRequest::Publish(events) => {
-                    self.hub.publish(events.iter().filter_map(|event| decode_event(event)));
-                    ApplicationResponse::Done
-                }
-                ApplicationRequest::PublishConditional(events) => {
-                    ApplicationResponse::Accepted(conditional::receive(&events, &self.registry, &self.hub))
-                }
-            }
-        }
-    );
 }
