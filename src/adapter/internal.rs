@@ -66,6 +66,10 @@ pub trait InternalRegistry: Send + Sync {
     }
     /// The other servers, if they lose their majority when this node stops.
     async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>>;
+    /// Whether so many nodes have stopped gracefully that no call can succeed.
+    fn has_majority_stopped(&self) -> bool {
+        false
+    }
     /// For a downcast to the Raft adapter.
     fn as_any(&self) -> &dyn Any;
     /// The calls for faults of single shards, if the backend has shards.

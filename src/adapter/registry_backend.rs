@@ -47,6 +47,11 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     fn roomraft_voters(&self, _: Sealed) -> Vec<NodeId> {
         Vec::new()
     }
+    /// Whether so many of those have stopped gracefully that no call can succeed.
+    #[doc(hidden)]
+    fn roomraft_has_majority_stopped(&self, _: Sealed) -> bool {
+        false
+    }
     /// How much later than others' writes this node's registry may change, because it gets them in batches.
     #[doc(hidden)]
     fn roomraft_batch_delay(&self, _: Sealed) -> Option<Duration> {

@@ -194,6 +194,10 @@ impl<B: RegistryBackend> InternalRegistry for B {
         Ok(Vec::new())
     }
 
+    fn has_majority_stopped(&self) -> bool {
+        self.roomraft_has_majority_stopped(Sealed)
+    }
+
     fn as_any(&self) -> &dyn Any {
         self
     }

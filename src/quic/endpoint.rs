@@ -20,6 +20,8 @@ use super::{
 
 use crate::util::task::spawn;
 
+/// Tells peers that a connection ends because this node stops.
+pub(super) const STOP_REASON: &[u8] = b"the node stops";
 /// Initial round-trip estimate. Kept low, so that the first packet is resent quickly if the peer is still starting.
 const ROUND_TRIP_GUESS: Duration = Duration::from_millis(30);
 /// Maximum UDP payload in bytes, and the upper bound for MTU discovery (RFC 8899). Large packets save CPU time on
@@ -150,7 +152,7 @@ impl Endpoint {
     /// Closes every connection and notifies the peers, so that they need not wait for a timeout. Takes 300 ms at most.
     pub async fn close(&self) {
         self.closed.cancel();
-        self.inner.close(VarInt::from_u32(0), b"the node stops");
+        self.inner.close(VarInt::from_u32(0), STOP_REASON);
         // Unresponsive peers detect the close by their own timeouts.
         let _ = timeout(Duration::from_millis(300), self.inner.wait_idle()).await;
     }

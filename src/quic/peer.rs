@@ -74,6 +74,14 @@ impl Peer {
         self.live().map(|(connection, _)| connection.rtt())
     }
 
+    /// Whether the peer has closed the last connection because it stopped.
+    #[cfg(feature = "raft")]
+    pub(crate) fn has_stopped(&self) -> bool {
+        use super::endpoint::STOP_REASON;
+        let reason = self.shared.link.state.lock().connected.as_ref().and_then(|(last, _)| last.close_reason());
+        matches!(reason, Some(quinn::ConnectionError::ApplicationClosed(close)) if close.reason == STOP_REASON)
+    }
+
     /// How many dials have failed since the last connection.
     #[cfg(feature = "gateway")]
     pub(crate) fn failed_dials(&self) -> u32 {

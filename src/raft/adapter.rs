@@ -336,6 +336,10 @@ impl RegistryBackend for RaftAdapter {
         self.running().iter().flat_map(RaftNode::voters).map(NodeId).collect()
     }
 
+    fn roomraft_has_majority_stopped(&self, _: Sealed) -> bool {
+        self.running().is_some_and(|node| node.has_majority_stopped())
+    }
+
     fn roomraft_batch_delay(&self, _: Sealed) -> Option<Duration> {
         self.running()?.learners().delay()
     }

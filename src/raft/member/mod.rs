@@ -194,6 +194,14 @@ impl RaftNode {
         self.shared.parts.raft.metrics().borrow_watched().membership_config.voter_ids().collect()
     }
 
+    /// Whether so many voters have stopped gracefully that the others are no majority.
+    pub(in crate::raft) fn has_majority_stopped(&self) -> bool {
+        let voters = self.voters();
+        let stopped = voters.iter().filter(|voter| self.shared.parts.links.has_stopped(**voter)).count();
+        // Only a voter polls all voters, and so notices their return.
+        2 * stopped >= voters.len() && voters.contains(self.raft().node_id())
+    }
+
     /// Round-trip times to the other reachable members, by server id. The first call makes a learner measure them all.
     pub fn round_trips(&self) -> BTreeMap<String, Duration> {
         self.timing().latencies().is_wanted = true;

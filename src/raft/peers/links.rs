@@ -174,6 +174,12 @@ impl Links {
         self.shared.peers.lock().get(address)?.round_trip()
     }
 
+    /// Whether `node` has said that it stops, and has not been reached since.
+    pub(in crate::raft) fn has_stopped(&self, node: NodeNumber) -> bool {
+        let address = self.address_of(node, "");
+        self.shared.peers.lock().get(&address).is_some_and(Peer::has_stopped)
+    }
+
     /// Returns the newest command format that the node at `address` supports, or `None` if it is unreachable.
     pub(in crate::raft) async fn format_of(&self, address: &str) -> Option<u32> {
         let peer = self.peer(address).ok()?;

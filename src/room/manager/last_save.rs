@@ -28,7 +28,13 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 /// The stopping server's side. Call it after this server has unregistered.
 pub(super) async fn ask_others(local: &LocalServer) {
-    let problem = match timeout(local.options.migration_timeout, ask_until_saved(local)).await {
+    let asked = tokio::select! {
+        biased;
+        asked = timeout(local.options.migration_timeout, ask_until_saved(local)) => asked,
+        // The last node of that majority has asked.
+        () = local.majority_stopped() => return,
+    };
+    let problem = match asked {
         Ok(Ok(())) => return,
         Ok(Err(error)) => error.to_string(),
         Err(_) => "they have not answered in time".to_owned(),

@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{ManagerOptions, refusal::refusal, room_types::RoomTypes};
 use crate::{
-    adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, ServerList, retry_for},
+    adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, InternalRegistry, ServerList, retry_for},
     model::{NewServer, ServerEpoch, ServerStatus, ServerUpdate},
     registry::Rejection,
     room::{JoinError, entry::policy::SENDINGS_MAX, shared::Shared},
@@ -23,6 +23,7 @@ pub(super) const NO_LEASE: &str =
     "this server has lost its connection to the cluster: try again, or connect to another one";
 /// How long after the end of its lease a server still waits for the cluster.
 const LEASE_LOST_AFTER: Duration = Duration::from_secs(5);
+const STOP_POLL: Duration = Duration::from_millis(50);
 
 /// The lifecycle state of a manager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -130,16 +131,25 @@ impl LocalServer {
 
     /// Waits until this server's lease has been expired for longer than an election takes. At that point the cluster
     /// has no quorum or is unreachable, so waiting longer does not help. Waits less if the majority has announced its
-    /// stop.
+    /// stop, and not at all once it has stopped, unless a room is still unsaved.
     pub(crate) async fn lease_lost(&self) {
         let mut majority_leaves = self.majority_leaves.subscribe();
         loop {
-            let patience = if *majority_leaves.borrow_and_update() { LEASE_PATIENCE } else { LEASE_LOST_AFTER };
+            let is_saved = *majority_leaves.borrow_and_update();
+            let patience = if is_saved { LEASE_PATIENCE } else { LEASE_LOST_AFTER };
             tokio::select! {
                 biased;
                 () = self.shared.lease.over_for(patience) => return,
+                () = self.majority_stopped(), if is_saved || self.phase() == Phase::Stopping => return,
                 _ = majority_leaves.changed() => {}
             }
+        }
+    }
+
+    /// Waits until the majority of the Raft nodes has stopped gracefully.
+    pub(super) async fn majority_stopped(&self) {
+        while !self.adapter.internal().is_some_and(InternalRegistry::has_majority_stopped) {
+            tokio::time::sleep(STOP_POLL).await;
         }
     }
 

@@ -10,10 +10,8 @@ use crate::{
 };
 
 const ROUNDS: usize = 3;
-/// Time limit for a stop of three nodes without a crash. Less than any timeout of a call or a move.
+/// Time limit for a stop without a crash. Less than any timeout of a call or a move.
 const STOP_MS: u64 = 4_000;
-/// Of five nodes, one may ask the others to save when the majority has just left. That call times out.
-const CALL_MS: u64 = 5_000;
 /// Time limit for a stop after crashes, and for the restores.
 const PATIENCE_MS: u64 = 30_000;
 
@@ -65,11 +63,7 @@ fn draw(draws: &mut StdRng, nodes: usize, now_ms: u64) -> Vec<End> {
 }
 
 fn end_all(cluster: &mut Cluster, ends: &[End]) -> Checked {
-    let limit_ms = match ends.len() {
-        _ if ends.iter().any(|end| end.crashes) => PATIENCE_MS,
-        3 => STOP_MS,
-        _ => STOP_MS + CALL_MS,
-    };
+    let limit_ms = if ends.iter().any(|end| end.crashes) { PATIENCE_MS } else { STOP_MS };
     loop {
         let now_ms = cluster.world.now_ms();
         for end in ends.iter().filter(|end| end.at_ms == now_ms) {
