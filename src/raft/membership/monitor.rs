@@ -88,7 +88,8 @@ impl MemberMonitor {
         let mut refused = BTreeSet::new();
         let (mut all_answered, mut unreported_since) = (false, None);
         let (mut refusal, mut logged_leader) = (None, None);
-        loop {
+        // The nodes do not all search at the same members first.
+        for turn in usize::from(self.own.node.to_le_bytes()[0]).. {
             let (members, leader) = self.members();
             if let Some(member) = leader.filter(|_| leader != logged_leader).and_then(|leader| members.get(&leader)) {
                 info!(leader = member.server_id, "the cluster has a new leader");
@@ -97,13 +98,13 @@ impl MemberMonitor {
             self.links.list(&members);
             let voters = self.raft.metrics().borrow_watched().membership_config.voter_ids().collect();
             let unreported_for = unreported_since.as_ref().map(Instant::elapsed);
-            let polling = Polling { own: self.own.node, leader, voters, members: members.len(), unreported_for };
+            let polling = Polling { own: self.own.node, leader, voters, members: members.len(), unreported_for, turn };
             let polled = self.polled(&members, &polling);
             // Also try the configured peers if a leader is known but a member is silent. The known leader may be stale:
             // after a restart, openraft reports the node that this one last voted for.
             // A node that is alone must learn whether its peers have formed other clusters.
             let seeks = leader.is_none() || !all_answered || members.len() == 1 || refusal.is_some();
-            let addresses = self.addresses_of(&polled, seeks).await;
+            let addresses = self.addresses_of(&polled, seeks, &polling).await;
             let (round, report) = tokio::join!(self.round(&members, &addresses, &mut refused), self.report(&polling));
             all_answered = leader.is_some() && polled.keys().all(|node| round.applied.contains_key(node));
             self.links.health().update(&mut refusal, ProblemKind::RefusedPeer, round.refusal);
@@ -142,7 +143,8 @@ impl MemberMonitor {
                 && (measures_all || is_connected(node))
                 && self.timing.latencies().needs_sample(node, now)
         };
-        let is_polled = |node| node != self.own.node && (polling.polls(node) || needs_sample(node));
+        let polled = polling.polled(members.keys().copied().filter(|node| *node != self.own.node));
+        let is_polled = |node| node != self.own.node && (polled.contains(&node) || needs_sample(node));
         members.iter().filter(|(node, _)| is_polled(**node)).map(|(node, member)| (*node, member.clone())).gather()
     }
 
@@ -158,7 +160,12 @@ impl MemberMonitor {
 
     /// Returns the addresses to poll. If `seeks` is set, includes the configured peers, to find members that have
     /// moved.
-    async fn addresses_of(&self, members: &BTreeMap<NodeNumber, Member>, seeks: bool) -> Vec<String> {
+    async fn addresses_of(
+        &self,
+        members: &BTreeMap<NodeNumber, Member>,
+        seeks: bool,
+        polling: &Polling,
+    ) -> Vec<String> {
         let mut addresses = Vec::new();
         for (node, member) in members {
             addresses.push(self.links.address_of(*node, &member.addr));
@@ -167,7 +174,7 @@ impl MemberMonitor {
             }
         }
         if seeks {
-            addresses.extend(self.discovery.addresses().await);
+            addresses.extend(polling.searched(self.discovery.addresses().await));
         }
         addresses.sort_unstable();
         addresses.dedup();

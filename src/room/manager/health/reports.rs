@@ -57,7 +57,10 @@ pub(crate) async fn publish_problems(local: Arc<LocalServer>) {
         let period = local.adapter.comparison_interval().max(PERIOD);
         let report = HealthReport { findings: own(&local), valid_ms: millis(2 * period + MARGIN) };
         let has_problems = !report.findings.is_empty();
+        // When a large cluster loses its leader, all servers have a problem. They must not all connect to each other.
+        let is_cut_off = local.adapter.is_batched() && !local.shared.lease.may_act();
         if (has_problems || was_degraded)
+            && !is_cut_off
             && let Err(error) = local.shared.peers.send(None, &PeerMessage::Health(report)).await
         {
             tracing::debug!(%error, "cannot tell the other servers about this server's health");
