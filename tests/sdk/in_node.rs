@@ -18,6 +18,12 @@ async fn large_messages_cross_a_slow_link_both_ways() {
 
 #[test]
 #[ignore = "needs node"]
+fn client_plays_the_shared_scenarios() {
+    run(&["scenarios/run.mjs"]);
+}
+
+#[test]
+#[ignore = "needs node"]
 fn addresses_are_resolved_and_blocked_ones_skipped() {
     run(&["client/addresses.mjs"]);
 }

@@ -38,6 +38,12 @@ class FakeSocket {
     this.isClosed = true
   }
 
+  /** The server or the network ends the connection. @param {number} code */
+  end(code) {
+    this.isClosed = true
+    this.onclose({ code, reason: "" })
+  }
+
   /** @param {any[]} packet */
   receive(...packet) {
     this.onmessage({ data: JSON.stringify(packet) })
@@ -70,6 +76,7 @@ export class Network {
           sockets.push(this)
         }
       },
+      performance: { now: () => this.now },
       location: undefined,
       document: undefined,
       navigator: undefined,
@@ -101,6 +108,17 @@ export class Network {
     return this.run(new Promise((resolve) => setTimeout(resolve, ms)))
   }
 
+  /** Runs all that is due now. */
+  settle() {
+    return this.until(() => ![...this.#timers].some((timer) => this.dueAt(timer) <= this.now))
+  }
+
+  /** Ends all timers and connections without a word, as a page does that is closed. */
+  reset() {
+    this.#timers.clear()
+    for (const socket of this.sockets) socket.close()
+  }
+
   /** Advances time until the promise settles. @template T @param {Promise<T>} promise */
   async run(promise) {
     let isSettled = false
@@ -114,7 +132,7 @@ export class Network {
     for (await setImmediate(); !holds(); await setImmediate()) {
       const [timer] = [...this.#timers].sort((a, b) => this.dueAt(a) - this.dueAt(b))
       if (!timer || timer.at > 300_000) throw new Error(`never true: ${holds}`)
-      this.now = this.dueAt(timer)
+      this.now = Math.max(this.now, this.dueAt(timer))
       if (timer.every) timer.at = this.now + timer.every
       else this.#timers.delete(timer)
       timer.run()
