@@ -49,8 +49,8 @@ fn without_lone_surrogates(text: &[u8]) -> Vec<u8> {
     repaired
 }
 
-/// Deserializes `value` as `T`, repairing it in place where `T` requires: `3.0` becomes an integer, `[]` and `{}` are
-/// interchangeable, and a field that is `null`, `[]` or `{}` counts as omitted.
+/// Deserializes `value` as `T`, repairing it in place where `T` requires: `3.0` becomes an integer, also as a map's
+/// key, `[]` and `{}` are interchangeable, and a field that is `null`, `[]` or `{}` counts as omitted.
 ///
 /// # Errors
 /// Returns an error message that includes the path of the invalid field.
@@ -79,7 +79,11 @@ pub(crate) fn read_with<T>(
         if !(is_repeated && is_empty) {
             problem = if field.is_empty() { error.inner().to_string() } else { format!("{field}: {}", error.inner()) };
         }
-        let is_repaired = if is_empty { repair_empty(value, &path, is_repeated) } else { floats_to_integers(value) };
+        let is_repaired = if is_empty {
+            repair_empty(value, &path, is_repeated)
+        } else {
+            repair_keys(value, &path) || floats_to_integers(value)
+        };
         if !is_repaired {
             break;
         }
@@ -130,6 +134,31 @@ fn repair_empty(value: &mut Value, path: &[&Segment], was_swapped: bool) -> bool
         }
         ([Segment::Map { key } | Segment::Enum { variant: key }, rest @ ..], Value::Object(fields)) => {
             fields.get_mut(key).is_some_and(|field| repair_empty(field, rest, was_swapped))
+        }
+        _ => false,
+    }
+}
+
+/// Rewrites keys such as `"3.0"` as `"3"` if `path` ends at a key that is not a text. Does so in all maps of that type:
+/// an index or an integer key in `path` stands for its siblings too. Returns whether anything changed.
+fn repair_keys(value: &mut Value, path: &[&Segment]) -> bool {
+    let repair = |changed: bool, member: &mut Value| repair_keys(member, &path[1..]) | changed;
+    match (path, value) {
+        ([Segment::Unknown], Value::Object(fields)) => {
+            let mut is_changed = false;
+            for (key, field) in std::mem::take(fields) {
+                let integer = key.parse().ok().map(Value::Number).filter(Value::is_f64).as_ref().and_then(safe_integer);
+                is_changed |= integer.is_some();
+                fields.insert(integer.map_or(key, |integer| integer.to_string()), field);
+            }
+            is_changed
+        }
+        ([Segment::Seq { .. }, ..], Value::Array(members)) => members.iter_mut().fold(false, repair),
+        ([Segment::Map { key }, ..], Value::Object(fields)) if key.parse::<i64>().is_ok() => {
+            fields.values_mut().fold(false, repair)
+        }
+        ([Segment::Map { key } | Segment::Enum { variant: key }, rest @ ..], Value::Object(fields)) => {
+            fields.get_mut(key).is_some_and(|field| repair_keys(field, rest))
         }
         _ => false,
     }

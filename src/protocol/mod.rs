@@ -45,7 +45,7 @@ pub(crate) use limits::{check_message, check_stored_size, values};
 pub(crate) use packet::refusal_reason;
 pub use packet::{Packet, PacketError};
 #[cfg(feature = "gateway")]
-pub(crate) use packet::{call_id, encode_refusal, is_message};
+pub(crate) use packet::{call_id, encode_refusal, is_message, is_step};
 pub(crate) use readable::check_readable;
 #[cfg(feature = "gateway")]
 pub(crate) use readable::is_reserved;

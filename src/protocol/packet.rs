@@ -11,6 +11,8 @@ const REQUEST: i64 = 0;
 const RESPONSE: i64 = 1;
 const ERROR: i64 = 2;
 const MESSAGE: i64 = 3;
+#[cfg(feature = "gateway")]
+const STEP: i64 = 8;
 const HEARTBEAT: i64 = 9;
 
 /// The content of one WebSocket message.
@@ -135,6 +137,12 @@ pub(crate) fn call_id(text: &[u8]) -> Option<Value> {
 #[cfg(feature = "gateway")]
 pub(crate) fn is_message(text: &[u8]) -> bool {
     after_kind(text, MESSAGE).is_some()
+}
+
+/// Whether `text` starts like the short form of a step. Does not parse the rest.
+#[cfg(feature = "gateway")]
+pub(crate) fn is_step(text: &[u8]) -> bool {
+    after_kind(text, STEP).is_some()
 }
 
 fn after_kind(text: &[u8], expected: i64) -> Option<&[u8]> {

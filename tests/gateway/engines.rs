@@ -1,18 +1,77 @@
 //! JSON as browsers and game engines write it.
 
+use std::collections::BTreeMap;
+
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use jsonwebtoken::{Algorithm, EncodingKey, crypto::sign};
 use roomraft::{
+    game::{Room, Step},
     gateway::{Authenticator, SignedTokens},
     protocol::Packet,
+    room::{Player, RoomConfig, RoomContext, RoomError},
 };
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use test_support::wait::DEADLINE;
+use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 
 use super::{
     cluster::alone,
     raw::{Raw, code},
+    requests::announced,
 };
+
+/// Returns each step and each input to its sender, as it has read them.
+#[derive(Default, Serialize, Deserialize)]
+struct Mirror {}
+
+#[derive(Serialize, Deserialize)]
+enum Input {
+    Stock { bags: BTreeMap<u8, Vec<BTreeMap<i32, u32>>>, versions: BTreeMap<String, u8> },
+}
+
+impl Room for Mirror {
+    type Input = Input;
+    const CONFIG: RoomConfig = RoomConfig::new().tick_rate(100);
+    const STEPS: bool = true;
+
+    fn on_input(&mut self, _: &mut RoomContext, player: &Player, input: Input) -> Result<(), RoomError> {
+        player.send("read", &input);
+        Ok(())
+    }
+
+    fn on_step(&mut self, _: &mut RoomContext, player: &Player, step: Step) -> Result<(), RoomError> {
+        player.send("read", &step.read::<u32>()?);
+        Ok(())
+    }
+}
+
+/// Sends each text to one [`Mirror`], and returns what that has read, or the error.
+async fn mirrored(texts: &[&str]) -> Vec<Value> {
+    let server = alone().await;
+    server.room::<Mirror>("mirror").expect("a valid type");
+    announced(&server, "mirror").await;
+    let (mut raw, mut answers) = (Raw::to(&server).await, Vec::new());
+    raw.call("JoinRoom", json!({ "roomType": "mirror" })).await;
+    for text in texts {
+        raw.send(Message::text(*text)).await;
+        answers.push(answer(&mut raw).await);
+    }
+    answers
+}
+
+async fn answer(raw: &mut Raw) -> Value {
+    let answer = async {
+        loop {
+            let mut packet = raw.packet().await;
+            if matches!(packet[2]["type"].as_str(), Some("read" | "$error")) {
+                return packet[2]["data"].take();
+            }
+        }
+    };
+    timeout(DEADLINE, answer).await.expect("the room answers")
+}
 
 async fn reply(text: &str) -> Value {
     let server = alone().await;
@@ -42,6 +101,28 @@ async fn requests_tolerate_game_engine_json_quirks() {
         let reply = reply(text).await;
         assert_eq!(reply[0], 1, "{text}: {reply}");
     }
+}
+
+#[tokio::test]
+async fn steps_tolerate_game_engine_json_quirks() {
+    let long = r#"[3,"RoomMessage",{"type":"$step","data":[5.0,50.0]}]"#;
+    let texts = ["[8,1.0,10.0]", "[8,2.0]", "[8.0,3.0,30,[],null,2.0]", "\u{feff}[ 8 , 4, 40]\0", long];
+    assert_eq!(mirrored(&texts).await, [10, 10, 30, 40, 50]);
+    assert!(mirrored(&["[8,1.5,10]"]).await[0]["message"].is_string());
+}
+
+#[tokio::test]
+async fn float_keys_become_integers_only_where_those_are_expected() {
+    let stock = |suffix: &str| {
+        let bag = json!([{ format!("-3{suffix}"): 1, "4": 2 }, { format!("5{suffix}"): 3 }]);
+        let bags: Value = (0..40).map(|number| (format!("{number}{suffix}"), bag.clone())).collect();
+        json!({ "bags": bags, "versions": { "1.0": 1 } })
+    };
+    let texts =
+        [".0", ".5"].map(|suffix| json!([3, "RoomMessage", { "type": "stock", "data": stock(suffix) }]).to_string());
+    let answers = mirrored(&[&texts[0], &texts[1]]).await;
+    assert_eq!(answers[0], json!({ "Stock": stock("") }));
+    assert!(answers[1]["message"].to_string().contains("bags"), "{}", answers[1]);
 }
 
 #[tokio::test]

@@ -24,10 +24,14 @@ async fn join(client: &Client, room_type: &str) -> RoomId {
 /// Defines the room type `shop` on a running server, and waits until the registry lists the type.
 pub(crate) async fn with_shops(server: &Server) {
     server.room::<Shop>("shop").expect("a valid type");
+    announced(server, "shop").await;
+}
+
+pub(crate) async fn announced(server: &Server, room_type: &str) {
     until("the type is announced", async || {
         let servers = server.manager().servers().await.expect("connected");
         let own = servers.iter().find(|own| own.server_id == server.manager().options().server_id).expect("registered");
-        own.room_types.keys().find(|name| name.as_str() == "shop").map(drop).ok_or("not yet")
+        own.room_types.keys().find(|name| name.as_str() == room_type).map(drop).ok_or("not yet")
     })
     .await;
 }

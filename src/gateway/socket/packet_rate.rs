@@ -5,10 +5,10 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::packets::{STEP_START, error_message};
+use super::packets::error_message;
 use crate::{
     gateway::config::GatewayConfig,
-    protocol::{ErrorCode, Packet, call_id, is_message},
+    protocol::{ErrorCode, Packet, call_id, is_message, is_step},
     util::rate::Budget,
 };
 
@@ -45,7 +45,7 @@ impl PacketRate {
         if let Some(id) = call_id(text) {
             return Some(Packet::Error { id, code, message: problem("slow down, then try again") });
         }
-        let is_first = (is_message(text) || text.starts_with(STEP_START))
+        let is_first = (is_message(text) || is_step(text))
             && self.last_drop.replace(now).is_none_or(|last| now - last >= BURST_GAP);
         is_first.then(|| error_message(&json!({ "message": problem("messages are dropped"), "code": code.name() })))
     }

@@ -9,7 +9,7 @@ use crate::{
     protocol::{
         AuthenticateInput, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput, JoinRoomInput, ListRoomsInput, Packet,
         PacketError, ROOM_KEY, ReconnectRoomInput, RoomMessage, WANTS_ADDRESSES, WANTS_REASONS, call, call_id,
-        is_message, lenient, message, normalize_names, resolve_room_key,
+        is_message, is_step, lenient, message, normalize_names, resolve_room_key,
     },
 };
 
@@ -106,12 +106,11 @@ fn parse_message_fast(text: &[u8]) -> Option<RoomMessage> {
     serde_json::from_slice(text.strip_prefix(br#"[3,"RoomMessage","#)?.strip_suffix(b"]")?).ok()
 }
 
-/// Prefix of the short form of a step packet.
-pub(super) const STEP_START: &[u8] = b"[8,";
-
 /// Reads `[8, …]`, which is short for a `$step` with the data `[…]`.
 fn step(text: &[u8]) -> Option<RoomMessage> {
-    text.strip_prefix(STEP_START)?;
+    if !is_step(text) {
+        return None;
+    }
     let Ok(Value::Array(mut parts)) = lenient::parse(text) else { return None };
     parts.remove(0);
     Some(RoomMessage { message_type: message::STEP.to_owned(), data: parts.into() })

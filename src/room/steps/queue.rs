@@ -5,7 +5,7 @@ use std::collections::{VecDeque, vec_deque::Drain};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::protocol::json_bytes;
+use crate::{model::safe_integer, protocol::json_bytes};
 
 /// Number of inputs that may stay queued after a tick, as a jitter buffer, unless the client allows more.
 pub(super) const SLACK: usize = 2;
@@ -78,11 +78,11 @@ impl Queue {
     /// Queues a step, given as `[number]` or `[number, input, seen?, repeated?, buffer?]`. Ignores the step if it is
     /// out of sequence or the queue is full; the client then resends it. The queue holds `rate + credit` inputs.
     pub(super) fn receive(&mut self, mut data: Value, rate: u32, now_ms: u64) -> Result<(), String> {
-        let number = data[0].as_u64().ok_or("a step is [number, input, seen, repeated]")?;
+        let number = unsigned(&data[0]).ok_or("a step is [number, input, seen, repeated]")?;
         if number != self.received() + 1 || self.waiting.len() >= (rate + self.credit) as usize {
             return Ok(());
         }
-        if let Some(buffer_max) = data[4].as_u64() {
+        if let Some(buffer_max) = unsigned(&data[4]) {
             self.buffer_max = u32::try_from(buffer_max).unwrap_or(u32::MAX).min(rate / CREDIT_DIVISOR);
         }
         let mut outcome = Ok(());
@@ -126,4 +126,9 @@ impl Queue {
         let held_ms = self.applied_arrived_ms.map(|arrived_ms| now_ms.saturating_sub(arrived_ms));
         [self.applied, self.waiting.len() as u64].into_iter().chain(held_ms)
     }
+}
+
+/// Reads `3` and `3.0` alike, because some game engines have only floats.
+fn unsigned(value: &Value) -> Option<u64> {
+    value.as_u64().or_else(|| safe_integer(value)?.try_into().ok())
 }
