@@ -13,7 +13,7 @@ use futures_util::{Sink, SinkExt, StreamExt, stream::SplitSink};
 use metrics::counter;
 use tokio::{
     sync::mpsc,
-    time::{Instant, MissedTickBehavior, interval, sleep_until, timeout},
+    time::{Instant, MissedTickBehavior, interval, sleep_until, timeout, timeout_at},
 };
 use tokio_tungstenite::tungstenite::{Message, protocol::CloseFrame};
 use tokio_util::task::AbortOnDropHandle;
@@ -44,6 +44,8 @@ const CALLS_WAITING: usize = 1024;
 const UNREAD_BYTES_MAX: usize = 64 * 1024;
 /// Timeout for flushing a closing connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The part of [`CLOSE_TIMEOUT`] for which the close frame waits for a pong.
+const LAST_PONG_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Serves one connection until it ends. The socket is boxed so that the future does not store it twice.
 pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Option<User>, shared: Arc<Shared>) {
@@ -146,12 +148,34 @@ impl Wire<'_> {
         };
         // Stop rooms from writing after the close frame.
         self.connection.close();
-        send_close(sink, end).await;
         if read_end.is_none() && matches!(end, CloseReason::Closed | CloseReason::Stopping | CloseReason::RoomLost) {
-            // Keep reading briefly: closing a socket with unread input resets it, which can lose the close frame.
-            let _ = timeout(CLOSE_TIMEOUT, reading).await;
+            // Boxed, so that an open connection has no memory for it.
+            Box::pin(self.close_after_pong(sink, reading, end)).await;
+        } else {
+            send_close(sink, end).await;
         }
         end
+    }
+
+    /// Closes once the player has read everything: Godot drops the messages that it reads together with a close frame.
+    async fn close_after_pong(
+        &self,
+        mut sink: SplitSink<PlayerSocket, Message>,
+        mut reading: AbortOnDropHandle<CloseReason>,
+        end: CloseReason,
+    ) {
+        let deadline = Instant::now() + CLOSE_TIMEOUT;
+        let ping = async { sink.send(Message::Ping(self.state.asked().await)).await };
+        let pong = async { tokio::join!(self.state.probe_liveness(), ping) };
+        let read_end = tokio::select! {
+            _ = timeout(LAST_PONG_TIMEOUT, pong) => None,
+            read_end = &mut reading => Some(read_end.unwrap_or(CloseReason::Gone)),
+        };
+        send_close(sink, read_end.unwrap_or(end)).await;
+        if read_end.is_none() {
+            // Keep reading briefly: closing a socket with unread input resets it, which can lose the close frame.
+            let _ = timeout_at(deadline, reading).await;
+        }
     }
 }
 

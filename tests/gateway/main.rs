@@ -7,6 +7,7 @@ mod authentication;
 mod backends;
 mod calls;
 mod clocks;
+mod closing;
 mod cluster;
 mod codes;
 mod disconnect_causes;
