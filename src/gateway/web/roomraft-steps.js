@@ -66,6 +66,7 @@ const STANDSTILL_MS=1_000
 const JITTER_MS=25
 const SHIFT={count:3,ms:60}
 const DELAY={minMs:100,maxMs:200,marginMs:10,fall:0.005}
+const SLOW_FRAME={ms:75,afterMs:500}
 class Clock{
 rate=0
 roundTripMs
@@ -74,6 +75,8 @@ adaptiveDelayMs=DELAY.minMs
 #tick=0
 #originMs
 #shift
+#frameAt
+#slowFrameAt=-Infinity
 get tickMs(){
 return 1_000 / this.rate
 }
@@ -81,6 +84,7 @@ restart(){
 this.#originMs=undefined
 }
 onTick(tick,rate,now){
+this.#frameAt??=now
 const sample=now -(tick*1_000)/ rate
 const error=sample -(this.#originMs??Infinity)
 if(Math.abs(error)>STANDSTILL_MS||tick<this.#tick||rate!==this.rate){
@@ -88,12 +92,19 @@ this.#originMs=sample
 this.#shift=undefined
 this.era++
 }else if(tick>this.#tick){
-this.#adaptDelay((tick - this.#tick)*this.tickMs,error)
+this.#adaptDelay((tick - this.#tick)*this.tickMs,this.isPageSlow(now)?0:error)
 const correction=error<0?error*WEIGHT.early:Math.min(error,JITTER_MS)*WEIGHT.late
 this.#originMs=this.#hasShifted(sample,error,now)?sample:sample - error + correction
 }
 this.#tick=tick
 this.rate=rate
+}
+onFrame(now,previousAt=this.#frameAt??now){
+if(now - previousAt>SLOW_FRAME.ms)this.#slowFrameAt=now
+this.#frameAt=now
+}
+isPageSlow(now){
+return now -(this.#frameAt??now)>SLOW_FRAME.ms||now - this.#slowFrameAt<SLOW_FRAME.afterMs
 }
 onRoundTrip(ms){
 const before=this.roundTripMs??ms
@@ -271,6 +282,7 @@ this.#stop=room.onTick((tick)=>this.#add(tick,this.#read()))
 }
 value(){
 const [{clock},now]=[this.#timeline,preciseNow()]
+clock.onFrame(now)
 this.#timeline.warnWithoutTicks()
 if(clock.rate===0&&this.#stop)this.#frames[0].value=this.#read()
 const due=clock.arriving(now - this.#delayMs())
@@ -335,17 +347,19 @@ const HOLD_MS=8_000
 const SLOWDOWN=0.05
 class Pace{
 bufferMax=BUFFER_MIN
+neededCount=BUFFER_MIN
 bufferedCount=0
 stepTicks=1
 #hasRunLow=false
 #neededAt=-Infinity
-onReport(waiting,tickMs,now,spareMs){
+onReport(waiting,tickMs,now,spareMs,isPageSlow){
 this.bufferMax=Math.max(Math.round(Math.min(BUFFER_MIN + spareMs / tickMs, BUFFER_MS_MAX / tickMs)), BUFFER_MIN)
 const mayGrow=this.bufferMax>BUFFER_MIN
 this.bufferedCount=mayGrow?Math.min(waiting,this.bufferMax):0
-if(waiting<BUFFER_MIN)this.#hasRunLow=true
+this.#hasRunLow=!isPageSlow&&(this.#hasRunLow||waiting<BUFFER_MIN)
 if(waiting>BUFFER_MIN&&this.#hasRunLow)[this.#neededAt,this.#hasRunLow]=[now,false]
 const wanted=mayGrow?Math.max(this.bufferMax*Math.min(2 -(now - this.#neededAt)/ HOLD_MS, 1), 1) : 1
+this.neededCount=Math.max(Math.ceil(wanted),BUFFER_MIN)
 this.stepTicks=1 + SLOWDOWN*Math.max(waiting - wanted,0)
 }
 }
@@ -386,9 +400,10 @@ return aheadCount>=Math.max((this.#aheadMs()*this.#timeline.clock.rate)/ 1_000, 
 }
 value(){
 if(this.#advancedAt!==undefined){
-const now=preciseNow()
-const stepMs=this.#timeline.clock.tickMs*this.#pace.stepTicks
-const bufferMax=now - this.#advancedAt>CATCH_UP_MS?BUFFER_MIN:this.#pace.bufferMax
+const [{clock},now]=[this.#timeline,preciseNow()]
+const stepMs=clock.tickMs*this.#pace.stepTicks
+clock.onFrame(now,this.#advancedAt)
+const bufferMax=clock.isPageSlow(now)?this.#pace.neededCount:this.#pace.bufferMax
 this.#phase +=Math.min(now - this.#advancedAt,Math.max(CATCH_UP_MS,stepMs))/ stepMs
 this.#advancedAt=now
 while(this.#phase>=1){
@@ -429,7 +444,7 @@ this.#predicted=predicted
 if(!repeats||this.#advancedAt===undefined)this.#shown=this.#shownBefore=predicted
 const{tickMs,roundTripMs=this.#room.ping??0}=this.#timeline.clock
 const spareMs=this.#timeline.isAdaptive?this.#aheadMs()- AHEAD_MARGIN_MS - roundTripMs:0
-this.#pace.onReport(waiting,tickMs,now,spareMs)
+this.#pace.onReport(waiting,tickMs,now,spareMs,this.#timeline.clock.isPageSlow(now))
 this.#advancedAt??=now
 }
 #apply(value,text){

@@ -2,7 +2,7 @@
 // others see it.
 import assert from "node:assert/strict"
 import { Match } from "./matches.mjs"
-import { Player } from "./player.mjs"
+import { FRAME_MS, Player } from "./player.mjs"
 
 /** A player who runs evenly, at a round trip of 100 ms. */
 async function start(interpolate) {
@@ -23,21 +23,27 @@ function lag({ copies: [state], player }) {
   return { buffered: state.waiting.length, ticks: Math.round(state.tick - player.observe("others").x) }
 }
 
+/** TCP delivers a packet again, and holds back those behind it. */
+async function lose(match) {
+  for (const pipe of [match.up, match.down]) {
+    pipe.items.at(-1).at += 150
+    await match.run(1_500)
+  }
+}
+
+/** The page neither draws nor reads, while the room goes on. */
+async function block(match, ms) {
+  for (const end = match.now + ms; match.now < end; match.now += FRAME_MS) match.serve()
+  await match.play({ skip: ms })
+}
+
 /** Both buffers grow with the first loss, cover the following ones, and shrink again. */
 export async function playLosses() {
   const match = await start({ delayMs: "auto" })
   const before = lag(match)
-  const lose = async () => {
-    for (const pipe of [match.up, match.down]) {
-      // TCP delivers a packet again, and holds back those behind it.
-      const last = pipe.items.at(-1)
-      last.at += 150
-      await match.run(1_500)
-    }
-  }
-  await lose()
+  await lose(match)
   const since = match.lines.length
-  for (let count = 0; count < 6; count++) await lose()
+  for (let count = 0; count < 6; count++) await lose(match)
   assert.ok(lag(match).buffered > 2 && lag(match).ticks === before.ticks + 2, JSON.stringify([before, lag(match)]))
   await match.run(20_000)
   assert.equal(frozenFrames(match, since), 0)
@@ -55,6 +61,26 @@ export async function playHiddenPage() {
   }
   await match.run(4_000)
   assert.ok(lag(match).buffered <= 1, JSON.stringify(lag(match)))
+  return match.lines
+}
+
+/** Slow frames make neither buffer grow. They neither empty nor keep one that losses have filled. */
+export async function playSlowFrames() {
+  const match = await start({ delayMs: "auto" })
+  const before = lag(match)
+  const stutter = async (count) => {
+    for (; count > 0; count--) {
+      await block(match, 200)
+      await match.run(2_000)
+    }
+    return lag(match)
+  }
+  const assertShort = (now) => assert.ok(now.buffered <= 1 && now.ticks === before.ticks, JSON.stringify([before, now]))
+  assertShort(await stutter(2))
+  await lose(match)
+  const after = await stutter(1)
+  assert.ok(after.buffered > 2 && after.ticks === before.ticks + 2, JSON.stringify([before, after]))
+  assertShort(await stutter(9))
   return match.lines
 }
 

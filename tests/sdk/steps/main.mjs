@@ -3,7 +3,7 @@ import assert from "node:assert/strict"
 import { readFileSync, writeFileSync } from "node:fs"
 import { checkSteps, interpolate, predict } from "../../../src/gateway/web/roomraft-steps.js"
 import { Network } from "../client/network.mjs"
-import { playHiddenPage, playLosses, playPause } from "./bad_lines.mjs"
+import { playHiddenPage, playLosses, playPause, playSlowFrames } from "./bad_lines.mjs"
 import { playMatch } from "./matches.mjs"
 import { Player } from "./player.mjs"
 
@@ -20,6 +20,7 @@ for (let seed = 1; seed <= Number(process.env.MATCHES ?? 20); seed++) {
 }
 scenarios.losses = await playLosses()
 scenarios.hidden = await playHiddenPage()
+scenarios.stutter = await playSlowFrames()
 scenarios.pause = await playPause()
 if (process.argv[2]) writeFileSync(process.argv[2], JSON.stringify(scenarios))
 

@@ -65,6 +65,7 @@ namespace Roomraft
         public T Value()
         {
             var now = _clock.Now;
+            _clock.OnFrame(now);
             _clock.WarnWithoutTicks();
             if (_clock.Rate == 0 && !_isDisposed) _frames[0] = new Frame { Tick = _tick, Value = Read() };
             var due = _clock.Arriving(now - DelayMs);

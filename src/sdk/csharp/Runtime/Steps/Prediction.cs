@@ -89,8 +89,8 @@ namespace Roomraft
             {
                 var now = _clock.Now;
                 var stepMs = _clock.TickMs * _pace.StepTicks;
-                // The steps after a pause of the game say nothing about the network, so they must not fill the buffer.
-                var bufferMax = now - _advancedAt > CatchUpMs ? StepPace.BufferMin : _pace.BufferMax;
+                _clock.OnFrame(now, _advancedAt);
+                var bufferMax = _clock.IsGameSlow ? _pace.NeededCount : _pace.BufferMax;
                 _phase += Math.Min(now - _advancedAt.Value, Math.Max(CatchUpMs, stepMs)) / stepMs;
                 _advancedAt = now;
                 while (_phase >= 1)
@@ -139,7 +139,7 @@ namespace Roomraft
             _predicted = predicted;
             if (repeats == null || _advancedAt == null) _shown = _shownBefore = predicted;
             var spareMs = _clock.IsAdaptive ? AheadMs - AheadMarginMs - (_clock.RoundTripMs ?? 0) : 0;
-            _pace.OnReport(report.Waiting, _clock.TickMs, _clock.Now, spareMs);
+            _pace.OnReport(report.Waiting, _clock.TickMs, _clock.Now, spareMs, _clock.IsGameSlow);
             _advancedAt = _advancedAt ?? _clock.Now;
         }
 

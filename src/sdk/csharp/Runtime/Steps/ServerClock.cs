@@ -19,6 +19,8 @@ namespace Roomraft
         const int ShiftCount = 3, ShiftMs = 60;
         /// <summary>The adaptive delay covers the longest wait for a state with a margin, and then falls by 5 ms a second.</summary>
         const double DelayMinMs = 100, DelayMaxMs = 200, DelayMarginMs = 10, DelayFall = 0.005;
+        /// <summary>A longer frame makes states and inputs late on any network, until the reports of those inputs are back.</summary>
+        const double SlowFrameMs = 75, AfterSlowFrameMs = 500;
         /// <summary>A room with steps has reported a tick by then.</summary>
         const double FirstTickMs = 3000;
         /// <summary>An interpolation that was last drawn so long before another one is no longer on the screen.</summary>
@@ -39,6 +41,9 @@ namespace Roomraft
         /// <summary>How many of the latest states are equally late.</summary>
         int _shiftCount;
         double _shiftSample, _shiftSince;
+        /// <summary>When the last frame was drawn, or else when the first tick came.</summary>
+        double? _frameAt;
+        double _slowFrameAt = double.NegativeInfinity;
         double _warnsAt;
 
         internal ServerClock(Room room, Loop loop)
@@ -79,6 +84,9 @@ namespace Roomraft
         /// </summary>
         internal bool IsAdaptive => Views.Exists(view => view.IsTarget && view.IsAuto);
 
+        /// <summary>Whether what is late now says nothing about the network.</summary>
+        internal bool IsGameSlow => Now - _frameAt > SlowFrameMs || Now - _slowFrameAt < AfterSlowFrameMs;
+
         /// <summary>
         /// The tick that the player aims at: that of an adaptive target on the screen, or else of the target that was drawn last.
         /// </summary>
@@ -88,6 +96,12 @@ namespace Roomraft
             if (drawn.Count == 0) return null;
             var last = drawn[drawn.Count - 1];
             return (drawn.FindLast(view => view.IsAuto && last.At - view.At <= UndrawnMs) ?? last).Tick;
+        }
+
+        internal void OnFrame(double now, double? previousAt = null)
+        {
+            if (now - (previousAt ?? _frameAt) > SlowFrameMs) _slowFrameAt = now;
+            _frameAt = now;
         }
 
         internal void OnDrawn(Shown view, double tick, double now)
@@ -111,6 +125,7 @@ namespace Roomraft
 
         void OnTick(TickReport report)
         {
+            _frameAt = _frameAt ?? Now;
             var sample = report.ArrivedAt - report.Tick * 1000 / report.Rate;
             var error = sample - (_originMs ?? double.PositiveInfinity);
             if (Math.Abs(error) > StandstillMs || report.Tick < _tick || report.Rate != Rate)
@@ -121,7 +136,7 @@ namespace Roomraft
             }
             else if (report.Tick > _tick)
             {
-                AdaptDelay((report.Tick - _tick) * TickMs, error);
+                AdaptDelay((report.Tick - _tick) * TickMs, IsGameSlow ? 0 : error);
                 var correction = error < 0 ? error * EarlyWeight : Math.Min(error, JitterMs) * LateWeight;
                 _originMs = HasShifted(sample, error, report.ArrivedAt) ? sample : sample - error + correction;
             }

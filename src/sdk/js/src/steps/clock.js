@@ -10,6 +10,8 @@ const JITTER_MS = 25
 const SHIFT = { count: 3, ms: 60 }
 /** The adaptive delay covers the longest wait for a state with a margin, and then falls by 5 ms a second. */
 const DELAY = { minMs: 100, maxMs: 200, marginMs: 10, fall: 0.005 }
+/** A longer frame makes states and inputs late on any network, until the reports of those inputs are back. */
+const SLOW_FRAME = { ms: 75, afterMs: 500 }
 
 export class Clock {
   /** Ticks a second; 0 before the first tick. */
@@ -24,6 +26,9 @@ export class Clock {
   #originMs
   /** @type {{ sample: number, since: number, count: number } | undefined} The latest states, if they are equally late. */
   #shift
+  /** @type {number | undefined} When the last frame was drawn, or else when the first tick came. */
+  #frameAt
+  #slowFrameAt = -Infinity
 
   get tickMs() {
     return 1_000 / this.rate
@@ -36,6 +41,7 @@ export class Clock {
 
   /** @param {number} tick @param {number} rate @param {number} now */
   onTick(tick, rate, now) {
+    this.#frameAt ??= now
     const sample = now - (tick * 1_000) / rate
     const error = sample - (this.#originMs ?? Infinity)
     if (Math.abs(error) > STANDSTILL_MS || tick < this.#tick || rate !== this.rate) {
@@ -43,12 +49,26 @@ export class Clock {
       this.#shift = undefined
       this.era++
     } else if (tick > this.#tick) {
-      this.#adaptDelay((tick - this.#tick) * this.tickMs, error)
+      this.#adaptDelay((tick - this.#tick) * this.tickMs, this.isPageSlow(now) ? 0 : error)
       const correction = error < 0 ? error * WEIGHT.early : Math.min(error, JITTER_MS) * WEIGHT.late
       this.#originMs = this.#hasShifted(sample, error, now) ? sample : sample - error + correction
     }
     this.#tick = tick
     this.rate = rate
+  }
+
+  /** @param {number} now @param {number} [previousAt] The frame before it. */
+  onFrame(now, previousAt = this.#frameAt ?? now) {
+    if (now - previousAt > SLOW_FRAME.ms) this.#slowFrameAt = now
+    this.#frameAt = now
+  }
+
+  /**
+   * Whether what is late now says nothing about the network.
+   * @param {number} now
+   */
+  isPageSlow(now) {
+    return now - (this.#frameAt ?? now) > SLOW_FRAME.ms || now - this.#slowFrameAt < SLOW_FRAME.afterMs
   }
 
   /** @param {number} ms */

@@ -44,6 +44,7 @@ export class Interpolation {
 
   value() {
     const [{ clock }, now] = [this.#timeline, preciseNow()]
+    clock.onFrame(now)
     this.#timeline.warnWithoutTicks()
     if (clock.rate === 0 && this.#stop) this.#frames[0].value = this.#read()
     const due = clock.arriving(now - this.#delayMs())

@@ -1,5 +1,5 @@
 import { blend, copy, gap } from "./blend.js"
-import { BUFFER_MIN, Pace } from "./pace.js"
+import { Pace } from "./pace.js"
 import { Timeline } from "./timeline.js"
 import { preciseNow } from "../runtime.js"
 
@@ -59,10 +59,10 @@ export class Prediction {
 
   value() {
     if (this.#advancedAt !== undefined) {
-      const now = preciseNow()
-      const stepMs = this.#timeline.clock.tickMs * this.#pace.stepTicks
-      // The steps after a pause of the page say nothing about the network, so they must not fill the buffer.
-      const bufferMax = now - this.#advancedAt > CATCH_UP_MS ? BUFFER_MIN : this.#pace.bufferMax
+      const [{ clock }, now] = [this.#timeline, preciseNow()]
+      const stepMs = clock.tickMs * this.#pace.stepTicks
+      clock.onFrame(now, this.#advancedAt)
+      const bufferMax = clock.isPageSlow(now) ? this.#pace.neededCount : this.#pace.bufferMax
       this.#phase += Math.min(now - this.#advancedAt, Math.max(CATCH_UP_MS, stepMs)) / stepMs
       this.#advancedAt = now
       while (this.#phase >= 1) {
@@ -109,7 +109,7 @@ export class Prediction {
     if (!repeats || this.#advancedAt === undefined) this.#shown = this.#shownBefore = predicted
     const { tickMs, roundTripMs = this.#room.ping ?? 0 } = this.#timeline.clock
     const spareMs = this.#timeline.isAdaptive ? this.#aheadMs() - AHEAD_MARGIN_MS - roundTripMs : 0
-    this.#pace.onReport(waiting, tickMs, now, spareMs)
+    this.#pace.onReport(waiting, tickMs, now, spareMs, this.#timeline.clock.isPageSlow(now))
     this.#advancedAt ??= now
   }
 
