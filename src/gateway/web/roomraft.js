@@ -77,6 +77,14 @@ learn(addresses,from){
 const urls=addresses.flatMap((address)=>this.#usable(address,from))
 this.#learned=Array.from(new Set(urls.concat(this.#learned))).slice(0,LEARNED_MAX)
 }
+remember(current){
+return [current,...this.#learned].filter(Boolean).map(withoutQuery)
+}
+recall(remembered){
+this.learn(remembered,this.#given[0])
+const rank=(url)=>(withoutQuery(url)===remembered[0]?0:1)
+return this.ordered().sort((a,b)=>rank(a)- rank(b))
+}
 isLearned(url){
 return this.#learned.includes(url)
 }
@@ -127,12 +135,19 @@ const STORAGE_KEY="roomraft seats"
 const KEPT_MAX=16
 let keptSeats
 const seatsInUse=new WeakSet()
-async function keepSeat(urls,call,resume,enter){
+async function keepSeat(urls,book,call,resume,enter){
 const seats=(keptSeats??=loadSeats())
 const keyOf=(named)=>JSON.stringify([urls,named])
 const former=Array.from(seats).find((seat)=>!seatsInUse.has(seat)&&seat.keys.includes(keyOf(call)))
 const room=((former&&(await resumeSeat(seats,former,resume)))??(await enter()))
-const seat={keys:[keyOf(call),keyOf({roomId:room.id})],token:room.token,team:room.team}
+const seat={
+keys:[keyOf(call),keyOf({roomId:room.id})],
+token:room.token,
+team:room.team,
+get addresses(){
+return book.remember(room.address)
+},
+}
 seats.add(seat)
 seatsInUse.add(seat)
 room.onStatus((status,{error})=>status==="left" && (isTemporary(error) ? seatsInUse : seats).delete(seat))
@@ -142,7 +157,7 @@ async function resumeSeat(seats,seat,resume){
 let room
 seatsInUse.add(seat)
 try{
-room=Object.assign(await resume(seat.token),{team:seat.team})
+room=Object.assign(await resume(seat),{team:seat.team})
 }catch(error){
 seatsInUse.delete(seat)
 if(isTemporary(error))throw error
@@ -1050,12 +1065,12 @@ own
 constructor(config){
 this.#config=config
 }
-static async enter(config,call,onEnd){
+static async enter(config,call,onEnd,urls=config.addresses.ordered()){
 const room=new Room(config)
 room.#onEnd=onEnd
 for(const event of WAKE_EVENTS)globalThis.addEventListener?.(event,room.#wake)
 try{
-const response=await room.#takeSeat(new Search(config),call,config.addresses.ordered(),config.timeoutMs)
+const response=await room.#takeSeat(new Search(config),call,urls,config.timeoutMs)
 if(response?.state&&room.state===undefined)await room.#awaitFirstState()
 }catch(error){
 room.#finish()
@@ -1519,22 +1534,23 @@ return new RoomList(this.#config,query,handler).start()
 info(roomId){
 return this.#request("GetRoomInfo", { roomId })
 }
-#reconnect(token,mayBeReserved){
+#reconnect(token,mayBeReserved,urls){
 const call={name:"ReconnectRoom", input: { sessionToken: token, ...CAPABILITIES }, mayBeReserved }
-return Room.enter(this.#config,call,(roomId)=>this.#config.pastMatches.add(roomId))
+return Room.enter(this.#config,call,(roomId)=>this.#config.pastMatches.add(roomId),urls)
 }
 #join(input){
 const enter=()=>Room.enter(this.#config,{name:"JoinRoom", input: { ...input, ...CAPABILITIES } })
 return input.watch?enter():this.#keep({...input,playerData:undefined,options:undefined},enter)
 }
 #keep(call,enter,signal){
-const resume=async(token)=>{
-const room=await this.#reconnect(token,false)
+const{addresses}=this.#config
+const resume=async(seat)=>{
+const room=await this.#reconnect(seat.token,false,addresses.recall(seat.addresses??[]))
 if(!signal?.aborted)return room
 await room.leave()
 throw signal.reason
 }
-return this.#keepsSeatsAt?keepSeat(this.#keepsSeatsAt,call,resume,enter):enter()
+return this.#keepsSeatsAt?keepSeat(this.#keepsSeatsAt,addresses,call,resume,enter):enter()
 }
 async #request(name,input){
 const{addresses,timeoutMs}=this.#config

@@ -1,4 +1,4 @@
-import { resolveRedirect, shuffled } from "./address.js"
+import { resolveRedirect, shuffled, withoutQuery } from "./address.js"
 import { parseUrl } from "./url.js"
 
 /** The newest announcement, and a few from earlier ones: it may have been made while a server was restarting. */
@@ -29,6 +29,24 @@ export class AddressBook {
   learn(addresses, from) {
     const urls = addresses.flatMap((address) => this.#usable(address, from))
     this.#learned = Array.from(new Set(urls.concat(this.#learned))).slice(0, LEARNED_MAX)
+  }
+
+  /**
+   * What the page needs after a reload, when the given addresses may be dead. It holds no login.
+   * @param {string} current Empty while there is no connection.
+   */
+  remember(current) {
+    return [current, ...this.#learned].filter(Boolean).map(withoutQuery)
+  }
+
+  /**
+   * Returns all addresses in the order to try them, beginning with the first of these.
+   * @param {string[]} remembered
+   */
+  recall(remembered) {
+    this.learn(remembered, this.#given[0])
+    const rank = (/** @type {string} */ url) => (withoutQuery(url) === remembered[0] ? 0 : 1)
+    return this.ordered().sort((a, b) => rank(a) - rank(b))
   }
 
   /** @param {string} url */

@@ -122,11 +122,11 @@ export class Client {
     return this.#request("GetRoomInfo", { roomId })
   }
 
-  /** @param {string} token @param {boolean} mayBeReserved */
-  #reconnect(token, mayBeReserved) {
+  /** @param {string} token @param {boolean} mayBeReserved @param {string[]} [urls] */
+  #reconnect(token, mayBeReserved, urls) {
     const call = { name: "ReconnectRoom", input: { sessionToken: token, ...CAPABILITIES }, mayBeReserved }
     // It may be a match.
-    return Room.enter(this.#config, call, (roomId) => this.#config.pastMatches.add(roomId))
+    return Room.enter(this.#config, call, (roomId) => this.#config.pastMatches.add(roomId), urls)
   }
 
   /** @param {Record<string, unknown>} input */
@@ -140,14 +140,15 @@ export class Client {
    * @param {object} call @param {() => Promise<R>} enter @param {AbortSignal} [signal]
    */
   #keep(call, enter, signal) {
-    const resume = async (/** @type {string} */ token) => {
-      const room = await this.#reconnect(token, false)
+    const { addresses } = this.#config
+    const resume = async (/** @type {import("./kept_seats.js").KeptSeat} */ seat) => {
+      const room = await this.#reconnect(seat.token, false, addresses.recall(seat.addresses ?? []))
       if (!signal?.aborted) return room
       await room.leave()
       // `enter` then rejects as the signal asks.
       throw signal.reason
     }
-    return this.#keepsSeatsAt ? keepSeat(this.#keepsSeatsAt, call, resume, enter) : enter()
+    return this.#keepsSeatsAt ? keepSeat(this.#keepsSeatsAt, addresses, call, resume, enter) : enter()
   }
 
   /** @param {string} name @param {object} input */

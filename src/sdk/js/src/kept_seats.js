@@ -10,6 +10,7 @@ import { warn } from "./runtime.js"
  * @property {string[]} keys The calls that resume it: the one that took it, and a join by the room's id.
  * @property {string} token
  * @property {number} [team]
+ * @property {string[]} [addresses] Where it was played last, and other servers of that cluster.
  */
 
 const STORAGE_KEY = "roomraft seats"
@@ -24,17 +25,25 @@ const seatsInUse = new WeakSet()
  * Resumes the seat that the same call had before the reload, or else takes a new one.
  * @template {KeptRoom} R
  * @param {string[]} urls The client's addresses.
+ * @param {import("./address_book.js").AddressBook} book
  * @param {object} call What tells this call from others.
- * @param {(token: string) => Promise<KeptRoom>} resume
+ * @param {(seat: KeptSeat) => Promise<KeptRoom>} resume
  * @param {() => Promise<R>} enter
  * @returns {Promise<R>}
  */
-export async function keepSeat(urls, call, resume, enter) {
+export async function keepSeat(urls, book, call, resume, enter) {
   const seats = (keptSeats ??= loadSeats())
   const keyOf = (/** @type {object} */ named) => JSON.stringify([urls, named])
   const former = Array.from(seats).find((seat) => !seatsInUse.has(seat) && seat.keys.includes(keyOf(call)))
   const room = /** @type {R} */ ((former && (await resumeSeat(seats, former, resume))) ?? (await enter()))
-  const seat = { keys: [keyOf(call), keyOf({ roomId: room.id })], token: room.token, team: room.team }
+  const seat = {
+    keys: [keyOf(call), keyOf({ roomId: room.id })],
+    token: room.token,
+    team: room.team,
+    get addresses() {
+      return book.remember(room.address)
+    },
+  }
   seats.add(seat)
   seatsInUse.add(seat)
   // After an outage that was too long for the client, the server may still have the seat.
@@ -44,13 +53,13 @@ export async function keepSeat(urls, call, resume, enter) {
 
 /**
  * Returns nothing if the seat is gone.
- * @param {Set<KeptSeat>} seats @param {KeptSeat} seat @param {(token: string) => Promise<KeptRoom>} resume
+ * @param {Set<KeptSeat>} seats @param {KeptSeat} seat @param {(seat: KeptSeat) => Promise<KeptRoom>} resume
  */
 async function resumeSeat(seats, seat, resume) {
   let room
   seatsInUse.add(seat)
   try {
-    room = Object.assign(await resume(seat.token), { team: seat.team })
+    room = Object.assign(await resume(seat), { team: seat.team })
   } catch (error) {
     seatsInUse.delete(seat)
     if (isTemporary(error)) throw error

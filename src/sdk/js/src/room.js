@@ -81,13 +81,17 @@ export class Room {
     this.#config = config
   }
 
-  /** @param {Config} config @param {Call} call @param {OnEnd} [onEnd] Called when it begins to leave, and when it has. */
-  static async enter(config, call, onEnd) {
+  /**
+   * @param {Config} config @param {Call} call
+   * @param {OnEnd} [onEnd] Called when it begins to leave, and when it has.
+   * @param {string[]} [urls]
+   */
+  static async enter(config, call, onEnd, urls = config.addresses.ordered()) {
     const room = new Room(config)
     room.#onEnd = onEnd
     for (const event of WAKE_EVENTS) globalThis.addEventListener?.(event, room.#wake)
     try {
-      const response = await room.#takeSeat(new Search(config), call, config.addresses.ordered(), config.timeoutMs)
+      const response = await room.#takeSeat(new Search(config), call, urls, config.timeoutMs)
       if (response?.state && room.state === undefined) await room.#awaitFirstState()
     } catch (error) {
       room.#finish()
