@@ -389,7 +389,13 @@ this.hasOpened=true
 this.#requests.get(HANDSHAKE)?.resolve(this)
 this.#startTicker()
 }
-socket.onmessage=({data})=>this.#read(data)
+socket.onmessage=({data})=>{
+try{
+this.#read(data)
+}catch(error){
+this.close(`${this.#label} sent an unreadable packet: ${(error).message}`)
+}
+}
 socket.onerror=(event)=>{
 this.close(`the connection to ${this.#label} failed${event?.message ? `: ${event.message}` : ""}`)
 }
@@ -927,6 +933,11 @@ this.isState=String.fromCharCode(...this.#bytes.subarray(0,3))==="$rf"
 this.isOwn=this.#bytes[3]>1
 }
 read(value){
+const next=this.#read(value)
+if(this.#at>this.#bytes.length)throw new RangeError("a state is cut short")
+return next
+}
+#read(value){
 if(this.#bytes[3] % 2){
 const length=this.#number(0,false)
 const steps=new Reader(this.#view.buffer)

@@ -64,7 +64,13 @@ export class Link {
       this.#requests.get(HANDSHAKE)?.resolve(this)
       this.#startTicker()
     }
-    socket.onmessage = (/** @type {MessageEvent} */ { data }) => this.#read(data)
+    socket.onmessage = (/** @type {MessageEvent} */ { data }) => {
+      try {
+        this.#read(data)
+      } catch (error) {
+        this.close(`${this.#label} sent an unreadable packet: ${/** @type {Error} */ (error).message}`)
+      }
+    }
     // In Node, no close event follows a failed handshake. Browsers give no reason.
     socket.onerror = (/** @type {ErrorEvent | undefined} */ event) => {
       this.close(`the connection to ${this.#label} failed${event?.message ? `: ${event.message}` : ""}`)

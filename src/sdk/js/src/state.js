@@ -28,6 +28,13 @@ export class Reader {
    * @param {any} value The previous value.
    */
   read(value) {
+    const next = this.#read(value)
+    if (this.#at > this.#bytes.length) throw new RangeError("a state is cut short")
+    return next
+  }
+
+  /** @param {any} value */
+  #read(value) {
     if (this.#bytes[3] % 2) {
       const length = this.#number(0, false)
       const steps = new Reader(this.#view.buffer)
