@@ -50,7 +50,7 @@ sealed class FakeSocket : ITransport
 
     public void Connect(Uri url, ITransportListener listener)
     {
-        Server = Network.Servers.TryGetValue(url.Authority, out var known) ? known : new Server();
+        Server = Network.Servers.TryGetValue(url.Authority, out var known) ? known : Network.Unnamed ?? new Server();
         if (Server.IsBlocked) throw new InvalidOperationException($"{url} is insecure");
         Url = url;
         Listener = listener;
@@ -66,6 +66,13 @@ sealed class FakeSocket : ITransport
     }
 
     public void Close() => IsClosed = true;
+
+    /// <summary>The server or the network ends the connection.</summary>
+    public void End(int code)
+    {
+        IsClosed = true;
+        Listener.OnClose(code, "");
+    }
 
     public void Break() => Listener.OnClose(0, null);
 
@@ -85,6 +92,8 @@ sealed class Network
     /// <summary>The status changes of the last room that was joined.</summary>
     public readonly List<string> Told = new List<string>();
     public readonly ClientOptions Options;
+    /// <summary>Serves the hosts that are not in <see cref="Servers"/>.</summary>
+    public Server Unnamed;
     public Client Client;
     public int Now;
 
@@ -149,7 +158,7 @@ sealed class Network
         Tuple<int, Action> due;
         do
         {
-            Client.Update();
+            Client?.Update();
             due = _timers.Find(timer => timer.Item1 <= Now);
             _timers.Remove(due);
             due?.Item2();

@@ -36,6 +36,7 @@ macro_rules! on_both_runtimes {
 on_both_runtimes! {
     json_maps_to_types
     default_transport_honours_its_options
+    client_plays_the_shared_scenarios
     threadless_client_handles_failures_and_limits
     decoded_state_matches_the_server
     prediction_matches_the_client_in_node
@@ -71,8 +72,12 @@ async fn default_transport_honours_its_options(runtime: Runtime) {
     run(runtime, &["Sockets"]).await;
 }
 
+async fn client_plays_the_shared_scenarios(runtime: Runtime) {
+    run(runtime, &["Scenarios", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sdk/scenarios")]).await;
+}
+
 async fn threadless_client_handles_failures_and_limits(runtime: Runtime) {
-    for class in ["Connecting", "Failover", "Limits", "Asking"] {
+    for class in ["Connecting", "Limits", "Asking"] {
         run(runtime, &[class]).await;
     }
 }
