@@ -78,7 +78,7 @@ const urls=addresses.flatMap((address)=>this.#usable(address,from))
 this.#learned=Array.from(new Set(urls.concat(this.#learned))).slice(0,LEARNED_MAX)
 }
 remember(current){
-return [current,...this.#learned].filter(Boolean).map(withoutQuery)
+return [current].concat(this.#learned).filter(Boolean).map(withoutQuery)
 }
 recall(remembered){
 this.learn(remembered,this.#given[0])

@@ -36,7 +36,7 @@ export class AddressBook {
    * @param {string} current Empty while there is no connection.
    */
   remember(current) {
-    return [current, ...this.#learned].filter(Boolean).map(withoutQuery)
+    return [current].concat(this.#learned).filter(Boolean).map(withoutQuery)
   }
 
   /**
