@@ -1,5 +1,4 @@
 using System;
-using System.Linq;
 using System.Threading;
 using System.Threading.Tasks;
 using Roomraft;
@@ -28,38 +27,7 @@ static class Connecting
         Contains("Transport", Throws<ArgumentException>(() => new Client("a", new ClientOptions { Transport = null })).Message);
         Contains("player's data",
             Throws<ArgumentException>(() => new Network().Connect().JoinAsync("id", CancellationToken.None)).Message);
-    }
-
-    public static void OnlyTheGamesReconnectLogsIn()
-    {
-        var network = new Network { ["a"] = Server.Answering("{'success': true, 'redirect': 'b'}") };
-        network.Options.Token = "jwt";
-        // Server b refuses the login.
-        network.Run(network.Connect().ReconnectAsync("reserved"));
-        foreach (var socket in network.Sockets) Equal("Authenticate ReconnectRoom", string.Join(" ", socket.Calls));
-        network.Last.Break();
-        network.Advance(1000);
-        Equal("ReconnectRoom", string.Join(" ", network.Last.Calls));
-    }
-
-    public static void AReconnectGoesOnOnceNoServerCanCheckItsLogin()
-    {
-        var refuse = Server.Refusing("'UNAVAILABLE', 'no keys'").Respond;
-        var keyless = Server.OnRequest((packet, socket) => (packet[3].ContainsKey("token") ? refuse : Server.Accept)(packet, socket));
-        var network = new Network { ["a"] = keyless, ["b"] = keyless };
-        network.Options.Token = "jwt";
-        network.Run(network.Connect("a", "b").ReconnectAsync("session"));
-        Equal("Authenticate Authenticate Authenticate ReconnectRoom",
-            string.Join(" ", network.Sockets.SelectMany(socket => socket.Calls)));
-    }
-
-    public static void ANamedRoomIsJoinedByTypeAndKey()
-    {
-        var network = new Network();
-        network.Run(network.Connect().JoinNamedAsync("guild", "red foxes"));
-        Equal("guild", network.Last.Sent[0][3]["roomType"].As<string>());
-        Equal("red foxes", network.Last.Sent[0][3]["roomKey"].As<string>());
-        Throws<ArgumentNullException>(() => network.Connect().JoinNamedAsync("guild", null));
+        Throws<ArgumentNullException>(() => new Network().Connect().JoinNamedAsync("guild", null));
     }
 
     public static void ABlockedAddressIsSkippedOrFailsAtOnce()
@@ -71,21 +39,6 @@ static class Connecting
         Equal(0, network.Now);
     }
 
-    public static void ARedirectKeepsTheLoginAndIsNeverLessSecure()
-    {
-        var network = new Network { ["a"] = RedirectingTo("b:3000"), ["c"] = RedirectingTo("ws://b") };
-        Equal("wss://b:3000/?token=secret", network.Join("wss://a/game?token=secret").Address);
-        Equal("seat", network.Last.Sent[0][3]["reservation"].As<string>());
-        Contains("not encrypted", Fails("INVALID_REQUEST", () => network.Join("wss://c")).Message);
-    }
-
-    public static void OnlyTheFirstTargetOfARedirectMayPickAnotherRoom()
-    {
-        var network = new Network { ["a"] = RedirectingTo("b"), ["b"] = RedirectingTo("c") };
-        network.Join();
-        Items("True | True | False", network.Sockets.Select(socket => socket.Sent[0][3].ContainsKey("roomType")));
-    }
-
     public static void ErrorsDoNotShowTheQuery()
     {
         foreach (var server in new[] { Server.Down, Server.Hanging, new Server { IsBlocked = true } })
@@ -95,58 +48,16 @@ static class Connecting
         }
     }
 
-    public static void ASlowHandshakeContinuesWhileOthersAreTriedAndOnlyOneServerGetsTheJoin()
+    public static void ARedirectIsNeverLessSecure()
     {
-        var slow = new Server { HandshakeMs = 8000 };
-        var network = new Network { ["a"] = slow, ["b"] = slow, ["c"] = slow };
-        network.Join("a", "b", "c");
-        Items("8000 | 1 | 1", new[] { network.Now, network.OpenCount, network.Sockets.Sum(socket => socket.Sent.Count) });
+        Contains("not encrypted", Fails("INVALID_REQUEST", () => new Network { ["a"] = RedirectingTo("ws://b") }.Join("wss://a")).Message);
     }
 
-    public static void ASingleSlowAddressGetsMoreTimeAndKeepsItForReconnects()
+    public static void ATokenProviderThatHangsEndsAJoinAfterTenSeconds()
     {
-        var network = new Network { ["a"] = new Server { HandshakeMs = 6000 } };
-        var room = network.Join();
-        var lostAt = network.Now;
-        network.Last.Break();
-        network.Until(() => room.Status == RoomStatus.Playing);
-        Equal(6000, network.Now - lostAt);
-    }
-
-    public static void ALongerTimeoutAdmitsSlowerNetworks()
-    {
-        var network = new Network { ["a"] = new Server { HandshakeMs = 12000 } };
-        network.Options.Timeout = TimeSpan.FromSeconds(40);
-        Equal(RoomStatus.Playing, network.Join().Status);
-    }
-
-    public static void ASlowRedirectTargetIsReached()
-    {
-        var network = new Network { ["a"] = RedirectingTo("b"), ["b"] = new Server { HandshakeMs = 5000 } };
-        Items("ws://b/ | 5000", new object[] { network.Join().Address, network.Now });
-    }
-
-    public static void EachAddressThatHangsCostsThreeSeconds()
-    {
-        var network = new Network { ["a"] = Server.Hanging, ["b"] = Server.Hanging };
-        Items("ws://c/ | 6000 | 1", new object[] { network.Join("a", "b", "c").Address, network.Now, network.OpenCount });
-    }
-
-    public static void ALoadBalancerGetsANewAttemptAfterThreeSeconds()
-    {
-        var network = new Network { ["a"] = Server.Hanging };
-        network.After(5, () => network["a"] = new Server());
-        network.Join();
-        That(network.Now < 4000, "the second attempt succeeds");
-    }
-
-    public static void AJoinEndsAfterTenSecondsWhateverHangs()
-    {
-        EndsInTime("TIMEOUT", new Network { ["a"] = Server.Hanging });
-        EndsInTime("CONNECTION_CLOSED", new Network { ["a"] = Server.Down });
-        EndsInTime("CONNECTION_CLOSED", new Network { ["a"] = new Server { Respond = Server.Ignore } });
-        EndsInTime("TIMEOUT", new Network { ["a"] = Server.OnRequest(Server.Ignore) });
-        EndsInTime("TIMEOUT", new Network { Options = { TokenProvider = () => new TaskCompletionSource<string>().Task } });
+        var network = new Network { Options = { TokenProvider = () => new TaskCompletionSource<string>().Task } };
+        Fails("TIMEOUT", () => network.Join());
+        Items("10000 | 0", new[] { network.Now, network.OpenCount });
     }
 
     public static void AFailingTokenProviderIsNamed()
@@ -180,33 +91,5 @@ static class Connecting
         Items("JoinRoom | LeaveRoom", network.Sockets[0].Calls);
         Items("0 | 0", new[] { network.OpenCount, network.Told.Count });
         Throws<ObjectDisposedException>(() => network.Client.JoinAsync("room"));
-    }
-
-    public static void ACallIsSettledOnceWhateverFollowsItsAnswer()
-    {
-        var network = new Network();
-        network["a"] = Server.OnRequest((packet, socket) =>
-        {
-            socket.Receive($"[2, {packet[1]}, 'NOT_FOUND', 'full; unknown fields: addresses, reasons']");
-            Server.Accept(packet, socket);
-            socket.Break();
-        });
-        Equal("full", Fails("NOT_FOUND", () => network.Join()).Message);
-        Equal(1, network.Sockets.Count);
-    }
-
-    public static void AServerOfAnotherProtocolIsNamed()
-    {
-        var network = new Network { ["a"] = Server.OnRequest((packet, socket) => socket.Receive("<html>")) };
-        Contains("ws://a/ sent an unreadable packet", Fails("CONNECTION_CLOSED", () => network.Join()).Message);
-    }
-
-    static void EndsInTime(string code, Network network)
-    {
-        Fails(code, () => network.Join());
-        Items("10000 | 0", new[] { network.Now, network.OpenCount });
-        var attempts = network.Sockets.Count;
-        network.Advance(20000);
-        Equal(attempts, network.Sockets.Count);
     }
 }

@@ -92,8 +92,8 @@ static class Scenarios
                 var call = step["call"].As<string>();
                 if (call != null) Begin(call, Filled(step["with"], JsonValue.Null), step["as"].As<string>() ?? call);
                 _network.Advance(0);
-                var socket = step["socket"].IsNull ? _network.Sockets.FindLast(one => !one.IsClosed) : _network.Sockets[step["socket"].As<int>()];
-                foreach (var packet in step["receive"].Values) Deliver(packet, socket, JsonValue.Null);
+                var number = step["socket"].As<int?>() ?? _network.Sockets.FindLastIndex(one => !one.IsClosed);
+                foreach (var packet in step["receive"].Values) Deliver(packet, _network.Sockets[number], JsonValue.Null);
                 _network.Advance(0);
                 _network.Now += step["freeze"].OrDefault<int>();
                 _network.Advance(step["wait"].OrDefault<int>());
@@ -133,7 +133,8 @@ static class Scenarios
             switch (name)
             {
                 case "joinOrCreate":
-                    var options = new JoinOptions { Options = optional("options"), PlayerData = optional("playerData"), Private = input["private"].OrDefault<bool>() };
+                    var options = new JoinOptions { Options = optional("options"), PlayerData = optional("playerData") };
+                    options.Private = input["private"].OrDefault<bool>();
                     return Observe(await Client.JoinOrCreateAsync(text("roomType"), options));
                 case "join": return Observe(await Client.JoinAsync(text("roomId")));
                 case "spectate": return Observe(await Client.SpectateAsync(text("roomId")));
@@ -177,7 +178,8 @@ static class Scenarios
 
         void Replace(string host, JsonValue server)
         {
-            _network[host] = new Server { HandshakeMs = server["handshakeMs"].OrDefault<int>(), IsDown = server["down"].OrDefault<bool>(), Respond = Respond };
+            _network[host] = new Server { HandshakeMs = server["handshakeMs"].OrDefault<int>(), Respond = Respond };
+            _network[host].IsDown = server["down"].OrDefault<bool>();
             _rules[host] = server["rules"].Values.ToList();
         }
 
@@ -193,7 +195,8 @@ static class Scenarios
             if (rule["once"].OrDefault<bool>()) rules.Remove(rule);
             var seat = Json("[1, '<id>', {'success': true, 'roomId': 'room', 'playerId': 'ada', 'sessionToken': 'secret'}]");
             var answers = rule["send"].Values.Select(answer => answer.Kind != JsonKind.String ? answer : kind == 0 ? seat : kind == 9 ? raw : null);
-            _network.After(rule["afterMs"].OrDefault<int>(), () => answers.Where(one => one != null).ToList().ForEach(one => Deliver(one, socket, raw[1])));
+            var packets = answers.Where(answer => answer != null).ToList();
+            _network.After(rule["afterMs"].OrDefault<int>(), () => packets.ForEach(one => Deliver(one, socket, raw[1])));
         }
 
         void Deliver(JsonValue packet, FakeSocket socket, JsonValue id)

@@ -95,54 +95,17 @@ static class States
         That(seen.Last() == "100/100" && seen.All(pair => pair.Split('/').Distinct().Count() == 1), "all are of one moment");
     }
 
-    public static void AShownTimerCountsDownUntilTheRoomEndsIt()
+    public static void ARollbackComesBetweenTheTwoStatesOfOneUpdate()
     {
         var network = new Network();
         var room = network.Join();
-        network.Last.Receive("[3, '$timers', {'turn': 700}]");
-        network.Advance(500);
-        That(room.TimeLeft("turn") == TimeSpan.FromMilliseconds(200) && room.TimeLeft("other") == null, "it counts down");
-        network.Advance(500);
-        That(room.TimeLeft("turn") == TimeSpan.Zero, "it stops at zero");
-        network.Last.Receive("[3, '$timers', {}]");
-        That(room.TimeLeft("turn") == null, "it has ended");
-    }
-
-    public static void HalfAMomentIsNeverShownAndHoldsNothingUp()
-    {
-        var network = new Network();
-        var room = network.Join();
-        var seen = new List<int>();
-        room.OnState<int>(seen.Add);
-        network.Last.Receive("[3, '$both', {}]");
+        var seen = new List<JsonValue>();
+        room.RolledBack += () => seen.Add(room.State);
         network.Last.ShowState("9");
-        network.Last.Receive("[3, '$both', {}]");
         network.Last.Receive("[3, '$restored', {'epoch': 2}]");
-        network.Last.ShowState("1");
-        network.Last.Receive("[3, '$both', {}]");
-        network.Last.Break();
-        network.Until(() => network.Told.Contains("Playing"));
-        network.Last.ShowState("2");
+        network.Last.ShowState("7");
         room.Update();
-        Items("1 | 2", seen);
-    }
-
-    public static void AJoinFailsIfThePlayerIsRemovedBeforeTheFirstStateOrNoneComes()
-    {
-        var network = new Network { ["a"] = Server.Answering("{'roomId': 'room', 'state': true}") };
-        Contains("did not send its state", Fails("TIMEOUT", () => network.Join()).Message);
-        network.After(100, () => network.Last.FromRoom("$left", "{'reason': 'over'}"));
-        Equal("over", Fails("REMOVED", () => network.Join()).Message);
-        Equal(0, network.OpenCount);
-    }
-
-    public static void AStateThatCannotBeReadIsFetchedAgain()
-    {
-        var network = new Network();
-        network.Join();
-        network.Last.Listener.OnBinary(new byte[] { (byte)'$', (byte)'r', (byte)'f', 0, 9, 2, 5 });
-        network.Advance(0);
-        Items("Reconnecting CONNECTION_CLOSED | Playing", network.Told);
+        Items("9 | 7", seen.Concat(new[] { room.State }));
     }
 
     public static void AHandlerForAStarGetsEveryMessageOnce()

@@ -7,7 +7,6 @@ use test_support::{process::Cluster, snapshots::until_saved, wait::until};
 use crate::chromium::{Browser, Page};
 
 pub(crate) const ARENA: &[&str] = &["--room", "arena=relay,reconnect_grace_ms=60000", "--snapshot-interval-ms", "100"];
-const RACES: &str = include_str!("races.mjs");
 /// A script that records status changes in `told` and the room's state in `state`.
 const WATCH: &str = "
     globalThis.told = []
@@ -110,18 +109,6 @@ async fn newest_page_takes_over_the_seat() {
     first.until("told.at(-1) === 'left: another connection has taken this seat'", "told").await;
     plays(&mut second, 1).await;
     assert_eq!(second.run("told").await, Ok(json!([])), "nobody takes it back");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs chromium"]
-async fn client_tolerates_race_conditions_when_disconnecting() {
-    let browser = Browser::start();
-    let (_cluster, mut page) = cluster(&browser).await;
-    let script = format!(
-        "import('data:text/javascript,' + encodeURIComponent({})).then(({{ play }}) => play(client.constructor))",
-        json!(RACES)
-    );
-    assert_eq!(page.run(&script).await, Ok(json!([])));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

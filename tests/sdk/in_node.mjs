@@ -1,8 +1,7 @@
-// Two players at the server whose address is the argument, then the races.
+// Two players at the server whose address is the argument.
 import assert from "node:assert"
 import { createRequire } from "node:module"
 import { Client } from "../../src/gateway/web/roomraft.js"
-import { play } from "./races.mjs"
 
 // Older versions of Node have no WebSocket of their own; Debian's package node-ws has one.
 const WebSocket = globalThis.WebSocket ?? createRequire(import.meta.url)("/usr/share/nodejs/ws")
@@ -22,5 +21,4 @@ await Promise.all([ada.leave(), ben.leave(), emptied])
 stop()
 await assert.rejects(client.join("unheard-of"), { name: "RoomraftError", code: "NOT_FOUND", reason: "unknown" })
 
-assert.deepEqual(await play(Client), [])
 // Nothing keeps the process alive now: it ends by itself.

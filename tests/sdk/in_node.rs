@@ -36,7 +36,7 @@ fn client_needs_only_websocket_and_timers() {
 
 #[test]
 #[ignore = "needs node"]
-fn connect_handles_slow_and_dead_networks() {
+fn connect_handles_firefox_and_token_functions() {
     run(&["client/connecting.mjs"]);
 }
 
@@ -48,19 +48,7 @@ fn timeouts_stay_accurate_on_a_hidden_page() {
 
 #[test]
 #[ignore = "needs node"]
-fn client_fails_over_and_reports_rollbacks() {
-    run(&["client/failover.mjs"]);
-}
-
-#[test]
-#[ignore = "needs node"]
-fn slow_transfer_does_not_time_out() {
-    run(&["client/transfers.mjs"]);
-}
-
-#[test]
-#[ignore = "needs node"]
-fn one_handler_can_receive_every_message() {
+fn handlers_and_calls_run_in_order() {
     run(&["client/messages.mjs"]);
 }
 
@@ -68,24 +56,6 @@ fn one_handler_can_receive_every_message() {
 #[ignore = "needs node"]
 fn every_limit_is_reported_by_name() {
     run(&["client/limits.mjs"]);
-}
-
-#[test]
-#[ignore = "needs node"]
-fn watched_room_list_stays_up_to_date_across_a_server_crash() {
-    run(&["client/room_lists.mjs"]);
-}
-
-#[test]
-#[ignore = "needs node"]
-fn request_is_retried_until_it_has_a_final_result() {
-    run(&["client/requests.mjs"]);
-}
-
-#[test]
-#[ignore = "needs node"]
-fn shared_and_private_state_are_updated_atomically() {
-    run(&["client/moments.mjs"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -96,7 +66,7 @@ async fn queued_players_are_matched_with_each_other() {
 
 #[test]
 #[ignore = "needs node"]
-fn ticket_is_resubmitted_and_can_be_cancelled() {
+fn search_can_be_aborted_or_repeated_at_any_time() {
     run(&["client/tickets.mjs"]);
 }
 

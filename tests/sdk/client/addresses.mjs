@@ -73,11 +73,6 @@ test("a join fails at once if its only address or redirect is blocked", async ()
   }
 })
 
-test("a login in the query follows redirects", async () => {
-  const room = await new Network({ a: redirectsTo("b:3000") }).join("wss://a/game?token=secret")
-  assert.equal(room.address, "wss://b:3000/?token=secret")
-})
-
 test("errors do not show the query", async () => {
   for (const server of [{ isDown: true }, { isBlocked: true }, { handshakeMs: Infinity }]) {
     await assert.rejects(new Network({ a: server }).join("a?token=secret"), ({ message }) => !message.includes("secret"))

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
-import { Network } from "./network.mjs"
+import { accept, Network } from "./network.mjs"
 
 /** A player, and a function that sends it a message of the room. */
 async function player() {
@@ -31,4 +31,49 @@ test('"*" gets neither answers nor binary messages, and does not keep errors fro
   network.last.onmessage({ data: new ArrayBuffer(4) })
   say("$error", { message: "too fast" })
   assert.deepEqual([types, network.warnings], [["$error"], ["roomraft: too fast"]])
+})
+
+test("the handlers of both states of one moment see both", async () => {
+  const [{ network, room }, seen] = [await player(), []]
+  room.onState(() => seen.push(`state ${room.state}/${room.own}`))
+  room.onMessage("$own", () => seen.push(`own ${room.state}/${room.own}`))
+  await network.advance(0)
+  network.last.receive(3, "$both", {})
+  for (const type of ["$state", "$own"]) network.last.receive(3, "RoomMessage", { type, data: 1, whole: true })
+  assert.deepEqual(seen, ["state 1/1", "own 1/1"])
+})
+
+test("a status handler can send an uncertain message again, ahead of later ones", async () => {
+  const { network, room } = await player()
+  room.onStatus((_, { uncertain }) => uncertain.forEach(({ type }) => room.send(type)))
+  room.send("one")
+  network.last.onerror({})
+  room.send("two")
+  await network.advance(1)
+  assert.deepEqual(network.last.sent.slice(1).map((packet) => packet[2].type), ["one", "two"])
+})
+
+test("a request is repeated with the data that it had at the call", async () => {
+  const [{ network, room }, data] = [await player(), { id: "hat" }]
+  room.request("buy", data)
+  data.id = "changed later"
+  network.last.receive(3, "$restored", { epoch: 2 })
+  assert.deepEqual(network.last.sent.at(-1)[2].data.data, { id: "hat" })
+})
+
+test("without open requests a leave is sent at once, as a page that closes needs it", async () => {
+  const { network, room } = await player()
+  room.leave()
+  assert.equal(network.last.sent.at(-1)[2], "LeaveRoom")
+})
+
+test("a leave in the task that gives the seat back leaves no connection", async () => {
+  const { network, room } = await player()
+  network.servers.a.respond = (packet, socket) => {
+    accept(packet, socket)
+    room.leave()
+  }
+  network.last.onerror({})
+  await network.advance(1_000)
+  assert.deepEqual([room.status, network.openCount], ["left", 0])
 })
