@@ -17,7 +17,10 @@ use std::{
 
 use futures_util::{SinkExt, StreamExt};
 use serde_json::{Value, json};
-use tokio::{net::TcpStream, time::timeout};
+use tokio::{
+    net::TcpStream,
+    time::{Instant, timeout_at},
+};
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async, tungstenite::Message};
 
 const PAGE: &str = include_str!("../src/protocol/README.md");
@@ -68,17 +71,21 @@ async fn play_line(
     if line[mark..].starts_with('>') {
         return Ok(socket.send(Message::text(filled(serde_json::from_str(packet)?, known).to_string())).await?);
     }
-    let got = loop {
-        match timeout(PATIENCE, socket.next()).await?.ok_or("the connection has ended")?? {
-            // The server may repeat `$waiting` at any time.
-            Message::Text(text) if text.contains("$waiting") && !packet.contains("$waiting") => {}
-            Message::Text(text) => break serde_json::from_str(&text)?,
-            Message::Close(frame) => break json!({ "closed": frame.map(|frame| u16::from(frame.code)) }),
-            _ => {}
+    let (expected, deadline) = (serde_json::from_str(packet)?, Instant::now() + PATIENCE);
+    loop {
+        let got = match timeout_at(deadline, socket.next()).await?.ok_or("the connection has ended")?? {
+            Message::Text(text) => serde_json::from_str(&text)?,
+            Message::Close(frame) => json!({ "closed": frame.map(|frame| u16::from(frame.code)) }),
+            _ => continue,
+        };
+        if is_like(&expected, &got, known) {
+            return Ok(());
         }
-    };
-    let expected = serde_json::from_str(packet)?;
-    if is_like(&expected, &got, known) { Ok(()) } else { Err(format!("but there came\n{got}").into()) }
+        // The server may repeat these at any time.
+        if got[1] != "$waiting" && got[1] != "$tick" {
+            return Err(format!("but there came\n{got}").into());
+        }
+    }
 }
 
 /// Returns the string in `value` if it is a placeholder such as `"<room>"`.

@@ -1,40 +1,6 @@
 //! The compact binary encoding of states and patches, for clients that request it.
 //!
-//! Each message starts with the marker `$rf` and one byte: 0 for the full shared state, 1 for a patch to it, 2 for a
-//! player's full private state, 3 for a patch to that. Integers and lengths are *varints*: 7 bits per byte, lowest
-//! first, with the high bit set if another byte follows. Signed integers are zigzag-encoded: 0, -1, 1, -2, … as 0, 1,
-//! 2, 3, …
-//!
-//! **A value** is a kind byte followed by the content:
-//!
-//! | kind | content |
-//! |---|---|
-//! | 0, 3, 4 | a zigzag varint, in units of 1, 0.1 and 0.01 respectively |
-//! | 1, 2 | a float of 4 or 8 bytes (IEEE 754, little-endian) |
-//! | 5, 6, 7 | nothing: null, false, true |
-//! | 8 | a string: its length in bytes, then UTF-8 |
-//! | 9, 10 | a list, an object: the count, then each value; in an object, each value follows its key |
-//!
-//! **A key** starts with a varint `n`. If `n` is even, a string of `n / 2` bytes follows. If `n` is odd, `n / 2` is an
-//! index into the table of names. An index one past the end adds a new name, which follows as a string. Each message
-//! has its own table.
-//!
-//! **A patch** consists of the byte length of the steps, the steps for the root's children in order, and the data that
-//! the steps consume. A step is a varint: the lowest 3 bits are the operation, and the rest is the number of children
-//! to skip first. Steps 3, 4 and 6 are followed by a byte with a `count` in its upper 5 bits.
-//!
-//! | step | operation |
-//! |---|---|
-//! | 0 | end of this list or object |
-//! | 1 | the next child becomes the value that follows in the data |
-//! | 2 | the next child is a list or an object with changes: its steps follow, then this level continues |
-//! | 3 | the next `count` children become numbers from the data; the byte's lower 3 bits are their kind |
-//! | 4 | remove the next `count` children |
-//! | 5 | insert a child before the next one: in an object its key, then its value, from the data |
-//! | 6 | apply the nested steps of the last step 2 to the next `count` children |
-//!
-//! An object's children are ordered as they were sent. JavaScript objects do not preserve that order for keys such as
-//! `"7"`.
+//! [The protocol](crate::protocol#the-compact-format) specifies the bytes.
 
 use std::ops::Range;
 

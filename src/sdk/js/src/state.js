@@ -5,7 +5,7 @@ const STEP = { descend: 2, numbers: 3, remove: 4, insert: 5, repeat: 6 }
 /** @type {WeakMap<object, string[]>} The keys of each object in a state, in the order of the server. */
 const KEYS = new WeakMap()
 
-/** Reads one message with a state, or with its changes. `src/state/compact.rs` describes the bytes. */
+/** Reads one message with a state, or with its changes. `src/protocol/README.md` describes the bytes. */
 export class Reader {
   /** @type {string[]} */
   #names = []

@@ -4,7 +4,7 @@ namespace Roomraft.Internal
     using System.Collections.Generic;
     using System.Text;
 
-    /// <summary>Reads one binary message with a state or its changes. <c>src/state/compact.rs</c> describes the bytes.</summary>
+    /// <summary>Reads one binary message with a state or its changes. <c>src/protocol/README.md</c> describes the bytes.</summary>
     sealed class CompactReader
     {
         const int End = 0, Descend = 2, Numbers = 3, Remove = 4, Insert = 5, Repeat = 6;
