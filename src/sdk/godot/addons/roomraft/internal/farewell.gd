@@ -1,0 +1,36 @@
+extends RefCounted
+# Sends `LeaveRoom`. If that fails, the server frees the seat after the room's grace period.
+
+const _Context := preload("context.gd")
+const _Countdown := preload("countdown.gd")
+const _Link := preload("link.gd")
+const _Task := preload("task.gd")
+
+const TIMEOUT_MS := 3_000.0
+const RETRY_MS := 250.0
+
+var _context: _Context
+var _link: _Link
+var _remaining_ms := TIMEOUT_MS
+var _call: _Task
+var _pause: _Countdown
+
+
+func _init(context: _Context, link: _Link) -> void:
+	_context = context
+	_link = link
+	_call = link.request("LeaveRoom", {}, _remaining_ms)
+
+
+func is_over() -> bool:
+	if _call.error == null or _call.error.code != "RATE_LIMITED":
+		return _call.is_finished
+	if _pause == null:
+		_pause = _Countdown.new(_context, RETRY_MS)
+	if _pause.has_expired():
+		_pause = null
+		_remaining_ms -= RETRY_MS
+		if _remaining_ms <= 0:
+			return true
+		_call = _link.request("LeaveRoom", {}, _remaining_ms)
+	return false

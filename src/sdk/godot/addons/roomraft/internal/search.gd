@@ -1,0 +1,251 @@
+extends "task.gd"
+# Sends a call to one server after another, follows redirects, and backs off after each round of
+# failures. Its value is the response, and `link` is the connection that gave it.
+
+const _Address := preload("address.gd")
+const _Connector := preload("connector.gd")
+const _Context := preload("context.gd")
+const _Countdown := preload("countdown.gd")
+const _Link := preload("link.gd")
+const _Task := preload("task.gd")
+
+const REDIRECTS_MAX := 8
+
+var link: _Link
+# By default, those of the address book.
+var urls: Array[String] = []
+var unreachable: Array[String] = []
+# The wait before the first attempt.
+var delay_ms := 0.0
+# A session token is valid without a login. Only a seat that a backend has reserved takes one.
+var logs_in := true
+
+var _context: _Context
+var _connector: _Connector
+var _name: String
+var _first_input: Dictionary
+var _timeout_ms: float
+# What it waits for. Each stage returns whether it is over, and has then named the next.
+var _stage := _await_start
+var _deadline: _Countdown
+var _created_at: float
+var _retry_at := 0.0
+var _turn := 0
+var _is_first_round := true
+# What to report if time runs out.
+var _failure: RoomraftError
+# These four belong to the current attempt.
+var _input: Dictionary
+var _call: _Task
+var _redirect: Dictionary
+var _redirect_count := 0
+
+
+func _init(context: _Context, call_name: String, input: Dictionary, timeout_ms: float) -> void:
+	_context = context
+	_connector = _Connector.new(context)
+	_name = call_name
+	_first_input = input
+	_timeout_ms = timeout_ms
+	_created_at = context.now_ms()
+	context.woke.connect(_skip_backoff)
+
+
+func poll() -> void:
+	_connector.poll()
+	while not is_finished and _stage.call():
+		pass
+	if not is_finished and _deadline and _deadline.has_expired(link and link.is_transferring()):
+		var labels := ", ".join(urls.map(_Address.without_query))
+		var message := "%s did not answer %s within %s" % [labels, _name, _deadline]
+		finish(_failure if _failure else RoomraftError.new("TIMEOUT", message))
+
+
+# Whether a server may be acting on the call.
+func is_asking() -> bool:
+	return not is_finished and _stage == _await_response
+
+
+func _release() -> void:
+	_connector.close()
+	if error and link:
+		link.close()
+
+
+func _skip_backoff() -> void:
+	delay_ms = 0.0
+	_retry_at = 0.0
+
+
+func _await_start() -> bool:
+	if _context.now_ms() < _created_at + delay_ms:
+		return false
+	if urls.is_empty():
+		urls = _context.book.ordered()
+	_deadline = _Countdown.new(_context, _timeout_ms)
+	_stage = _await_turn
+	return true
+
+
+func _await_turn() -> bool:
+	if _context.now_ms() < _retry_at:
+		return false
+	_input = _first_input
+	_redirect = {}
+	_redirect_count = 0
+	_connector.open_any(urls[_turn], urls)
+	_stage = _await_connection
+	return true
+
+
+func _await_connection() -> bool:
+	if link:
+		link.poll()
+	var opened := _connector.take()
+	if opened:
+		_on_connected(opened)
+	elif _connector.error:
+		_on_unreachable(_connector.url, _connector.error)
+	return opened or _connector.error
+
+
+func _await_login() -> bool:
+	if not _has_response():
+		return false
+	var cause := _call.error
+	if cause == null and not _call.value.success:
+		cause = RoomraftError.new("UNAUTHORIZED", _call.value.error)
+	# A resumed seat does without the login, unless another server may be able to check it.
+	if (
+		cause
+		and (_name != "ReconnectRoom" or link.error or (_is_first_round and cause.is_temporary()))
+	):
+		_fail(cause)
+	else:
+		_ask()
+	return true
+
+
+func _await_response() -> bool:
+	if not _has_response():
+		return false
+	if _call.error:
+		_fail(_call.error)
+	elif "redirect" in _call.value:
+		_on_redirect(_call.value)
+	else:
+		value = _call.value
+		_warn_of_typos(value)
+		finish(null)
+	return true
+
+
+func _has_response() -> bool:
+	if not _call.is_finished:
+		link.poll(Callable(), _call)
+	return _call.is_finished
+
+
+func _on_connected(opened: _Link) -> void:
+	if link:
+		link.close()
+	link = opened
+	_context.book.on_connected(link.url)
+	# If a server is back, it was probably the client's network that failed.
+	if link.url in unreachable:
+		unreachable.clear()
+	if _redirect and _name == "JoinRoom":
+		_input = _redirected_join()
+	if logs_in and _context.login_token:
+		_call = link.request("Authenticate", {"token": _context.login_token})
+		_stage = _await_login
+	else:
+		_ask()
+
+
+func _on_unreachable(url: String, cause: RoomraftError) -> void:
+	_context.book.on_failed(url)
+	# The short wait for a learned address proves nothing.
+	if url not in unreachable and (cause.code != "TIMEOUT" or not _context.book.is_learned(url)):
+		unreachable.append(url)
+	if _redirect and _may_ask_again() and link.error == null:
+		_ask_for_next_owner()
+	else:
+		_fail(cause)
+
+
+func _on_redirect(response: Dictionary) -> void:
+	_redirect = response
+	_redirect_count += 1
+	var target := _Address.resolve_redirect(response.redirect, link.url)
+	if target.is_empty():
+		var message := 'the redirect to "%s" is invalid, or not encrypted' % response.redirect
+		_fail(RoomraftError.new("INVALID_REQUEST", message))
+	elif _redirect_count > REDIRECTS_MAX:
+		var message := "the servers redirected the player more than %d times" % REDIRECTS_MAX
+		_fail(RoomraftError.new("UNAVAILABLE", message))
+	elif _name == "ReconnectRoom" and target in unreachable and not _is_avoided(response.redirect):
+		unreachable.erase(target)
+		_ask({"unreachable": response.redirect})
+	else:
+		# The server may not know yet that the room's owner is dead. If so, it is told next.
+		_connector.open(target, _may_ask_again() and _context.book.has_failed(target))
+		_stage = _await_connection
+
+
+func _ask(extra := {}) -> void:
+	_call = link.request(_name, _input.merged(extra, true))
+	_stage = _await_response
+
+
+func _may_ask_again() -> bool:
+	return _name == "ReconnectRoom" and "unreachable" not in _input
+
+
+func _is_avoided(address: String) -> bool:
+	return _input.get("unreachable", "") == address
+
+
+# Makes the server wait for the room's next owner.
+func _ask_for_next_owner() -> void:
+	_input = _input.merged({"unreachable": _redirect.redirect})
+	_ask()
+
+
+func _redirected_join() -> Dictionary:
+	var input := _input.merged({"roomId": _redirect.roomId}, true)
+	# With the type, the first target picks another room if this one refuses. Later ones must not.
+	if input.erase("reservation"):
+		input.erase("roomType")
+	if _redirect.get("reservation"):
+		input["reservation"] = _redirect.reservation
+	return input
+
+
+func _fail(cause: RoomraftError) -> void:
+	if link:
+		link.close()
+	if not cause.is_temporary():
+		finish(cause)
+		return
+	# A server's refusal, which may name a limit, says more than another server being down.
+	if _is_refusal(cause) or not _is_refusal(_failure):
+		_failure = cause
+	_turn = (_turn + 1) % urls.size()
+	if _turn == 0:
+		_is_first_round = false
+		var now := _context.now_ms()
+		_retry_at = now + _context.backoff_ms(now - _created_at - delay_ms)
+	_stage = _await_turn
+
+
+func _is_refusal(cause: RoomraftError) -> bool:
+	return cause and cause.code in ["UNAVAILABLE", "RATE_LIMITED"]
+
+
+func _warn_of_typos(response: Dictionary) -> void:
+	for field: String in response.get("unknownFields", []):
+		if field not in ["addresses", "reasons"]:
+			_context.platform.warn(
+				'the server does not know the option "%s"' % field.to_snake_case()
+			)
