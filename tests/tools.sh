@@ -25,6 +25,7 @@ has() { command -v "$1" >/dev/null; }
 
 # Debian's ESLint is too old for private class members.
 eslint="$target/eslint/node_modules/.bin/eslint"
+gdtoolkit="$target/gdtoolkit/bin"
 
 # install_from_npm PACKAGE VERSION
 install_from_npm() {
@@ -39,6 +40,36 @@ install_dotnet() {
 install_mdbook() {
   { has micromamba && micromamba create -y -q -p "$target/mdbook" -c conda-forge mdbook; } ||
     cargo install --locked --root "$target/mdbook" mdbook
+}
+
+# Debian has Godot 4 only from forky on, and conda-forge has none. This unpacks it with forky's libraries, by a package
+# database of its own, and writes a script that starts it with them.
+unpack_godot() (
+  can_install || return
+  mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -1)
+  rm -rf "$target/godot" && mkdir -p "$target"/godot/{bin,apt/lists/partial} && cd "$target/godot/apt" || return
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg target=Packages] $mirror forky main" >sources.list
+  forky() {
+    apt-get -qq -o Dir::Etc::SourceList="$PWD/sources.list" -o Dir::Etc::SourceParts=- -o Dir::Cache="$PWD" \
+      -o Dir::State::Lists="$PWD/lists" -o Dir::State::Status=/dev/null -o APT::Sandbox::User="$(id -un)" "$@"
+  }
+  forky update || return
+  # Headless Godot loads no graphics drivers, which are a third of the download.
+  forky --simulate --no-install-recommends install godot | awk '/^Inst/ && $2 !~ /mesa|llvm|z3/ { print $2 }' >packages
+  mapfile -t packages <packages
+  forky download "${packages[@]}" && printf '%s\n' *.deb | xargs -P2 -I{} dpkg-deb --extract {} .. || return
+  cd .. && rm -r apt
+  libraries=$(dirname "$PWD"/usr/lib/*/libc.so.6)
+  printf '#!/bin/sh\nexec "%s" --library-path "%s" "%s" "$@"\n' \
+    "$libraries"/ld-linux*.so.? "$libraries:$libraries/pulseaudio" "$PWD/usr/bin/godot" >bin/godot
+  chmod +x bin/godot && has_godot
+)
+
+has_godot() { [[ $(godot --version 2>/dev/null) = 4.* ]]; }
+
+install_gdtoolkit() {
+  { python3 -c 'import ensurepip' 2>/dev/null || install python3-venv; } && python3 -m venv "$target/gdtoolkit" &&
+    "$target/gdtoolkit/bin/pip" install --quiet --no-compile gdtoolkit==4.5.0
 }
 
 # leave_out WHAT REMEDY [PATTERN OF TESTS]
@@ -89,6 +120,9 @@ prepare_tools() {
   export NODE_PATH="$target/standardwebhooks/node_modules${NODE_PATH:+:$NODE_PATH}"
   [ -d "$target/standardwebhooks/node_modules" ] || install_from_npm standardwebhooks 1.1.1 ||
     leave_out "webhook signatures" "install npm" standardwebhooks
+  PATH="$target/godot/bin:$PATH"
+  has_godot || unpack_godot || leave_out "the Godot client" "put Godot 4.6 in the PATH as godot" in_godot
+  [ -x "$gdtoolkit/gdlint" ] || install_gdtoolkit || leave_out "GDScript lints" "install python3-venv"
   PATH="$PATH:$target/mdbook/bin"
   has mdbook || install_mdbook || leave_out "the book" "install mdbook"
   has prometheus || unpack prometheus || leave_out "alerts and the dashboard" "install prometheus" prometheus

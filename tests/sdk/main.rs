@@ -1,4 +1,5 @@
-//! Tests the JavaScript client (Chromium, Node) and the C# client (Mono, .NET) against real servers, including crashes.
+//! Tests the JavaScript client (Chromium, Node), the C# client (Mono, .NET) and the Godot addon against real servers,
+//! including crashes.
 //!
 //! These tests need external programs, so they are ignored by default. `tests/run` runs them.
 #![expect(clippy::expect_used, reason = "a test fails by a panic")]
@@ -9,6 +10,7 @@ mod csharp;
 mod demo_page;
 mod dev;
 mod first_game;
+mod godot;
 mod in_chromium;
 mod in_node;
 mod last_release;
