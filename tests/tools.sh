@@ -65,7 +65,7 @@ unpack_godot() (
   chmod +x bin/godot && has_godot
 )
 
-has_godot() { [[ $(godot --version 2>/dev/null) = 4.* ]]; }
+has_godot() { [[ $(godot --version 2>/dev/null) =~ ^4\.([6-9]|[1-9][0-9]) ]]; }
 
 install_gdtoolkit() {
   { python3 -c 'import ensurepip' 2>/dev/null || install python3-venv; } && python3 -m venv "$target/gdtoolkit" &&
