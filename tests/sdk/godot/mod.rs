@@ -20,8 +20,9 @@ use self::project::{Project, ROOT};
 use crate::csharp::game;
 
 const GAME: &str = "godot::game::serve";
-/// Godot never frees the variables of a function that awaits while its node is freed.
-const LEAKS: &[&str] = &["leaked at exit", "still in use at exit"];
+/// Godot leaks a call that is awaited while its node is freed. If that held an object of the addon, Godot would also
+/// report its script as still in use.
+const LEAKS: &[&str] = &["leaked at exit"];
 
 #[tokio::test]
 #[ignore = "needs godot"]

@@ -77,6 +77,16 @@ func test_the_newest_messages_wait_for_the_first_listener() -> void:
 	expect(_network.warnings.size() == 1 and "oldest 3 messages" in _network.warnings[0], true)
 
 
+func test_the_client_may_be_freed_as_soon_as_its_call_returns() -> void:
+	var play := func() -> RoomraftRoom:
+		var room := await _client.join("room")
+		_client.free()
+		return room
+	var rooms := started(play)
+	_network.settle()
+	expect([rooms[0].status, _names_sent()], [RoomraftRoom.Status.LEFT, ["JoinRoom", "LeaveRoom"]])
+
+
 func test_a_handler_may_free_the_client_or_leave() -> void:
 	var room := _join()
 	room.status_changed.connect(func(_status: int) -> void: room.leave(), CONNECT_ONE_SHOT)

@@ -27,7 +27,8 @@ const _Task := preload("internal/task.gd")
 const _Ticket := preload("internal/ticket.gd")
 
 ## One or more servers of a cluster, each as [code]host:port[/code] or as a URL. Write
-## [code]wss://[/code] for TLS. A change applies to later calls.
+## [code]wss://[/code] for TLS. A change applies from the next call on, also to the reconnects of
+## open rooms: so use another client for another cluster.
 @export var addresses := PackedStringArray(["127.0.0.1:3000"])
 ## How many seconds a call may take, including its retries. The wait for a match does not count.
 @export_range(0.1, 60.0, 0.1, "or_greater", "suffix:s") var timeout := 10.0:
@@ -89,11 +90,7 @@ func spectate(room_id: String) -> RoomraftRoom:
 ## backend has reserved. If [member addresses] has only one server, also store
 ## [member RoomraftRoom.address] and add it there: that one server may have died.
 func reconnect(token: String) -> RoomraftRoom:
-	var seat := _Seat.new(_context, "ReconnectRoom", {"sessionToken": token})
-	# It may be a match.
-	seat.ended.connect(_context.past_matches.on_ended)
-	await _run(seat)
-	return _room_of(seat, seat.error)
+	return await _resume(token)
 
 
 ## Waits in a queue, and joins the match. [param options] may have [code]player_data[/code],
@@ -102,12 +99,7 @@ func reconnect(token: String) -> RoomraftRoom:
 ## A client is one player. A new search replaces one in the same queue, and a match ends the
 ## searches in other queues. Those calls fail with the reason [code]replaced[/code].
 func find_match(queue: String, options := {}) -> RoomraftRoom:
-	var ticket := _Ticket.new(_context, queue, _Fields.to_protocol(options))
-	ticket.updated.connect(queue_updated.emit)
-	await _run(ticket)
-	var room := _room_of(ticket.seat, ticket.error)
-	room.team = ticket.team
-	return room
+	return await _queue_up(queue, options)
 
 
 ## Ends the search in this queue, or by default in all queues. Its [method find_match] fails with
@@ -132,13 +124,10 @@ func room_info(room_id: String) -> RoomraftResult:
 
 
 ## Keeps a list of rooms current, and returns once it has the first. [param query] is that of
-## [method list_rooms], without [code]limit[/code] and [code]offset[/code].
+## [method list_rooms], without [code]limit[/code] and [code]offset[/code]. The list keeps a
+## connection until [method RoomraftRoomList.stop], also if the game has dropped it.
 func watch_rooms(query := {}) -> RoomraftRoomList:
-	var watch := _ListWatch.new(_context, _Fields.to_protocol(query))
-	var list := RoomraftRoomList.new(watch)
-	await _run(watch, list)
-	list.error = watch.error
-	return list
+	return await _watch(query)
 
 
 func _notification(what: int) -> void:
@@ -149,32 +138,66 @@ func _notification(what: int) -> void:
 		_context.woke.emit()
 
 
-func _join(target: Dictionary, options: Dictionary) -> RoomraftRoom:
-	target.merge(_Fields.to_protocol(options))
-	var seat := _Seat.new(_context, "JoinRoom", target)
-	await _run(seat)
-	return _room_of(seat, seat.error)
+func _join(target: Dictionary, options: Dictionary) -> Variant:
+	var seat := _Seat.new(_context, "JoinRoom", target.merged(_Fields.to_protocol(options)))
+	return _run(seat, _room_of)
 
 
-func _ask(call_name: String, input: Dictionary) -> RoomraftResult:
-	var query := _Query.new(_context, call_name, input)
-	await _run(query)
-	return RoomraftResult.new(query.value, query.error)
+func _resume(token: String) -> Variant:
+	var seat := _Seat.new(_context, "ReconnectRoom", {"sessionToken": token})
+	# It may be a match.
+	seat.ended.connect(_context.past_matches.on_ended)
+	return _run(seat, _room_of)
 
 
-func _run(task: _Task, holder: RefCounted = null) -> void:
+func _queue_up(queue: String, options: Dictionary) -> Variant:
+	var ticket := _Ticket.new(_context, queue, _Fields.to_protocol(options))
+	ticket.updated.connect(queue_updated.emit)
+	return _run(ticket, _match_of)
+
+
+func _ask(call_name: String, input: Dictionary) -> Variant:
+	return _run(_Query.new(_context, call_name, input), _result_of)
+
+
+func _watch(query: Dictionary) -> Variant:
+	return _run(_ListWatch.new(_context, _Fields.to_protocol(query)), _list_of)
+
+
+# Returns what to await: the outcome, or a signal that brings it. A function that awaits must not
+# hold the task, since Godot never frees its variables if the client is freed meanwhile.
+func _run(task: _Task, outcome_of: Callable) -> Variant:
 	var problem := _context.book.give(addresses)
 	if problem:
 		task.finish(RoomraftError.new("INVALID_REQUEST", problem))
-		return
-	_loop.add(task, holder)
-	await task.settled
+		return outcome_of.call(task)
+	_loop.add(task)
+	task.outcome_of = outcome_of
+	return task.answered
 
 
-func _room_of(seat: _Seat, error: RoomraftError) -> RoomraftRoom:
-	if error:
+func _room_of(task: _Task) -> RoomraftRoom:
+	var seat := task as _Seat
+	if task.error:
+		# The task may go on, to free a seat that is on its way.
 		seat = _Seat.new(_context)
-		seat.finish(error)
+		seat.finish(task.error)
 	var room := RoomraftRoom.new(seat)
 	_loop.add(seat, room)
 	return room
+
+
+func _match_of(ticket: _Ticket) -> RoomraftRoom:
+	var room := _room_of(ticket) if ticket.error else _room_of(ticket.seat)
+	room.team = ticket.team
+	return room
+
+
+func _result_of(query: _Query) -> RoomraftResult:
+	return RoomraftResult.new(query.value, query.error)
+
+
+func _list_of(watch: _ListWatch) -> RoomraftRoomList:
+	var list := RoomraftRoomList.new(watch)
+	_loop.add(watch, list)
+	return list

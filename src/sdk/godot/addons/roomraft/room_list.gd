@@ -20,6 +20,8 @@ var _watch: _ListWatch
 
 func _init(watch: _ListWatch) -> void:
 	_watch = watch
+	rooms = watch.rooms
+	error = watch.error
 	watch.changed.connect(_on_changed)
 
 
@@ -28,6 +30,6 @@ func stop() -> void:
 	_watch.stop()
 
 
-func _on_changed(current: Array[Dictionary]) -> void:
-	rooms = current
+func _on_changed() -> void:
+	rooms = _watch.rooms
 	changed.emit(rooms)

@@ -1,19 +1,21 @@
 extends "task.gd"
 # Watches a list of rooms on a connection of its own, through one server after another.
 
-signal changed(rooms: Array[Dictionary])
+signal changed
 
 const _Context := preload("context.gd")
 const _Fields := preload("fields.gd")
 const _Link := preload("link.gd")
 const _Search := preload("search.gd")
 
+var rooms: Array[Dictionary] = []
+
 var _context: _Context
 var _input: Dictionary
 var _search: _Search
 var _link: _Link
 var _lost_at := NAN
-var _rooms := {}
+var _by_id := {}
 
 
 func _init(context: _Context, query: Dictionary) -> void:
@@ -66,26 +68,27 @@ func _on_message(message_name: String, data: Variant) -> void:
 	if update.get("stale"):
 		_link.close()
 		return
-	changed.emit(_apply(update))
+	rooms = _apply(update)
+	changed.emit()
 	settle()
 
 
 func _apply(update: Dictionary) -> Array[Dictionary]:
 	if update.get("whole"):
-		_rooms.clear()
+		_by_id.clear()
 	for room_id: String in update.get("removed", []):
-		_rooms.erase(room_id)
+		_by_id.erase(room_id)
 	var positions: Array = update.get("positions", [])
 	for room: Dictionary in update.rooms:
 		if positions:
-			_rooms.erase(room.roomId)
+			_by_id.erase(room.roomId)
 		else:
-			_rooms[room.roomId] = _Fields.from_protocol(room)
+			_by_id[room.roomId] = _Fields.from_protocol(room)
 	var ordered: Array[Dictionary] = []
-	ordered.assign(_rooms.values())
+	ordered.assign(_by_id.values())
 	for index: int in positions.size():
 		ordered.insert(positions[index], _Fields.from_protocol(update.rooms[index]))
-	_rooms.clear()
+	_by_id.clear()
 	for room: Dictionary in ordered:
-		_rooms[room.room_id] = room
+		_by_id[room.room_id] = room
 	return ordered

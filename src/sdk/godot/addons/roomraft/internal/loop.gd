@@ -25,7 +25,7 @@ static func forget_listeners(holder: RefCounted) -> void:
 			holder.disconnect(source.name, connection.callable)
 
 
-func add(task: _Task, holder: RefCounted) -> void:
+func add(task: _Task, holder: RefCounted = null) -> void:
 	_tasks[task] = holder
 	if not _frames().is_connected(_on_frame):
 		# The bound argument keeps this object alive.

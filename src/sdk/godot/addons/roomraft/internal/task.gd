@@ -3,8 +3,11 @@ extends RefCounted
 
 # The caller has its answer. A seat or a list goes on after that.
 signal settled
+# Then, for a call of the client: what `outcome_of` makes of the task.
+signal answered(outcome: RefCounted)
 signal finished
 
+var outcome_of: Callable
 var value: Variant
 var error: RoomraftError
 var is_settled := false
@@ -24,6 +27,8 @@ func settle() -> void:
 	if not is_settled:
 		is_settled = true
 		settled.emit()
+		if outcome_of.is_valid():
+			answered.emit(outcome_of.call(self))
 
 
 func finish(cause: RoomraftError) -> void:
