@@ -77,6 +77,18 @@ func test_the_newest_messages_wait_for_the_first_listener() -> void:
 	expect(_network.warnings.size() == 1 and "oldest 3 messages" in _network.warnings[0], true)
 
 
+func test_messages_wait_between_two_scenes() -> void:
+	var room := _join()
+	var lobby := _Scene.new()
+	room.message_received.connect(lobby.queue_free.unbind(2))
+	_network.settle()
+	lobby.free()
+	_network.receive([WAVE])
+	var messages := messages_of(room)
+	_network.settle()
+	expect(messages, [["wave", null]])
+
+
 func test_the_client_may_be_freed_as_soon_as_its_call_returns() -> void:
 	var play := func() -> RoomraftRoom:
 		var room := await _client.join("room")

@@ -1,9 +1,10 @@
 extends RefCounted
-# Delivers a room's messages to the game's signals, and keeps them until one is connected.
+# Delivers a room's messages to the game's signals, and keeps them while none is connected, as
+# between two scenes.
 
 const _Context := preload("context.gd")
 
-const EARLY_MAX := 1_000
+const WAITING_MAX := 1_000
 
 var _context: _Context
 var _messages := Signal()
@@ -12,7 +13,6 @@ var _errors := Signal()
 # The signal's arguments for each message that waits.
 var _waiting: Array[Array] = []
 var _reports: Array[RoomraftError] = []
-var _has_had_listener := false
 var _dropped_count := 0
 
 
@@ -30,7 +30,7 @@ func listen(messages: Signal, binaries: Signal, errors: Signal) -> void:
 func deliver(arguments: Array) -> void:
 	_waiting.append(arguments)
 	flush()
-	if _waiting.size() > EARLY_MAX:
+	if _waiting.size() > WAITING_MAX:
 		_waiting.pop_front()
 		_dropped_count += 1
 
@@ -41,16 +41,15 @@ func report(message: String, code := "INVALID_REQUEST") -> void:
 
 
 func flush() -> void:
-	_has_had_listener = _has_had_listener or _is_heard(_messages) or _is_heard(_binaries)
-	while _has_had_listener and not _waiting.is_empty():
+	while not _waiting.is_empty() and _has_listener():
 		var arguments: Array = _waiting.pop_front()
 		if arguments.size() == 1:
 			_binaries.emit(arguments[0])
 		else:
 			_messages.emit(arguments[0], arguments[1])
-	if _has_had_listener and _dropped_count > 0:
+	if _dropped_count > 0 and _has_listener():
 		var text := "dropped the oldest %d messages: only %d are kept until a signal is connected"
-		report(text % [_dropped_count, EARLY_MAX])
+		report(text % [_dropped_count, WAITING_MAX])
 		_dropped_count = 0
 	var reports := _reports
 	_reports = []
@@ -61,5 +60,9 @@ func flush() -> void:
 			_context.platform.warn(error.message)
 
 
+func _has_listener() -> bool:
+	return _is_heard(_messages) or _is_heard(_binaries)
+
+
 func _is_heard(source: Signal) -> bool:
-	return source.get_object() != null and not source.get_connections().is_empty()
+	return source.get_object() != null and source.has_connections()
