@@ -89,6 +89,13 @@ func test_messages_wait_between_two_scenes() -> void:
 	expect(messages, [["wave", null]])
 
 
+func test_a_broken_connection_is_called_lost() -> void:
+	var room := _join()
+	_network.servers.a = {"down": true}
+	_network.receive([{"close": -1}])
+	expect_error(room.error, "CONNECTION_CLOSED", "the connection to ws://a/ was lost")
+
+
 func test_the_client_may_be_freed_as_soon_as_its_call_returns() -> void:
 	var play := func() -> RoomraftRoom:
 		var room := await _client.join("room")

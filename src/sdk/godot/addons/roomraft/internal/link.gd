@@ -17,6 +17,8 @@ const STEP := 8
 const HEARTBEAT := 9
 # The name under which binary messages are passed on.
 const BINARY := ""
+# Godot's code for a connection that broke.
+const CLOSE_MISSING := -1
 const CLOSE_TOO_LARGE := 1009
 const CLOSE_BY_GODOT := "1009 Message too big"
 # With the server's reason: a proxy sends the same code for other causes.
@@ -246,7 +248,9 @@ func _on_closed(code: int) -> void:
 		return
 	var detail := ("%d %s" % [code, _socket.close_reason()]).strip_edges()
 	var message := "%s closed the connection (%s)" % [_label, detail]
-	if detail == CLOSE_BY_GODOT:
+	if code == CLOSE_MISSING:
+		message = "the connection to %s was lost" % _label
+	elif detail == CLOSE_BY_GODOT:
 		_refuse_download()
 	elif detail == CLOSE_TAKEN_OVER:
 		# Godot drops the messages that it reads together with a close. Older servers do not wait
