@@ -19,7 +19,8 @@ func _init(error_code := "", error_message := "", error_reason := "") -> void:
 	reason = error_reason
 
 
-## Whether another attempt or another server may succeed.
+## Whether a later attempt may succeed. Wait before it: a call can fail at once, and a loop of such
+## calls blocks the game. A request that failed with [code]TIMEOUT[/code] may have been handled.
 func is_temporary() -> bool:
 	return code in ["UNAVAILABLE", "RATE_LIMITED", "TIMEOUT", "CONNECTION_CLOSED"]
 

@@ -46,7 +46,8 @@ var _pace := _Pace.new()
 ## [param read] takes the room, and returns the player's part of its state, or null.[br]
 ## [param input] takes the predicted value, and returns the input for the next step.[br]
 ## [param step] takes a copy of the value and an input, and returns the next value as the room's
-## [code]on_step[/code] does. It gets the input as the room does: a vector is a dictionary.
+## [code]on_step[/code] does. It gets the input as JSON has it: a vector is a dictionary, and a
+## whole number an [int].
 func _init(room: RoomraftRoom, read: Callable, step: Callable, input: Callable) -> void:
 	_room = room
 	_timeline = room._seat.timeline

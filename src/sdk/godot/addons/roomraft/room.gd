@@ -2,17 +2,18 @@ class_name RoomraftRoom
 extends RefCounted
 ## A seat in a room, kept across lost connections and servers. [RoomraftClient] makes and owns it.
 ##
-## In what the room sends, whole numbers are [int] and all others [float]. In what the game sends,
-## vectors and quaternions become objects with [code]x[/code], [code]y[/code], [code]z[/code] and
-## [code]w[/code], colors objects with [code]r[/code], [code]g[/code], [code]b[/code] and
-## [code]a[/code], packed arrays lists, and [code]INF[/code] and [code]NAN[/code] null.
+## The room's integers below 2^52 arrive as [int], and its whole floats may too. Keys are always
+## strings. In what the game sends, vectors and quaternions become objects with [code]x[/code],
+## [code]y[/code], [code]z[/code] and [code]w[/code], colors objects with [code]r[/code],
+## [code]g[/code], [code]b[/code] and [code]a[/code], packed arrays lists, and [code]INF[/code] and
+## [code]NAN[/code] null. Other engine types, such as [Rect2], print an error and become null.
 
 ## [member state] has changed. The first state is there when the join returns.
 signal state_changed(state: Variant)
 ## [member own] has changed. If both change at one moment, both are new at either signal.
 signal own_changed(own: Variant)
-## The room has sent a message. Up to 1,000 wait until this or [signal binary_received] is
-## connected.
+## The room has sent a message. Up to 1,000 wait while neither this nor [signal binary_received] is
+## connected, as between two scenes.
 signal message_received(type: String, data: Variant)
 ## The room has sent a binary message.
 signal binary_received(bytes: PackedByteArray)
