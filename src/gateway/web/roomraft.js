@@ -1299,6 +1299,7 @@ class RoomList{
 #handler
 #rooms=new Map()
 #search
+#link
 #isStopped=false
 constructor(config,query,handler){
 this.#config=config
@@ -1306,8 +1307,19 @@ this.#call={name:"WatchRooms", input: { ...query, addresses: true } }
 this.#handler=handler
 }
 async start(){
-const link=await this.#connect()
-return new Promise((resolve)=>this.#follow(link,()=>resolve(()=>this.#stop())))
+await this.#connect()
+return new Promise((resolve,reject)=>{
+const{timeoutMs}=this.#config
+const expire=()=>{
+this.#stop()
+reject(new RoomraftError("TIMEOUT", `no server sent the list within ${timeoutMs / 1000} s`))
+}
+const cancel=countdown(timeoutMs,expire,()=>!this.#link?.error&&this.#link?.heartbeat.isTransferring)
+this.#follow(()=>{
+cancel()
+resolve(()=>this.#stop())
+})
+})
 }
 #stop(){
 this.#isStopped=true
@@ -1315,18 +1327,20 @@ this.#search?.stop()
 }
 async #connect(){
 const{addresses,timeoutMs}=this.#config
+this.#link=undefined
 this.#search=new Search(this.#config)
-return(await this.#search.run(this.#call,addresses.ordered(),timeoutMs)).link
+this.#link=(await this.#search.run(this.#call,addresses.ordered(),timeoutMs)).link
 }
-async #follow(link,onList){
+async #follow(onList){
 for(let lostAt=Date.now();!this.#isStopped;){
+const link=this.#link
 if(link){
 await this.#read(link,onList)
 this.#config.addresses.onFailed(link.url)
 lostAt=Date.now()
 }
 if(!this.#isStopped)await this.#search?.backOff(Date.now()- lostAt)
-if(!this.#isStopped)link=await this.#connect().catch(()=>undefined)
+if(!this.#isStopped)await this.#connect().catch(()=>{})
 }
 }
 #read(link,onList){

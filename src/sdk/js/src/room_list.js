@@ -1,3 +1,5 @@
+import { countdown } from "./countdown.js"
+import { RoomraftError } from "./error.js"
 import { notify } from "./handlers.js"
 import { Search } from "./search.js"
 
@@ -14,6 +16,8 @@ export class RoomList {
   #rooms = new Map()
   /** @type {Search | undefined} */
   #search
+  /** @type {Link | undefined} */
+  #link
   #isStopped = false
 
   /** @param {Config} config @param {object} query @param {(rooms: RoomInfo[]) => void} handler */
@@ -25,8 +29,20 @@ export class RoomList {
 
   /** @returns {Promise<() => void>} Resolves after the first list, with the function that stops watching. */
   async start() {
-    const link = await this.#connect()
-    return new Promise((resolve) => this.#follow(link, () => resolve(() => this.#stop())))
+    await this.#connect()
+    return new Promise((resolve, reject) => {
+      const { timeoutMs } = this.#config
+      // A server that accepts the call may drain or lose its cluster before it has a list.
+      const expire = () => {
+        this.#stop()
+        reject(new RoomraftError("TIMEOUT", `no server sent the list within ${timeoutMs / 1000} s`))
+      }
+      const cancel = countdown(timeoutMs, expire, () => !this.#link?.error && this.#link?.heartbeat.isTransferring)
+      this.#follow(() => {
+        cancel()
+        resolve(() => this.#stop())
+      })
+    })
   }
 
   #stop() {
@@ -36,13 +52,15 @@ export class RoomList {
 
   async #connect() {
     const { addresses, timeoutMs } = this.#config
+    this.#link = undefined
     this.#search = new Search(this.#config)
-    return (await this.#search.run(this.#call, addresses.ordered(), timeoutMs)).link
+    this.#link = (await this.#search.run(this.#call, addresses.ordered(), timeoutMs)).link
   }
 
-  /** @param {Link | undefined} link @param {() => void} onList */
-  async #follow(link, onList) {
+  /** @param {() => void} onList */
+  async #follow(onList) {
     for (let lostAt = Date.now(); !this.#isStopped; ) {
+      const link = this.#link
       if (link) {
         await this.#read(link, onList)
         this.#config.addresses.onFailed(link.url)
@@ -50,7 +68,7 @@ export class RoomList {
       }
       if (!this.#isStopped) await this.#search?.backOff(Date.now() - lostAt)
       // Also a refusal may pass: while a cluster restarts, no server serves the room type.
-      if (!this.#isStopped) link = await this.#connect().catch(() => undefined)
+      if (!this.#isStopped) await this.#connect().catch(() => {})
     }
   }
 

@@ -4,6 +4,7 @@ extends "task.gd"
 signal changed
 
 const _Context := preload("context.gd")
+const _Countdown := preload("countdown.gd")
 const _Fields := preload("fields.gd")
 const _Link := preload("link.gd")
 const _Search := preload("search.gd")
@@ -14,6 +15,8 @@ var _context: _Context
 var _input: Dictionary
 var _search: _Search
 var _link: _Link
+# A server that accepts the call may drain or lose its cluster before it has a list.
+var _first_list: _Countdown
 var _lost_at := NAN
 var _by_id := {}
 
@@ -27,14 +30,14 @@ func _init(context: _Context, query: Dictionary) -> void:
 func poll() -> void:
 	if _link == null:
 		_poll_search()
-	if _link == null:
-		return
-	_link.poll(_on_message)
-	if _link.error and not is_finished:
-		_context.book.on_failed(_link.url)
-		_link = null
-		_lost_at = _context.now_ms()
-		_search_again()
+	if _link:
+		_poll_link()
+	if (
+		not is_settled
+		and _first_list
+		and _first_list.has_expired(_link and _link.is_transferring())
+	):
+		finish(RoomraftError.new("TIMEOUT", "no server sent the list within %s" % _first_list))
 
 
 func _release() -> void:
@@ -49,10 +52,21 @@ func _poll_search() -> void:
 		return
 	if _search.error == null:
 		_link = _search.link
+		if _first_list == null:
+			_first_list = _Countdown.new(_context, _context.timeout_ms)
 	elif is_nan(_lost_at):
 		finish(_search.error)
 	else:
 		# Also a refusal may pass: while a cluster restarts, no server serves the room type.
+		_search_again()
+
+
+func _poll_link() -> void:
+	_link.poll(_on_message)
+	if _link.error and not is_finished:
+		_context.book.on_failed(_link.url)
+		_link = null
+		_lost_at = _context.now_ms()
 		_search_again()
 
 
