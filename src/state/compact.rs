@@ -10,15 +10,15 @@ use super::{
 };
 
 /// The prefix of every compact message.
-const MARK: &[u8] = b"$rf";
+pub(super) const MARK: &[u8] = b"$rf";
 
-const END: u8 = 0;
-const SET: u8 = 1;
-const INTO: u8 = 2;
-const NUMBERS: u8 = 3;
-const REMOVE: u8 = 4;
-const ADD: u8 = 5;
-const AGAIN: u8 = 6;
+pub(super) const END: u8 = 0;
+pub(super) const SET: u8 = 1;
+pub(super) const INTO: u8 = 2;
+pub(super) const NUMBERS: u8 = 3;
+pub(super) const REMOVE: u8 = 4;
+pub(super) const ADD: u8 = 5;
+pub(super) const AGAIN: u8 = 6;
 /// The largest count that fits in the upper 5 bits of a byte.
 const COUNT_MAX: u8 = 31;
 

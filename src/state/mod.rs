@@ -10,17 +10,26 @@
 //! This module is pure, and independent of rooms and players. [`game`](crate::game) decides which updates each player
 //! receives, and when.
 //!
-//! Clients opt in to the compact encoding, as the browser client does. `compact` describes the format.
+//! Clients opt in to the compact encoding, as the browser client does. `compact` describes the format, and
+//! `compact_reader` applies it to the `Tree` that the Rust client holds.
 
 mod changes;
 mod compact;
+#[cfg(feature = "client")]
+mod compact_reader;
 mod json;
 mod lossy;
 mod rounding;
 mod tape;
 mod tape_writer;
+#[cfg(feature = "client")]
+mod tree;
 
+#[cfg(feature = "client")]
+pub(crate) use compact_reader::Compact;
 pub(crate) use json::{NullFields, Patch};
 pub(crate) use lossy::SAFE_INTEGER_MAX;
 pub use rounding::{hundredths, rounded, tenths};
 pub use tape::{Tape, Unwritable};
+#[cfg(feature = "client")]
+pub(crate) use tree::Tree;
