@@ -1,5 +1,10 @@
 //! Private items that the repository's tests use. Any release may change them.
 
+#[cfg(feature = "client")]
+pub use crate::client::{
+    frames::lobby::lobby_on,
+    net::{Network, Task, Wire, WireEvent, WireOptions},
+};
 #[cfg(feature = "raft")]
 pub use crate::raft::internals::*;
 #[cfg(feature = "cli")]

@@ -5,10 +5,7 @@ use super::ClientError;
 /// Converts `host:port`, `ws://…` or `wss://…` to a URL. The default scheme is `wss://` if `secure`, else `ws://`.
 pub(crate) fn url(address: &str, secure: bool) -> Result<String, ClientError> {
     let address = address.trim();
-    let invalid = |problem: &str| ClientError::InvalidAddress {
-        address: without_query(address).chars().take(128).collect(),
-        problem: problem.to_owned(),
-    };
+    let invalid = |problem| invalid(address, problem);
     let (scheme, rest) = match address.split_once("://") {
         Some((scheme @ ("ws" | "wss"), rest)) => (scheme, rest),
         Some(_) => return Err(invalid("its scheme is neither ws nor wss")),
@@ -22,6 +19,29 @@ pub(crate) fn url(address: &str, secure: bool) -> Result<String, ClientError> {
     }
     let (host, query) = rest.split_at(without_query(rest).len());
     Ok(if host.contains('/') { format!("{scheme}://{rest}") } else { format!("{scheme}://{host}/{query}") })
+}
+
+/// Like [`url`], but also takes `http://…` and `https://…`, and checks the port before any connection is tried.
+pub(super) fn checked_url(address: &str, secure: bool) -> Result<String, ClientError> {
+    let address = address.trim();
+    let web = address.strip_prefix("http").filter(|rest| rest.starts_with("://") || rest.starts_with("s://"));
+    let url = url(&web.map_or_else(|| address.to_owned(), |rest| format!("ws{rest}")), secure)?;
+    let port = host(&url).rsplit_once(':').filter(|(_, port)| !port.ends_with(']'));
+    if port.is_some_and(|(_, port)| port.parse::<u16>().is_err()) {
+        return Err(invalid(address, "its port is not a number up to 65535"));
+    }
+    Ok(url)
+}
+
+pub(super) fn invalid(address: &str, problem: &str) -> ClientError {
+    let address = without_query(address).chars().take(128).collect();
+    ClientError::InvalidAddress { address, problem: problem.to_owned() }
+}
+
+/// The host and port of a URL returned by [`url`].
+fn host(url: &str) -> &str {
+    let authority = url.split('/').nth(2).unwrap_or_default();
+    authority.rsplit('@').next().unwrap_or_default()
 }
 
 /// Strips the query, which may hold a login token that must not reach errors, logs or other servers.

@@ -40,8 +40,20 @@ impl AddressBook {
         Ok(Self { is_secure, used: given.clone(), given, learned: Vec::new(), failed: Vec::new() })
     }
 
-    pub(super) fn url(&self, address: &str) -> Result<String, ClientError> {
-        address::url(address, self.is_secure)
+    /// Spreads the players over the given addresses.
+    pub(super) fn shuffle(&mut self, random: impl Fn() -> f64) {
+        self.given.sort_by_cached_key(|_| random().to_bits());
+        self.used.clone_from(&self.given);
+    }
+
+    /// Returns the URL for an address that the server at `from` names. It inherits TLS. Unless it has a query or lacks
+    /// TLS, it also gets the client's query, which may hold a login token.
+    pub(super) fn resolve(&self, address: &str, from: &str) -> Result<String, ClientError> {
+        let is_secure = self.is_secure || address::is_secure(from);
+        let url = address::url(address, is_secure)?;
+        let queries = self.given.iter().map(String::as_str).chain([from]).map(|url| &url[without_query(url).len()..]);
+        let inherits = !url.contains('?') && (address::is_secure(&url) || !is_secure);
+        Ok(url + queries.rev().find(|query| inherits && !query.is_empty()).unwrap_or_default())
     }
 
     /// Returns the configured addresses, and those that the client has connected to.
@@ -58,25 +70,21 @@ impl AddressBook {
         urls
     }
 
-    /// Whether the server at `url` may be down. True if it failed recently, or if the URL was learned from a server.
-    pub(super) fn is_doubtful(&self, url: &str, now: Duration) -> bool {
-        self.failure_rank(url, now).is_some() || self.learned.iter().any(|learned| learned == url)
+    /// Whether only a server has named `url`, possibly long ago.
+    pub(super) fn is_hearsay(&self, url: &str) -> bool {
+        self.learned.iter().chain(&self.used).any(|known| known == url) && !self.given.iter().any(|given| given == url)
     }
 
-    /// Adds the addresses that the current server announces. Appends the client's query string, which may hold a login
-    /// token, to each address.
-    pub(super) fn learn<'a>(&mut self, addresses: impl IntoIterator<Item = &'a str>) {
-        let Some(from) = self.used.first() else { return };
+    pub(super) fn has_failed(&self, url: &str, now: Duration) -> bool {
+        self.failure_rank(url, now).is_some()
+    }
+
+    /// Adds the addresses that the server at `from` announces.
+    pub(super) fn learn<'a>(&mut self, addresses: impl IntoIterator<Item = &'a str>, from: &str) {
         let is_secure = address::is_secure(from);
-        let query = self
-            .given
-            .iter()
-            .chain([from])
-            .map(|url| &url[without_query(url).len()..])
-            .rfind(|query| !query.is_empty());
         let urls = addresses
             .into_iter()
-            .filter_map(|address| address::url(&[address, query.unwrap_or_default()].concat(), is_secure).ok())
+            .filter_map(|address| self.resolve(address, from).ok())
             // Never downgrade from TLS: that would expose session and login tokens.
             .filter(|url| address::is_secure(url) || !(is_secure || self.is_secure))
             .filter(|url| !self.given.iter().any(|given| is_same_server(given, url)));
@@ -84,22 +92,16 @@ impl AddressBook {
         self.learned.truncate(LEARNED_MAX);
     }
 
-    pub(super) fn on_connected(&mut self, url: String) {
-        self.failed.retain(|(failed, _)| !is_same_server(failed, &url));
-        self.used = distinct([url].into_iter().chain(self.given.clone()).chain(std::mem::take(&mut self.used)));
+    pub(super) fn on_connected(&mut self, url: &str) {
+        self.failed.retain(|(failed, _)| !is_same_server(failed, url));
+        self.used =
+            distinct([url.to_owned()].into_iter().chain(self.given.clone()).chain(std::mem::take(&mut self.used)));
         self.used.truncate(self.given.len() + REDIRECT_ADDRESSES_MAX);
     }
 
-    pub(super) fn on_failed(&mut self, url: String, now: Duration) {
-        self.failed.retain(|(failed, at)| *failed != url && now < *at + FAILURE_KEPT);
-        self.failed.push((url, now));
-    }
-
-    /// Marks the current address as failed after a lost connection, since the server may be down.
-    pub(super) fn on_lost(&mut self, now: Duration) {
-        if let Some(url) = self.used.first() {
-            self.on_failed(url.clone(), now);
-        }
+    pub(super) fn on_failed(&mut self, url: &str, now: Duration) {
+        self.failed.retain(|(failed, at)| failed != url && now < *at + FAILURE_KEPT);
+        self.failed.push((url.to_owned(), now));
     }
 
     /// A sort key that is higher for more recent failures; `None` if the server has not failed recently.
@@ -131,12 +133,12 @@ mod tests {
     #[test]
     fn failed_servers_are_tried_last_for_one_minute() {
         let mut book = book(&["a", "b"]);
-        book.learn(["c", "b"]);
+        book.learn(["c", "b"], "ws://a/");
         assert_eq!(book.ordered(NOW), ["ws://a/", "ws://b/", "ws://c/"]);
-        book.on_lost(NOW);
+        book.on_failed("ws://a/", NOW);
         assert_eq!(book.ordered(NOW), ["ws://b/", "ws://c/", "ws://a/"]);
-        book.on_connected("ws://b/".to_owned());
-        book.on_lost(NOW);
+        book.on_connected("ws://b/");
+        book.on_failed("ws://b/", NOW);
         assert_eq!(book.ordered(NOW), ["ws://c/", "ws://a/", "ws://b/"]);
         assert_eq!(book.ordered(FAILURE_KEPT), ["ws://b/", "ws://a/", "ws://c/"]);
     }
@@ -144,10 +146,9 @@ mod tests {
     #[test]
     fn addresses_announced_by_servers_inherit_tls_and_login_token() {
         let mut book = book(&["wss://a/game?token=secret"]);
-        book.learn(["ws://plain:1", "not valid", "b:3000"]);
-        // A redirect URL has no login token.
-        book.on_connected("wss://c/".to_owned());
-        book.learn(["d"]);
+        book.learn(["ws://plain:1", "not valid", "b:3000"], "wss://a/game?token=secret");
+        book.learn(["d"], "wss://c/");
+        assert_eq!(book.resolve("ws://plain:1", "wss://c/").as_deref(), Ok("ws://plain:1/"));
         assert_eq!(book.learned, ["wss://d/?token=secret", "wss://b:3000/?token=secret"]);
     }
 
@@ -155,7 +156,7 @@ mod tests {
     fn client_keeps_only_the_most_recently_announced_addresses() {
         let mut book = book(&["a"]);
         for number in 0..100 {
-            book.learn([format!("s{number}").as_str()]);
+            book.learn([format!("s{number}").as_str()], "ws://a/");
         }
         assert_eq!((book.learned.len(), book.learned[0].as_str()), (LEARNED_MAX, "ws://s99/"));
     }

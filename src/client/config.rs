@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{
     model::{Metadata, Place, RoomId, RoomType, RoundTrips},
@@ -12,8 +12,8 @@ use crate::{
 /// The timeouts, retry settings and size limits of a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientConfig {
-    /// Timeout of one connection attempt. Default 3 s. If all addresses are slower than this, the timeout grows to at
-    /// most four times this value.
+    /// How long the client waits for a connection before it tries the next address. Default 3 s. A slower handshake
+    /// continues meanwhile, and a single address gets more time with each attempt.
     pub connect_timeout: Duration,
     /// How long one call may take, retries included. Default 10 s.
     pub call_timeout: Duration,
@@ -63,17 +63,37 @@ impl Default for ClientConfig {
 #[derive(Debug, Clone, PartialEq)]
 pub struct JoinOptions {
     pub(super) input: JoinRoomInput,
+    key: Option<String>,
 }
 
 impl JoinOptions {
     /// Joins any open room of this type, or creates a new one.
     pub fn room_type(room_type: RoomType) -> Self {
-        Self { input: JoinRoomInput { room_type: Some(room_type), reservations: true, ..JoinRoomInput::default() } }
+        Self { input: JoinRoomInput { room_type: Some(room_type), ..JoinRoomInput::default() }, key: None }
     }
 
     /// Joins the room with this id. A named room (see [`RoomId::named`]) is created if it does not exist.
     pub fn room_id(room_id: RoomId) -> Self {
-        Self { input: JoinRoomInput { room_id: Some(room_id), reservations: true, ..JoinRoomInput::default() } }
+        Self { input: JoinRoomInput { room_id: Some(room_id), ..JoinRoomInput::default() }, key: None }
+    }
+
+    /// Joins the [named room](crate::guide::lasting_rooms#named-rooms) of this type with this key, or creates it.
+    pub fn named(room_type: RoomType, key: impl Into<String>) -> Self {
+        Self { key: Some(key.into()), ..Self::room_type(room_type) }
+    }
+
+    /// Creates a room that is not listed. Others join it by its id, which ends in a short code.
+    #[must_use]
+    pub fn private(mut self) -> Self {
+        self.input.private = true;
+        self
+    }
+
+    /// Watches the room without a seat, if it allows spectators.
+    #[must_use]
+    pub fn spectate(mut self) -> Self {
+        self.input.watch = true;
+        self
     }
 
     /// Sets the options for a new room's `on_create`. Default null.
@@ -110,5 +130,13 @@ impl JoinOptions {
     pub fn place(mut self, place: Place) -> Self {
         self.input.preferences.place = place;
         self
+    }
+
+    pub(super) fn into_input(self) -> Value {
+        let mut input = json!(self.input);
+        if let Some(key) = self.key {
+            input["roomKey"] = key.into();
+        }
+        input
     }
 }

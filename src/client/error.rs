@@ -1,6 +1,6 @@
 //! Why a client's call failed.
 
-use std::time::Duration;
+use std::{fmt::Display, time::Duration};
 
 use crate::protocol::{ErrorCode, RefusalReason, WANTS_ADDRESSES, WANTS_REASONS};
 
@@ -45,7 +45,7 @@ pub enum ClientError {
     },
     /// No server at a known address accepted the player in time.
     #[error(
-        "gave up after {after:?}, last problem: {problem}; check that one of the addresses is reachable, or allow more time in `ClientConfig`"
+        "gave up after {after:?}, last problem: {problem}; check that one of the addresses is reachable, or allow more time"
     )]
     DeadlinePassed {
         /// How long the client tried.
@@ -76,7 +76,7 @@ pub enum ClientError {
     NotInRoom,
     /// An incoming or outgoing message exceeded the size limit.
     #[error(
-        "the message has {bytes} bytes, at most {limit} are allowed: send less, split it, or raise `message_bytes_max`"
+        "the message has {bytes} bytes, at most {limit} bytes are allowed: send less, split it, or raise `message_bytes_max`"
     )]
     TooLarge {
         /// The message size, in bytes.
@@ -96,6 +96,35 @@ pub enum ClientError {
     /// The client is closed. The last event has the reason.
     #[error("this client is closed, its last event says why: make a new one with `Client::connect`")]
     Closed,
+    /// The server has taken the player's seat away, for example because the room has ended.
+    #[error("the player was removed from the room: {reason}")]
+    Removed {
+        /// The text of the room or the server.
+        reason: String,
+    },
+    /// A message was not sent, because too many wait for the connection.
+    #[error("the message was not sent: {limit} are waiting for the connection already; send less, or later")]
+    QueueFull {
+        /// The limit, such as `200 messages or 64 KiB`.
+        limit: String,
+    },
+    /// A value does not fit its Rust type, or cannot be sent as an input.
+    #[error("{subject} does not fit: {problem}; use the same types as the room")]
+    Json {
+        /// What was read or written.
+        subject: String,
+        /// The field, and what is wrong with it.
+        problem: String,
+    },
+    /// The text given to [`Lobby::trust`](super::Lobby::trust) has no certificate.
+    #[error("no certificate was found: pass the content of a PEM file")]
+    NoCertificate,
+    /// The thread for the connections could not be started.
+    #[error("the client's thread does not start ({problem}): raise the limits of threads and open files")]
+    NoThread {
+        /// The system's error.
+        problem: String,
+    },
 }
 
 impl ClientError {
@@ -105,6 +134,15 @@ impl ClientError {
         let Self::Refused { code: ErrorCode::NotFound, message } = self else { return None };
         REASONS.iter().find(|(_, ending)| message.ends_with(ending)).map(|(reason, _)| *reason)
     }
+
+    pub(super) fn json(subject: &str, problem: &dyn Display) -> Self {
+        Self::Json { subject: subject.to_owned(), problem: problem.to_string() }
+    }
+}
+
+/// Whether another attempt may succeed, later or on another server.
+pub(super) const fn is_temporary(code: &ErrorCode) -> bool {
+    matches!(code, ErrorCode::Unavailable | ErrorCode::RateLimited | ErrorCode::Timeout | ErrorCode::ConnectionClosed)
 }
 
 /// Builds the message of [`ClientError::Refused`] from the server's message and the refusal reason.

@@ -2,15 +2,17 @@
 
 use std::{
     pin::Pin,
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
+    vec,
 };
 
 use bytes::Bytes;
-use futures_util::Stream;
+use futures_util::{Stream, StreamExt};
 use serde_json::Value;
 use tokio::sync::mpsc;
 
-use super::ClientError;
+use super::{ClientError, net::FromRoom};
+use crate::protocol::{ShownState, Taken};
 
 /// A message from the room, or a change of the connection.
 #[derive(Debug, Clone, PartialEq)]
@@ -47,30 +49,41 @@ pub enum Event {
     },
 }
 
-/// An entry in the event queue.
+/// An entry in the event queue. States wait as the patches that arrived, and are made whole only when they are read.
 #[derive(Debug)]
-pub(crate) struct Queued {
-    pub(super) event: Event,
-    /// The player's private state as of this event; `None` unless the event is a state update.
-    pub(super) own: Option<Value>,
+pub(super) enum Queued {
+    Event(Event),
+    Room(Box<FromRoom>),
+    /// The name of a message that says how states are applied.
+    Notice(String),
+    /// The player has taken or resumed a seat.
+    Seated,
+}
+
+impl From<Event> for Queued {
+    fn from(event: Event) -> Self {
+        Self::Event(event)
+    }
 }
 
 /// An ordered [`Stream`] of a client's events. The stream ends when the client closes.
 #[derive(Debug)]
 pub struct Events {
     receiver: mpsc::Receiver<Queued>,
+    shown: ShownState,
+    /// The types of the states that have changed, and whose events are still to come.
+    changed: vec::IntoIter<&'static str>,
     own: Value,
 }
 
 impl Events {
-    pub(crate) const fn new(receiver: mpsc::Receiver<Queued>) -> Self {
-        Self { receiver, own: Value::Null }
+    pub(super) fn new(receiver: mpsc::Receiver<Queued>) -> Self {
+        Self { receiver, shown: ShownState::default(), changed: vec::IntoIter::default(), own: Value::Null }
     }
 
     /// Waits for the next event. Returns `None` after the client has closed.
     pub async fn next(&mut self) -> Option<Event> {
-        let queued = self.receiver.recv().await?;
-        Some(self.hand_out(queued))
+        StreamExt::next(self).await
     }
 
     /// Returns the player's private state, or null if there is none. The value is consistent with the latest `$state`
@@ -79,17 +92,36 @@ impl Events {
         &self.own
     }
 
-    fn hand_out(&mut self, Queued { event, own }: Queued) -> Event {
-        if let Some(own) = own {
-            self.own = own;
+    fn take_in(&mut self, entry: Queued) -> Option<Event> {
+        match entry {
+            Queued::Event(event) => return Some(event),
+            Queued::Notice(name) => self.shown.observe(&name),
+            Queued::Seated => self.shown = ShownState::default(),
+            Queued::Room(from_room) => {
+                let FromRoom { message, update } = *from_room;
+                match self.shown.take_in(&message.name, message.value(), update) {
+                    Taken::Other(data) => return Some(Event::Message { message_type: message.name, data }),
+                    Taken::Applied(types) => self.changed = types.into_iter(),
+                }
+            }
         }
-        event
+        None
     }
 }
 
 impl Stream for Events {
     type Item = Event;
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Event>> {
-        self.receiver.poll_recv(context).map(|queued| Some(self.hand_out(queued?)))
+        loop {
+            if let Some(name) = self.changed.next() {
+                self.own = self.shown.own.clone();
+                let data = self.shown.whole(name).clone();
+                return Poll::Ready(Some(Event::Message { message_type: name.to_owned(), data }));
+            }
+            let Some(entry) = ready!(self.receiver.poll_recv(context)) else { return Poll::Ready(None) };
+            if let Some(event) = self.take_in(entry) {
+                return Poll::Ready(Some(event));
+            }
+        }
     }
 }

@@ -1,9 +1,7 @@
 //! The limits that close a connection, and how they are reported to the game.
 
-use serde_json::json;
-
-use super::{ClientError, Event};
-use crate::protocol::{ErrorCode, message};
+use super::ClientError;
+use crate::protocol::ErrorCode;
 
 /// A limit that has ended a connection.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
@@ -27,9 +25,5 @@ impl Exceeded {
             Self::Outgoing => Some(ClientError::Refused { code: ErrorCode::InvalidRequest, message: self.to_string() }),
             Self::SendQueue | Self::Malformed => None,
         }
-    }
-
-    pub(super) fn event(self) -> Event {
-        Event::Message { message_type: message::ERROR.to_owned(), data: json!({ "message": self.to_string() }) }
     }
 }

@@ -1,58 +1,67 @@
 //! The client that a game uses: a handle to the session's task.
 
 use std::{
-    collections::HashSet,
     future::Future,
     panic::AssertUnwindSafe,
+    pin::pin,
     sync::{Arc, OnceLock},
+    task,
     time::Duration,
 };
 
-use serde::{Deserialize, de::DeserializeOwned};
-use serde_json::{Value, json};
-use tokio::{
-    sync::{RwLock, mpsc, oneshot, watch},
-    time::{Instant, sleep, timeout},
+use futures_util::{
+    FutureExt,
+    future::{Either, select},
 };
-use tokio_util::sync::{CancellationToken, DropGuard};
+use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tokio::sync::{RwLock, mpsc, oneshot};
 
 use super::{
     ClientConfig, ClientError, Events, JoinOptions, Joined,
-    error::bad_answer,
-    journey::{backoff, is_temporary},
+    address_book::AddressBook,
+    context::{Context, Handle},
+    driver::{Command, Driver, Reply},
+    error::{bad_answer, is_temporary},
+    event_queue::EventQueue,
     measure,
-    session::{Deadlines, Request, RoomRequest, Session},
+    message::Message,
+    net::{Network, system::System},
+    pages::Pages,
+    session::{Session, requests::RoomRequest},
+    timers::Timers,
 };
 use crate::{
     model::{RoomId, RoundTrips},
     protocol::{
-        AuthenticateInput, AuthenticateOutput, ErrorCode, GetRoomInfoInput, LeaveRoomOutput, ListRoomsInput, Packet,
-        RequestError, RoomInfo, RoomMessage, call, message, read_answer,
+        AuthenticateInput, AuthenticateOutput, ErrorCode, GetRoomInfoInput, LeaveRoomOutput, ListRoomsInput,
+        RequestError, RoomInfo, call, message, read_answer,
     },
-    util::task::spawn,
 };
 
 /// Capacity of the channel to the session task. Callers wait when it is full.
-const REQUESTS_WAITING_MAX: usize = 64;
+const COMMANDS_WAITING_MAX: usize = 64;
 
-/// One response to `ListRooms`.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Page {
-    rooms: Vec<RoomInfo>,
-    next_offset: Option<usize>,
-}
-
-/// One player's client. Cheap to clone; the connection ends when the last clone is dropped.
+/// One player's client, for asynchronous code such as bots and tests. Cheap to clone; the connection ends when the
+/// last clone is dropped. A game with a frame loop uses [`Lobby`](super::Lobby) instead.
+///
+/// It runs on the Tokio runtime in which it connects. Outside of one, it runs on a thread that all clients share.
 #[derive(Debug, Clone)]
 pub struct Client {
-    requests: mpsc::Sender<Request>,
-    config: Arc<ClientConfig>,
-    /// Makes `leave` wait for pending room requests: each request holds a read lock, and `leave` takes the write lock.
     /// `AssertUnwindSafe` keeps `Client` unwind safe.
-    seat: Arc<AssertUnwindSafe<RwLock<()>>>,
-    timers: Arc<AssertUnwindSafe<watch::Receiver<Deadlines>>>,
-    _alive: Arc<DropGuard>,
+    shared: Arc<AssertUnwindSafe<Shared>>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    commands: mpsc::Sender<Command>,
+    context: Context,
+    system: Arc<System>,
+    /// Makes `leave` wait for pending room requests: each request holds a read lock, and `leave` takes the write lock.
+    seat: RwLock<()>,
+    timers: Arc<Mutex<Timers>>,
+    _alive: oneshot::Sender<()>,
 }
 
 impl Client {
@@ -68,19 +77,19 @@ impl Client {
         addresses: impl IntoIterator<Item = String>,
         config: ClientConfig,
     ) -> Result<(Self, Events), ClientError> {
-        let config = Arc::new(config);
-        let (requests, received) = mpsc::channel(REQUESTS_WAITING_MAX);
+        let (commands, received) = mpsc::channel(COMMANDS_WAITING_MAX);
         let (sender, events) = mpsc::channel(config.event_capacity.max(1));
-        let mut session = Session::new(addresses, config.clone(), received, sender)?;
-        Box::pin(session.connect()).await?;
-        let timers = Arc::new(AssertUnwindSafe(session.timers.subscribe()));
-        let alive = CancellationToken::new();
-        let ended = alive.clone();
-        spawn(async move { ended.run_until_cancelled(Box::pin(session.work())).await });
-        Ok((
-            Self { requests, config, seat: Arc::default(), timers, _alive: Arc::new(alive.drop_guard()) },
-            Events::new(events),
-        ))
+        let ((reply, connected), (alive, mut dropped)) = (oneshot::channel(), oneshot::channel());
+        let (addresses, system) = (AddressBook::new(addresses)?, Arc::new(System::current()?));
+        let context = Context::new(system.clone(), addresses, config, Handle::Client);
+        let mut driver = Driver::new(Session::new(&context), received, EventQueue::new(sender), reply);
+        let timers = Arc::clone(&driver.timers);
+        context.run(move |turn| {
+            dropped.poll_unpin(&mut task::Context::from_waker(turn.waker)).is_pending() && driver.advance(turn)
+        });
+        let shared = Shared { commands, context, system, seat: RwLock::default(), timers, _alive: alive };
+        connected.await.unwrap_or(Err(ClientError::Closed))?;
+        Ok((Self { shared: Arc::new(AssertUnwindSafe(shared)) }, Events::new(events)))
     }
 
     /// Joins a room. Follows redirects, and tries other servers if one is unavailable.
@@ -92,17 +101,16 @@ impl Client {
     /// [`ClientError::AlreadyInRoom`]; [`ClientError::Refused`] if there is no such room or type,
     /// or it is full or locked; [`ClientError::TooManyRedirects`]; [`ClientError::DeadlinePassed`]
     /// after `join_deadline`; [`ClientError::TooLarge`].
-    pub async fn join(&self, options: JoinOptions) -> Result<Joined, ClientError> {
-        let time_limit = self.config.join_deadline.saturating_add(self.config.call_timeout);
-        let mut input = Box::new(options.input);
-        if let Some(limit) = self.config.measure_limit
-            && input.room_id.is_none()
-            && input.preferences.round_trips.is_empty()
+    pub async fn join(&self, mut options: JoinOptions) -> Result<Joined, ClientError> {
+        let time_limit = self.config().join_deadline.saturating_add(self.config().call_timeout);
+        if let Some(limit) = self.config().measure_limit
+            && options.input.room_id.is_none()
+            && options.input.preferences.round_trips.is_empty()
         {
-            input.preferences.round_trips = self.measure_round_trips(limit).await?;
+            options.input.preferences.round_trips = self.measure_round_trips(limit).await?;
         }
-        let joined = self.command(|reply| Request::Join { input, reply });
-        within(time_limit, call::JOIN_ROOM, joined).await
+        let joined = self.command(|reply| Command::Join { input: options.into_input(), reply });
+        self.within(time_limit, call::JOIN_ROOM, joined).await
     }
 
     /// Measures round-trip times to all servers known from the configured addresses and from redirects. The
@@ -115,9 +123,12 @@ impl Client {
     /// # Errors
     /// [`ClientError::Closed`].
     pub async fn measure_round_trips(&self, limit: Duration) -> Result<RoundTrips, ClientError> {
-        let known = self.command(|reply| Request::Addresses { reply });
-        let Ok(urls) = timeout(limit, known).await else { return Ok(RoundTrips::default()) };
-        Ok(measure::round_trips(urls?, &self.config, limit).await)
+        if self.shared.commands.is_closed() {
+            return Err(ClientError::Closed);
+        }
+        let (urls, config) = (self.shared.context.memory.lock().addresses.used().to_vec(), self.config().clone());
+        let measured = self.shared.system.spawn(async move { measure::round_trips(urls, &config, limit).await });
+        measured.await.map_err(|_| ClientError::Closed)
     }
 
     /// Leaves the room, if any, and keeps the connection open. First waits until pending [requests](Self::request) are
@@ -127,7 +138,7 @@ impl Client {
     /// [`ClientError::ConnectionLost`] or [`ClientError::TimedOut`]: the client does not take the
     /// seat again, but the seat may stay taken until the room's grace period ends.
     pub async fn leave(&self) -> Result<(), ClientError> {
-        let _alone = self.seat.write().await;
+        let _alone = self.shared.seat.write().await;
         self.call(call::LEAVE_ROOM, json!({}), false).await.map(|_: LeaveRoomOutput| ())
     }
 
@@ -137,10 +148,9 @@ impl Client {
     /// [`ClientError::NotInRoom`], [`ClientError::TooLarge`], [`ClientError::ConnectionLost`];
     /// [`ClientError::TimedOut`] if the client reconnects for longer than `call_timeout`.
     pub async fn send(&self, message_type: impl Into<String>, data: Value) -> Result<(), ClientError> {
-        let data = json!(RoomMessage { message_type: message_type.into(), data });
-        let text = Packet::Message { name: message::ROOM_MESSAGE.to_owned(), data }.encode();
-        let sent = self.command(|reply| Request::Send { text, reply });
-        within(self.config.call_timeout, message::ROOM_MESSAGE, sent).await
+        let message = Message::new(message_type, &data);
+        let sent = self.command(|reply| Command::Send { message, reply });
+        self.within(self.config().call_timeout, message::ROOM_MESSAGE, sent).await
     }
 
     /// Sends a [request](crate::guide::requests) to the player's room, which handles it once, and returns the answer.
@@ -158,7 +168,7 @@ impl Client {
         request_type: impl Into<String>,
         data: Value,
     ) -> Result<T, RequestError> {
-        self.request_with_timeout(request_type, data, self.config.call_timeout).await
+        self.request_with_timeout(request_type, data, self.config().call_timeout).await
     }
 
     /// Like [`request`](Self::request), but with an explicit timeout.
@@ -168,19 +178,20 @@ impl Client {
         data: Value,
         limit: Duration,
     ) -> Result<T, RequestError> {
-        let Ok(_open) = self.seat.try_read() else {
+        let Ok(_open) = self.shared.seat.try_read() else {
             return Err(RequestError::unanswered(false, ClientError::NotInRoom.to_string()));
         };
         let (was_sent, (reply, answer)) = (Arc::new(OnceLock::new()), oneshot::channel());
-        let request = RoomRequest { request_type: request_type.into(), data, was_sent: Arc::clone(&was_sent), reply };
+        let message = Message::new(request_type, &data);
+        let request = RoomRequest { message, was_sent: Arc::clone(&was_sent), reply, timeout: None };
         let answered = async {
-            self.requests.send(Request::Room(request)).await.ok()?;
+            self.shared.commands.send(Command::Request(request)).await.ok()?;
             answer.await.ok()
         };
-        let cause = match timeout(limit, answered).await {
-            Ok(Some(answer)) => return read_answer(answer?),
-            Ok(None) => ClientError::Closed.to_string(),
-            Err(_) => format!("no answer within {limit:?}"),
+        let cause = match self.timeout(limit, answered).await {
+            Some(Some(answer)) => return read_answer(answer?),
+            Some(None) => ClientError::Closed.to_string(),
+            None => format!("no answer within {limit:?}"),
         };
         Err(RequestError::unanswered(*was_sent.get_or_init(|| false), cause))
     }
@@ -188,25 +199,19 @@ impl Client {
     /// Returns the time until a room [timer](crate::guide::rooms#ticks-and-timers) fires, or `None` if the timer is not set or not
     /// shown to players. The client counts down locally.
     pub fn time_left(&self, name: &str) -> Option<Duration> {
-        let timers = self.timers.0.borrow();
-        timers.iter().find(|(known, _)| known == name).map(|(_, due)| due.saturating_duration_since(Instant::now()))
+        self.shared.timers.lock().left(name, self.shared.system.now())
     }
 
     /// Lists the cluster's rooms, oldest first. Long lists are paged; each page is retried within `call_timeout`.
     ///
     /// # Errors
     /// [`ClientError::Refused`] if the query is refused; [`ClientError::TimedOut`].
-    pub async fn list_rooms(&self, mut query: ListRoomsInput) -> Result<Vec<RoomInfo>, ClientError> {
-        let (limit, mut rooms, mut seen) = (query.limit, Vec::new(), HashSet::new());
+    pub async fn list_rooms(&self, query: ListRoomsInput) -> Result<Vec<RoomInfo>, ClientError> {
+        let mut pages = Pages::new(query);
         loop {
-            let page: Page = self.call(call::LIST_ROOMS, json!(query), true).await?;
-            // Skip duplicates: a room can appear on two pages if the list changes between calls.
-            rooms.extend(page.rooms.into_iter().filter(|room| seen.insert(room.room_id.clone())));
-            if page.next_offset <= query.offset {
+            if let Some(rooms) = pages.add(&self.call(call::LIST_ROOMS, pages.input(), true).await?)? {
                 return Ok(rooms);
             }
-            query.offset = page.next_offset;
-            query.limit = limit.map(|limit| limit.saturating_sub(rooms.len()));
         }
     }
 
@@ -231,13 +236,13 @@ impl Client {
 
     /// Calls the server, with a timeout of `call_timeout`. If `retry` is set, retries temporary errors.
     async fn call<T: DeserializeOwned>(&self, name: &'static str, input: Value, retry: bool) -> Result<T, ClientError> {
-        let output = within(self.config.call_timeout, name, self.ask(name, input, retry)).await?;
+        let output = self.within(self.config().call_timeout, name, self.ask(name, input, retry)).await?;
         serde_json::from_value(output).map_err(|error| bad_answer(name, &error))
     }
 
     async fn ask(&self, name: &'static str, input: Value, retry: bool) -> Result<Value, ClientError> {
         for round in 1.. {
-            let answer = self.command(|reply| Request::Call { name, input: input.clone(), reply }).await;
+            let answer = self.command(|reply| Command::Call { name, input: input.clone(), reply }).await;
             let is_retried = match &answer {
                 // The server has not processed the request, so a retry is always safe.
                 Err(ClientError::Refused { code: ErrorCode::RateLimited, .. }) => true,
@@ -248,25 +253,35 @@ impl Client {
             if !is_retried {
                 return answer;
             }
-            sleep(backoff(round, &Session::limits(&self.config, self.config.call_timeout))).await;
+            self.shared.system.sleep(self.shared.context.backoff_in_round(round, Duration::MAX)).await;
         }
         Err(ClientError::Closed)
     }
 
-    async fn command<T>(
-        &self,
-        make: impl FnOnce(oneshot::Sender<Result<T, ClientError>>) -> Request,
-    ) -> Result<T, ClientError> {
+    async fn command<T>(&self, make: impl FnOnce(Reply<T>) -> Command) -> Result<T, ClientError> {
         let (reply, answer) = oneshot::channel();
-        self.requests.send(make(reply)).await.map_err(|_| ClientError::Closed)?;
+        self.shared.commands.send(make(reply)).await.map_err(|_| ClientError::Closed)?;
         answer.await.unwrap_or(Err(ClientError::Closed))
     }
-}
 
-async fn within<T>(
-    after: Duration,
-    call: &'static str,
-    answer: impl Future<Output = Result<T, ClientError>>,
-) -> Result<T, ClientError> {
-    timeout(after, answer).await.unwrap_or(Err(ClientError::TimedOut { call, after }))
+    async fn within<T>(
+        &self,
+        after: Duration,
+        call: &'static str,
+        answer: impl Future<Output = Result<T, ClientError>>,
+    ) -> Result<T, ClientError> {
+        self.timeout(after, answer).await.unwrap_or(Err(ClientError::TimedOut { call, after }))
+    }
+
+    /// Unlike Tokio's `timeout`, this works on any executor.
+    async fn timeout<T>(&self, limit: Duration, work: impl Future<Output = T>) -> Option<T> {
+        match select(pin!(work), pin!(self.shared.system.sleep(limit))).await {
+            Either::Left((output, _)) => Some(output),
+            Either::Right(_) => None,
+        }
+    }
+
+    fn config(&self) -> &ClientConfig {
+        &self.shared.context.config
+    }
 }

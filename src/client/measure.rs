@@ -4,11 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
-use super::{
-    ClientConfig,
-    address::without_query,
-    socket::{Incoming, Socket},
-};
+use super::{ClientConfig, address::without_query, net::socket::Socket};
 use crate::{model::RoundTrips, protocol::Packet, util::task::join_all};
 
 /// The number of heartbeats per server. With three, one outlier does not affect the median.
@@ -31,11 +27,11 @@ pub(crate) async fn round_trips(urls: Vec<String>, config: &ClientConfig, limit:
 /// Connects to `url` and appends the round-trip time of each heartbeat to `samples`. Samples taken before an error are
 /// kept.
 async fn sample(url: &str, config: &ClientConfig, samples: &mut Vec<Duration>) -> Result<(), String> {
-    let mut socket = Socket::connect(url, config).await?;
+    let mut socket = Socket::connect(url, config, &[]).await?;
     for _ in 0..SAMPLES {
         let sent = Instant::now();
         socket.send(Packet::Heartbeat.encode()).await?;
-        while !matches!(socket.next().await?, Incoming::Packet(Packet::Heartbeat)) {}
+        while !matches!(socket.next().await?, Packet::Heartbeat) {}
         samples.push(sent.elapsed());
     }
     Ok(())

@@ -83,7 +83,7 @@ pub mod message {
     #[cfg(any(feature = "gateway", feature = "client"))]
     pub(crate) const ADDRESSES: &str = "$addresses";
     /// Carries the room list, or changes to it, to a client that has called `WatchRooms`.
-    #[cfg(feature = "gateway")]
+    #[cfg(any(feature = "gateway", feature = "client"))]
     pub(crate) const ROOMS: &str = "$rooms";
     /// Notifies a reconnected player that the room was restored from a copy or snapshot: `{epoch}`.
     pub(crate) const RESTORED: &str = "$restored";

@@ -1,5 +1,11 @@
 //! The Rust game client.
 #![expect(clippy::expect_used, reason = "tests report failures by panicking")]
 
+mod features;
+mod frame_loop;
 mod real_servers;
+mod scenarios;
 mod scripted_server;
+mod seats;
+mod steps;
+mod world;

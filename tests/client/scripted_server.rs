@@ -1,4 +1,4 @@
-//! The client against scripted mock servers.
+//! The asynchronous client against scripted mock servers.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use futures_util::{SinkExt, StreamExt};
 use roomraft::{
     client::{Client, ClientConfig, ClientError, Event, Events, JoinOptions},
     model::{RoomId, RoomType},
-    protocol::{ErrorCode, ListRoomsInput, RefusalReason},
+    protocol::{ErrorCode, ListRoomsInput},
 };
 use serde_json::{Value, json};
 use tokio::{
@@ -183,41 +183,38 @@ async fn join_outlasts_a_redirect_loop() {
 }
 
 #[tokio::test]
-async fn join_retries_transient_errors_on_another_server() {
-    let (first, second) = (Scripted::start().await, Scripted::start().await);
-    let play = async {
-        first.accept().await.refuse("JoinRoom", "UNAVAILABLE").await;
-        second.accept().await.called("JoinRoom").await;
-        let mut connection = first.accept().await;
-        connection.seat("JoinRoom").await;
-        connection
-    };
-    let game = async {
-        let (client, events) = client(&[&first, &second]).await;
-        (client.join(arena()).await.expect("joined"), client, events)
-    };
-    let (_connection, (joined, ..)) = tokio::join!(play, game);
-    assert_eq!(joined.session_token, "token");
+async fn client_that_follows_no_redirect_fails_at_once() {
+    let server = Scripted::start().await;
+    let config = ClientConfig { hops_max: 0, ..ClientConfig::default() };
+    let (connected, mut connection) = tokio::join!(Client::connect([server.address.clone()], config), server.accept());
+    let (client, _events) = connected.expect("connected");
+    let redirect = json!({ "redirect": server.address, "roomId": "arena-1" });
+    let (joined, _) = tokio::join!(client.join(arena()), connection.answer("JoinRoom", redirect));
+    assert_eq!(joined, Err(ClientError::TooManyRedirects { hops_max: 0 }));
 }
 
-#[tokio::test]
-async fn refusal_includes_a_reason_if_the_server_sent_one() {
-    let server = Scripted::start().await;
-    let play = async {
-        let mut connection = server.accept().await;
-        let (id, _) = connection.called("JoinRoom").await;
-        connection.say(json!([2, id, "NOT_FOUND", "closed", { "reason": "locked" }])).await;
-        let (id, _) = connection.called("JoinRoom").await;
-        connection.say(json!([2, id, "NOT_FOUND", "closed; unknown fields: addresses, reasons"])).await;
-        connection
-    };
-    let game = async {
-        let (client, _events) = client(&[&server]).await;
-        assert_eq!(client.join(arena()).await.unwrap_err().reason(), Some(RefusalReason::Locked));
-        let older = ClientError::Refused { code: ErrorCode::NotFound, message: "closed".to_owned() };
-        assert_eq!(client.join(arena()).await, Err(older));
-    };
-    tokio::join!(play, game);
+#[test]
+fn unread_states_wait_as_patches() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let show = |data, flag: &str| json!([3, "RoomMessage", { "type": "$state", "data": data, flag: true }]);
+    let used = allocation_counter::measure(|| {
+        runtime.block_on(async {
+            let server = Scripted::start().await;
+            let ((client, mut events), mut connection) = connect(&[&server]).await;
+            tokio::join!(client.join(arena()), connection.seat("JoinRoom")).0.expect("a seat");
+            connection.say(show(json!({ "tick": 0, "map": "x".repeat(100_000) }), "whole")).await;
+            for tick in 1..500 {
+                connection.say(show(json!({ "tick": tick }), "patch")).await;
+            }
+            // Its answer follows all states.
+            tokio::join!(client.leave(), connection.answer("LeaveRoom", json!({ "success": true }))).0.expect("left");
+            for tick in 0..500 {
+                let Event::Message { data, .. } = event(&mut events).await else { panic!("a state") };
+                assert_eq!((&data["tick"], data["map"].as_str().map(str::len)), (&json!(tick), Some(100_000)));
+            }
+        });
+    });
+    assert!(used.bytes_max < 5_000_000, "{used:?}");
 }
 
 #[tokio::test]

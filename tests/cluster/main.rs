@@ -12,6 +12,7 @@ mod draining;
 mod fast_failover;
 mod fencing;
 mod formation;
+mod frame_loop;
 mod identity;
 mod joining;
 mod machines;

@@ -14,10 +14,7 @@ use tokio::time::{sleep_until, timeout};
 
 use super::{tally::Tally, trouble::Trouble};
 use crate::{
-    client::{
-        ClientConfig, address,
-        socket::{Incoming, Socket},
-    },
+    client::{ClientConfig, address, net::socket::Socket},
     model::RoomId,
     protocol::{JoinRoomInput, JoinRoomOutput, Packet, RoomMessage, call, message},
 };
@@ -221,7 +218,7 @@ impl Player {
                 self.sockets.clear();
             }
             let (began, limit) = (Instant::now(), self.common.client.connect_timeout);
-            let connecting = timeout(limit, Socket::connect(address, &self.common.client)).await;
+            let connecting = timeout(limit, Socket::connect(address, &self.common.client, &[])).await;
             let late = |_| Err(format!("{address} does not take the connection within {limit:?}"));
             match connecting.unwrap_or_else(late) {
                 Ok(socket) => {
@@ -259,11 +256,5 @@ impl Player {
 
 /// Receives the next packet, skipping binary game data.
 async fn next(address: &str, socket: &mut Socket) -> Result<Packet, Trouble> {
-    loop {
-        match socket.next().await {
-            Ok(Incoming::Packet(packet)) => return Ok(packet),
-            Ok(Incoming::Binary(_)) => {}
-            Err(problem) => return Err(Trouble::ConnectionLost { address: address.to_owned(), problem }),
-        }
-    }
+    socket.next().await.map_err(|problem| Trouble::ConnectionLost { address: address.to_owned(), problem })
 }

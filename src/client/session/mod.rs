@@ -1,417 +1,405 @@
-//! The client's background task. Owns the socket, executes the steps of a [`Journey`], and emits events.
+//! A player's connection and seat, kept across lost connections and moves of its room. Both public handles drive it.
 
-mod incoming;
-mod room_requests;
+mod outbox;
+pub(super) mod requests;
 
-use std::{mem, sync::Arc, time::Duration};
+use std::{collections::VecDeque, mem, time::Duration};
 
+use bytes::Bytes;
+use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::{
-    sync::{mpsc, oneshot, watch},
-    time::{Instant, sleep_until, timeout},
+
+use self::{
+    outbox::Outbox,
+    requests::{Reply, Requests},
 };
-
-pub(crate) use room_requests::RoomRequest;
-use room_requests::RoomRequests;
-
 use super::{
-    ClientConfig, ClientError, Event, Joined, address,
-    address_book::AddressBook,
-    connect_timeout::ConnectTimeout,
+    ClientError, Joined, RequestError,
+    connection::{
+        link::{Heard, Link},
+        search::{Call, Login, News, Search},
+    },
+    context::{Context, Handle, Turn},
     error::bad_answer,
-    event::Queued,
-    event_queue::EventQueue,
     exceeded::Exceeded,
-    journey::{Ask, Journey, Limits, Step},
-    socket::{Incoming, Socket},
+    message::Message,
+    net::{Closure, FromRoom},
 };
-use crate::protocol::{
-    ErrorCode, JoinRoomInput, JoinRoomOutput, Packet, ReconnectRoomInput, RedirectMessage, ShownState, WANTS_ADDRESSES,
-    WANTS_REASONS, call,
-};
+use crate::protocol::{JoinRoomOutput, WANTS_ADDRESSES, WANTS_REASONS, call, message};
 
-type Reply<T> = oneshot::Sender<Result<T, ClientError>>;
+/// Limit on consecutive short-lived connections that fail because of an oversize message. At the limit, the client
+/// stops reconnecting. The likely cause is an oversize room state, which the server resends on every reconnect.
+const OVERSIZE_STREAK_MAX: u32 = 3;
+/// How many times the heartbeat's timeout may be doubled.
+const PATIENCE_MAX: u32 = 2;
 
-/// The name and deadline of each room timer that is visible to players.
-pub(super) type Deadlines = Vec<(String, Instant)>;
-
-/// A command from the [`Client`](super::Client) to this task.
+/// What a session has for the handle that drives it.
 #[derive(Debug)]
-pub(crate) enum Request {
-    Join { input: Box<JoinRoomInput>, reply: Reply<Joined> },
-    Call { name: &'static str, input: Value, reply: Reply<Value> },
-    Send { text: String, reply: Reply<()> },
-    Room(RoomRequest),
-    Addresses { reply: Reply<Vec<String>> },
+pub(super) enum Report {
+    /// The call of [`Session::enter`] has succeeded.
+    Entered {
+        has_state: bool,
+    },
+    /// It has failed. The connection may still be open.
+    NotEntered(ClientError),
+    Redirected(String),
+    /// The session has lost its connection or follows its room, and reconnects.
+    Interrupted {
+        cause: ClientError,
+        is_move: bool,
+    },
+    Reconnected,
+    /// The session has given up reconnecting.
+    Ended(ClientError),
+    /// The player has lost its seat. The connection stays open.
+    Removed {
+        seat: Joined,
+        reason: String,
+    },
+    /// The room may or may not have handled these.
+    Uncertain(Vec<Message>),
+    /// A message was lost to a limit.
+    Exceeded(String),
+    RolledBack,
+    Room(Box<FromRoom>),
+    Binary(Bytes),
+    Notice(String, Value),
+    /// The answer to a request. Its caller must get it after the reports before it.
+    Response(Reply, Result<Value, RequestError>),
+    /// A call on the session's link has its answer.
+    Answer,
 }
 
 #[derive(Debug)]
-struct OpenCall {
-    id: u64,
-    /// The input of an `Authenticate` call, kept so that the client can log in again on each new connection.
-    credentials: Option<Value>,
-    reply: Reply<Value>,
-}
-
-/// Why a [`Journey`] step failed.
-enum Failure {
-    Refused(ErrorCode, String),
-    /// There is no connection, or it has ended before the answer.
-    Lost(String),
-    /// A permanent error that a retry would not fix, such as an exceeded size limit.
-    Final(ClientError),
+enum Connection {
+    None,
+    Entering(Box<Search>),
+    Open(Box<Link>),
+    Returning(Box<Search>),
 }
 
 #[derive(Debug)]
-pub(crate) struct Session {
-    config: Arc<ClientConfig>,
-    started: Instant,
-    addresses: AddressBook,
-    socket: Option<Socket>,
-    connect_timeout: ConnectTimeout,
-    /// The largest packet that both this client and its server allow.
-    send_bytes_max: usize,
-    oversize_streak: u32,
+pub(super) struct Session {
+    connection: Connection,
+    pub(super) seat: Option<Joined>,
+    pub(super) requests: Requests,
+    outbox: Outbox,
+    reports: VecDeque<Report>,
     connected_at: Duration,
     /// The number of consecutive short-lived connections.
     short_connections: u32,
-    seat_token: Option<String>,
-    /// The player's view of the room's state.
-    shown: ShownState,
-    pub(super) timers: watch::Sender<Deadlines>,
+    oversize_streak: u32,
+    /// Grows after each heartbeat timeout: older servers do not announce a large state.
+    patience: u32,
     /// Whether the client has received room output that a failover could roll back.
     has_unsaved: bool,
-    /// The room that `seat_token` belongs to.
-    room_id: String,
-    credentials: Option<Value>,
-    open_calls: Vec<OpenCall>,
-    next_id: u64,
-    room_requests: RoomRequests,
-    requests: mpsc::Receiver<Request>,
-    events: EventQueue,
+    /// Spectators can be told of one restore several times.
+    restored_epoch: Option<u64>,
 }
 
 impl Session {
-    pub(crate) fn new(
-        addresses: impl IntoIterator<Item = String>,
-        config: Arc<ClientConfig>,
-        requests: mpsc::Receiver<Request>,
-        events: mpsc::Sender<Queued>,
-    ) -> Result<Self, ClientError> {
-        Ok(Self {
-            connect_timeout: ConnectTimeout::default(),
-            send_bytes_max: config.message_bytes_max,
-            oversize_streak: 0,
-            config,
-            started: Instant::now(),
-            addresses: AddressBook::new(addresses)?,
-            socket: None,
+    pub(super) fn new(context: &Context) -> Self {
+        Self {
+            connection: Connection::None,
+            seat: None,
+            requests: Requests::new(context.network.random()),
+            outbox: Outbox::default(),
+            reports: VecDeque::new(),
             connected_at: Duration::ZERO,
             short_connections: 0,
-            seat_token: None,
-            shown: ShownState::default(),
-            timers: watch::Sender::default(),
+            oversize_streak: 0,
+            patience: 0,
             has_unsaved: false,
-            room_id: String::new(),
-            credentials: None,
-            open_calls: Vec::new(),
-            next_id: 1,
-            room_requests: RoomRequests::new(),
-            requests,
-            events: EventQueue::new(events),
-        })
-    }
-
-    pub(crate) fn limits(config: &ClientConfig, deadline: Duration) -> Limits {
-        Limits {
-            hops_max: config.hops_max,
-            deadline,
-            backoff_min: config.backoff_min,
-            backoff_max: config.backoff_max,
-            jitter_permille: rand::random_range(0..=1000),
+            restored_epoch: None,
         }
     }
 
-    /// Opens the first connection.
-    pub(crate) async fn connect(&mut self) -> Result<(), ClientError> {
-        let mut journey = self.journey(Ask::Nothing, self.config.join_deadline);
-        let step = journey.dial();
-        self.run_journey(journey, step).await.map(|_| ())
+    /// Connects, joins or resumes. Uses the open connection, if there is one.
+    pub(super) fn enter(&mut self, call: Call, turn: &Turn<'_>) {
+        let mut search = Search::new(call, turn.context.config.join_deadline, turn);
+        if let Connection::Open(link) = mem::replace(&mut self.connection, Connection::None) {
+            search.begin_on(*link, turn);
+        }
+        self.connection = Connection::Entering(Box::new(search));
     }
 
-    /// Runs until the client is dropped, or the connection cannot be restored.
-    pub(crate) async fn work(mut self) {
-        let reason = loop {
-            self.send_room_requests().await;
-            let Some(socket) = self.socket.as_mut() else {
-                match self.recover().await {
-                    Ok(()) => continue,
-                    Err(reason) => break reason,
-                }
-            };
-            let is_clear = self.events.is_clear();
-            tokio::select! {
-                request = self.requests.recv() => match request {
-                    Some(request) => self.perform(request).await,
-                    None => return,
-                },
-                incoming = socket.next(), if is_clear => match incoming.map(|incoming| self.handle(incoming)) {
-                    Ok(Some(redirect)) => if let Err(reason) = self.follow(redirect).await { break reason },
-                    Ok(None) => {}
-                    Err(problem) => if let Err(reason) = self.on_read_failure(&problem) { break reason },
-                },
-                () = self.events.flush(), if !is_clear => {}
-                () = self.room_requests.due() => {}
-            }
-        };
-        self.requests.close();
-        while self.requests.try_recv().is_ok() {}
-        self.disconnect("closed");
-        self.room_requests.fail_all(&reason);
-        self.events.push(Event::Closed { reason });
-        self.events.flush().await;
+    pub(super) fn link(&mut self) -> Option<&mut Link> {
+        if let Connection::Open(link) = &mut self.connection { Some(link) } else { None }
     }
 
-    async fn perform(&mut self, request: Request) {
-        match request {
-            // Skip a cancelled join, or the caller's next join would fail with `AlreadyInRoom`.
-            Request::Join { reply, .. } if reply.is_closed() => {}
-            Request::Join { input, reply } => {
-                let joined = self.join(*input).await;
-                // The client keeps the seat even if the caller no longer waits.
-                let _ = reply.send(joined);
-            }
-            Request::Call { name, input, reply } => self.call(name, input, reply).await,
-            Request::Room(request) => self.room_requests.add(request),
-            Request::Addresses { reply } => {
-                let _ = reply.send(Ok(self.addresses.used().to_vec()));
-            }
-            Request::Send { text, reply } => {
-                let fits = self.check_size(&text);
-                let sent = match (&mut self.socket, &self.seat_token) {
-                    _ if fits.is_err() => fits,
-                    (_, None) => Err(ClientError::NotInRoom),
-                    (None, _) => Err(ClientError::ConnectionLost),
-                    (Some(socket), Some(_)) => socket.send(text).await.map_err(|problem| {
-                        self.lose(&problem);
-                        ClientError::ConnectionLost
-                    }),
-                };
-                let _ = reply.send(sent);
+    pub(super) fn search(&mut self) -> Option<&mut Search> {
+        match &mut self.connection {
+            Connection::Entering(search) | Connection::Returning(search) => Some(search),
+            Connection::None | Connection::Open(_) => None,
+        }
+    }
+
+    /// Sends a message, or keeps it for the next connection.
+    pub(super) fn send(&mut self, message: Message) -> Result<(), ClientError> {
+        match self.link() {
+            Some(link) => link.send(message),
+            None => self.outbox.push(message),
+        }
+    }
+
+    /// Sends a heartbeat now, or ends a backoff.
+    pub(super) fn check(&mut self, turn: &Turn<'_>) {
+        self.search().into_iter().for_each(Search::hurry);
+        self.link().into_iter().for_each(|link| link.send_heartbeat(turn.now));
+    }
+
+    /// Closes the connection. Returns the messages that may not have arrived, and those that were never sent.
+    pub(super) fn close(&mut self, cause: &ClientError) -> (Vec<Message>, Vec<Message>) {
+        self.requests.fail_all(cause);
+        let mut uncertain = self.disconnect();
+        for report in self.reports.drain(..) {
+            if let Report::Uncertain(messages) = report {
+                uncertain.extend(messages);
             }
         }
-    }
-
-    async fn call(&mut self, name: &'static str, input: Value, reply: Reply<Value>) {
-        if name == call::LEAVE_ROOM {
-            self.seat_token = None;
-        }
-        self.open_calls.retain(|call| !call.reply.is_closed());
-        let credentials = (name == call::AUTHENTICATE).then(|| input.clone());
-        let (id, text) = self.encode_call(name, input);
-        if let Err(error) = self.check_size(&text) {
-            let _ = reply.send(Err(error));
-            return;
-        }
-        let Some(socket) = self.socket.as_mut() else {
-            let _ = reply.send(Err(ClientError::ConnectionLost));
-            return;
-        };
-        self.open_calls.push(OpenCall { id, credentials, reply });
-        if let Err(problem) = socket.send(text).await {
-            self.lose(&problem);
-        }
-    }
-
-    async fn join(&mut self, input: JoinRoomInput) -> Result<Joined, ClientError> {
-        if self.seat_token.is_some() {
-            return Err(ClientError::AlreadyInRoom);
-        }
-        let mut journey = self.journey(Ask::Join(input), self.config.join_deadline);
-        let step = if self.socket.is_some() {
-            journey.skip_first();
-            journey.on_connected()
-        } else {
-            journey.dial()
-        };
-        self.run_journey(journey, step).await?.ok_or(ClientError::ConnectionLost)
-    }
-
-    /// Reconnects, and resumes the session if the player had a seat.
-    async fn recover(&mut self) -> Result<(), ClientError> {
-        self.events.push(Event::Disconnected);
-        let goal = self.seat_token.clone().map_or(Ask::Nothing, Ask::reconnect);
-        let mut journey = self.journey(goal, self.config.reconnect_deadline);
-        let now = self.started.elapsed();
-        let was_short = now.saturating_sub(self.connected_at) < self.config.backoff_max;
-        self.short_connections = if was_short { self.short_connections.saturating_add(1) } else { 0 };
-        let step = journey.dial_after(self.short_connections, now);
-        self.run_journey(journey, step).await?;
-        self.events.push(Event::Reconnected);
-        Ok(())
-    }
-
-    /// Follows a redirect to the server that now has the player's room.
-    async fn follow(&mut self, redirect: RedirectMessage) -> Result<(), ClientError> {
-        let (Some(_), Some(token)) = (&self.seat_token, redirect.session_token) else { return Ok(()) };
-        let mut journey = self.journey(Ask::reconnect(token), self.config.reconnect_deadline);
-        let step = journey.follow(redirect.address.clone(), self.started.elapsed());
-        self.events.push(Event::Redirected { address: redirect.address });
-        self.run_journey(journey, step).await?;
-        self.events.push(Event::Reconnected);
-        Ok(())
-    }
-
-    fn journey(&self, goal: Ask, deadline: Duration) -> Journey {
-        let now = self.started.elapsed();
-        Journey::new(self.addresses.ordered(now), goal, Self::limits(&self.config, deadline), now)
-    }
-
-    async fn run_journey(&mut self, mut journey: Journey, mut step: Step) -> Result<Option<Joined>, ClientError> {
-        self.connect_timeout.on_new_goal();
-        loop {
-            let outcome = match step {
-                Step::Dial(address) => self.dial(&journey, &address).await,
-                Step::Ask(ask) => self.ask(&mut journey, ask).await,
-                Step::Pause(until) => {
-                    sleep_until(self.started + until).await;
-                    Ok(journey.on_paused(self.started.elapsed()))
-                }
-                Step::Arrived(Some(JoinRoomOutput::Joined { room_id, player_id, session_token, .. })) => {
-                    self.seat_token = Some(session_token.clone());
-                    self.shown = ShownState::default();
-                    self.timers.send_replace(Deadlines::new());
-                    self.room_id = room_id.to_string();
-                    self.room_requests.repeat_now();
-                    return Ok(Some(Joined { room_id, player_id, session_token }));
-                }
-                Step::Arrived(_) => return Ok(None),
-                Step::GiveUp(error) => return Err(error),
-            };
-            step = match outcome {
-                Ok(next) => next,
-                Err(Failure::Refused(code, message)) => journey.on_refused(code, message, self.started.elapsed()),
-                Err(Failure::Lost(problem)) => {
-                    self.disconnect(&problem);
-                    journey.on_lost(&problem, self.started.elapsed())
-                }
-                Err(Failure::Final(error)) => return Err(error),
-            };
-        }
-    }
-
-    async fn dial(&mut self, journey: &Journey, address: &str) -> Result<Step, Failure> {
-        self.disconnect("a new connection replaces it");
-        self.open(address, journey.end()).await.map_err(Failure::Lost)?;
-        if let Some(credentials) = self.credentials.clone() {
-            match self.exchange(call::AUTHENTICATE, credentials, journey.end()).await {
-                // A session token needs no login, so a server without login keys can still resume the session.
-                Err(Failure::Refused(ErrorCode::Unavailable, _)) if self.seat_token.is_some() => {}
-                answer => drop(answer?),
-            }
-        }
-        Ok(journey.on_connected())
-    }
-
-    async fn open(&mut self, address: &str, end: Duration) -> Result<(), String> {
-        let url = self.addresses.url(address).map_err(|error| error.to_string())?;
-        let (began, now) = (Instant::now(), self.started.elapsed());
-        let count = self.addresses.ordered(now).len();
-        let usual = self.connect_timeout.next(self.config.connect_timeout, count).min(end.saturating_sub(now));
-        let is_doubtful = count > 1 && self.addresses.is_doubtful(&url, now);
-        let short = is_doubtful.then(|| self.connect_timeout.short(&url)).flatten().filter(|short| *short < usual);
-        let time_limit = short.unwrap_or(usual);
-        let connected = timeout(time_limit, Socket::connect(&url, &self.config)).await.unwrap_or_else(|_| {
-            if short.is_none() {
-                self.connect_timeout.on_timeout();
-            }
-            Err(format!("{} did not take the connection within {time_limit:?}", address::without_query(&url)))
-        });
-        self.socket = Some(connected.inspect_err(|_| self.addresses.on_failed(url.clone(), self.started.elapsed()))?);
-        self.connect_timeout.on_success(began.elapsed());
-        self.send_bytes_max = self.config.message_bytes_max;
-        self.connected_at = self.started.elapsed();
-        self.addresses.on_connected(url);
-        Ok(())
-    }
-
-    async fn ask(&mut self, journey: &mut Journey, ask: Ask) -> Result<Step, Failure> {
-        let (name, mut input) = match ask {
-            Ask::Nothing => return Ok(Step::Arrived(None)),
-            Ask::Join(input) => (call::JOIN_ROOM, json!(input)),
-            Ask::Reconnect { token: session_token, unreachable } => (
-                call::RECONNECT_ROOM,
-                json!(ReconnectRoomInput { session_token, unreachable, reservations: true, compact_state: false }),
-            ),
-        };
-        input[WANTS_ADDRESSES] = true.into();
-        input[WANTS_REASONS] = true.into();
-        let output = self.exchange(name, input, journey.end()).await?;
-        let output: JoinRoomOutput =
-            serde_json::from_value(output).map_err(|error| Failure::Final(bad_answer(name, &error)))?;
-        if let JoinRoomOutput::Redirect { redirect, .. } = &output {
-            self.events.push(Event::Redirected { address: redirect.clone() });
-        }
-        Ok(journey.on_answered(output, self.started.elapsed()))
-    }
-
-    /// Sends a call and waits for its answer. Other messages that arrive meanwhile are handled as usual.
-    async fn exchange(&mut self, name: &'static str, input: Value, end: Duration) -> Result<Value, Failure> {
-        let time_limit = self.config.call_timeout.min(end.saturating_sub(self.started.elapsed()));
-        let (own, text) = self.encode_call(name, input);
-        self.check_size(&text).map_err(Failure::Final)?;
-        let not_connected = || Failure::Lost("not connected".to_owned());
-        let answered = timeout(time_limit, async {
-            let socket = self.socket.as_mut().ok_or_else(not_connected)?;
-            socket.send(text).await.map_err(Failure::Lost)?;
-            loop {
-                self.events.flush().await;
-                let socket = self.socket.as_mut().ok_or_else(not_connected)?;
-                match socket.next().await {
-                    Ok(Incoming::Packet(Packet::Response { id, output })) if id == own => return Ok(output),
-                    Ok(Incoming::Packet(Packet::Error { id, code, message })) if id == own => {
-                        return Err(Failure::Refused(code, message));
-                    }
-                    Ok(incoming) => drop(self.handle(incoming)),
-                    Err(problem) => {
-                        let error = socket.exceeded.and_then(Exceeded::final_error);
-                        self.disconnect(&problem);
-                        return Err(error.map_or(Failure::Lost(problem), Failure::Final));
-                    }
-                }
-            }
-        });
-        answered.await.unwrap_or_else(|_| Err(Failure::Lost(format!("`{name}` got no answer within {time_limit:?}"))))
-    }
-
-    fn encode_call(&mut self, name: &str, input: Value) -> (u64, String) {
-        let id = self.next_id;
-        self.next_id += 1;
-        (id, Packet::Request { id: id.into(), name: name.to_owned(), input }.encode())
-    }
-
-    fn check_size(&self, packet: &str) -> Result<(), ClientError> {
-        let (bytes, limit) = (packet.len(), self.send_bytes_max);
-        if bytes > limit { Err(ClientError::TooLarge { bytes, limit }) } else { Ok(()) }
+        (uncertain, self.outbox.take())
     }
 
     /// Closes a failed connection and marks its address as failed. If the server is still alive, other servers redirect
     /// the player back to it.
-    fn lose(&mut self, problem: &str) {
-        self.addresses.on_lost(self.started.elapsed());
-        self.disconnect(problem);
+    pub(super) fn lose(&mut self, turn: &Turn<'_>) {
+        if let Some(link) = self.link() {
+            turn.context.memory.lock().addresses.on_failed(link.url(), turn.now);
+        }
+        self.reconnect(ClientError::ConnectionLost, None, turn);
     }
 
-    fn disconnect(&mut self, problem: &str) {
-        if self.socket.take().is_some() {
-            tracing::debug!(problem, "closed the connection");
+    /// Replaces the connection. `target` is where the room has moved to.
+    pub(super) fn reconnect(&mut self, cause: ClientError, target: Option<&str>, turn: &Turn<'_>) {
+        let config = &turn.context.config;
+        let mut search = Search::new(self.return_call(turn.context), config.reconnect_deadline, turn);
+        let has_failed = |url: &str| turn.context.memory.lock().addresses.has_failed(url, turn.now);
+        let former = self.link().map(|link| link.url()).filter(|url| !has_failed(url));
+        former.into_iter().chain(target).for_each(|url| search.prefer(url));
+        let was_short = target.is_none() && turn.now.saturating_sub(self.connected_at) < config.backoff_max;
+        self.short_connections = if was_short { self.short_connections.saturating_add(1) } else { 0 };
+        // Avoids a tight loop if something closes every connection.
+        if self.short_connections > 1 {
+            search.begin_at(turn.after(turn.context.backoff(Duration::from_secs(self.short_connections.into()))));
         }
-        self.fail_calls(&ClientError::ConnectionLost);
+        self.reports.push_back(Report::Interrupted { cause, is_move: target.is_some() });
+        let uncertain = self.disconnect();
+        self.reports.extend((!uncertain.is_empty()).then_some(Report::Uncertain(uncertain)));
+        self.connection = Connection::Returning(Box::new(search));
     }
 
-    fn fail_calls(&mut self, error: &ClientError) {
-        for call in mem::take(&mut self.open_calls) {
-            let _ = call.reply.send(Err(error.clone()));
+    pub(super) fn poll(&mut self, turn: &Turn<'_>) -> Option<Report> {
+        while self.reports.is_empty() {
+            let link = if let Connection::Open(link) = &mut self.connection { Some(&mut **link) } else { None };
+            self.requests.poll(link.filter(|_| self.seat.is_some()), turn);
+            match &mut self.connection {
+                Connection::None => return None,
+                Connection::Open(link) => {
+                    let heard = link.poll(turn)?;
+                    // The first heartbeat's reply follows the whole state.
+                    if link.ping().is_some() && !matches!(heard, Heard::Closed(_)) {
+                        self.patience = 0;
+                        link.set_patience(0);
+                    }
+                    self.hear(heard, turn);
+                }
+                Connection::Entering(search) | Connection::Returning(search) => {
+                    let news = search.poll(turn)?;
+                    self.on_news(news, turn);
+                }
+            }
+        }
+        self.reports.pop_front()
+    }
+
+    fn on_news(&mut self, news: News, turn: &Turn<'_>) {
+        let is_entering = matches!(self.connection, Connection::Entering(_));
+        let name = self.search().and_then(|search| search.name());
+        let (link, outcome) = match news {
+            News::Redirected(address) => return self.reports.push_back(Report::Redirected(address)),
+            News::Heard(heard) => return self.hear(heard, turn),
+            News::Found(link, output) => (Some(link), name.map_or(Ok(false), |name| self.take_seat(name, &output))),
+            News::Failed(link, error) => (link, Err(error)),
+        };
+        self.connection = link.map_or(Connection::None, Connection::Open);
+        self.connected_at = turn.now;
+        let is_found = outcome.is_ok();
+        self.reports.push_back(match (outcome, is_entering) {
+            (Ok(has_state), true) => Report::Entered { has_state },
+            (Ok(_), false) => Report::Reconnected,
+            (Err(error), true) => Report::NotEntered(error),
+            (Err(error), false) => Report::Ended(error),
+        });
+        if is_found && let Connection::Open(link) = &mut self.connection {
+            link.set_patience(self.patience);
+            let refused = self.outbox.take().into_iter().filter_map(|message| link.send(message).err());
+            self.reports.extend(refused.map(|error| Report::Exceeded(error.to_string())));
+            self.requests.repeat_now();
         }
     }
+
+    /// Takes the answer to the call `name`. Returns whether a state follows.
+    fn take_seat(&mut self, name: &'static str, output: &Value) -> Result<bool, ClientError> {
+        let output = JoinRoomOutput::deserialize(output).map_err(|error| bad_answer(name, &error))?;
+        let JoinRoomOutput::Joined { room_id, player_id, session_token, state, .. } = output else {
+            return Err(ClientError::BadAnswer { call: name, problem: "it has no seat".to_owned() });
+        };
+        if self.seat.is_none() {
+            (self.has_unsaved, self.restored_epoch) = (false, None);
+        }
+        self.seat = Some(Joined { room_id, player_id, session_token });
+        Ok(state)
+    }
+
+    fn hear(&mut self, heard: Heard, turn: &Turn<'_>) {
+        match heard {
+            Heard::Opened => {}
+            Heard::Answer => self.reports.push_back(Report::Answer),
+            Heard::Room(message) => self.on_message(message, turn),
+            Heard::Binary(data) => {
+                self.has_unsaved = true;
+                self.reports.push_back(Report::Binary(data));
+            }
+            Heard::Notice(name, data) => self.on_notice(name, data, turn),
+            Heard::Closed(closure) => self.on_closed(&closure, turn),
+        }
+    }
+
+    fn on_message(&mut self, from_room: Box<FromRoom>, turn: &Turn<'_>) {
+        let name = from_room.message.message_type();
+        self.has_unsaved |= name != message::LEFT;
+        if name == message::RESPONSE {
+            let response = self.requests.receive(from_room.message.value());
+            return self.reports.extend(response.map(|(reply, outcome)| Report::Response(reply, outcome)));
+        }
+        let left = (name == message::LEFT).then(|| from_room.message.value());
+        self.reports.push_back(Report::Room(from_room));
+        // A `$left` from a previous room does not affect the current seat.
+        let is_for = |left: &Value, seat: &Joined| left["roomId"] == seat.room_id.as_str();
+        let Some(left) = left.filter(|left| self.seat.as_ref().is_some_and(|seat| is_for(left, seat))) else { return };
+        let reason = left["reason"].as_str().unwrap_or_default().to_owned();
+        if self.link().is_none() {
+            // The answer to the reconnect decides.
+        } else if left["canReconnect"] == true {
+            self.reconnect(ClientError::Removed { reason }, None, turn);
+        } else {
+            self.reports.extend(self.seat.take().map(|seat| Report::Removed { seat, reason }));
+        }
+    }
+
+    fn on_notice(&mut self, name: String, data: Value, turn: &Turn<'_>) {
+        match name.as_str() {
+            message::REDIRECT => return self.follow(&data, turn),
+            message::UNCERTAIN => {
+                let messages = serde_json::from_str(&data["messages"].to_string()).unwrap_or_default();
+                let uncertain = without_repeated(messages);
+                return self.reports.extend((!uncertain.is_empty()).then_some(Report::Uncertain(uncertain)));
+            }
+            message::SAVED => self.has_unsaved = false,
+            message::RESTORED => {
+                self.requests.repeat_now();
+                let epoch = data["epoch"].as_u64();
+                let is_known = mem::replace(&mut self.restored_epoch, epoch) == epoch && epoch.is_some();
+                self.reports.extend((self.has_unsaved && !is_known).then_some(Report::RolledBack));
+            }
+            _ => {}
+        }
+        self.reports.push_back(Report::Notice(name, data));
+    }
+
+    /// Follows a redirect to the server that now has the player's room.
+    fn follow(&mut self, redirect: &Value, turn: &Turn<'_>) {
+        let (Connection::Open(link), Some(seat)) = (&self.connection, &mut self.seat) else { return };
+        let Some(address) = redirect["address"].as_str() else { return };
+        if let Some(token) = redirect["sessionToken"].as_str() {
+            token.clone_into(&mut seat.session_token);
+        }
+        let target = turn.context.redirect_target(address, link.url()).unwrap_or_else(|_| link.url().to_owned());
+        self.reports.push_back(Report::Redirected(address.to_owned()));
+        match turn.context.config.hops_max {
+            0 => self.reports.push_back(Report::Ended(ClientError::TooManyRedirects { hops_max: 0 })),
+            _ => self.reconnect(ClientError::ConnectionLost, Some(&target), turn),
+        }
+    }
+
+    /// If a limit was exceeded, reports it once: to the open calls, or else to the game.
+    fn on_closed(&mut self, closure: &Closure, turn: &Turn<'_>) {
+        tracing::debug!(problem = closure.problem, "lost the connection");
+        let streak = mem::take(&mut self.oversize_streak);
+        let Some(exceeded) = closure.exceeded else {
+            let silent = self.link().filter(|_| closure.is_silent).map(|link| link.url().to_owned());
+            self.patience = (self.patience + u32::from(closure.is_silent)).min(PATIENCE_MAX);
+            self.lose(turn);
+            return self.search().zip(silent).map_or((), |(search, url)| search.note_unreachable(&url));
+        };
+        let is_incoming = matches!(exceeded, Exceeded::Incoming { .. });
+        // If the player is in a room, the oversize message may be a broadcast that is unrelated to the pending calls.
+        // Allow those calls one retry.
+        let may_be_broadcast = self.seat.is_some() && streak == 0 && is_incoming;
+        match exceeded.final_error() {
+            Some(error) if !may_be_broadcast && self.link().is_some_and(|link| link.fail_calls(&error)) => {}
+            Some(error) if is_incoming => {
+                let was_short = turn.now.saturating_sub(self.connected_at) < turn.context.config.connect_timeout;
+                self.oversize_streak = if was_short { streak + 1 } else { 1 };
+                if self.oversize_streak == OVERSIZE_STREAK_MAX {
+                    return self.reports.push_back(Report::Ended(error));
+                }
+                self.reports.extend((self.oversize_streak == 1).then(|| Report::Exceeded(exceeded.to_string())));
+            }
+            _ => self.reports.push_back(Report::Exceeded(exceeded.to_string())),
+        }
+        self.reconnect(ClientError::ConnectionLost, None, turn);
+    }
+
+    /// Returns the messages that may not have arrived.
+    pub(super) fn disconnect(&mut self) -> Vec<Message> {
+        let Connection::Open(link) = mem::replace(&mut self.connection, Connection::None) else { return Vec::new() };
+        without_repeated(link.close())
+    }
+
+    fn return_call(&self, context: &Context) -> Call {
+        match &self.seat {
+            None => connect_call(),
+            // Spectators have no seat, and so no token.
+            Some(seat) if seat.session_token.is_empty() => {
+                join_call(json!({ "roomId": seat.room_id, "watch": true }), context)
+            }
+            // A session token needs no login, but a `Client` may use the connection for other calls.
+            Some(seat) => {
+                let login = if context.handle == Handle::Client { Login::Repeated } else { Login::Skipped };
+                resume_call(&seat.session_token, login, context)
+            }
+        }
+    }
+}
+
+pub(super) fn connect_call() -> Call {
+    Call { name: None, input: Value::Null, login: Login::Repeated }
+}
+
+pub(super) fn join_call(input: Value, context: &Context) -> Call {
+    let login = if context.handle == Handle::Client { Login::Repeated } else { Login::Required };
+    Call { name: Some(call::JOIN_ROOM), input: with_capabilities(input, context), login }
+}
+
+pub(super) fn resume_call(token: &str, login: Login, context: &Context) -> Call {
+    Call {
+        name: Some(call::RECONNECT_ROOM),
+        input: with_capabilities(json!({ "sessionToken": token }), context),
+        login,
+    }
+}
+
+fn with_capabilities(mut input: Value, context: &Context) -> Value {
+    let compact = (context.handle == Handle::Lobby).then_some("compactState");
+    for name in ["reservations", WANTS_ADDRESSES, WANTS_REASONS].into_iter().chain(compact) {
+        input[name] = true.into();
+    }
+    input
+}
+
+/// Requests and steps are sent again, so they are never uncertain.
+fn without_repeated(mut messages: Vec<Message>) -> Vec<Message> {
+    messages.retain(|sent| ![message::REQUEST, message::STEP].contains(&sent.message_type()));
+    messages
 }

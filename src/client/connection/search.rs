@@ -1,0 +1,390 @@
+//! Sends a call to one server after another, follows redirects, and backs off after each round of failures.
+//!
+//! ```text
+//!   +---------------- Pausing <-- every address has failed
+//!   v                                ^
+//! Starting --> Dialing --> LoggingIn --> Asking --> found, or refused for good
+//!                 ^------- redirect ------+
+//! ```
+//! A search always ends: redirects in a row are limited, and a pause follows each round.
+
+use std::{mem, time::Duration};
+
+use serde_json::{Value, json};
+
+use super::{
+    dialer::{Dial, Dialer, NoConnection},
+    link::{Answer, Heard, Link},
+};
+use crate::{
+    client::{
+        ClientError,
+        address::without_query,
+        context::{Countdown, Turn},
+        error::is_temporary,
+        exceeded::Exceeded,
+    },
+    protocol::{ErrorCode, call},
+};
+
+/// The field of `ReconnectRoom` that makes a server wait for the room's next owner.
+const UNREACHABLE: &str = "unreachable";
+
+/// What a search asks of a server.
+#[derive(Debug, Clone)]
+pub(in crate::client) struct Call {
+    /// `None` if a connection is enough.
+    pub(in crate::client) name: Option<&'static str>,
+    pub(in crate::client) input: Value,
+    pub(in crate::client) login: Login,
+}
+
+/// How much a call needs the player's login, if there is one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::client) enum Login {
+    Required,
+    /// The call goes on without it, once every server has had the chance to check it.
+    Tried,
+    /// A server has accepted the token before, so this one's verdict is not looked at.
+    Repeated,
+    Skipped,
+}
+
+/// What a search has for its owner.
+#[derive(Debug)]
+pub(in crate::client) enum News {
+    /// The connection, and the answer.
+    Found(Box<Link>, Value),
+    /// The connection stays usable after a refusal.
+    Failed(Option<Box<Link>>, ClientError),
+    Redirected(String),
+    /// Something else has arrived.
+    Heard(Heard),
+}
+
+#[derive(Debug)]
+enum Stage {
+    Starting,
+    /// With the answer that has redirected the search, if one has.
+    Dialing(Dial, Option<Value>),
+    LoggingIn(Answer, Countdown),
+    Asking(Answer, Countdown),
+    Pausing(Duration),
+}
+
+/// The failure to report if time runs out.
+#[derive(Debug)]
+enum Problem {
+    Redirects,
+    /// A server's refusal may name a limit, which says more than another server being down.
+    Refusal(String),
+    Other(String),
+}
+
+#[derive(Debug)]
+pub(in crate::client) struct Search {
+    goal: Call,
+    /// The input of `goal`, as the redirects of this attempt have changed it.
+    input: Value,
+    urls: Vec<String>,
+    next: usize,
+    round: u32,
+    hops: u32,
+    stage: Stage,
+    link: Option<Link>,
+    dialer: Dialer,
+    /// Servers that this search could not reach.
+    unreachable: Vec<String>,
+    problem: Option<Problem>,
+    started_at: Duration,
+    deadline: Countdown,
+}
+
+impl Search {
+    /// Tries the known addresses, for at most `limit`.
+    pub(in crate::client) fn new(goal: Call, limit: Duration, turn: &Turn<'_>) -> Self {
+        Self {
+            input: goal.input.clone(),
+            goal,
+            urls: turn.context.memory.lock().addresses.ordered(turn.now),
+            next: 0,
+            round: 0,
+            hops: 0,
+            stage: Stage::Starting,
+            link: None,
+            dialer: Dialer::default(),
+            unreachable: Vec::new(),
+            problem: None,
+            started_at: turn.now,
+            deadline: Countdown::new(limit),
+        }
+    }
+
+    /// Moves `url` to the front.
+    pub(in crate::client) fn prefer(&mut self, url: &str) {
+        self.urls.retain(|known| known != url);
+        self.urls.insert(0, url.to_owned());
+    }
+
+    /// Begins on an open connection, where the player is logged in.
+    pub(in crate::client) fn begin_on(&mut self, link: Link, turn: &Turn<'_>) {
+        self.prefer(link.url());
+        (self.link, self.next) = (Some(link), 1);
+        self.ask(self.input.clone(), turn);
+    }
+
+    pub(in crate::client) fn begin_at(&mut self, time: Duration) {
+        self.stage = Stage::Pausing(time);
+    }
+
+    pub(in crate::client) fn note_unreachable(&mut self, url: &str) {
+        if !self.unreachable.iter().any(|known| known == url) {
+            self.unreachable.push(url.to_owned());
+        }
+    }
+
+    /// Skips the rest of a backoff.
+    pub(in crate::client) fn hurry(&mut self) {
+        if let Stage::Pausing(until) = &mut self.stage {
+            *until = Duration::ZERO;
+        }
+    }
+
+    /// The name of its call.
+    pub(in crate::client) fn name(&self) -> Option<&'static str> {
+        self.goal.name
+    }
+
+    /// Whether a server may act on the call.
+    pub(in crate::client) fn has_asked(&self) -> bool {
+        self.link.is_some()
+    }
+
+    /// After [`News::Found`] or [`News::Failed`] the search must be dropped.
+    pub(in crate::client) fn poll(&mut self, turn: &Turn<'_>) -> Option<News> {
+        loop {
+            if self.deadline.is_over(turn, self.link.as_ref().is_some_and(Link::is_transferring)) {
+                return Some(News::Failed(None, self.out_of_time(turn)));
+            }
+            let dial = if let Stage::Dialing(dial, _) = &self.stage { Some(dial) } else { None };
+            let dialed = self.dialer.poll(dial, turn);
+            let answered = match &mut self.stage {
+                Stage::LoggingIn(answer, _) | Stage::Asking(answer, _) => answer.take(),
+                _ => None,
+            };
+            let news = match (&mut self.stage, dialed, answered) {
+                (Stage::Starting, ..) => self.start_attempt(turn),
+                (Stage::Pausing(until), ..) if turn.is_due(*until) => self.start_attempt(turn),
+                (Stage::Dialing(dial, redirect), Some(dialed), _) => {
+                    let (url, redirect) = (mem::take(&mut dial.url), redirect.take());
+                    match dialed {
+                        Ok(link) => self.on_connected(link, redirect.as_ref(), turn),
+                        Err(cause) => self.on_not_connected(&url, cause, redirect.as_ref(), turn),
+                    }
+                }
+                (Stage::LoggingIn(..), _, Some(outcome)) => self.on_login(outcome, turn),
+                (_, _, Some(Ok(output))) => self.on_answer(output, turn),
+                (_, _, Some(Err(error))) => self.on_error(error),
+                _ => match self.link.as_mut().and_then(|link| link.poll(turn)) {
+                    Some(Heard::Closed(closure)) => self.on_closed(closure.problem, closure.exceeded),
+                    Some(heard) => Some(News::Heard(heard)),
+                    None => {
+                        let problem = self.unanswered(turn)?;
+                        self.retry(Problem::Other(problem))
+                    }
+                },
+            };
+            if news.is_some() {
+                return news;
+            }
+        }
+    }
+
+    fn start_attempt(&mut self, turn: &Turn<'_>) -> Option<News> {
+        (self.input, self.hops) = (self.goal.input.clone(), 0);
+        self.stage = if let Some(url) = self.urls.get(self.next) {
+            self.next += 1;
+            Stage::Dialing(self.dialer.dial_any(url, &self.urls, turn), None)
+        } else {
+            (self.next, self.round) = (0, self.round.saturating_add(1));
+            let outage = turn.now.saturating_sub(self.started_at);
+            Stage::Pausing(turn.after(turn.context.backoff_in_round(self.round, outage)))
+        };
+        None
+    }
+
+    fn on_connected(&mut self, mut link: Link, redirect: Option<&Value>, turn: &Turn<'_>) -> Option<News> {
+        let token = {
+            let mut memory = turn.context.memory.lock();
+            memory.addresses.on_connected(link.url());
+            memory.login.clone().filter(|_| self.goal.login != Login::Skipped)
+        };
+        // If a server is back, it was probably the client's network that failed.
+        if self.unreachable.iter().any(|url| url == link.url()) {
+            self.unreachable.clear();
+        }
+        if let Some(redirect) = redirect.filter(|_| self.goal.name == Some(call::JOIN_ROOM)) {
+            redirect_join(&mut self.input, redirect);
+        }
+        let login = token.map(|token| link.call(call::AUTHENTICATE, json!({ "token": token })));
+        self.link = Some(link);
+        let Some(answer) = login else { return self.ask(self.input.clone(), turn) };
+        self.stage = Stage::LoggingIn(answer, Countdown::new(turn.context.config.call_timeout));
+        None
+    }
+
+    fn on_not_connected(
+        &mut self,
+        url: &str,
+        cause: NoConnection,
+        redirect: Option<&Value>,
+        turn: &Turn<'_>,
+    ) -> Option<News> {
+        let is_hearsay = {
+            let addresses = &mut turn.context.memory.lock().addresses;
+            addresses.on_failed(url, turn.now);
+            addresses.is_hearsay(url)
+        };
+        // The short wait for such an address proves nothing.
+        if !(cause.is_timeout && is_hearsay) {
+            self.note_unreachable(url);
+        }
+        match redirect {
+            // The server may not know yet that the room's owner is dead. It is told on the same connection.
+            Some(redirect) if self.may_report_unreachable() && self.link.is_some() => {
+                self.input[UNREACHABLE] = redirect["redirect"].clone();
+                self.ask(self.input.clone(), turn)
+            }
+            _ => self.retry(Problem::Other(cause.problem)),
+        }
+    }
+
+    fn on_login(&mut self, outcome: Result<Value, ClientError>, turn: &Turn<'_>) -> Option<News> {
+        let is_reconnect = self.goal.name == Some(call::RECONNECT_ROOM);
+        match (self.goal.login, outcome) {
+            (Login::Required, Ok(output)) if output["success"] != true => {
+                let message = output["error"].as_str().unwrap_or("the login was refused").to_owned();
+                self.on_error(ClientError::Refused { code: ErrorCode::Unauthorized, message })
+            }
+            (Login::Tried, Err(ClientError::Refused { code, .. })) if self.round > 0 || !is_temporary(&code) => {
+                self.ask(self.input.clone(), turn)
+            }
+            // A session token needs no login, so a server without login keys can still resume the session.
+            (Login::Repeated, Err(ClientError::Refused { code: ErrorCode::Unavailable, .. })) if is_reconnect => {
+                self.ask(self.input.clone(), turn)
+            }
+            (_, Err(error)) => self.on_error(error),
+            (_, Ok(_)) => self.ask(self.input.clone(), turn),
+        }
+    }
+
+    fn ask(&mut self, input: Value, turn: &Turn<'_>) -> Option<News> {
+        let Some(name) = self.goal.name else { return self.found(Value::Null) };
+        let answer = self.link.as_mut()?.call(name, input);
+        self.stage = Stage::Asking(answer, Countdown::new(turn.context.config.call_timeout));
+        None
+    }
+
+    fn on_answer(&mut self, output: Value, turn: &Turn<'_>) -> Option<News> {
+        let Some(address) = output["redirect"].as_str().map(str::to_owned) else { return self.found(output) };
+        let from = self.link.as_ref().map_or("", Link::url);
+        let target = turn.context.redirect_target(&address, from);
+        let hops_max = turn.context.config.hops_max;
+        match target {
+            _ if hops_max == 0 => return self.on_error(ClientError::TooManyRedirects { hops_max }),
+            Err(error) => return self.retry(Problem::Other(error.to_string())),
+            // A server that has replaced a dead one at the same address redirects to itself until that lease has ended.
+            Ok(_) if self.hops >= hops_max => drop(self.retry(Problem::Redirects)),
+            Ok(url) if self.take_unreachable(&url, &address) => {
+                let mut input = self.input.clone();
+                input[UNREACHABLE] = address.into();
+                return self.ask(input, turn);
+            }
+            Ok(url) => {
+                let has_failed = turn.context.memory.lock().addresses.has_failed(&url, turn.now);
+                let dial = self.dialer.dial(&url, has_failed && self.may_report_unreachable(), turn);
+                (self.stage, self.hops) = (Stage::Dialing(dial, Some(output)), self.hops + 1);
+            }
+        }
+        Some(News::Redirected(address))
+    }
+
+    /// Whether a reconnect is redirected to a server that it could not reach, and has not said so yet.
+    fn take_unreachable(&mut self, url: &str, address: &str) -> bool {
+        let is_news = self.goal.name == Some(call::RECONNECT_ROOM) && self.input[UNREACHABLE] != address;
+        is_news && self.unreachable.extract_if(.., |known| known == url).count() > 0
+    }
+
+    fn may_report_unreachable(&self) -> bool {
+        self.goal.name == Some(call::RECONNECT_ROOM) && self.input[UNREACHABLE].is_null()
+    }
+
+    fn on_error(&mut self, error: ClientError) -> Option<News> {
+        match error {
+            ClientError::Refused { code, message } if is_temporary(&code) => {
+                self.retry(Problem::Refusal(format!("{code}: {message}")))
+            }
+            error => Some(News::Failed(self.link.take().map(Box::new), error)),
+        }
+    }
+
+    fn on_closed(&mut self, problem: String, exceeded: Option<Exceeded>) -> Option<News> {
+        self.link = None;
+        match exceeded.and_then(Exceeded::final_error) {
+            // A redirect is being followed.
+            _ if matches!(self.stage, Stage::Dialing(..)) => None,
+            Some(error) => Some(News::Failed(None, error)),
+            None => self.retry(Problem::Other(problem)),
+        }
+    }
+
+    /// Returns the problem if the open call has taken too long.
+    fn unanswered(&mut self, turn: &Turn<'_>) -> Option<String> {
+        let (name, patience) = match &mut self.stage {
+            Stage::LoggingIn(_, patience) => (call::AUTHENTICATE, patience),
+            Stage::Asking(_, patience) => (self.goal.name?, patience),
+            _ => return None,
+        };
+        let is_over = patience.is_over(turn, self.link.as_ref().is_some_and(Link::is_transferring));
+        is_over.then(|| format!("`{name}` got no answer in time"))
+    }
+
+    fn retry(&mut self, problem: Problem) -> Option<News> {
+        tracing::debug!(?problem, "an attempt has failed");
+        if !matches!((&self.problem, &problem), (Some(Problem::Refusal(_)), Problem::Other(_))) {
+            self.problem = Some(problem);
+        }
+        (self.link, self.stage) = (None, Stage::Starting);
+        None
+    }
+
+    fn found(&mut self, output: Value) -> Option<News> {
+        Some(News::Found(Box::new(self.link.take()?), output))
+    }
+
+    fn out_of_time(&mut self, turn: &Turn<'_>) -> ClientError {
+        let problem = match self.problem.take() {
+            Some(Problem::Redirects) => {
+                return ClientError::TooManyRedirects { hops_max: turn.context.config.hops_max };
+            }
+            Some(Problem::Refusal(problem) | Problem::Other(problem)) => problem,
+            None => {
+                let servers: Vec<_> = self.urls.iter().map(|url| without_query(url)).collect();
+                format!("{} did not answer in time", servers.join(", "))
+            }
+        };
+        ClientError::DeadlinePassed { after: turn.now.saturating_sub(self.started_at), problem }
+    }
+}
+
+/// Changes the input of a join for the target of a redirect.
+fn redirect_join(input: &mut Value, redirect: &Value) {
+    let Some(fields) = input.as_object_mut() else { return };
+    // With the type, the first target picks another room if this one refuses the player. Later targets must not.
+    if fields.remove("reservation").is_some() {
+        fields.remove("roomType");
+    }
+    for name in ["roomId", "reservation"] {
+        fields.extend(redirect.get(name).map(|value| (name.to_owned(), value.clone())));
+    }
+}

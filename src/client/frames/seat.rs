@@ -1,0 +1,323 @@
+//! The handle through which a frame loop plays in a room.
+
+use std::{fmt, mem, sync::Arc, time::Duration};
+
+use serde::{
+    Serialize,
+    de::{DeserializeOwned, IgnoredAny},
+};
+use tokio::sync::oneshot;
+
+use super::{
+    courier::Shared,
+    event::{SeatEvent, Status},
+    mailbox::Facts,
+    pending::Pending,
+    player::Player,
+    ticket::replaced,
+    view::States,
+};
+use crate::{
+    client::{
+        ClientError, Interpolation, Joined, Message, Prediction, RequestError,
+        context::{Context, Countdown},
+        session::requests::RoomRequest,
+        steps::timeline::{Steps, Tick},
+    },
+    protocol::read_answer,
+    state::Tree,
+};
+
+/// A room with steps has reported a tick by then.
+const FIRST_TICK: Duration = Duration::from_secs(3);
+
+/// Hands a prediction or an interpolation the state of a tick, or of a room that has reported none. Returns whether
+/// the game still has it.
+type Follower<S, O> = Box<dyn FnMut(&Seat<S, O>, Option<&Tick>) -> bool + Send + Sync>;
+
+/// A player's place in a room, from the first attempt to join until it has left. No method blocks.
+///
+/// `S` is the type of the room's `view`, and `O` that of its `view_for`. What the seat shows changes only in
+/// [`update`](Self::update). Heartbeats, reconnects and requests go on without it.
+///
+/// Dropping a seat closes its connection. The room then keeps the player for its grace period, so that the game can
+/// [resume](crate::client::Lobby::resume). A new seat that is dropped before it has joined is given up.
+pub struct Seat<S, O = IgnoredAny> {
+    shared: Arc<Shared>,
+    context: Context,
+    /// The player's `owner` for as long as this is its handle.
+    owner: u32,
+    facts: Facts,
+    state: Option<S>,
+    own: Option<O>,
+    /// The versions that `state` and `own` were read from.
+    versions: (u64, u64),
+    /// Whether the last version of each did not fit its type.
+    are_unreadable: (bool, bool),
+    error: Option<ClientError>,
+    steps: Arc<Steps>,
+    followers: Vec<Follower<S, O>>,
+    /// When a room without ticks is reported.
+    warns_at: Option<Duration>,
+}
+
+impl<S: DeserializeOwned, O: DeserializeOwned> Seat<S, O> {
+    /// Takes in what has arrived, and returns the events, oldest first. Call it once in each frame.
+    pub fn update(&mut self) -> Vec<SeatEvent> {
+        if self.facts.status == Status::Left {
+            return Vec::new();
+        }
+        if self.with_player(|_| ()).is_none() {
+            (self.facts.status, self.error) = (Status::Left, Some(replaced()));
+            return vec![SeatEvent::Left(self.error.clone())];
+        }
+        let (facts, events, ticks) = self.shared.mailbox.lock().take();
+        let (mut events, versions) = (Vec::from(events), self.versions);
+        let last = events.pop_if(|event| matches!(event, SeatEvent::Left(_)));
+        self.facts = facts;
+        self.steps.timeline.lock().ping = self.ping();
+        for (tick, states) in ticks {
+            self.steps.timeline.lock().on_tick(&tick);
+            if !self.followers.is_empty() {
+                self.read(&states, &mut events);
+                self.tell_followers(Some(&tick));
+            }
+        }
+        self.steps.timeline.lock().on_breaks(self.facts.breaks);
+        self.read(&self.facts.states.clone(), &mut events);
+        if self.versions != versions {
+            events.push(SeatEvent::StateChanged);
+            self.tell_followers(None);
+        }
+        events.extend(self.missing_ticks());
+        if let Some(SeatEvent::Left(error)) = &last {
+            self.error.clone_from(error);
+        }
+        events.extend(last);
+        events
+    }
+
+    fn read(&mut self, states: &States, events: &mut Vec<SeatEvent>) {
+        let (shared, own) = mem::replace(&mut self.versions, states.versions);
+        if shared != states.versions.0 {
+            events.extend(read("the state", states.shared.as_ref(), &mut self.state, &mut self.are_unreadable.0));
+        }
+        if own != states.versions.1 {
+            events.extend(read("the own state", states.own.as_ref(), &mut self.own, &mut self.are_unreadable.1));
+        }
+    }
+}
+
+impl<S, O> Seat<S, O> {
+    pub(super) fn new(shared: Arc<Shared>, context: Context) -> Self {
+        let (owner, player) = (shared.player.lock().owner, Arc::clone(&shared));
+        let send = move |data| player.player.lock().send_step(data);
+        Self {
+            steps: Arc::new(Steps::new(Arc::clone(&context.network), Box::new(send))),
+            shared,
+            context,
+            owner,
+            facts: Facts::default(),
+            state: None,
+            own: None,
+            versions: (0, 0),
+            are_unreadable: (false, false),
+            error: None,
+            followers: Vec::new(),
+            warns_at: None,
+        }
+    }
+
+    /// How far the seat is.
+    pub fn status(&self) -> Status {
+        self.facts.status
+    }
+
+    /// Why the join has failed or the seat was lost.
+    pub fn error(&self) -> Option<&ClientError> {
+        self.error.as_ref()
+    }
+
+    /// The ids of the room and the player, and the token with which the game can resume.
+    pub fn joined(&self) -> Option<&Joined> {
+        self.facts.joined.as_ref()
+    }
+
+    /// The player's team in a match from a queue, counted from 0.
+    pub fn team(&self) -> Option<usize> {
+        self.facts.team
+    }
+
+    /// The state that all players see. If a later one is no `S`, this stays and an event says why.
+    pub fn state(&self) -> Option<&S> {
+        self.state.as_ref()
+    }
+
+    /// The state that only this player sees, of the same moment.
+    pub fn own(&self) -> Option<&O> {
+        self.own.as_ref()
+    }
+
+    /// The time until a [timer](crate::guide::rooms#ticks-and-timers) that the room shows fires.
+    pub fn time_left(&self, name: &str) -> Option<Duration> {
+        self.shared.mailbox.lock().timers.left(name, self.context.network.now())
+    }
+
+    /// The URL of the server, while there is a connection. Its query may hold a login.
+    pub fn address(&self) -> Option<String> {
+        self.with_player(|player| player.session.link().map(|link| link.url().to_owned()))?
+    }
+
+    /// The time to the room and back. It is measured by steps, or else by heartbeats.
+    pub fn round_trip(&self) -> Option<Duration> {
+        let measured = self.steps.timeline.lock().clock.round_trip_ms;
+        measured.map(|ms| Duration::from_secs_f64(ms / 1000.0)).or_else(|| self.ping())
+    }
+
+    /// The tick that a room with steps is at right now, with a fraction.
+    pub fn server_tick(&self) -> Option<f64> {
+        let timeline = self.steps.timeline.lock();
+        timeline.clock.arriving(self.steps.now_ms() + timeline.round_trip_ms() / 2.0)
+    }
+
+    /// Sends a variant of the room's `Input`. Without a connection, it waits for the next one.
+    ///
+    /// # Errors
+    /// The message is then not sent: [`ClientError::TooLarge`], [`ClientError::QueueFull`], [`ClientError::Json`], and
+    /// [`ClientError::NotInRoom`] once the player has left.
+    pub fn send(&self, input: &(impl Serialize + ?Sized)) -> Result<(), ClientError> {
+        let message = Message::of_input(input)?;
+        self.with_player(|player| player.send(message)).unwrap_or(Err(ClientError::NotInRoom))
+    }
+
+    /// Sends a variant of the room's `Input` as a [request](crate::guide::requests), which the room handles once. It
+    /// is repeated across reconnects and failovers, within the lobby's timeout. At most 100 may be open.
+    ///
+    /// Once the answer is there, the next [`update`](Self::update) shows what the request has caused.
+    pub fn request<T: DeserializeOwned + 'static>(
+        &self,
+        input: &(impl Serialize + ?Sized),
+    ) -> Pending<Result<T, RequestError>> {
+        self.request_with_timeout(input, self.context.config.join_deadline)
+    }
+
+    /// Like [`request`](Self::request), but with an explicit timeout.
+    pub fn request_with_timeout<T: DeserializeOwned + 'static>(
+        &self,
+        input: &(impl Serialize + ?Sized),
+        timeout: Duration,
+    ) -> Pending<Result<T, RequestError>> {
+        let (reply, answer) = oneshot::channel();
+        match Message::of_input(input) {
+            Ok(message) => {
+                let timeout = Some(Countdown::new(timeout));
+                let request = RoomRequest { message, was_sent: Arc::default(), reply, timeout };
+                self.with_player(|player| player.request(request));
+            }
+            Err(error) => drop(reply.send(Err(RequestError::NotHandled(error.to_string())))),
+        }
+        let unsent = |_| RequestError::NotHandled(ClientError::NotInRoom.to_string());
+        Pending::new(async move { read_answer(answer.await.map_err(unsent)??) })
+    }
+
+    /// Leaves the room once the open requests have ended, or gives up the join or the queue. [`SeatEvent::Left`]
+    /// follows. The leave goes on if the seat is dropped, but not if the process ends.
+    pub fn leave(&self) {
+        self.with_player(Player::leave);
+    }
+
+    /// Tests the connection, or tries for a new one, without the usual wait. Call it when the app resumes.
+    pub fn check_connection(&self) {
+        self.with_player(Player::check_connection);
+    }
+
+    fn ping(&self) -> Option<Duration> {
+        self.with_player(|player| player.session.link()?.ping())?
+    }
+
+    /// Returns `None` if another handle has taken the search over.
+    fn with_player<T>(&self, act: impl FnOnce(&mut Player) -> T) -> Option<T> {
+        let mut player = self.shared.player.lock();
+        (player.owner == self.owner).then(|| act(&mut player))
+    }
+
+    fn tell_followers(&mut self, tick: Option<&Tick>) {
+        let mut followers = mem::take(&mut self.followers);
+        followers.retain_mut(|follower| follower(self, tick));
+        self.followers = followers;
+    }
+
+    fn missing_ticks(&mut self) -> Option<SeatEvent> {
+        if self.followers.is_empty() || self.status() != Status::Playing || self.steps.timeline.lock().clock.has_ticks()
+        {
+            return None;
+        }
+        let now = self.context.network.now();
+        (now > *self.warns_at.get_or_insert(now + FIRST_TICK)).then(|| {
+            self.warns_at = Some(Duration::MAX);
+            let remedy = "`predict` and `interpolate` need `const STEPS: bool = true` in the room";
+            SeatEvent::Error(format!("the room reports no ticks: {remedy}"))
+        })
+    }
+}
+
+impl<S, O> Seat<S, O> {
+    /// Predicts the player's own part of the state in a room with [steps](crate::guide::steps).
+    ///
+    /// `read` picks that part. `step` applies one input to it, and is the function that the room's `on_step` calls;
+    /// its result is ignored. A seat has one prediction: an earlier one stops.
+    pub fn predict<T, I, R>(
+        &mut self,
+        read: impl Fn(&Self) -> Option<T> + Send + Sync + 'static,
+        step: impl Fn(&mut T, &I) -> R + Send + 'static,
+    ) -> Prediction<T, I>
+    where
+        T: Clone + Serialize + DeserializeOwned + Send + 'static,
+        I: Serialize + DeserializeOwned + 'static,
+    {
+        let step = Box::new(move |value: &mut T, input: &I| drop(step(value, input)));
+        let (prediction, follow) = Prediction::new(Arc::clone(&self.steps), read(self), step);
+        self.followers.push(Box::new(move |seat, tick| follow(&|| read(seat), tick)));
+        prediction
+    }
+
+    /// Shows the part of the state that `read` picks a moment late, moving smoothly between the room's ticks.
+    pub fn interpolate<T>(&mut self, read: impl Fn(&Self) -> Option<T> + Send + Sync + 'static) -> Interpolation<T>
+    where
+        T: Clone + Serialize + DeserializeOwned + Send + 'static,
+    {
+        let (interpolation, follow) = Interpolation::new(Arc::clone(&self.steps), read(self));
+        self.followers.push(Box::new(move |seat, tick| follow(&|| read(seat), tick)));
+        interpolation
+    }
+}
+
+impl<S, O> Drop for Seat<S, O> {
+    fn drop(&mut self) {
+        self.with_player(|player| player.abandon(self.facts.joined.is_some()));
+    }
+}
+
+impl<S, O> fmt::Debug for Seat<S, O> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Seat").field("status", &self.status()).field("joined", &self.joined()).finish_non_exhaustive()
+    }
+}
+
+/// Reads a state as the game's type. Of several in a row that do not fit, only the first is reported.
+fn read<T: DeserializeOwned>(
+    name: &str,
+    tree: Option<&Tree>,
+    value: &mut Option<T>,
+    is_unreadable: &mut bool,
+) -> Option<SeatEvent> {
+    let was_unreadable = mem::take(is_unreadable);
+    match tree.map(T::deserialize).transpose() {
+        Ok(read) => *value = read,
+        // A room shows nothing, for example to a spectator.
+        Err(_) if tree == Some(&Tree::Null) => *value = None,
+        Err(_) => *is_unreadable = true,
+    }
+    let error = serde_path_to_error::deserialize::<_, T>(tree.filter(|_| *is_unreadable && !was_unreadable)?).err()?;
+    Some(SeatEvent::Error(ClientError::json(name, &error).to_string()))
+}

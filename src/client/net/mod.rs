@@ -1,0 +1,167 @@
+//! What the client's state machines need from outside: a clock, random numbers and sockets. Tests replace all three.
+
+mod metered;
+pub(crate) mod socket;
+pub(super) mod system;
+
+use std::{fmt::Debug, sync::Arc, task::Waker, time::Duration};
+
+use bytes::Bytes;
+use rustls::pki_types::CertificateDer;
+use serde::{Deserialize, de::IgnoredAny};
+use serde_json::value::RawValue;
+
+use super::{ClientConfig, error::refusal_text, exceeded::Exceeded, message::Message};
+use crate::protocol::{Packet, StateUpdate, message::ROOM_MESSAGE, refusal_reason};
+
+/// A state machine. A call advances it, and returns the time of the next call, or `None` if it has ended. The waker
+/// asks for an earlier call.
+pub type Task = Box<dyn FnMut(&Waker) -> Option<Duration> + Send>;
+
+/// The world outside of a client.
+pub trait Network: Debug + Send + Sync {
+    /// The time since any fixed instant.
+    fn now(&self) -> Duration;
+    /// A random number from 0 to 1.
+    fn random(&self) -> f64;
+    /// Begins to open a WebSocket.
+    fn open(&self, url: &str, options: WireOptions) -> Box<dyn Wire>;
+    /// Runs a task until it ends.
+    fn run(&self, task: Task);
+}
+
+/// The settings of a WebSocket.
+#[derive(Debug)]
+pub struct WireOptions {
+    pub(super) config: Arc<ClientConfig>,
+    /// Trusted beside the public ones.
+    pub(super) roots: Arc<[CertificateDer<'static>]>,
+}
+
+/// One WebSocket. Dropping it closes the connection, after what has been sent.
+pub trait Wire: Debug + Send + Sync {
+    /// Queues a text message.
+    fn send(&mut self, text: String);
+    /// Returns what has happened next. Otherwise `waker` is woken when something does.
+    fn receive(&mut self, waker: &Waker) -> Option<WireEvent>;
+    /// Whether all messages are written. Otherwise `waker` is woken when they are.
+    fn is_flushed(&self, waker: &Waker) -> bool;
+}
+
+/// What happens to a WebSocket.
+#[derive(Debug)]
+pub struct WireEvent(pub(super) Arrival);
+
+#[derive(Debug)]
+pub(super) enum Arrival {
+    Opened,
+    Room(Box<FromRoom>),
+    Packet(Packet),
+    Binary(Bytes),
+    /// A text that is no packet, and why.
+    Unreadable(String),
+    Closed(Closure),
+}
+
+/// Why a connection has ended.
+#[derive(Debug, Clone)]
+pub(crate) struct Closure {
+    pub(super) problem: String,
+    /// The limit that has ended it, if one has.
+    pub(super) exceeded: Option<Exceeded>,
+    /// Whether the server has stopped responding.
+    pub(super) is_silent: bool,
+}
+
+/// A room's message.
+#[derive(Debug)]
+pub(super) struct FromRoom {
+    pub(super) message: Message,
+    /// How to apply it, if it has a state.
+    pub(super) update: StateUpdate,
+}
+
+#[derive(Deserialize)]
+struct RoomContent {
+    #[serde(rename = "type")]
+    name: String,
+    data: Option<Box<RawValue>>,
+    #[serde(default)]
+    whole: bool,
+    #[serde(default)]
+    patch: bool,
+    #[serde(default)]
+    nulls: Vec<Vec<String>>,
+}
+
+impl WireEvent {
+    /// The handshake has succeeded.
+    pub fn opened() -> Self {
+        Self(Arrival::Opened)
+    }
+
+    /// A text message has arrived. Returns `None` for a packet of an unknown kind.
+    pub fn text(text: &str) -> Option<Self> {
+        // Most packets are messages of the room, whose data need not be parsed yet.
+        if let Ok((3, ROOM_MESSAGE, content)) = serde_json::from_str::<(u8, &str, RoomContent)>(text) {
+            return Some(content.into());
+        }
+        match Packet::decode(text.as_bytes()) {
+            Ok(Packet::Message { name, data }) if name == ROOM_MESSAGE => {
+                serde_json::from_str::<RoomContent>(&data.to_string()).ok().map(Self::from)
+            }
+            Ok(Packet::Error { id, code, message }) => {
+                let message = refusal_text(&message, refusal_reason(text));
+                Some(Self(Arrival::Packet(Packet::Error { id, code, message })))
+            }
+            Ok(packet) => Some(Self(Arrival::Packet(packet))),
+            // Later versions add kinds of packets.
+            Err(_) if serde_json::from_str::<Vec<IgnoredAny>>(text).is_ok() => None,
+            Err(error) => Some(Self(Arrival::Unreadable(error.problem))),
+        }
+    }
+
+    /// A binary message has arrived.
+    pub fn binary(data: Bytes) -> Self {
+        Self(Arrival::Binary(data))
+    }
+
+    /// The server has sent a close frame.
+    pub fn closed(code: u16, reason: &str) -> Self {
+        Self(Arrival::Closed(Closure::by_server(code, reason)))
+    }
+
+    /// The handshake or the connection has failed.
+    pub fn failed(problem: String) -> Self {
+        Self(Arrival::Closed(problem.into()))
+    }
+}
+
+impl From<RoomContent> for WireEvent {
+    fn from(RoomContent { name, data, whole, patch, nulls }: RoomContent) -> Self {
+        let update = match (whole, patch) {
+            (true, _) => StateUpdate::Whole,
+            (_, true) => StateUpdate::Patch { nulls },
+            _ => StateUpdate::Fields,
+        };
+        Self(Arrival::Room(Box::new(FromRoom { message: Message { name, data }, update })))
+    }
+}
+
+impl Closure {
+    fn by_server(code: u16, reason: &str) -> Self {
+        let exceeded = match (code, reason) {
+            (1009, _) => Some(Exceeded::Outgoing),
+            (1008, "slow") => Some(Exceeded::SendQueue),
+            (1008, "malformed") => Some(Exceeded::Malformed),
+            _ => None,
+        };
+        Self { exceeded, ..format!("the server closed the connection {reason} ({code})").into() }
+    }
+}
+
+impl From<String> for Closure {
+    fn from(problem: String) -> Self {
+        Self { problem, exceeded: None, is_silent: false }
+    }
+}

@@ -1,0 +1,11 @@
+//! Prediction and interpolation for rooms with steps. No I/O: the seat hands each tick in.
+//!
+//! Times are milliseconds as `f64`, as in the other clients, so that all compute the same in the shared scenarios.
+
+mod clock;
+mod inputs;
+pub(super) mod interpolation;
+mod pace;
+pub(super) mod prediction;
+pub(super) mod smoothing;
+pub(super) mod timeline;
