@@ -1,4 +1,5 @@
-//! Movement and shots. `rules.js` implements the same rules for the page, and a test compares the two.
+//! Movement and shots, for the room and for `examples/window`. `rules.js` implements the same rules for the page, and a
+//! test compares the two.
 
 use rand::random_range;
 use roomraft::prelude::*;
@@ -6,13 +7,13 @@ use ts_rs::TS;
 
 pub(super) const RATE: u32 = 30;
 pub(super) const RANGE: f64 = 600.0;
-const SIZE: [f64; 2] = [2400.0, 1600.0];
-const RADIUS: f64 = 22.0;
+pub(super) const SIZE: [f64; 2] = [2400.0, 1600.0];
+pub(super) const RADIUS: f64 = 22.0;
 /// Distance that a fighter moves per step, in pixels (300 pixels a second).
 const STRIDE: f64 = 10.0;
 const RELOAD_STEPS: u8 = 10;
-const PILLAR_RADIUS: f64 = 80.0;
-const PILLARS: [[f64; 2]; 7] = [
+pub(super) const PILLAR_RADIUS: f64 = 80.0;
+pub(super) const PILLARS: [[f64; 2]; 7] = [
     [500.0, 400.0],
     [1200.0, 350.0],
     [1900.0, 400.0],

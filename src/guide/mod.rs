@@ -2,7 +2,7 @@
 //!
 //! - **Start:** [`first_game`], [`three_machines`], [`how_it_works`]
 //! - **Write:** [`rooms`], [`lasting_rooms`], [`requests`], [`databases`], [`matchmaking`], [`steps`], [`logins`], [`testing`]
-//! - **Connect:** [`browser`], [`csharp`]
+//! - **Connect:** [`browser`], [`rust`], [`csharp`]
 //! - **Embed:** [`embedding`], [`own_adapter`]
 //! - **Run:** [`deployment`], [`redis`], [`sizing`], [`operation`], [`troubleshooting`], [`emergencies`], [`upgrades`]
 //! - **Look up:** [`limits`], [`fast_failover`], [`rare_cases`], [`settings`], [`commands`], [`metrics`], [`problems`], [`routes`]
@@ -25,7 +25,7 @@ macro_rules! pages {
 pages! {
     browser commands csharp databases deployment embedding emergencies fast_failover first_game how_it_works
     lasting_rooms limits logins matchmaking metrics operation own_adapter problems rare_cases redis requests rooms
-    routes settings sizing steps testing three_machines troubleshooting upgrades
+    routes rust settings sizing steps testing three_machines troubleshooting upgrades
 }
 
 /// Keeps the names of pages that have moved.
