@@ -148,6 +148,9 @@ impl Driver {
     }
 
     fn finish_calls(&mut self, turn: &Turn<'_>) {
+        if self.calls.is_empty() {
+            return;
+        }
         for mut call in mem::take(&mut self.calls) {
             let Some(outcome) = call.answer.take() else {
                 self.calls.extend((!call.reply.is_closed()).then_some(call));

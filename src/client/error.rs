@@ -45,7 +45,7 @@ pub enum ClientError {
     },
     /// No server at a known address accepted the player in time.
     #[error(
-        "gave up after {after:?}, last problem: {problem}; check that one of the addresses is reachable, or allow more time"
+        "gave up after {after:.1?}, last problem: {problem}; check that one of the addresses is reachable, or allow more time"
     )]
     DeadlinePassed {
         /// How long the client tried.

@@ -5,7 +5,7 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use tokio::sync::mpsc;
+use tokio::sync::mpsc::{self, error::TrySendError};
 use tokio_util::sync::PollSender;
 
 use super::event::Queued;
@@ -23,7 +23,12 @@ impl EventQueue {
     }
 
     pub(super) fn push(&mut self, entry: impl Into<Queued>) {
-        self.pending.push_back(entry.into());
+        let entry = entry.into();
+        let unsent = match self.sender.get_ref().filter(|_| self.pending.is_empty()) {
+            Some(sender) => sender.try_send(entry).err().map(TrySendError::into_inner),
+            None => Some(entry),
+        };
+        self.pending.extend(unsent);
     }
 
     /// Hands the entries to the reader, or drops them if it is gone. Returns whether the reader keeps up.

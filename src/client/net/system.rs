@@ -16,7 +16,7 @@ use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
 use tokio::{
     runtime::{Builder, Handle},
-    sync::mpsc,
+    sync::mpsc::{self, error::TrySendError},
     time::{Instant, Sleep, sleep, timeout},
 };
 use tokio_util::task::AbortOnDropHandle;
@@ -145,6 +145,7 @@ async fn carry(
 ) -> Result<(), Closure> {
     let (mut event, mut queued) = (Some(WireEvent::opened()), 0);
     loop {
+        event = event.and_then(|event| received.try_send(event).err()).map(TrySendError::into_inner);
         tokio::select! {
             biased;
             text = to_send.recv() => {

@@ -96,6 +96,9 @@ impl Requests {
 
     /// Ends the requests whose time is over, and sends those that are due, in the order of their ids.
     pub(super) fn poll(&mut self, link: Option<&mut Link>, turn: &Turn<'_>) {
+        if self.pending.is_empty() {
+            return;
+        }
         let is_transferring = link.as_ref().is_some_and(|link| link.is_transferring());
         let is_over = |_: &u64, (request, _): &mut (RoomRequest, _)| {
             !request.is_wanted() || request.timeout.as_mut().is_some_and(|time| time.is_over(turn, is_transferring))

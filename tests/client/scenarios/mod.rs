@@ -79,7 +79,9 @@ impl Game {
 
     fn step(&mut self, step: &Value) -> Value {
         let (world, attempts) = (self.world.clone(), self.world.state().sockets.len());
-        LOGS.into_iter().for_each(|log| self.seen[log] = json!([]));
+        for log in LOGS {
+            self.seen[log] = json!([]);
+        }
         for _ in 0..step["times"].as_u64().unwrap_or(1) {
             world.state().servers.extend(step["servers"].as_object().cloned().into_iter().flatten());
             if let Some(name) = step["call"].as_str() {
