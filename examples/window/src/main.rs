@@ -6,7 +6,7 @@
 //! ```
 //! WASD or the arrows move, the mouse aims and fires, and K kills the room's server.
 
-#[path = "../shooter/rules.rs"]
+#[path = "../../shooter/rules.rs"]
 #[expect(dead_code, reason = "only the room places fighters")]
 mod rules;
 mod scene;
