@@ -166,9 +166,9 @@ impl Wire<'_> {
     ) {
         let deadline = Instant::now() + CLOSE_TIMEOUT;
         let ping = async { sink.send(Message::Ping(self.state.asked().await)).await };
-        let pong = async { tokio::join!(self.state.probe_liveness(), ping) };
+        let answered = async { tokio::join!(self.state.probe_liveness(), ping) };
         let read_end = tokio::select! {
-            _ = timeout(LAST_PONG_TIMEOUT, pong) => None,
+            _ = timeout(LAST_PONG_TIMEOUT, answered) => None,
             read_end = &mut reading => Some(read_end.unwrap_or(CloseReason::Gone)),
         };
         send_close(sink, read_end.unwrap_or(end)).await;

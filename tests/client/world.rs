@@ -169,9 +169,9 @@ impl State {
 
     fn respond(&mut self, socket: usize, packet: &Value) {
         let (to, id) = (host(&self.sockets[socket].url), &packet[1]);
-        let seat = json!({ "success": true, "roomId": "room", "playerId": "ada", "sessionToken": "secret" });
+        let joined = json!({ "success": true, "roomId": "room", "playerId": "ada", "sessionToken": "secret" });
         let (name, data, accepted) = match packet[0].as_u64() {
-            Some(0) => (packet[2].clone(), &packet[3], Some(json!([1, id, seat]))),
+            Some(0) => (packet[2].clone(), &packet[3], Some(json!([1, id, joined]))),
             Some(3) => (packet[2]["type"].clone(), &packet[2]["data"], None),
             Some(8) => (json!("step"), packet, None),
             _ => (json!("heartbeat"), &Value::Null, Some(json!([9]))),

@@ -182,7 +182,9 @@ impl Player {
             }
             SeatEvent::Joined => {
                 (self.has_joined, seen["results"][&self.label]) = (true, json!({ "name": "OK" }));
-                mem::take(&mut self.early).into_iter().for_each(|event| self.on_event(event, seen));
+                for event in mem::take(&mut self.early) {
+                    self.on_event(event, seen);
+                }
             }
             SeatEvent::Left(error) if !self.has_joined => {
                 seen["results"][&self.label] = error.as_ref().map_or(json!({ "name": "CANCELLED" }), errors::of_call);
@@ -196,7 +198,9 @@ impl Player {
             SeatEvent::Reconnected => log(seen, "statuses", status("playing", None)),
             SeatEvent::Message(message) => log(seen, "messages", named(&message)),
             SeatEvent::Uncertain(messages) => {
-                messages.iter().for_each(|message| log(seen, "uncertain", named(message)))
+                for message in &messages {
+                    log(seen, "uncertain", named(message));
+                }
             }
             SeatEvent::Unsent(messages) => messages.iter().for_each(|message| log(seen, "unsent", named(message))),
             SeatEvent::Error(text) => log(seen, "errors", text.into()),

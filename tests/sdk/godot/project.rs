@@ -16,7 +16,7 @@ use tokio::{
 };
 
 pub(super) const ROOT: &str = env!("CARGO_MANIFEST_DIR");
-const DEADLINE: Duration = Duration::from_secs(180);
+const DEADLINE: Duration = Duration::from_mins(3);
 /// What an import leaves for a game to find each `class_name`.
 const CLASSES: &str = ".godot/global_script_class_cache.cfg";
 /// Classes that games are likely to have. Godot prefers them to an addon's constants and enums of the same name.
