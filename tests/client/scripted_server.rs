@@ -268,6 +268,22 @@ async fn client_reconnects_by_token_on_another_server() {
 }
 
 #[tokio::test]
+async fn send_on_a_broken_connection_fails_although_events_are_unread() {
+    let server = Scripted::start().await;
+    let config = ClientConfig { event_capacity: 1, call_timeout: Duration::from_secs(1), ..ClientConfig::default() };
+    let (connected, mut connection) = tokio::join!(Client::connect([server.address.clone()], config), server.accept());
+    let (client, _unread) = connected.expect("connected");
+    let (joined, _) = tokio::join!(client.join(arena()), connection.seat("JoinRoom"));
+    joined.expect("joined");
+    for _ in 0..3 {
+        connection.say(json!([3, "RoomMessage", { "type": "chat" }])).await;
+    }
+    drop(connection);
+    let sends = async { while client.send("move", json!(1)).await.is_ok() {} };
+    timeout(DEADLINE, sends).await.expect("a send fails");
+}
+
+#[tokio::test]
 async fn expired_session_closes_the_client_with_a_reason() {
     let server = Scripted::start().await;
     let ((client, mut events), mut connection) = connect(&[&server]).await;

@@ -199,6 +199,6 @@ impl Wire for SystemWire {
 
     fn is_flushed(&self, waker: &Waker) -> bool {
         self.unwritten.waker.register(waker);
-        self.unwritten.count.load(Ordering::SeqCst) == 0 || self.outgoing.is_closed()
+        self.unwritten.count.load(Ordering::SeqCst) == 0
     }
 }
