@@ -20,7 +20,7 @@ use crate::{
             link::{Heard, Link},
             search::{Call, Login, News, Search},
         },
-        context::{Context, Turn},
+        context::{Context, Countdown, Turn},
     },
     model::RoomId,
     protocol::{ListRoomsInput, RoomInfo, WANTS_ADDRESSES, call, message},
@@ -44,9 +44,13 @@ impl RoomList {
         let call = Call { name: Some(call::WATCH_ROOMS), input, login: Login::Required };
         let (latest, (alive, mut dropped)) = (Latest::default(), oneshot::channel());
         let stage = Stage::Pausing(Duration::ZERO);
-        let mut watch = Watch { call, stage, lost_at: None, rooms: Vec::new(), latest: Arc::clone(&latest) };
+        let first_list = Some(Countdown::new(context.config.join_deadline));
+        let mut watch =
+            Watch { call, stage, first_list, lost_at: None, rooms: Vec::new(), latest: Arc::clone(&latest) };
         context.run(move |turn| {
-            dropped.poll_unpin(&mut task::Context::from_waker(turn.waker)).is_pending() && watch.advance(turn)
+            dropped.poll_unpin(&mut task::Context::from_waker(turn.waker)).is_pending()
+                && watch.advance(turn)
+                && !watch.times_out(turn)
         });
         Self { latest, _alive: alive }
     }
@@ -70,6 +74,8 @@ enum Stage {
 struct Watch {
     call: Call,
     stage: Stage,
+    /// A server that accepts the call may drain or lose its cluster before it has a list.
+    first_list: Option<Countdown>,
     lost_at: Option<Duration>,
     rooms: Vec<RoomInfo>,
     latest: Latest,
@@ -116,6 +122,7 @@ impl Watch {
                     };
                     if let Some(changes) = changes.filter(|changes| !changes.stale) {
                         changes.apply(&mut self.rooms);
+                        self.first_list = None;
                         let rooms = self.rooms.clone();
                         let _unread = self.latest.lock().replace(Ok(rooms));
                     } else {
@@ -125,6 +132,21 @@ impl Watch {
                 }
             }
         }
+    }
+
+    /// Fails if the first list is overdue. Until a server has accepted the call, the search has the deadline.
+    fn times_out(&mut self, turn: &Turn<'_>) -> bool {
+        let is_transferring = match &self.stage {
+            Stage::Reading(link) => link.is_transferring(),
+            _ if self.lost_at.is_none() => return false,
+            _ => false,
+        };
+        let is_over = self.first_list.as_mut().is_some_and(|time| time.is_over(turn, is_transferring));
+        if is_over {
+            let (after, problem) = (turn.context.config.join_deadline, "no server sent the list in time".to_owned());
+            *self.latest.lock() = Some(Err(ClientError::DeadlinePassed { after, problem }));
+        }
+        is_over
     }
 
     fn pause(&mut self, lost_at: Duration, turn: &Turn<'_>) {
