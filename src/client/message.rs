@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, value::RawValue};
+use serde_path_to_error::Segment;
 
 use super::ClientError;
 use crate::protocol::{lenient, message::ROOM_MESSAGE};
@@ -40,17 +41,19 @@ impl Message {
     /// Makes a message of a room's `Input`: the variant is its type. Also takes what serializes as `{type, data}`.
     pub(super) fn of_input(input: &(impl Serialize + ?Sized)) -> Result<Self, ClientError> {
         let text = serde_json::to_string(input).map_err(|error| ClientError::json("the input", &error))?;
-        Self::of_json(&text).ok_or_else(|| ClientError::json("the input", &"it must be a variant of the room's enum"))
+        let message = Self::of_json(&text, || is_variant(input));
+        message.ok_or_else(|| ClientError::json("the input", &"it must be a variant of the room's enum"))
     }
 
-    fn of_json(text: &str) -> Option<Self> {
+    fn of_json(text: &str, is_variant: impl FnOnce() -> bool) -> Option<Self> {
         if let Ok(name) = serde_json::from_str(text) {
             return Some(Self { name, data: None });
         }
         let mut fields: BTreeMap<String, Box<RawValue>> = serde_json::from_str(text).ok()?;
-        let (name, data) = match fields.remove("type") {
-            Some(name) => (serde_json::from_str(name.get()).ok()?, fields.remove("data")),
-            None => fields.pop_first().map(|(name, data)| (name, Some(data)))?,
+        let (name, data) = if fields.contains_key("type") && (fields.len() > 1 || !is_variant()) {
+            (serde_json::from_str(fields.remove("type")?.get()).ok()?, fields.remove("data"))
+        } else {
+            fields.pop_first().map(|(name, data)| (name, Some(data)))?
         };
         fields.is_empty().then_some(Self { name, data })
     }
@@ -70,4 +73,12 @@ impl Message {
     fn text(&self) -> &str {
         self.data.as_deref().map_or("null", RawValue::get)
     }
+}
+
+/// Tells a variant named `type` from a field of that name, which JSON writes alike: if the writing fails right after
+/// the name, only a field is in the error's path.
+fn is_variant(input: &(impl Serialize + ?Sized)) -> bool {
+    let mut start = [0; r#"{"type":"#.len()];
+    let written = serde_path_to_error::serialize(input, &mut serde_json::Serializer::new(start.as_mut_slice()));
+    written.is_err_and(|error| !matches!(error.path().iter().next(), Some(Segment::Map { .. })))
 }

@@ -79,8 +79,7 @@ impl From<Value> for Tree {
     }
 }
 
-/// Defines methods that read a float as the nearest integer. The compact format sends integers above 2^53 as floats,
-/// and smoothing yields fractions.
+/// Defines methods that read a float as the nearest integer. Smoothing yields fractions.
 macro_rules! integers {
     ($($method:ident)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

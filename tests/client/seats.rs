@@ -294,3 +294,70 @@ fn step_is_a_short_packet_where_the_server_reads_it() {
     me.value(|_| [1, 0]);
     assert_eq!(sent(&world), [json!(["step", [8, 1, [1, 0]]])]);
 }
+
+#[test]
+fn variant_named_type_is_not_taken_for_a_tag() {
+    #[derive(Serialize)]
+    #[serde(rename_all = "camelCase")]
+    enum Typing {
+        Type(&'static str),
+    }
+    #[derive(Serialize)]
+    #[serde(tag = "type", content = "data")]
+    enum Tagged {
+        Pass,
+        Say(&'static str),
+    }
+    let world = World::default();
+    let seat: Seat<Value> = world.join();
+    seat.send(&Typing::Type("resign")).expect("sent");
+    seat.send(&Tagged::Pass).and(seat.send(&Tagged::Say("hi"))).expect("sent");
+    seat.send(&json!({ "type": "wave" })).expect("sent");
+    let expected = [json!(["type", "resign"]), json!(["Pass", null]), json!(["Say", "hi"]), json!(["wave", null])];
+    assert_eq!(sent(&world), expected);
+}
+
+#[test]
+fn large_integer_is_read_inside_a_tagged_enum() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    #[serde(tag = "kind")]
+    enum Thing {
+        Chest { seed: u64, offset: i64, mass: f64 },
+    }
+    let world = World::default();
+    let mut seat: Seat<Thing> = world.join();
+    for (seed, offset, mass) in [(1 << 52, -(1 << 53), 1e18), (u64::MAX, i64::MIN, 1e30), (0, i64::MAX / 2 + 1, -1e30)]
+    {
+        let chest = Thing::Chest { seed, offset, mass };
+        show(&world, &tape(&chest).to_compact(false));
+        assert_eq!((errors(seat.update()), seat.state()), (Vec::new(), Some(&chest)));
+    }
+}
+
+#[test]
+fn correction_of_whole_numbers_fades_completely() {
+    let world = World::default();
+    let mut seat: Seat<BTreeMap<String, i32>> = world.join();
+    let (mut me, mut drawn) = (seat.predict(|seat| seat.state().cloned(), |_, _: &u8| {}), Vec::new());
+    for tick in 1..20 {
+        show(&world, &tape(&json!({ "x": if tick < 3 { 0 } else { 5 } })).to_compact(false));
+        world.receive(&json!([[3, "$tick", [tick, 30, tick - 1]]]), None);
+        seat.update();
+        drawn.extend(me.value(|_| 0).map(|me| me["x"]));
+        world.wait(Duration::from_millis(34), || {});
+    }
+    assert!(drawn.is_sorted() && drawn.contains(&3) && drawn.ends_with(&[5]), "{drawn:?}");
+}
+
+#[test]
+fn impossible_round_trip_does_not_panic() {
+    let world = World::default();
+    let mut seat: Seat<Value> = world.join();
+    let mut me = seat.predict(|_| Some(0), |_, _: &u8| {});
+    for tick in [json!([1, 10]), json!([2, 10, 1, 0, -1e300])] {
+        world.receive(&json!([[3, "$tick", tick]]), None);
+        seat.update();
+        me.value(|_| 0);
+    }
+    assert_eq!(seat.round_trip(), None);
+}

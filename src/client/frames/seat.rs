@@ -63,6 +63,9 @@ pub struct Seat<S, O = IgnoredAny> {
 
 impl<S: DeserializeOwned, O: DeserializeOwned> Seat<S, O> {
     /// Takes in what has arrived, and returns the events, oldest first. Call it once in each frame.
+    ///
+    /// It reads a state that has changed into a new `S`: once, or with a prediction or an interpolation once for each
+    /// tick, up to 32. For a large state, leave the fields that the game does not need out of `S`.
     pub fn update(&mut self) -> Vec<SeatEvent> {
         if self.facts.status == Status::Left {
             return Vec::new();
@@ -171,7 +174,7 @@ impl<S, O> Seat<S, O> {
     /// The time to the room and back. It is measured by steps, or else by heartbeats.
     pub fn round_trip(&self) -> Option<Duration> {
         let measured = self.steps.timeline.lock().clock.round_trip_ms;
-        measured.map(|ms| Duration::from_secs_f64(ms / 1000.0)).or_else(|| self.ping())
+        measured.and_then(|ms| Duration::try_from_secs_f64(ms / 1000.0).ok()).or_else(|| self.ping())
     }
 
     /// The tick that a room with steps is at right now, with a fraction.

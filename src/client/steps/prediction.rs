@@ -142,7 +142,7 @@ impl<T: Clone + Serialize + DeserializeOwned, I: Serialize + DeserializeOwned> P
             if !self.is_stalled() {
                 self.make_step(&input(self.predicted.value.as_ref()), now, buffer_max);
             }
-            self.shown = self.smoothing.blend(&self.predicted, &self.shown, (-tick_ms / FADE_MS).exp()).into();
+            self.shown = self.smoothing.fade(&self.shown, &self.predicted, (-tick_ms / FADE_MS).exp());
         }
     }
 

@@ -68,6 +68,18 @@ impl Smoothing {
         mixed.flatten().or_else(|| base.value.clone())
     }
 
+    /// Returns `goal`, with `part` of its difference from `shown` left.
+    pub(super) fn fade<T: Clone + Serialize + DeserializeOwned>(
+        &self,
+        shown: &Sample<T>,
+        goal: &Sample<T>,
+        part: f64,
+    ) -> Sample<T> {
+        let faded = Sample::from(self.blend(goal, shown, part));
+        // An integer is rounded back to where it was, and would never arrive.
+        if faded.json == shown.json { goal.clone() } else { faded }
+    }
+
     /// The distance between the positions in two values.
     pub(super) fn distance<T>(&self, one: &Sample<T>, other: &Sample<T>) -> f64 {
         self.gap(&one.json, &other.json, "", true)
