@@ -72,57 +72,57 @@ rate=0
 roundTripMs
 era=0
 adaptiveDelayMs=DELAY.minMs
-#tick=0
-#originMs
-#shift
-#frameAt
-#slowFrameAt=-Infinity
+#a=0
+#b
+#c
+#d
+#e=-Infinity
 get tickMs(){
 return 1_000 / this.rate
 }
 restart(){
-this.#originMs=undefined
+this.#b=undefined
 }
 onTick(tick,rate,now){
-this.#frameAt??=now
+this.#d??=now
 const sample=now -(tick*1_000)/ rate
-const error=sample -(this.#originMs??Infinity)
-if(Math.abs(error)>STANDSTILL_MS||tick<this.#tick||rate!==this.rate){
-this.#originMs=sample
-this.#shift=undefined
+const error=sample -(this.#b??Infinity)
+if(Math.abs(error)>STANDSTILL_MS||tick<this.#a||rate!==this.rate){
+this.#b=sample
+this.#c=undefined
 this.era++
-}else if(tick>this.#tick){
-this.#adaptDelay((tick - this.#tick)*this.tickMs,this.isPageSlow(now)?0:error)
+}else if(tick>this.#a){
+this.#f((tick - this.#a)*this.tickMs,this.isPageSlow(now)?0:error)
 const correction=error<0?error*WEIGHT.early:Math.min(error,JITTER_MS)*WEIGHT.late
-this.#originMs=this.#hasShifted(sample,error,now)?sample:sample - error + correction
+this.#b=this.#g(sample,error,now)?sample:sample - error + correction
 }
-this.#tick=tick
+this.#a=tick
 this.rate=rate
 }
-onFrame(now,previousAt=this.#frameAt??now){
-if(now - previousAt>SLOW_FRAME.ms)this.#slowFrameAt=now
-this.#frameAt=now
+onFrame(now,previousAt=this.#d??now){
+if(now - previousAt>SLOW_FRAME.ms)this.#e=now
+this.#d=now
 }
 isPageSlow(now){
-return now -(this.#frameAt??now)>SLOW_FRAME.ms||now - this.#slowFrameAt<SLOW_FRAME.afterMs
+return now -(this.#d??now)>SLOW_FRAME.ms||now - this.#e<SLOW_FRAME.afterMs
 }
 onRoundTrip(ms){
 const before=this.roundTripMs??ms
 this.roundTripMs=before +(ms - before)*WEIGHT.roundTrip
 }
 arriving(time){
-return this.#originMs===undefined?undefined:(time - this.#originMs)/ this.tickMs
+return this.#b===undefined?undefined:(time - this.#b)/ this.tickMs
 }
-#adaptDelay(intervalMs,lateMs){
+#f(intervalMs,lateMs){
 const neededMs=Math.min(intervalMs + lateMs + DELAY.marginMs,DELAY.maxMs)
 this.adaptiveDelayMs=Math.max(this.adaptiveDelayMs - intervalMs*DELAY.fall,neededMs,DELAY.minMs)
 }
-#hasShifted(sample,lateMs,now){
-const shift=this.#shift
+#g(sample,lateMs,now){
+const shift=this.#c
 if(lateMs>JITTER_MS&&shift&&Math.abs(sample - shift.sample)<lateMs / 3) {
 return ++shift.count>=SHIFT.count&&now - shift.since>=SHIFT.ms
 }
-this.#shift=lateMs>JITTER_MS?{sample,since:now,count:1}:undefined
+this.#c=lateMs>JITTER_MS?{sample,since:now,count:1}:undefined
 return false
 }
 }
@@ -131,57 +131,57 @@ const LOST_MS=1_000
 const STALE_MS=2_000
 const SEEN_ERROR_MAX=0.25
 class Inputs{
-#applied=0
-#lastNumber=0
-#kept=[]
-#implied
-#mustRepeat=false
-#isAfterRollback=false
-#bufferMax=0
+#h=0
+#i=0
+#j=[]
+#k
+#l=false
+#m=false
+#n=0
 get unansweredCount(){
-return this.#lastNumber - this.#applied
+return this.#i - this.#h
 }
 get unanswered(){
-return this.#kept.filter(({number})=>number>this.#applied).map(({text})=>text)
+return this.#j.filter(({number})=>number>this.#h).map(({text})=>text)
 }
 add(text,seen,rate,now,bufferMax){
-const number=++this.#lastNumber
+const number=++this.#i
 const rounded=seen===undefined?seen:Math.round(seen*100)/ 100
-if(this.#kept.push({number,text,seen:rounded,madeAt:now})>rate*KEPT_SECONDS)this.#kept.shift()
-const implied=this.#implied
-const isFull=number % rate===0||bufferMax<this.#bufferMax
+if(this.#j.push({number,text,seen:rounded,madeAt:now})>rate*KEPT_SECONDS)this.#j.shift()
+const implied=this.#k
+const isFull=number % rate===0||bufferMax<this.#n
 if(implied?.text===text&&!isFull){
 if(implied.seen!==undefined)implied.seen++
 if(implied.seen===seen||Math.abs((implied.seen??NaN)-(seen??NaN))<=SEEN_ERROR_MAX)return [number]
 }
-this.#implied={text,seen:rounded}
+this.#k={text,seen:rounded}
 if(!isFull)return [number,JSON.parse(text)].concat(rounded??[])
-this.#bufferMax=bufferMax
+this.#n=bufferMax
 return [number,JSON.parse(text),rounded??null,false,bufferMax]
 }
 interrupt(isRollback){
-this.#mustRepeat=true
-this.#isAfterRollback||=isRollback
+this.#l=true
+this.#m||=isRollback
 }
 sentAt(applied){
-const entry=applied>this.#applied?this.#kept.find(({number})=>number===applied):undefined
+const entry=applied>this.#h?this.#j.find(({number})=>number===applied):undefined
 return entry?.resentAt===undefined?entry?.madeAt:undefined
 }
 onReport(applied,waiting,now){
-const [received,mustRepeat]=[applied + waiting,this.#mustRepeat]
-this.#applied=applied
-if(this.#isAfterRollback)for(const entry of this.#kept)entry.isRolledBack=true
-this.#mustRepeat=this.#isAfterRollback=false
-if(received===this.#lastNumber)return []
-const missing=this.#kept.filter(({number})=>number>received)
+const [received,mustRepeat]=[applied + waiting,this.#l]
+this.#h=applied
+if(this.#m)for(const entry of this.#j)entry.isRolledBack=true
+this.#l=this.#m=false
+if(received===this.#i)return []
+const missing=this.#j.filter(({number})=>number>received)
 if(missing[0]?.number!==received + 1){
-this.#lastNumber=received
-this.#kept=[]
-this.#implied=undefined
+this.#i=received
+this.#j=[]
+this.#k=undefined
 return undefined
 }
 if(!mustRepeat&&now -(missing[0].resentAt??missing[0].madeAt)<LOST_MS)return []
-this.#implied=undefined
+this.#k=undefined
 for(const entry of missing)entry.resentAt=now
 return missing.map(({number,text,seen,madeAt,isRolledBack})=>
 [number,JSON.parse(text)].concat(isRolledBack||now - madeAt>STALE_MS?[null,true]:(seen??[])),
@@ -206,15 +206,15 @@ clock=new Clock()
 inputs=new Inputs()
 targets=new Set()
 hasPrediction=false
-#room
-#warnsAt=preciseNow()+ FIRST_TICK_MS
+#o
+#p=preciseNow()+ FIRST_TICK_MS
 static of(room){
 const timeline=TIMELINES.get(room)??new Timeline(room)
 TIMELINES.set(room,timeline)
 return timeline
 }
 constructor(room){
-this.#room=room
+this.#o=room
 room.onTick((tick,rate)=>this.clock.onTick(tick,rate,preciseNow()))
 const interrupt=(isRollback)=>{
 this.clock.restart()
@@ -236,8 +236,8 @@ shown.at=now
 if(this.targets.delete(shown))this.targets.add(shown)
 }
 warnWithoutTicks(){
-if(this.clock.rate>0||this.#room.status!=="playing" || preciseNow() <= this.#warnsAt) return
-this.#warnsAt=Infinity
+if(this.clock.rate>0||this.#o.status!=="playing" || preciseNow() <= this.#p) return
+this.#p=Infinity
 warn("the room reports no ticks: `predict` and `interpolate` need `const STEPS: bool = true` in the room")
 }
 }
@@ -261,84 +261,84 @@ const SPARE_MS=1_000
 const BRIDGE_MS=80
 const SPEED_MIN=0.75
 class Interpolation{
-#frames
-#tick=-Infinity
-#advancedAt=0
-#era=-1
-#waiting=[]
-#shown
-#timeline
-#options
-#read
-#stop
+#q
+#a=-Infinity
+#r=0
+#s=-1
+#t=[]
+#u
+#v
+#w
+#x
+#y
 constructor(room,read,options){
-this.#timeline=Timeline.of(room)
-this.#options=options
-this.#read=()=>copy(read(room))
-this.#frames=[{tick:-Infinity,value:this.#read()}]
-this.#shown={delayMs:options.delayMs??DELAY_MS,tick:-Infinity,at:0}
-if(options.isTarget??true)this.#timeline.targets.add(this.#shown)
-this.#stop=room.onTick((tick)=>this.#add(tick,this.#read()))
+this.#v=Timeline.of(room)
+this.#w=options
+this.#x=()=>copy(read(room))
+this.#q=[{tick:-Infinity,value:this.#x()}]
+this.#u={delayMs:options.delayMs??DELAY_MS,tick:-Infinity,at:0}
+if(options.isTarget??true)this.#v.targets.add(this.#u)
+this.#y=room.onTick((tick)=>this.#z(tick,this.#x()))
 }
 value(){
-const [{clock},now]=[this.#timeline,preciseNow()]
+const [{clock},now]=[this.#v,preciseNow()]
 clock.onFrame(now)
-this.#timeline.warnWithoutTicks()
-if(clock.rate===0&&this.#stop)this.#frames[0].value=this.#read()
-const due=clock.arriving(now - this.#delayMs())
+this.#v.warnWithoutTicks()
+if(clock.rate===0&&this.#y)this.#q[0].value=this.#x()
+const due=clock.arriving(now - this.#a1())
 if(due!==undefined){
-const least=this.#tick +(SPEED_MIN*(now - this.#advancedAt))/ clock.tickMs
-const most=this.#newestTick()+(this.#shown.delayMs==="auto" ? BRIDGE_MS / clock.tickMs : 0)
-this.#tick=Math.min(Math.max(due,least),most)
+const least=this.#a +(SPEED_MIN*(now - this.#r))/ clock.tickMs
+const most=this.#b1()+(this.#u.delayMs==="auto" ? BRIDGE_MS / clock.tickMs : 0)
+this.#a=Math.min(Math.max(due,least),most)
 }
-this.#advancedAt=now
-this.#timeline.onDrawn(this.#shown,this.#tick,now)
-this.#release(this.#tick)
-return this.#valueAt(this.#tick)
+this.#r=now
+this.#v.onDrawn(this.#u,this.#a,now)
+this.#c1(this.#a)
+return this.#d1(this.#a)
 }
 whenShown(handler){
-if(!this.#stop)return
-this.#waiting.push({tick:this.#newestTick(),handler})
-this.#release(this.#tick)
+if(!this.#y)return
+this.#t.push({tick:this.#b1(),handler})
+this.#c1(this.#a)
 }
 stop(){
-this.#stop?.()
-this.#stop=undefined
-this.#waiting=[]
-this.#timeline.targets.delete(this.#shown)
+this.#y?.()
+this.#y=undefined
+this.#t=[]
+this.#v.targets.delete(this.#u)
 }
-#delayMs(){
-const{delayMs}=this.#shown
-return delayMs==="auto" ? this.#timeline.clock.adaptiveDelayMs : delayMs
+#a1(){
+const{delayMs}=this.#u
+return delayMs==="auto" ? this.#v.clock.adaptiveDelayMs : delayMs
 }
-#newestTick(){
-return this.#frames[this.#frames.length - 1].tick
+#b1(){
+return this.#q[this.#q.length - 1].tick
 }
-#release(tick){
-while(this.#waiting[0]?.tick<=tick)notify([this.#waiting.splice(0,1)[0].handler])
+#c1(tick){
+while(this.#t[0]?.tick<=tick)notify([this.#t.splice(0,1)[0].handler])
 }
-#valueAt(tick){
-const frames=this.#frames
+#d1(tick){
+const frames=this.#q
 while(frames.length>2&&frames[1].tick<=tick)frames.shift()
 const [before,after]=frames
 if(!after||tick<=before.tick)return before.value
 const part=(tick - before.tick)/ (after.tick - before.tick)
-if(part<1)return blend(before.value,after.value,part,this.#options)
-return part>1&&before.isState?blend(after.value,before.value,1 - part,this.#options):after.value
+if(part<1)return blend(before.value,after.value,part,this.#w)
+return part>1&&before.isState?blend(after.value,before.value,1 - part,this.#w):after.value
 }
-#add(tick,value){
-const{era,tickMs}=this.#timeline.clock
-if(era!==this.#era){
-const shown=this.#valueAt(this.#tick)
-this.#tick=tick - this.#delayMs()/ tickMs
-this.#advancedAt=preciseNow()
-this.#frames=[{tick:this.#tick,value:shown}]
-this.#era=era
-for(const waiting of this.#waiting)waiting.tick=-Infinity
+#z(tick,value){
+const{era,tickMs}=this.#v.clock
+if(era!==this.#s){
+const shown=this.#d1(this.#a)
+this.#a=tick - this.#a1()/ tickMs
+this.#r=preciseNow()
+this.#q=[{tick:this.#a,value:shown}]
+this.#s=era
+for(const waiting of this.#t)waiting.tick=-Infinity
 }
-const oldest=tick -(this.#delayMs()+ SPARE_MS)/ tickMs
-this.#frames=this.#frames.filter((frame)=>frame.tick>=oldest&&frame.tick<tick).concat({tick,value,isState:true})
-this.#release(oldest)
+const oldest=tick -(this.#a1()+ SPARE_MS)/ tickMs
+this.#q=this.#q.filter((frame)=>frame.tick>=oldest&&frame.tick<tick).concat({tick,value,isState:true})
+this.#c1(oldest)
 }
 }
 const BUFFER_MIN=2
@@ -350,15 +350,15 @@ bufferMax=BUFFER_MIN
 neededCount=BUFFER_MIN
 bufferedCount=0
 stepTicks=1
-#hasRunLow=false
-#neededAt=-Infinity
+#e1=false
+#f1=-Infinity
 onReport(waiting,tickMs,now,spareMs,isPageSlow){
 this.bufferMax=Math.max(Math.round(Math.min(BUFFER_MIN + spareMs / tickMs, BUFFER_MS_MAX / tickMs)), BUFFER_MIN)
 const mayGrow=this.bufferMax>BUFFER_MIN
 this.bufferedCount=mayGrow?Math.min(waiting,this.bufferMax):0
-this.#hasRunLow=!isPageSlow&&(this.#hasRunLow||waiting<BUFFER_MIN)
-if(waiting>BUFFER_MIN&&this.#hasRunLow)[this.#neededAt,this.#hasRunLow]=[now,false]
-const wanted=mayGrow?Math.max(this.bufferMax*Math.min(2 -(now - this.#neededAt)/ HOLD_MS, 1), 1) : 1
+this.#e1=!isPageSlow&&(this.#e1||waiting<BUFFER_MIN)
+if(waiting>BUFFER_MIN&&this.#e1)[this.#f1,this.#e1]=[now,false]
+const wanted=mayGrow?Math.max(this.bufferMax*Math.min(2 -(now - this.#f1)/ HOLD_MS, 1), 1) : 1
 this.neededCount=Math.max(Math.ceil(wanted),BUFFER_MIN)
 this.stepTicks=1 + SLOWDOWN*Math.max(waiting - wanted,0)
 }
@@ -370,86 +370,86 @@ const FADE_MS=80
 const AHEAD_MARGIN_MS=100
 class Prediction{
 correctedBy=0
-#room
-#options
-#timeline
-#inputs
-#predicted
-#shown
-#shownBefore
-#phase=1
-#advancedAt
-#pace=new Pace()
-#stops
+#o
+#w
+#v
+#g1
+#h1
+#u
+#i1
+#j1=1
+#r
+#k1=new Pace()
+#l1
 constructor(room,options){
-this.#room=room
-this.#options=options
-this.#timeline=Timeline.of(room)
-this.#inputs=this.#timeline.inputs
-if(this.#timeline.hasPrediction)throw new TypeError("this room has a prediction already: stop that one first")
-this.#predicted=this.#shown=this.#shownBefore=copy(options.read(room))
-this.#timeline.hasPrediction=true
-this.#stops=[
-room.onTick((_tick,_rate,applied=0,waiting=0,heldMs)=>this.#reconcile(applied,waiting,heldMs)),
-()=>(this.#timeline.hasPrediction=false),
+this.#o=room
+this.#w=options
+this.#v=Timeline.of(room)
+this.#g1=this.#v.inputs
+if(this.#v.hasPrediction)throw new TypeError("this room has a prediction already: stop that one first")
+this.#h1=this.#u=this.#i1=copy(options.read(room))
+this.#v.hasPrediction=true
+this.#l1=[
+room.onTick((_tick,_rate,applied=0,waiting=0,heldMs)=>this.#m1(applied,waiting,heldMs)),
+()=>(this.#v.hasPrediction=false),
 ]
 }
 get isStalled(){
-const aheadCount=this.#inputs.unansweredCount - this.#pace.bufferedCount
-return aheadCount>=Math.max((this.#aheadMs()*this.#timeline.clock.rate)/ 1_000, 1)
+const aheadCount=this.#g1.unansweredCount - this.#k1.bufferedCount
+return aheadCount>=Math.max((this.#n1()*this.#v.clock.rate)/ 1_000, 1)
 }
 value(){
-if(this.#advancedAt!==undefined){
-const [{clock},now]=[this.#timeline,preciseNow()]
-const stepMs=clock.tickMs*this.#pace.stepTicks
-clock.onFrame(now,this.#advancedAt)
-const bufferMax=clock.isPageSlow(now)?this.#pace.neededCount:this.#pace.bufferMax
-this.#phase +=Math.min(now - this.#advancedAt,Math.max(CATCH_UP_MS,stepMs))/ stepMs
-this.#advancedAt=now
-while(this.#phase>=1){
-this.#phase--
-this.#step(now,bufferMax)
+if(this.#r!==undefined){
+const [{clock},now]=[this.#v,preciseNow()]
+const stepMs=clock.tickMs*this.#k1.stepTicks
+clock.onFrame(now,this.#r)
+const bufferMax=clock.isPageSlow(now)?this.#k1.neededCount:this.#k1.bufferMax
+this.#j1 +=Math.min(now - this.#r,Math.max(CATCH_UP_MS,stepMs))/ stepMs
+this.#r=now
+while(this.#j1>=1){
+this.#j1--
+this.#o1(now,bufferMax)
 }
 }
-this.#timeline.warnWithoutTicks()
-return blend(this.#shown,this.#shownBefore,1 - this.#phase,this.#options)
+this.#v.warnWithoutTicks()
+return blend(this.#u,this.#i1,1 - this.#j1,this.#w)
 }
 stop(){
-for(const stop of this.#stops.splice(0))stop()
-this.#advancedAt=undefined
+for(const stop of this.#l1.splice(0))stop()
+this.#r=undefined
 }
-#aheadMs(){
-return Math.min(this.#options.aheadMs??AHEAD_MS,AHEAD_MS_MAX)
+#n1(){
+return Math.min(this.#w.aheadMs??AHEAD_MS,AHEAD_MS_MAX)
 }
-#step(now,bufferMax){
-const{clock}=this.#timeline
-this.#shownBefore=this.#shown
+#o1(now,bufferMax){
+const{clock}=this.#v
+this.#i1=this.#u
 if(!this.isStalled){
-const text=JSON.stringify(this.#options.input(copy(this.#predicted))??null)
-this.#room.send("$step", this.#inputs.add(text, this.#timeline.seen, clock.rate, now, bufferMax))
-this.#predicted=this.#apply(this.#predicted,text)
-this.#shown=this.#apply(this.#shown,text)
+const text=JSON.stringify(this.#w.input(copy(this.#h1))??null)
+this.#o.send("$step", this.#g1.add(text, this.#v.seen, clock.rate, now, bufferMax))
+this.#h1=this.#p1(this.#h1,text)
+this.#u=this.#p1(this.#u,text)
 }
-this.#shown=blend(this.#predicted,this.#shown,Math.exp(-clock.tickMs / FADE_MS), this.#options)
+this.#u=blend(this.#h1,this.#u,Math.exp(-clock.tickMs / FADE_MS), this.#w)
 }
-#reconcile(applied,waiting,heldMs){
-const [now,sentAt]=[preciseNow(),this.#inputs.sentAt(applied)]
-if(sentAt!==undefined&&heldMs!==undefined)this.#timeline.clock.onRoundTrip(Math.max(now - sentAt - heldMs,0))
-const repeats=this.#inputs.onReport(applied,waiting,now)
-for(const data of repeats??[])this.#room.send("$step", data)
-const state=copy(this.#options.read(this.#room))
-const predicted=this.#inputs.unanswered.reduce((value,text)=>this.#apply(value,text),state)
-this.correctedBy +=gap(predicted,this.#predicted,this.#options)
-this.#predicted=predicted
-if(!repeats||this.#advancedAt===undefined)this.#shown=this.#shownBefore=predicted
-const{tickMs,roundTripMs=this.#room.ping??0}=this.#timeline.clock
-const spareMs=this.#timeline.isAdaptive?this.#aheadMs()- AHEAD_MARGIN_MS - roundTripMs:0
-this.#pace.onReport(waiting,tickMs,now,spareMs,this.#timeline.clock.isPageSlow(now))
-this.#advancedAt??=now
+#m1(applied,waiting,heldMs){
+const [now,sentAt]=[preciseNow(),this.#g1.sentAt(applied)]
+if(sentAt!==undefined&&heldMs!==undefined)this.#v.clock.onRoundTrip(Math.max(now - sentAt - heldMs,0))
+const repeats=this.#g1.onReport(applied,waiting,now)
+for(const data of repeats??[])this.#o.send("$step", data)
+const state=copy(this.#w.read(this.#o))
+const predicted=this.#g1.unanswered.reduce((value,text)=>this.#p1(value,text),state)
+this.correctedBy +=gap(predicted,this.#h1,this.#w)
+this.#h1=predicted
+if(!repeats||this.#r===undefined)this.#u=this.#i1=predicted
+const{tickMs,roundTripMs=this.#o.ping??0}=this.#v.clock
+const spareMs=this.#v.isAdaptive?this.#n1()- AHEAD_MARGIN_MS - roundTripMs:0
+this.#k1.onReport(waiting,tickMs,now,spareMs,this.#v.clock.isPageSlow(now))
+this.#r??=now
 }
-#apply(value,text){
+#p1(value,text){
 if(value===undefined||value===null||text==="null") return value
-const next=this.#options.step(copy(value),JSON.parse(text))
+const next=this.#w.step(copy(value),JSON.parse(text))
 if(next===undefined)throw new TypeError("`step` must return the new value")
 return next
 }

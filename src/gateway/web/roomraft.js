@@ -62,47 +62,47 @@ return parseUrl(HAS_SCHEME.test(address)?address.replace(/^http/i, "ws") : `${de
 const LEARNED_MAX=5
 const FAILURE_KEPT_MS=60_000
 class AddressBook{
-#given
-#learned=[]
-#failedAt=new Map()
+#a
+#b=[]
+#c=new Map()
 constructor(given){
-this.#given=given
+this.#a=given
 }
 ordered(){
-const all=shuffled(this.#given).concat(this.#learned)
-const failed=Array.from(this.#failedAt.keys()).filter((url)=>this.hasFailed(url)&&all.includes(url))
+const all=shuffled(this.#a).concat(this.#b)
+const failed=Array.from(this.#c.keys()).filter((url)=>this.hasFailed(url)&&all.includes(url))
 return all.filter((url)=>!failed.includes(url)).concat(failed)
 }
 learn(addresses,from){
-const urls=addresses.flatMap((address)=>this.#usable(address,from))
-this.#learned=Array.from(new Set(urls.concat(this.#learned))).slice(0,LEARNED_MAX)
+const urls=addresses.flatMap((address)=>this.#d(address,from))
+this.#b=Array.from(new Set(urls.concat(this.#b))).slice(0,LEARNED_MAX)
 }
 remember(current){
-return [current].concat(this.#learned).filter(Boolean).map(withoutQuery)
+return [current].concat(this.#b).filter(Boolean).map(withoutQuery)
 }
 recall(remembered){
-this.learn(remembered,this.#given[0])
+this.learn(remembered,this.#a[0])
 const rank=(url)=>(withoutQuery(url)===remembered[0]?0:1)
 return this.ordered().sort((a,b)=>rank(a)- rank(b))
 }
 isLearned(url){
-return this.#learned.includes(url)
+return this.#b.includes(url)
 }
 hasFailed(url){
-return Date.now()-(this.#failedAt.get(url)??-Infinity)<FAILURE_KEPT_MS
+return Date.now()-(this.#c.get(url)??-Infinity)<FAILURE_KEPT_MS
 }
 onFailed(url){
-for(const known of this.#failedAt.keys())if(known===url||!this.hasFailed(known))this.#failedAt.delete(known)
-this.#failedAt.set(url,Date.now())
+for(const known of this.#c.keys())if(known===url||!this.hasFailed(known))this.#c.delete(known)
+this.#c.set(url,Date.now())
 }
 onConnected(url){
-this.#failedAt.delete(url)
+this.#c.delete(url)
 }
-#usable(address,from){
+#d(address,from){
 try{
 const url=resolveRedirect(address,from)
 const isDowngrade=from.startsWith("wss:") && !url.startsWith("wss:")
-return isDowngrade||this.#given.some((given)=>parseUrl(given).host===parseUrl(url).host)?[]:[url]
+return isDowngrade||this.#a.some((given)=>parseUrl(given).host===parseUrl(url).host)?[]:[url]
 }catch{
 return []
 }
@@ -183,37 +183,37 @@ return seats
 const REMEMBERED_MAX=8
 class PastMatches{
 roomIds
-#waits=[]
+#e=[]
 add(roomId){
 this.roomIds=(this.roomIds??[]).filter((other)=>other!==roomId).concat(roomId).slice(-REMEMBERED_MAX)
 }
 keepWait(queue,resume){
-this.#waits=this.#waits.concat({queue,resume}).slice(-REMEMBERED_MAX)
+this.#e=this.#e.concat({queue,resume}).slice(-REMEMBERED_MAX)
 }
 takeWait(queue){
-const at=this.#waits.findIndex((wait)=>wait.queue===queue)
-return at<0?undefined:this.#waits.splice(at,1)[0].resume
+const at=this.#e.findIndex((wait)=>wait.queue===queue)
+return at<0?undefined:this.#e.splice(at,1)[0].resume
 }
 }
 const PROBE_TIMEOUT_MS=3_000
 const PROBE_ONLY_MS=10_000
 class Probe{
-#works
-#failedAt=new Map()
+#f
+#c=new Map()
 async onConnected(url){
-this.#failedAt.delete(url)
-if(this.#works!==undefined)return
-this.#works=false
-this.#works=await answersHttp(url)
+this.#c.delete(url)
+if(this.#f!==undefined)return
+this.#f=false
+this.#f=await answersHttp(url)
 }
 onFailed(url){
-this.#failedAt.set(url,Date.now())
+this.#c.set(url,Date.now())
 }
 async isStillDown(url){
-const sinceFailureMs=Date.now()-(this.#failedAt.get(url)??-Infinity)
-if(!this.#works||sinceFailureMs>=PROBE_ONLY_MS)return false
+const sinceFailureMs=Date.now()-(this.#c.get(url)??-Infinity)
+if(!this.#f||sinceFailureMs>=PROBE_ONLY_MS)return false
 const isUp=await answersHttp(url)
-if(isUp===undefined)this.#failedAt.delete(url)
+if(isUp===undefined)this.#c.delete(url)
 return!isUp
 }
 }
@@ -269,36 +269,36 @@ throw error
 const EARLY_MAX=1_000
 const ANY_TYPE="*"
 class Inbox{
-#handlers=new Map()
-#early=[]
-#droppedCount=0
+#g=new Map()
+#h=[]
+#i=0
 on(type,handler){
-let handlers=this.#handlers.get(type)
-if(!handlers)this.#handlers.set(type,(handlers=new Set()))
-if(this.#early)defer(()=>this.#flush())
+let handlers=this.#g.get(type)
+if(!handlers)this.#g.set(type,(handlers=new Set()))
+if(this.#h)defer(()=>this.#j())
 return subscribe(handlers,handler)
 }
 deliver(type,data){
-if(type==="$error" && !this.#handlers.get(type)?.size) warn(data?.message)
-if(!this.#early)return this.#notify(type,data)
-if(this.#early.push([type,data])<=EARLY_MAX)return
-this.#early.shift()
-this.#droppedCount++
+if(type==="$error" && !this.#g.get(type)?.size) warn(data?.message)
+if(!this.#h)return this.#k(type,data)
+if(this.#h.push([type,data])<=EARLY_MAX)return
+this.#h.shift()
+this.#i++
 }
 reportLimit(message){
 setTimeout(()=>this.deliver("$error", { message }))
 }
-#notify(type,data){
-if(type!==ANY_TYPE)notify(this.#handlers.get(type),data)
-if(typeof type==="string") notify(this.#handlers.get(ANY_TYPE), data, type)
+#k(type,data){
+if(type!==ANY_TYPE)notify(this.#g.get(type),data)
+if(typeof type==="string") notify(this.#g.get(ANY_TYPE), data, type)
 }
-#flush(){
-const early=this.#early
+#j(){
+const early=this.#h
 if(!early)return
-this.#early=undefined
-for(const [type,data] of early)this.#notify(type,data)
-if(!this.#droppedCount)return
-this.reportLimit(`dropped the oldest ${this.#droppedCount} messages: only ${EARLY_MAX} are kept until a handler is added`)
+this.#h=undefined
+for(const [type,data] of early)this.#k(type,data)
+if(!this.#i)return
+this.reportLimit(`dropped the oldest ${this.#i} messages: only ${EARLY_MAX} are kept until a handler is added`)
 }
 }
 const SILENT_SECONDS=3
@@ -308,46 +308,46 @@ class Heartbeat{
 tolerance=1
 ping
 age=0
-#pending=[]
-#hasReceived=true
-#downloadSeconds=0
+#l=[]
+#m=true
+#n=0
 get isTransferring(){
-return this.#downloadSeconds>0||this.#pending[0]?.uploadSeconds>this.age
+return this.#n>0||this.#l[0]?.uploadSeconds>this.age
 }
 tick(hasUnconfirmed,seconds){
-if(this.#downloadSeconds>0){
-this.#downloadSeconds -=seconds
+if(this.#n>0){
+this.#n -=seconds
 return "send"
 }
 this.age +=seconds
-if(this.#pending.length){
-if(this.age<SILENT_SECONDS*this.tolerance + this.#pending[0].uploadSeconds)return
-if(!this.#hasReceived)return "silent"
-this.#pending=[]
+if(this.#l.length){
+if(this.age<SILENT_SECONDS*this.tolerance + this.#l[0].uploadSeconds)return
+if(!this.#m)return "silent"
+this.#l=[]
 }
-if(!this.#hasReceived||hasUnconfirmed||this.ping===undefined)return "send"
-this.#hasReceived=false
+if(!this.#m||hasUnconfirmed||this.ping===undefined)return "send"
+this.#m=false
 }
 onSent(at,sentCount,bytesAhead){
-this.#pending.push({at,sentCount,uploadSeconds:Math.floor(bytesAhead / UPLOAD_BYTES_PER_SECOND) })
-this.#restart()
+this.#l.push({at,sentCount,uploadSeconds:Math.floor(bytesAhead / UPLOAD_BYTES_PER_SECOND) })
+this.#o()
 }
 onPacket(){
-this.#hasReceived=true
-this.#downloadSeconds=0
+this.#m=true
+this.#n=0
 }
 onBusy({bytes=0,receiving}){
-this.#downloadSeconds=Math.ceil(bytes / DOWNLOAD_BYTES_PER_SECOND)
-if(receiving)this.#restart()
+this.#n=Math.ceil(bytes / DOWNLOAD_BYTES_PER_SECOND)
+if(receiving)this.#o()
 }
 onReply(at){
-const heartbeat=this.#pending.shift()
+const heartbeat=this.#l.shift()
 if(heartbeat)this.ping=at - heartbeat.at
 return heartbeat?.sentCount??0
 }
-#restart(){
+#o(){
 this.age=0
-this.#hasReceived=false
+this.#m=false
 }
 }
 const PACKET={request:0,response:1,error:2,message:3,step:8,heartbeat:9}
@@ -363,147 +363,147 @@ messageBytesMax=Infinity
 isSilent=false
 unconfirmed=[]
 error
-#readsSteps=false
-#addresses
-#socket
-#label
-#timeoutMs
-#sentCount=0
-#lastId=HANDSHAKE
-#requests=new Map()
-#ticker
-#lap=stopwatch()
-#backlog=[]
-#onMessage
-#onClose
+#p=false
+#q
+#r
+#s
+#t
+#u=0
+#v=HANDSHAKE
+#w=new Map()
+#x
+#y=stopwatch()
+#z=[]
+#a1
+#b1
 constructor({Socket,attemptMs,addresses},url){
 this.url=url
-this.#addresses=addresses
-this.#label=withoutQuery(url)
-this.#timeoutMs=attemptMs
-const socket=(this.#socket=openSocket(Socket,url))
+this.#q=addresses
+this.#s=withoutQuery(url)
+this.#t=attemptMs
+const socket=(this.#r=openSocket(Socket,url))
 socket.binaryType="arraybuffer"
 socket.onopen=()=>{
 if(this.error)return socket.close()
 this.hasOpened=true
-this.#requests.get(HANDSHAKE)?.resolve(this)
-this.#startTicker()
+this.#w.get(HANDSHAKE)?.resolve(this)
+this.#c1()
 }
 socket.onmessage=({data})=>{
 try{
-this.#read(data)
+this.#d1(data)
 }catch(error){
-this.close(`${this.#label} sent an unreadable packet: ${(error).message}`)
+this.close(`${this.#s} sent an unreadable packet: ${(error).message}`)
 }
 }
 socket.onerror=(event)=>{
-this.close(`the connection to ${this.#label} failed${event?.message ? `: ${event.message}` : ""}`)
+this.close(`the connection to ${this.#s} failed${event?.message ? `: ${event.message}` : ""}`)
 }
-socket.onclose=(event)=>this.#closedByServer(event)
-this.opened=this.#expect(HANDSHAKE,attemptMs,"accept the connection")
+socket.onclose=(event)=>this.#e1(event)
+this.opened=this.#f1(HANDSHAKE,attemptMs,"accept the connection")
 }
-request(name,input,timeoutMs=this.#timeoutMs){
-const id=++this.#lastId
+request(name,input,timeoutMs=this.#t){
+const id=++this.#v
 const packet=JSON.stringify([PACKET.request,id,name,input])
-const response=this.#expect(id,timeoutMs,`answer ${name}`)
-if(!this.error)this.#socket.send(packet)
+const response=this.#f1(id,timeoutMs,`answer ${name}`)
+if(!this.error)this.#r.send(packet)
 return response
 }
 send(packet){
-this.#sentCount++
+this.#u++
 this.unconfirmed.push(packet)
-if(!this.error)this.#socket.send(packet)
+if(!this.error)this.#r.send(packet)
 }
 sendStep(data){
-const packet=this.#readsSteps?[PACKET.step].concat(data):[PACKET.message,"RoomMessage", { type: STEP_TYPE, data }]
-if(!this.error)this.#socket.send(JSON.stringify(packet))
+const packet=this.#p?[PACKET.step].concat(data):[PACKET.message,"RoomMessage", { type: STEP_TYPE, data }]
+if(!this.error)this.#r.send(JSON.stringify(packet))
 return true
 }
 listen(onMessage,onClose){
-this.#onMessage=onMessage
-this.#onClose=onClose
-for(const [name,data] of this.#backlog.splice(0))onMessage(name,data)
+this.#a1=onMessage
+this.#b1=onClose
+for(const [name,data] of this.#z.splice(0))onMessage(name,data)
 if(this.error)onClose(this.error)
 }
 check(){
 if(this.error)return
-this.#startTicker()
-this.#sendHeartbeat()
+this.#c1()
+this.#g1()
 }
 close(reason="the client closed the connection") {
 if(this.error)return
 this.error=new RoomraftError("CONNECTION_CLOSED", reason)
-clearInterval(this.#ticker)
-for(const{reject}of this.#requests.values())reject(this.error)
-this.#socket.close()
-this.#onClose?.(this.error)
+clearInterval(this.#x)
+for(const{reject}of this.#w.values())reject(this.error)
+this.#r.close()
+this.#b1?.(this.error)
 }
-#closedByServer({code,reason}){
-let message=`${this.#label} closed the connection (${[code, reason].join(" ").trim()})`
+#e1({code,reason}){
+let message=`${this.#s} closed the connection (${[code, reason].join(" ").trim()})`
 if(code===CLOSE_TOO_LARGE){
 message +=": a packet exceeds its message size limit"
-for(const{reject}of this.#requests.values())reject(new RoomraftError("INVALID_REQUEST", message))
+for(const{reject}of this.#w.values())reject(new RoomraftError("INVALID_REQUEST", message))
 }
 this.close(message)
 }
-#expect(id,timeoutMs,action){
+#f1(id,timeoutMs,action){
 if(this.error)return Promise.reject(this.error)
 const expire=()=>{
-const message=`${this.#label} did not ${action} within ${timeoutMs / 1000} s`
-this.#requests.get(id)?.reject(new RoomraftError("TIMEOUT", message))
+const message=`${this.#s} did not ${action} within ${timeoutMs / 1000} s`
+this.#w.get(id)?.reject(new RoomraftError("TIMEOUT", message))
 }
 const cancel=countdown(timeoutMs,expire,()=>this.heartbeat.isTransferring)
 const response=new Promise((resolve,reject)=>{
-this.#requests.set(id,{resolve,reject,sentCount:this.#sentCount})
+this.#w.set(id,{resolve,reject,sentCount:this.#u})
 })
 return response.finally(()=>{
 cancel()
-this.#requests.delete(id)
+this.#w.delete(id)
 })
 }
-#read(packet){
+#d1(packet){
 if(this.error)return
 this.heartbeat.onPacket()
-if(typeof packet!=="string") return this.#pass(BINARY, packet)
+if(typeof packet!=="string") return this.#h1(BINARY, packet)
 const [kind,id,data,message,detail]=JSON.parse(packet)
-if(kind===PACKET.message)return this.#pass(id,data)
-if(kind===PACKET.heartbeat)return this.#confirm(this.heartbeat.onReply(preciseNow()))
-const request=(kind===PACKET.response||kind===PACKET.error)&&this.#requests.get(id)
+if(kind===PACKET.message)return this.#h1(id,data)
+if(kind===PACKET.heartbeat)return this.#i1(this.heartbeat.onReply(preciseNow()))
+const request=(kind===PACKET.response||kind===PACKET.error)&&this.#w.get(id)
 if(!request)return
-this.#backlog=[]
-this.#confirm(request.sentCount)
+this.#z=[]
+this.#i1(request.sentCount)
 if(kind===PACKET.response)request.resolve(data)
 else request.reject(new RoomraftError(data,message?.replace(UNKNOWN_CAPABILITY,""), detail?.reason))
 }
-#pass(name,data){
-if(name==="$busy") this.#onBusy(data)
-else if(name==="$limits") [this.messageBytesMax, this.#readsSteps] = [data.messageBytes, data.steps]
-else if(name==="$addresses") this.#addresses.learn(data.addresses, this.url)
-else if(this.#onMessage)this.#onMessage(name,data)
-else this.#backlog.push([name,data])
+#h1(name,data){
+if(name==="$busy") this.#j1(data)
+else if(name==="$limits") [this.messageBytesMax, this.#p] = [data.messageBytes, data.steps]
+else if(name==="$addresses") this.#q.learn(data.addresses, this.url)
+else if(this.#a1)this.#a1(name,data)
+else this.#z.push([name,data])
 }
-#onBusy(notice){
-this.#lap=stopwatch()
+#j1(notice){
+this.#y=stopwatch()
 this.heartbeat.onBusy(notice)
 }
-#confirm(count){
-this.unconfirmed.splice(0,this.unconfirmed.length -(this.#sentCount - count))
+#i1(count){
+this.unconfirmed.splice(0,this.unconfirmed.length -(this.#u - count))
 }
-#startTicker(){
-clearInterval(this.#ticker)
-this.#lap=stopwatch()
-this.#ticker=setInterval(()=>this.#tick(),1_000)
+#c1(){
+clearInterval(this.#x)
+this.#y=stopwatch()
+this.#x=setInterval(()=>this.#k1(),1_000)
 }
-#tick(){
-const action=this.heartbeat.tick(this.unconfirmed.length>0,Math.floor(this.#lap()/ 1_000))
-if(action==="send") this.#sendHeartbeat()
+#k1(){
+const action=this.heartbeat.tick(this.unconfirmed.length>0,Math.floor(this.#y()/ 1_000))
+if(action==="send") this.#g1()
 if(action!=="silent") return
 this.isSilent=true
-this.close(`${this.#label} has been silent for ${this.heartbeat.age} s`)
+this.close(`${this.#s} has been silent for ${this.heartbeat.age} s`)
 }
-#sendHeartbeat(){
-this.heartbeat.onSent(preciseNow(),this.#sentCount,totalLength(this.unconfirmed))
-this.#socket.send(`[${PACKET.heartbeat}]`)
+#g1(){
+this.heartbeat.onSent(preciseNow(),this.#u,totalLength(this.unconfirmed))
+this.#r.send(`[${PACKET.heartbeat}]`)
 }
 }
 function totalLength(packets){
@@ -520,21 +520,21 @@ throw new BlockedAddressError("INVALID_REQUEST", text.split(url).join(withoutQue
 }
 }
 class Moments{
-#isPairAnnounced=false
-#held
+#l1=false
+#m1
 observe(name){
-if(name==="$both") this.#isPairAnnounced = true
+if(name==="$both") this.#l1 = true
 if(name==="$restored") this.reset()
 }
 reset(){
-this.#isPairAnnounced=false
-this.#held=undefined
+this.#l1=false
+this.#m1=undefined
 }
 receive(isOwn,update){
-const updates=this.#held?[this.#held]:[]
-const waits=this.#isPairAnnounced&&!isOwn
+const updates=this.#m1?[this.#m1]:[]
+const waits=this.#l1&&!isOwn
 this.reset()
-if(waits)this.#held=update
+if(waits)this.#m1=update
 else updates.push(update)
 for(const tell of updates.map((apply)=>apply()))tell()
 }
@@ -571,42 +571,42 @@ const REQUEST="$request"
 const QUEUED_MAX=200
 const QUEUED_KIB_MAX=64
 class Outbox{
-#queue=[]
-#hasReportedOverflow=false
-#reportLimit
+#n1=[]
+#o1=false
+#p1
 constructor(reportLimit){
-this.#reportLimit=reportLimit
+this.#p1=reportLimit
 }
 send(message,link){
 if(message.type===STEP_TYPE)return link?.sendStep(message.data)??false
 const packet=JSON.stringify([PACKET.message,"RoomMessage", message])
-return link?this.#transmit(packet,link):this.#enqueue(packet)
+return link?this.#q1(packet,link):this.#r1(packet)
 }
 flush(link){
-for(const packet of this.drain())this.#transmit(packet,link)
+for(const packet of this.drain())this.#q1(packet,link)
 }
 drain(){
-this.#hasReportedOverflow=false
-return this.#queue.splice(0)
+this.#o1=false
+return this.#n1.splice(0)
 }
-#transmit(packet,link){
+#q1(packet,link){
 if(fits(packet,link)){
 link.send(packet)
 return true
 }
 const [{type}]=toMessages([packet])
-this.#reportLimit(`"${type}" was not sent: it exceeds the server's message size limit of ${link.messageBytesMax} bytes`)
+this.#p1(`"${type}" was not sent: it exceeds the server's message size limit of ${link.messageBytesMax} bytes`)
 return false
 }
-#enqueue(packet){
-if(this.#queue.length<QUEUED_MAX&&totalLength(this.#queue)+ packet.length<=QUEUED_KIB_MAX*1024){
-this.#queue.push(packet)
+#r1(packet){
+if(this.#n1.length<QUEUED_MAX&&totalLength(this.#n1)+ packet.length<=QUEUED_KIB_MAX*1024){
+this.#n1.push(packet)
 return true
 }
-if(!this.#hasReportedOverflow){
-this.#reportLimit(`a message was not sent: the reconnect queue holds ${QUEUED_MAX} messages and ${QUEUED_KIB_MAX} KiB`)
+if(!this.#o1){
+this.#p1(`a message was not sent: the reconnect queue holds ${QUEUED_MAX} messages and ${QUEUED_KIB_MAX} KiB`)
 }
-this.#hasReportedOverflow=true
+this.#o1=true
 return false
 }
 }
@@ -622,247 +622,247 @@ return packets.map((packet)=>JSON.parse(packet)[2])
 const PENDING_MAX=100
 const REPEAT_MS=2_000
 class Requests{
-#client=Math.random().toString(36).slice(2)
-#lastId=0
-#pending=new Map()
-#link
-#onIdle=()=>{}
+#s1=Math.random().toString(36).slice(2)
+#v=0
+#l=new Map()
+#t1
+#u1=()=>{}
 constructor(link){
-this.#link=link
+this.#t1=link
 }
 get isIdle(){
-return!this.#pending.size
+return!this.#l.size
 }
 untilIdle(){
-return new Promise((resolve)=>(this.#onIdle=resolve))
+return new Promise((resolve)=>(this.#u1=resolve))
 }
 async request(type,data,timeoutMs){
 if(typeof type!=="string") throw new TypeError("the type of a request must be a string")
 if(!(timeoutMs>0))throw new TypeError("timeoutMs must be a positive number")
-if(this.#pending.size>=PENDING_MAX){
+if(this.#l.size>=PENDING_MAX){
 throw new RoomraftError("RATE_LIMITED", `"${type}" was not sent: ${PENDING_MAX} requests are unanswered already`)
 }
 const content=JSON.stringify({type,data})
-const id=++this.#lastId
-const expire=()=>this.#giveUp(id,`no answer within ${timeoutMs / 1000} s`)
-const cancel=countdown(timeoutMs,expire,()=>this.#link()?.heartbeat.isTransferring)
+const id=++this.#v
+const expire=()=>this.#v1(id,`no answer within ${timeoutMs / 1000} s`)
+const cancel=countdown(timeoutMs,expire,()=>this.#t1()?.heartbeat.isTransferring)
 return new Promise((resolve,reject)=>{
-this.#pending.set(id,{type,content,wasSent:false,resolve,reject})
-this.#send(id)
+this.#l.set(id,{type,content,wasSent:false,resolve,reject})
+this.#w1(id)
 }).finally(cancel)
 }
 receive({client,id,data,error}){
-const request=client===this.#client?this.#take(id):undefined
+const request=client===this.#s1?this.#x1(id):undefined
 if(error)request?.reject(new RoomraftError(error.code,error.message))
 else request?.resolve(data)
 }
 repeatAll(){
-for(const id of this.#pending.keys())this.#send(id)
+for(const id of this.#l.keys())this.#w1(id)
 }
 giveUpAll(cause){
-for(const id of this.#pending.keys())this.#giveUp(id,cause)
+for(const id of this.#l.keys())this.#v1(id,cause)
 }
-#send(id){
-const [request,link]=[this.#pending.get(id),this.#link()]
+#w1(id){
+const [request,link]=[this.#l.get(id),this.#t1()]
 if(!request||!link||link.error)return
-const oldest=this.#pending.keys().next().value
-const content=`{"client":"${this.#client}","id":${id},"oldest":${oldest},${request.content.slice(1)}`
+const oldest=this.#l.keys().next().value
+const content=`{"client":"${this.#s1}","id":${id},"oldest":${oldest},${request.content.slice(1)}`
 const packet=`[${PACKET.message},"RoomMessage",{"type":"${REQUEST}","data":${content}}]`
 if(!fits(packet,link)){
-return this.#giveUp(id,`it exceeds the server's message size limit of ${link.messageBytesMax} bytes`, "INVALID_REQUEST")
+return this.#v1(id,`it exceeds the server's message size limit of ${link.messageBytesMax} bytes`, "INVALID_REQUEST")
 }
 request.wasSent=true
 link.send(packet)
-this.#repeatLater(id,request)
+this.#y1(id,request)
 }
-#repeatLater(id,request){
-const repeat=()=>(this.#link()?.heartbeat.isTransferring?this.#repeatLater(id,request):this.#send(id))
+#y1(id,request){
+const repeat=()=>(this.#t1()?.heartbeat.isTransferring?this.#y1(id,request):this.#w1(id))
 clearTimeout(request.timer)
 request.timer=setTimeout(repeat,REPEAT_MS)
 }
-#giveUp(id,cause,code="UNAVAILABLE") {
-const request=this.#take(id)
+#v1(id,cause,code="UNAVAILABLE") {
+const request=this.#x1(id)
 if(!request)return
 const outcome=request.wasSent?"may or may not have been handled" : "was not sent"
 request.reject(new RoomraftError(request.wasSent?"TIMEOUT" : code, `"${request.type}" ${outcome}: ${cause}`))
 }
-#take(id){
-const request=this.#pending.get(id)
-this.#pending.delete(id)
+#x1(id){
+const request=this.#l.get(id)
+this.#l.delete(id)
 clearTimeout(request?.timer)
-if(this.isIdle)this.#onIdle()
+if(this.isIdle)this.#u1()
 return request
 }
 }
 class Rollbacks{
 handlers=new Set()
-#hasUnsaved=false
-#epoch
+#z1=false
+#a2
 observe(name,data){
-if(name===BINARY||(name==="RoomMessage" && data.type !== "$left")) this.#hasUnsaved = true
-if(name==="$saved") this.#hasUnsaved = false
-if(name!=="$restored" || data.epoch === this.#epoch) return
-this.#epoch=data.epoch
-if(this.#hasUnsaved)notify(this.handlers)
+if(name===BINARY||(name==="RoomMessage" && data.type !== "$left")) this.#z1 = true
+if(name==="$saved") this.#z1 = false
+if(name!=="$restored" || data.epoch === this.#a2) return
+this.#a2=data.epoch
+if(this.#z1)notify(this.handlers)
 }
 }
 const FAILOVER_MS=3_000
 const EXTRA_WAIT_MS=4_000
 const SHORT_WAIT_MS=250
 class Connector{
-#config
-#attempts=new Set()
-#replacedCount=0
-#isClosed=false
+#b2
+#c2=new Set()
+#d2=0
+#e2=false
 constructor(config){
-this.#config=config
+this.#b2=config
 }
 connectAny(url,urls){
-if(urls.length>1)return this.#connect(url,urls,this.#config.addresses.isLearned(url)?this.#shortWaitMs:FAILOVER_MS)
-this.#abortRivals(url)
+if(urls.length>1)return this.#f2(url,urls,this.#b2.addresses.isLearned(url)?this.#g2:FAILOVER_MS)
+this.#h2(url)
 return this.connect(url)
 }
 connect(url){
-return this.#connect(url,[url],Math.max(FAILOVER_MS,this.#config.handshakeMs*1.5))
+return this.#f2(url,[url],Math.max(FAILOVER_MS,this.#b2.handshakeMs*1.5))
 }
 connectBriefly(url){
-return this.#connect(url,[url],this.#shortWaitMs)
+return this.#f2(url,[url],this.#g2)
 }
 close(){
-this.#isClosed=true
-for(const link of this.#attempts)link.close()
+this.#e2=true
+for(const link of this.#c2)link.close()
 }
-get #shortWaitMs(){
-return SHORT_WAIT_MS + 2*this.#config.handshakeMs
+get #g2(){
+return SHORT_WAIT_MS + 2*this.#b2.handshakeMs
 }
-async #connect(url,accepted,waitMs){
-const isDown=await this.#config.probe?.isStillDown(url)
-if(isDown||this.#isClosed)throw new RoomraftError("CONNECTION_CLOSED", `${withoutQuery(url)} cannot be reached`)
-const attempt=this.#live().find((link)=>link.url===url)??this.#start(url)
+async #f2(url,accepted,waitMs){
+const isDown=await this.#b2.probe?.isStillDown(url)
+if(isDown||this.#e2)throw new RoomraftError("CONNECTION_CLOSED", `${withoutQuery(url)} cannot be reached`)
+const attempt=this.#i2().find((link)=>link.url===url)??this.#j2(url)
 let cancel=()=>{}
 const winner=await new Promise((resolve,reject)=>{
 const expire=()=>reject(new RoomraftError("TIMEOUT", `${withoutQuery(url)} did not accept the connection in time`))
-cancel=countdown(waitMs + this.#replacedCount*EXTRA_WAIT_MS,expire)
+cancel=countdown(waitMs + this.#d2*EXTRA_WAIT_MS,expire)
 attempt.opened.catch(reject)
-for(const link of this.#live())if(accepted.includes(link.url))link.opened.then(resolve,()=>{})
+for(const link of this.#i2())if(accepted.includes(link.url))link.opened.then(resolve,()=>{})
 }).finally(()=>cancel())
-this.#attempts.delete(winner)
-this.#replacedCount=0
+this.#c2.delete(winner)
+this.#d2=0
 return winner
 }
-#start(url){
-this.#abortRivals(url)
+#j2(url){
+this.#h2(url)
 const startedAt=Date.now()
-const link=new Link(this.#config,url)
-this.#attempts.add(link)
+const link=new Link(this.#b2,url)
+this.#c2.add(link)
 link.opened.then(
 ()=>{
-this.#config.handshakeMs=Date.now()- startedAt
-this.#config.probe?.onConnected(url)
+this.#b2.handshakeMs=Date.now()- startedAt
+this.#b2.probe?.onConnected(url)
 },
 ()=>{
-if(this.#attempts.delete(link)&&link.error&&!this.#isClosed)this.#config.probe?.onFailed(url)
+if(this.#c2.delete(link)&&link.error&&!this.#e2)this.#b2.probe?.onFailed(url)
 link.close()
 },
 )
 return link
 }
-#abortRivals(url){
-const part=this.#config.isFirefox?"hostname" : "host"
-for(const link of this.#live()){
+#h2(url){
+const part=this.#b2.isFirefox?"hostname" : "host"
+for(const link of this.#i2()){
 if(link.hasOpened||parseUrl(link.url)[part]!==parseUrl(url)[part])continue
-this.#attempts.delete(link)
-this.#replacedCount++
+this.#c2.delete(link)
+this.#d2++
 link.close()
 }
 }
-#live(){
-return Array.from(this.#attempts).filter((link)=>!link.error)
+#i2(){
+return Array.from(this.#c2).filter((link)=>!link.error)
 }
 }
 const BACKOFF_MIN_MS=100
 const BACKOFF_MAX_MS=2_000
 const REDIRECTS_MAX=8
 class Search{
-#config
-#connector
-#unreachable
-#link
-#failure
-#stopReason
-#reject=()=>{}
-#endBackoff=()=>{}
-#isFirstRound=true
+#b2
+#k2
+#l2
+#t1
+#m2
+#n2
+#o2=()=>{}
+#p2=()=>{}
+#q2=true
 constructor(config,unreachable){
-this.#config=config
-this.#connector=new Connector(config)
-this.#unreachable=new Set(unreachable)
+this.#b2=config
+this.#k2=new Connector(config)
+this.#l2=new Set(unreachable)
 }
 run(call,urls,timeoutMs){
 const expire=()=>{
 const message=`${urls.map(withoutQuery).join(", ")} did not answer ${call.name} within ${timeoutMs / 1000} s`
-this.stop(this.#failure??new RoomraftError("TIMEOUT", message))
+this.stop(this.#m2??new RoomraftError("TIMEOUT", message))
 }
-const cancel=countdown(timeoutMs,expire,()=>!this.#link?.error&&this.#link?.heartbeat.isTransferring)
+const cancel=countdown(timeoutMs,expire,()=>!this.#t1?.error&&this.#t1?.heartbeat.isTransferring)
 return new Promise((resolve,reject)=>{
-this.#reject=reject
-this.#retry(call,urls).then(resolve,reject)
+this.#o2=reject
+this.#r2(call,urls).then(resolve,reject)
 }).finally(()=>{
 cancel()
-this.#connector.close()
+this.#k2.close()
 })
 }
 backOff(outageMs){
 const longestMs=Math.min(Math.max(outageMs / 4, BACKOFF_MIN_MS), BACKOFF_MAX_MS)
 return new Promise((resolve)=>{
 const timer=setTimeout(resolve,longestMs*(0.5 + Math.random()/ 2))
-this.#endBackoff=()=>resolve(clearTimeout(timer))
+this.#p2=()=>resolve(clearTimeout(timer))
 })
 }
 wake(){
-this.#endBackoff()
+this.#p2()
 }
 stop(reason=new RoomraftError("CONNECTION_CLOSED", "the player has left")) {
-this.#stopReason=reason
-this.#reject(reason)
-this.#connector.close()
-this.#link?.close()
-this.#endBackoff()
+this.#n2=reason
+this.#o2(reason)
+this.#k2.close()
+this.#t1?.close()
+this.#p2()
 }
-async #retry(call,urls){
+async #r2(call,urls){
 const startedAt=Date.now()
 const usable=new Set(urls)
-while(!this.#stopReason){
+while(!this.#n2){
 for(const url of usable){
 try{
-return await this.#attempt(url,Array.from(usable),call)
+return await this.#s2(url,Array.from(usable),call)
 }catch(error){
-this.#link?.close()
+this.#t1?.close()
 if(error instanceof BlockedAddressError)usable.delete(url)
-else if(isTemporary(error))this.#noteFailure(error)
+else if(isTemporary(error))this.#t2(error)
 else throw error
-if(this.#stopReason||!usable.size)throw error
+if(this.#n2||!usable.size)throw error
 }
 }
-this.#isFirstRound=false
+this.#q2=false
 await this.backOff(Date.now()- startedAt)
 }
-throw this.#stopReason
+throw this.#n2
 }
-#noteFailure(error){
+#t2(error){
 const isRefusal=(code="") => code === "UNAVAILABLE" || code === "RATE_LIMITED"
-if(isRefusal(error.code)||!isRefusal(this.#failure?.code))this.#failure=error
+if(isRefusal(error.code)||!isRefusal(this.#m2?.code))this.#m2=error
 }
-async #attempt(url,urls,call){
-let link=await this.#use(url,this.#connector.connectAny(url,urls))
+async #s2(url,urls,call){
+let link=await this.#u2(url,this.#k2.connectAny(url,urls))
 for(let redirects=0; redirects<=REDIRECTS_MAX; redirects++){
-const response=await this.#request(link,call)
+const response=await this.#v2(link,call)
 if(!response.redirect)return{link,response}
 const target=resolveRedirect(response.redirect,link.url)
 const mayAskAgain=call.name==="ReconnectRoom" && !call.input.unreachable
-const isDoubtful=mayAskAgain&&this.#config.addresses.hasFailed(target)
+const isDoubtful=mayAskAgain&&this.#b2.addresses.hasFailed(target)
 try{
-link=await this.#use(target,isDoubtful?this.#connector.connectBriefly(target):this.#connector.connect(target))
+link=await this.#u2(target,isDoubtful?this.#k2.connectBriefly(target):this.#k2.connect(target))
 call=redirected(call,response)
 }catch(error){
 if(!mayAskAgain||!isTemporary(error)||link.error)throw error
@@ -871,38 +871,38 @@ call=avoiding(call,response.redirect)
 }
 throw new RoomraftError("UNAVAILABLE", `the servers redirected the player more than ${REDIRECTS_MAX} times`)
 }
-async #use(url,connecting){
-const{addresses}=this.#config
+async #u2(url,connecting){
+const{addresses}=this.#b2
 const link=await connecting.catch((error)=>{
 addresses.onFailed(url)
-if(error.code!=="TIMEOUT" || !addresses.isLearned(url)) this.#unreachable.add(url)
+if(error.code!=="TIMEOUT" || !addresses.isLearned(url)) this.#l2.add(url)
 throw error
 })
-this.#link?.close()
-this.#link=link
-if(this.#stopReason)throw this.#stopReason
+this.#t1?.close()
+this.#t1=link
+if(this.#n2)throw this.#n2
 addresses.onConnected(link.url)
-if(this.#unreachable.has(link.url))this.#unreachable.clear()
+if(this.#l2.has(link.url))this.#l2.clear()
 return link
 }
-async #request(link,call){
-if(call.name!=="ReconnectRoom") await this.#logIn(link)
-else if(call.mayBeReserved)await this.#tryToLogIn(link)
+async #v2(link,call){
+if(call.name!=="ReconnectRoom") await this.#w2(link)
+else if(call.mayBeReserved)await this.#x2(link)
 const response=await link.request(call.name,call.input)
 const target=call.name==="ReconnectRoom" && response.redirect
 if(!target||target===call.input.unreachable)return response
-if(!this.#unreachable.delete(resolveRedirect(target,link.url)))return response
+if(!this.#l2.delete(resolveRedirect(target,link.url)))return response
 return link.request(call.name,avoiding(call,target).input)
 }
-async #tryToLogIn(link){
+async #x2(link){
 try{
-await this.#logIn(link)
+await this.#w2(link)
 }catch(error){
-if(link.error||(this.#isFirstRound&&isTemporary(error)))throw link.error??error
+if(link.error||(this.#q2&&isTemporary(error)))throw link.error??error
 }
 }
-async #logIn(link){
-const{token}=this.#config
+async #w2(link){
+const{token}=this.#b2
 if(token===undefined)return
 const login=await link.request("Authenticate", { token: typeof token === "function" ? await token() : token })
 if(!login.success)throw new RoomraftError("UNAUTHORIZED", login.error)
@@ -920,100 +920,100 @@ return{...call,input:{...call.input,unreachable}}
 const STEP={descend:2,numbers:3,remove:4,insert:5,repeat:6}
 const KEYS=new WeakMap()
 class Reader{
-#names=[]
-#at=4
-#bytes
-#view
-#isImmutable
+#y2=[]
+#z2=4
+#a3
+#b3
+#c3
 constructor(buffer,isImmutable){
-this.#isImmutable=isImmutable
-this.#bytes=new Uint8Array(buffer)
-this.#view=new DataView(buffer)
-this.isState=String.fromCharCode(...this.#bytes.subarray(0,3))==="$rf"
-this.isOwn=this.#bytes[3]>1
+this.#c3=isImmutable
+this.#a3=new Uint8Array(buffer)
+this.#b3=new DataView(buffer)
+this.isState=String.fromCharCode(...this.#a3.subarray(0,3))==="$rf"
+this.isOwn=this.#a3[3]>1
 }
 read(value){
-const next=this.#read(value)
-if(this.#at>this.#bytes.length)throw new RangeError("a state is cut short")
+const next=this.#d1(value)
+if(this.#z2>this.#a3.length)throw new RangeError("a state is cut short")
 return next
 }
-#read(value){
-if(this.#bytes[3] % 2){
-const length=this.#number(0,false)
-const steps=new Reader(this.#view.buffer)
-steps.#at=this.#at
-this.#at +=length
-value=this.#writable(value)
-return{value,changes:this.#change(value,steps)}
+#d1(value){
+if(this.#a3[3] % 2){
+const length=this.#d3(0,false)
+const steps=new Reader(this.#b3.buffer)
+steps.#z2=this.#z2
+this.#z2 +=length
+value=this.#e3(value)
+return{value,changes:this.#f3(value,steps)}
 }
-value=this.#value()
+value=this.#g3()
 return{value,changes:value}
 }
-#change(target,steps){
+#f3(target,steps){
 const keys=KEYS.get(target)
 const{length}=target
 const changes={}
 for(let at=0,last=0; ;){
-const step=steps.#number(0,false)
+const step=steps.#d3(0,false)
 const action=step % 8
 at +=(step - action)/ 8
 if(!action)return keys||length===target.length?changes:target.slice()
-const packed=[STEP.numbers,STEP.remove,STEP.repeat].includes(action)?steps.#bytes[steps.#at++]:8
+const packed=[STEP.numbers,STEP.remove,STEP.repeat].includes(action)?steps.#a3[steps.#z2++]:8
 for(let count=packed>>3; count--;){
-if(action===STEP.insert)keys?keys.splice(at,0,this.#key()):target.splice(at,0,null)
+if(action===STEP.insert)keys?keys.splice(at,0,this.#h3()):target.splice(at,0,null)
 const key=keys?own(target,own(changes,keys[at])):at
 if(action===STEP.remove){
 keys?delete target[keys.splice(at,1)[0]]:target.splice(at,1)
 changes[key]=null
 continue
 }
-const after=steps.#at
+const after=steps.#z2
 if(action===STEP.descend)last=after
-if(action===STEP.repeat)steps.#at=last
+if(action===STEP.repeat)steps.#z2=last
 if(action===STEP.descend||action===STEP.repeat){
-target[key]=this.#writable(target[key])
-changes[key]=this.#change(target[key],steps)
+target[key]=this.#e3(target[key])
+changes[key]=this.#f3(target[key],steps)
 }else{
-changes[key]=target[key]=action===STEP.numbers?this.#number(packed % 8):this.#value()
+changes[key]=target[key]=action===STEP.numbers?this.#d3(packed % 8):this.#g3()
 }
-if(action===STEP.repeat)steps.#at=after
+if(action===STEP.repeat)steps.#z2=after
 at++
 }
 }
 }
-#writable(value){
-if(!this.#isImmutable)return value
+#e3(value){
+if(!this.#c3)return value
 const keys=KEYS.get(value)
 if(!keys)return value.slice()
 const copy={...value}
 KEYS.set(copy,keys)
 return copy
 }
-#value(){
-const kind=this.#bytes[this.#at++]
-if(kind<5)return this.#number(kind)
+#g3(){
+const kind=this.#a3[this.#z2++]
+if(kind<5)return this.#d3(kind)
 if(kind<8)return [null,false,true][kind - 5]
-const count=this.#number(0,false)
-if(kind===8)return this.#text(count)
-if(kind===9)return Array.from({length:count},()=>this.#value())
+const count=this.#d3(0,false)
+if(kind===8)return this.#i3(count)
+if(kind===9)return Array.from({length:count},()=>this.#g3())
 const keys=Array.from({length:count},()=>"")
 const value={}
-keys.forEach((_,place)=>(value[own(value,(keys[place]=this.#key()))]=this.#value()))
+keys.forEach((_,place)=>(value[own(value,(keys[place]=this.#h3()))]=this.#g3()))
 KEYS.set(value,keys)
 return value
 }
-#key(){
-const place=this.#number(0,false)
-return place % 2?(this.#names[(place - 1)/ 2] ??= this.#text(this.#number(0, false))) : this.#text(place / 2)
+#h3(){
+const place=this.#d3(0,false)
+return place % 2?(this.#y2[(place - 1)/ 2] ??= this.#i3(this.#d3(0, false))) : this.#i3(place / 2)
 }
-#text(length){
-return decodeUtf8(this.#bytes,this.#at,(this.#at +=length))
+#i3(length){
+return decodeUtf8(this.#a3,this.#z2,(this.#z2 +=length))
 }
-#number(kind,signed=true){
-if(kind===1)return this.#view.getFloat32((this.#at +=4)- 4,true)
-if(kind===2)return this.#view.getFloat64((this.#at +=8)- 8,true)
+#d3(kind,signed=true){
+if(kind===1)return this.#b3.getFloat32((this.#z2 +=4)- 4,true)
+if(kind===2)return this.#b3.getFloat64((this.#z2 +=8)- 8,true)
 let number=0
-for(let unit=1,byte=128; byte>127; unit*=128)number +=((byte=this.#bytes[this.#at++])% 128)*unit
+for(let unit=1,byte=128; byte>127; unit*=128)number +=((byte=this.#a3[this.#z2++])% 128)*unit
 if(signed)number=number % 2?-(number + 1)/ 2 : number / 2
 return kind?number / (kind === 3 ? 10 : 100) : number
 }
@@ -1052,440 +1052,440 @@ playerId=""
 token=""
 state
 own
-#status="joining"
-#config
-#link
-#search
-#connectedAt=0
-#shortLivedCount=0
-#tolerance=1
-#leaving
-#onEnd
-#inbox=new Inbox()
-#rollbacks=new Rollbacks()
-#moments=new Moments()
-#deadlines=new Map()
-#outbox=new Outbox((message)=>this.#inbox.reportLimit(message))
-#requests=new Requests(()=>this.#link)
-#statusHandlers=new Set()
-#stateHandlers=new Set()
-#ownHandlers=new Set()
-#tickHandlers=new Set()
-#settleFirstState=()=>{}
-#firstState=new Promise((resolve)=>(this.#settleFirstState=resolve))
+#j3="joining"
+#b2
+#t1
+#k3
+#l3=0
+#m3=0
+#n3=1
+#o3
+#p3
+#q3=new Inbox()
+#r3=new Rollbacks()
+#s3=new Moments()
+#t3=new Map()
+#u3=new Outbox((message)=>this.#q3.reportLimit(message))
+#w=new Requests(()=>this.#t1)
+#v3=new Set()
+#w3=new Set()
+#x3=new Set()
+#y3=new Set()
+#z3=()=>{}
+#a4=new Promise((resolve)=>(this.#z3=resolve))
 constructor(config){
-this.#config=config
+this.#b2=config
 }
 static async enter(config,call,onEnd,urls=config.addresses.ordered()){
 const room=new Room(config)
-room.#onEnd=onEnd
-for(const event of WAKE_EVENTS)globalThis.addEventListener?.(event,room.#wake)
+room.#p3=onEnd
+for(const event of WAKE_EVENTS)globalThis.addEventListener?.(event,room.#b4)
 try{
-const response=await room.#takeSeat(new Search(config),call,urls,config.timeoutMs)
-if(response?.state&&room.state===undefined)await room.#awaitFirstState()
+const response=await room.#c4(new Search(config),call,urls,config.timeoutMs)
+if(response?.state&&room.state===undefined)await room.#d4()
 }catch(error){
-room.#finish()
+room.#e4()
 throw error
 }
 return(room)
 }
 get status(){
-return(this.#status)
+return(this.#j3)
 }
 get address(){
-return this.#link?.url??""
+return this.#t1?.url??""
 }
 get ping(){
-return this.#link?.heartbeat.ping
+return this.#t1?.heartbeat.ping
 }
 timeLeft(name){
-const deadline=this.#deadlines.get(name)
+const deadline=this.#t3.get(name)
 return deadline===undefined?undefined:Math.max(deadline - Date.now(),0)
 }
 send(type,data){
-return this.#status!=="left" && this.#outbox.send({ type, data }, this.#link)
+return this.#j3!=="left" && this.#u3.send({ type, data }, this.#t1)
 }
-async request(type,data,{timeoutMs=this.#config.timeoutMs}={}){
-if(this.#leaving||this.#status==="left") {
+async request(type,data,{timeoutMs=this.#b2.timeoutMs}={}){
+if(this.#o3||this.#j3==="left") {
 throw new RoomraftError("UNAVAILABLE", `"${type}" was not sent: the player has left the room`)
 }
 if(!this.token)throw new RoomraftError("INVALID_REQUEST", `"${type}" was not sent: spectators cannot make requests`)
-return this.#requests.request(type,data,timeoutMs)
+return this.#w.request(type,data,timeoutMs)
 }
 onMessage(type,handler){
-return this.#inbox.on(type,handler)
+return this.#q3.on(type,handler)
 }
 onBinary(handler){
-return this.#inbox.on(BINARY,handler)
+return this.#q3.on(BINARY,handler)
 }
 onStatus(handler){
-return subscribe(this.#statusHandlers,handler)
+return subscribe(this.#v3,handler)
 }
 onState(handler){
 if(this.state!==undefined)defer(()=>notify([handler],this.state,this.state))
-return subscribe(this.#stateHandlers,handler)
+return subscribe(this.#w3,handler)
 }
 onOwn(handler){
 if(this.own!==undefined)defer(()=>notify([handler],this.own))
-return subscribe(this.#ownHandlers,handler)
+return subscribe(this.#x3,handler)
 }
 onTick(handler){
-return subscribe(this.#tickHandlers,handler)
+return subscribe(this.#y3,handler)
 }
 onRollback(handler){
-return subscribe(this.#rollbacks.handlers,handler)
+return subscribe(this.#r3.handlers,handler)
 }
 leave(){
-this.#leaving??=this.#leave()
-return this.#leaving
+this.#o3??=this.#f4()
+return this.#o3
 }
-async #leave(){
-this.#onEnd?.(this.id)
-if(!this.#requests.isIdle)await this.#requests.untilIdle()
-for(let remainingMs=LEAVE_TIMEOUT_MS; this.#link&&remainingMs>0; remainingMs -=LEAVE_RETRY_MS){
-const outcome=await this.#link.request("LeaveRoom", {}, remainingMs).catch((error) => error)
+async #f4(){
+this.#p3?.(this.id)
+if(!this.#w.isIdle)await this.#w.untilIdle()
+for(let remainingMs=LEAVE_TIMEOUT_MS; this.#t1&&remainingMs>0; remainingMs -=LEAVE_RETRY_MS){
+const outcome=await this.#t1.request("LeaveRoom", {}, remainingMs).catch((error) => error)
 if(outcome?.code!=="RATE_LIMITED") break
 await new Promise((resolve)=>setTimeout(resolve,LEAVE_RETRY_MS))
 }
-this.#finish()
+this.#e4()
 }
-async #awaitFirstState(){
-const expire=()=>this.#finish(new RoomraftError("TIMEOUT", "the room did not send its state"))
-const cancel=countdown(this.#config.timeoutMs,expire,()=>this.#link?.heartbeat.isTransferring)
-const error=await this.#firstState
+async #d4(){
+const expire=()=>this.#e4(new RoomraftError("TIMEOUT", "the room did not send its state"))
+const cancel=countdown(this.#b2.timeoutMs,expire,()=>this.#t1?.heartbeat.isTransferring)
+const error=await this.#a4
 cancel()
 if(error)throw error
 }
-#receive(name,data){
-this.#rollbacks.observe(name,data)
-this.#moments.observe(name)
+#g4(name,data){
+this.#r3.observe(name,data)
+this.#s3.observe(name)
 if(name===BINARY){
-this.#receiveBinary(data)
+this.#h4(data)
 }else if(name==="RoomMessage") {
-this.#receiveMessage(data)
+this.#i4(data)
 }else if(name==="$redirect") {
 const moved=new RoomraftError("UNAVAILABLE", "the room has moved to another server")
-this.#reconnect(moved,resolveRedirect(data.address,this.address))
+this.#j4(moved,resolveRedirect(data.address,this.address))
 }else if(name==="$timers") {
-this.#deadlines=new Map(Object.entries(data).map(([timer,leftMs])=>[timer,Date.now()+ leftMs]))
+this.#t3=new Map(Object.entries(data).map(([timer,leftMs])=>[timer,Date.now()+ leftMs]))
 }else if(name==="$tick") {
-notify(this.#tickHandlers,...data)
+notify(this.#y3,...data)
 }else if(name==="$restored") {
-this.#requests.repeatAll()
+this.#w.repeatAll()
 }else if(name==="$uncertain") {
 const uncertain=withoutRequests(data.messages)
 const error=new RoomraftError("UNAVAILABLE", "the room's server was lost")
-if(uncertain.length)notify(this.#statusHandlers,this.#status,{error,uncertain,unsent:[]})
+if(uncertain.length)notify(this.#v3,this.#j3,{error,uncertain,unsent:[]})
 }
 }
-#receiveBinary(buffer){
-const reader=new Reader(buffer,this.#config.immutableState)
-if(!reader.isState)return this.#inbox.deliver(BINARY,buffer)
-this.#moments.receive(reader.isOwn,()=>{
-if(reader.isOwn)return this.#setOwn(reader.read(this.own).value)
+#h4(buffer){
+const reader=new Reader(buffer,this.#b2.immutableState)
+if(!reader.isState)return this.#q3.deliver(BINARY,buffer)
+this.#s3.receive(reader.isOwn,()=>{
+if(reader.isOwn)return this.#k4(reader.read(this.own).value)
 const{value,changes}=reader.read(this.state)
-return this.#setState(value,changes,value===changes)
+return this.#l4(value,changes,value===changes)
 })
 }
-#receiveMessage(message){
+#i4(message){
 const{type,data}=message
-if(type==="$response") return this.#requests.receive(data)
-if(type==="$own") return this.#moments.receive(true, () => this.#setOwn(updated(this.own, message)))
-if(type==="$state") return this.#moments.receive(false, () => this.#setJsonState(message))
-this.#inbox.deliver(type,data)
+if(type==="$response") return this.#w.receive(data)
+if(type==="$own") return this.#s3.receive(true, () => this.#k4(updated(this.own, message)))
+if(type==="$state") return this.#s3.receive(false, () => this.#m4(message))
+this.#q3.deliver(type,data)
 if(type!=="$left") return
 const removed=new RoomraftError("REMOVED", data.reason, data.reason === UNFILLED ? "unfilled" : undefined)
-if(data.canReconnect)this.#reconnect(removed)
-else this.#finish(removed)
+if(data.canReconnect)this.#j4(removed)
+else this.#e4(removed)
 }
-#setJsonState(message){
-const tell=this.#setState(updated(this.state,message),message.data,message.whole)
+#m4(message){
+const tell=this.#l4(updated(this.state,message),message.data,message.whole)
 return()=>{
 tell()
-this.#inbox.deliver("$state", message.data)
+this.#q3.deliver("$state", message.data)
 }
 }
-#setState(state,changes,isWhole){
+#l4(state,changes,isWhole){
 this.state=state
 if(isWhole&&this.own!==undefined){
 this.own=undefined
-setTimeout(()=>this.own===undefined&&this.#setOwn(undefined)(),OWN_STATE_WAIT_MS)
+setTimeout(()=>this.own===undefined&&this.#k4(undefined)(),OWN_STATE_WAIT_MS)
 }
-this.#settleFirstState()
-return()=>notify(this.#stateHandlers,state,changes)
+this.#z3()
+return()=>notify(this.#w3,state,changes)
 }
-#setOwn(value){
+#k4(value){
 this.own=value
 return()=>{
-notify(this.#ownHandlers,value)
-this.#inbox.deliver("$own", value)
+notify(this.#x3,value)
+this.#q3.deliver("$own", value)
 }
 }
-async #takeSeat(search,call,urls,timeoutMs){
-this.#search=search
+async #c4(search,call,urls,timeoutMs){
+this.#k3=search
 const{link,response}=await search.run(call,urls,timeoutMs)
-this.#search=undefined
-if(this.#status==="left") return link.close()
-this.#link=link
-link.heartbeat.tolerance=this.#tolerance
-this.#connectedAt=Date.now()
+this.#k3=undefined
+if(this.#j3==="left") return link.close()
+this.#t1=link
+link.heartbeat.tolerance=this.#n3
+this.#l3=Date.now()
 this.id=response.roomId
 this.playerId=response.playerId
 this.token=response.sessionToken
-this.#outbox.flush(link)
-this.#requests.repeatAll()
-this.#setStatus("playing")
+this.#u3.flush(link)
+this.#w.repeatAll()
+this.#n4("playing")
 link.listen(
 (name,data)=>{
-if(this.#link!==link)return
-if(this.ping!==undefined)this.#tolerance=link.heartbeat.tolerance=1
-this.#receive(name,data)
+if(this.#t1!==link)return
+if(this.ping!==undefined)this.#n3=link.heartbeat.tolerance=1
+this.#g4(name,data)
 },
-(error)=>this.#link===link&&this.#reconnect(error),
+(error)=>this.#t1===link&&this.#j4(error),
 )
 return response
 }
-async #reconnect(error,target){
-if(this.#leaving&&this.#requests.isIdle)return this.#finish()
-if(!this.#link)return
-const{url,isSilent,error:hasClosed}=this.#link
-if(isSilent)this.#tolerance=Math.min(this.#tolerance*2,4)
-const{addresses}=this.#config
+async #j4(error,target){
+if(this.#o3&&this.#w.isIdle)return this.#e4()
+if(!this.#t1)return
+const{url,isSilent,error:hasClosed}=this.#t1
+if(isSilent)this.#n3=Math.min(this.#n3*2,4)
+const{addresses}=this.#b2
 if(hasClosed)addresses.onFailed(url)
 const urls=Array.from(new Set([target??[],hasClosed?[]:url,addresses.ordered(),url].flat()))
-const wasShortLived=!target&&Date.now()- this.#connectedAt<SHORT_LIVED_MS
-this.#shortLivedCount=wasShortLived?this.#shortLivedCount + 1:0
-this.#setStatus("reconnecting", error, this.#disconnect())
+const wasShortLived=!target&&Date.now()- this.#l3<SHORT_LIVED_MS
+this.#m3=wasShortLived?this.#m3 + 1:0
+this.#n4("reconnecting", error, this.#o4())
 if(this.status!=="reconnecting") return
-const search=(this.#search=new Search(this.#config,isSilent?[url]:[]))
+const search=(this.#k3=new Search(this.#b2,isSilent?[url]:[]))
 const call=this.token
 ?{name:"ReconnectRoom", input: { sessionToken: this.token, ...CAPABILITIES } }
 :{name:"JoinRoom", input: { roomId: this.id, watch: true, ...CAPABILITIES } }
 try{
-if(this.#shortLivedCount>1)await search.backOff(this.#shortLivedCount*1_000)
-await this.#takeSeat(search,call,urls,RECONNECT_TIMEOUT_MS)
+if(this.#m3>1)await search.backOff(this.#m3*1_000)
+await this.#c4(search,call,urls,RECONNECT_TIMEOUT_MS)
 }catch(final){
-this.#finish((final))
+this.#e4((final))
 }
 }
-#finish(error){
-if(this.#status==="left") return
-for(const event of WAKE_EVENTS)globalThis.removeEventListener?.(event,this.#wake)
-this.#search?.stop()
-if(this.id)this.#onEnd?.(this.id,error)
-this.#settleFirstState(error)
-this.#requests.giveUpAll(error?.message??"the player has left the room")
-this.#setStatus("left", error, this.#disconnect(), this.#outbox.drain())
+#e4(error){
+if(this.#j3==="left") return
+for(const event of WAKE_EVENTS)globalThis.removeEventListener?.(event,this.#b4)
+this.#k3?.stop()
+if(this.id)this.#p3?.(this.id,error)
+this.#z3(error)
+this.#w.giveUpAll(error?.message??"the player has left the room")
+this.#n4("left", error, this.#o4(), this.#u3.drain())
 }
-#disconnect(){
-const link=this.#link
-this.#link=undefined
-this.#moments.reset()
+#o4(){
+const link=this.#t1
+this.#t1=undefined
+this.#s3.reset()
 link?.close()
 return link?.unconfirmed??[]
 }
-#setStatus(status,error,uncertain=[],unsent=[]){
-this.#status=status
-notify(this.#statusHandlers,status,{error,uncertain:withoutRequests(toMessages(uncertain)),unsent:toMessages(unsent)})
+#n4(status,error,uncertain=[],unsent=[]){
+this.#j3=status
+notify(this.#v3,status,{error,uncertain:withoutRequests(toMessages(uncertain)),unsent:toMessages(unsent)})
 }
-#wake=()=>{
-this.#search?.wake()
-this.#link?.check()
+#b4=()=>{
+this.#k3?.wake()
+this.#t1?.check()
 }
 }
 class RoomList{
-#config
-#call
-#handler
-#rooms=new Map()
-#search
-#link
-#isStopped=false
+#b2
+#p4
+#q4
+#r4=new Map()
+#k3
+#t1
+#s4=false
 constructor(config,query,handler){
-this.#config=config
-this.#call={name:"WatchRooms", input: { ...query, addresses: true } }
-this.#handler=handler
+this.#b2=config
+this.#p4={name:"WatchRooms", input: { ...query, addresses: true } }
+this.#q4=handler
 }
 async start(){
-await this.#connect()
+await this.#f2()
 return new Promise((resolve,reject)=>{
-const{timeoutMs}=this.#config
+const{timeoutMs}=this.#b2
 const expire=()=>{
-this.#stop()
+this.#t4()
 reject(new RoomraftError("TIMEOUT", `no server sent the list within ${timeoutMs / 1000} s`))
 }
-const cancel=countdown(timeoutMs,expire,()=>!this.#link?.error&&this.#link?.heartbeat.isTransferring)
-this.#follow(()=>{
+const cancel=countdown(timeoutMs,expire,()=>!this.#t1?.error&&this.#t1?.heartbeat.isTransferring)
+this.#u4(()=>{
 cancel()
-resolve(()=>this.#stop())
+resolve(()=>this.#t4())
 })
 })
 }
-#stop(){
-this.#isStopped=true
-this.#search?.stop()
+#t4(){
+this.#s4=true
+this.#k3?.stop()
 }
-async #connect(){
-const{addresses,timeoutMs}=this.#config
-this.#link=undefined
-this.#search=new Search(this.#config)
-this.#link=(await this.#search.run(this.#call,addresses.ordered(),timeoutMs)).link
+async #f2(){
+const{addresses,timeoutMs}=this.#b2
+this.#t1=undefined
+this.#k3=new Search(this.#b2)
+this.#t1=(await this.#k3.run(this.#p4,addresses.ordered(),timeoutMs)).link
 }
-async #follow(onList){
-for(let lostAt=Date.now();!this.#isStopped;){
-const link=this.#link
+async #u4(onList){
+for(let lostAt=Date.now();!this.#s4;){
+const link=this.#t1
 if(link){
-await this.#read(link,onList)
-this.#config.addresses.onFailed(link.url)
+await this.#d1(link,onList)
+this.#b2.addresses.onFailed(link.url)
 lostAt=Date.now()
 }
-if(!this.#isStopped)await this.#search?.backOff(Date.now()- lostAt)
-if(!this.#isStopped)await this.#connect().catch(()=>{})
+if(!this.#s4)await this.#k3?.backOff(Date.now()- lostAt)
+if(!this.#s4)await this.#f2().catch(()=>{})
 }
 }
-#read(link,onList){
+#d1(link,onList){
 return new Promise((resolve)=>{
 link.listen((name,data)=>{
 if(name!=="$rooms") return
 if(data.stale)return link.close()
-this.#apply(data)
+this.#v4(data)
 onList()
 },resolve)
 })
 }
-#apply({whole,rooms,removed=[],positions}){
-if(whole)this.#rooms.clear()
-for(const roomId of removed)this.#rooms.delete(roomId)
-for(const room of rooms)this.#rooms.set(room.roomId,room)
+#v4({whole,rooms,removed=[],positions}){
+if(whole)this.#r4.clear()
+for(const roomId of removed)this.#r4.delete(roomId)
+for(const room of rooms)this.#r4.set(room.roomId,room)
 if(positions){
 const moved=new Set(rooms)
-const ordered=Array.from(this.#rooms.values()).filter((room)=>!moved.has(room))
+const ordered=Array.from(this.#r4.values()).filter((room)=>!moved.has(room))
 rooms.forEach((room,index)=>ordered.splice(positions[index],0,room))
-this.#rooms=new Map(ordered.map((room)=>[room.roomId,room]))
+this.#r4=new Map(ordered.map((room)=>[room.roomId,room]))
 }
-notify([this.#handler],Array.from(this.#rooms.values()))
+notify([this.#q4],Array.from(this.#r4.values()))
 }
 }
 const REQUEUE_TIMEOUT_MS=60_000
 const SEAT_LOST_OUTAGE_MS=4_000
 const LINGER_MS=1_000
 class Ticket{
-#config
-#input
-#playerData
-#key
-#onWait
-#signal
-#resume
-#search
-#link
-#replaced
-#joining
-#caller
+#b2
+#w4
+#x4
+#h3
+#y4
+#z4
+#a5
+#k3
+#t1
+#b5
+#c5
+#d5
 constructor(config,input,playerData){
-this.#config=config
-this.#input=input
-this.#playerData=playerData
-this.#key=config.singleSearches&&JSON.stringify([input,playerData])
+this.#b2=config
+this.#w4=input
+this.#x4=playerData
+this.#h3=config.singleSearches&&JSON.stringify([input,playerData])
 }
 static async findMatch(config,queue,{playerData,onWait,signal,...input}){
 const own=new Ticket(config,{queue,...input},playerData)
-const ticket=own.#others().find((other)=>other.#key===own.#key&&!other.#isEnded&&!signal?.aborted)??own
-ticket.#signal?.removeEventListener("abort", ticket.#stop)
-ticket.#caller?.reject(replaced())
-ticket.#onWait=onWait
-ticket.#signal=signal
-signal?.addEventListener("abort", ticket.#stop)
+const ticket=own.#e5().find((other)=>other.#h3===own.#h3&&!other.#f5&&!signal?.aborted)??own
+ticket.#z4?.removeEventListener("abort", ticket.#t4)
+ticket.#d5?.reject(replaced())
+ticket.#y4=onWait
+ticket.#z4=signal
+signal?.addEventListener("abort", ticket.#t4)
 return new Promise((resolve,reject)=>{
-ticket.#caller={resolve,reject}
-if(ticket===own)own.#run().then((room)=>own.#caller?.resolve(room),(error)=>own.#caller?.reject(error))
+ticket.#d5={resolve,reject}
+if(ticket===own)own.#g5().then((room)=>own.#d5?.resolve(room),(error)=>own.#d5?.reject(error))
 })
 }
-async #run(){
-const{singleSearches,pastMatches}=this.#config
-this.#resume=pastMatches.takeWait(this.#input.queue)
-if(!this.#isEnded)this.#replaceOthers(this.#input.queue)
+async #g5(){
+const{singleSearches,pastMatches}=this.#b2
+this.#a5=pastMatches.takeWait(this.#w4.queue)
+if(!this.#f5)this.#h5(this.#w4.queue)
 singleSearches?.add(this)
 try{
-for(let timeoutMs=this.#config.timeoutMs; ; timeoutMs=REQUEUE_TIMEOUT_MS){
-this.#throwIfAborted()
-const search=(this.#search=new Search(this.#config))
-const seat=await this.#wait(search,timeoutMs)
-for(let other; seat&&(other=this.#others().find((ticket)=>ticket.#joining));)await other.#joining
-this.#throwIfAborted()
-const room=seat&&(await this.#join(seat))
+for(let timeoutMs=this.#b2.timeoutMs; ; timeoutMs=REQUEUE_TIMEOUT_MS){
+this.#i5()
+const search=(this.#k3=new Search(this.#b2))
+const seat=await this.#j5(search,timeoutMs)
+for(let other; seat&&(other=this.#e5().find((ticket)=>ticket.#c5));)await other.#c5
+this.#i5()
+const room=seat&&(await this.#k5(seat))
 if(room)return room
-this.#throwIfAborted()
+this.#i5()
 await search.backOff(seat?SEAT_LOST_OUTAGE_MS:0)
 }
 }catch(error){
-this.#throwIfAborted()
+this.#i5()
 throw error
 }finally{
-this.#link?.close()
+this.#t1?.close()
 singleSearches?.delete(this)
-this.#signal?.removeEventListener("abort", this.#stop)
+this.#z4?.removeEventListener("abort", this.#t4)
 }
 }
-get #isEnded(){
-return this.#replaced||this.#signal?.aborted
+get #f5(){
+return this.#b5||this.#z4?.aborted
 }
-#stop=()=>{
-this.#link?.request("LeaveQueue", {}).catch(() => {})
-this.#search?.stop()
+#t4=()=>{
+this.#t1?.request("LeaveQueue", {}).catch(() => {})
+this.#k3?.stop()
 }
-#others(){
-return Array.from(this.#config.singleSearches??[]).filter((ticket)=>ticket!==this)
+#e5(){
+return Array.from(this.#b2.singleSearches??[]).filter((ticket)=>ticket!==this)
 }
-#replaceOthers(queue){
-for(const other of this.#others().filter((ticket)=>!queue||ticket.#input.queue===queue)){
-other.#replaced=replaced()
-other.#stop()
+#h5(queue){
+for(const other of this.#e5().filter((ticket)=>!queue||ticket.#w4.queue===queue)){
+other.#b5=replaced()
+other.#t4()
 }
 }
-#throwIfAborted(){
-if(this.#replaced)throw this.#replaced
-if(!this.#signal?.aborted)return
-const{reason=Object.assign(new Error("the search was aborted"), { name: "AbortError" }) } = this.#signal
+#i5(){
+if(this.#b5)throw this.#b5
+if(!this.#z4?.aborted)return
+const{reason=Object.assign(new Error("the search was aborted"), { name: "AbortError" }) } = this.#z4
 throw reason
 }
-async #wait(search,timeoutMs){
-const{addresses,pastMatches}=this.#config
-const input={...this.#input,addresses:true,reasons:true}
-const call={name:"FindMatch", input: { ...input, resume: this.#resume, formerRooms: pastMatches.roomIds } }
+async #j5(search,timeoutMs){
+const{addresses,pastMatches}=this.#b2
+const input={...this.#w4,addresses:true,reasons:true}
+const call={name:"FindMatch", input: { ...input, resume: this.#a5, formerRooms: pastMatches.roomIds } }
 const{link}=await search.run(call,addresses.ordered(),timeoutMs)
-this.#link=link
+this.#t1=link
 const outcome=new Promise((resolve,reject)=>{
 const onMessage=(name,data)=>{
 if(name==="$match") resolve(data)
 if(name==="$unmatched") reject(new RoomraftError(data.code, data.message, data.reason))
 if(name!=="$waiting") return
-const{resume=this.#resume,...status}=data
-this.#resume=resume
-if(this.#onWait)notify([this.#onWait],status)
+const{resume=this.#a5,...status}=data
+this.#a5=resume
+if(this.#y4)notify([this.#y4],status)
 }
 link.listen(onMessage,()=>resolve(undefined))
 })
 const seat=await outcome
-if(!seat&&!this.#isEnded)addresses.onFailed(link.url)
+if(!seat&&!this.#f5)addresses.onFailed(link.url)
 return seat
 }
-async #join({roomId,reservation,team}){
-const input={roomId,reservation,playerData:this.#playerData,...CAPABILITIES}
-const{pastMatches,singleSearches}=this.#config
+async #k5({roomId,reservation,team}){
+const input={roomId,reservation,playerData:this.#x4,...CAPABILITIES}
+const{pastMatches,singleSearches}=this.#b2
 const onEnd=(id,error)=>{
 pastMatches.add(id)
-if(error?.reason==="unfilled") pastMatches.keepWait(this.#input.queue, this.#resume)
+if(error?.reason==="unfilled") pastMatches.keepWait(this.#w4.queue, this.#a5)
 }
-const entering=Room.enter(this.#config,{name:"JoinRoom", input }, onEnd).then((room) => {
-if(!this.#isEnded)this.#replaceOthers()
+const entering=Room.enter(this.#b2,{name:"JoinRoom", input }, onEnd).then((room) => {
+if(!this.#f5)this.#h5()
 return room
 })
-const lingering=setTimeout(()=>this.#link?.close(),LINGER_MS)
-this.#joining=entering.catch(()=>{}).then(()=>{
+const lingering=setTimeout(()=>this.#t1?.close(),LINGER_MS)
+this.#c5=entering.catch(()=>{}).then(()=>{
 clearTimeout(lingering)
-this.#link?.close()
-this.#joining=undefined
+this.#t1?.close()
+this.#c5=undefined
 })
 const room=await entering.catch((error)=>{
 if(error.code==="NOT_FOUND" || isTemporary(error)) return
@@ -1494,7 +1494,7 @@ throw error
 })
 if(!room)return
 if(singleSearches)pastMatches.add(roomId)
-if(!this.#isEnded)return Object.assign(room,{team})
+if(!this.#f5)return Object.assign(room,{team})
 await room.leave()
 }
 }
@@ -1503,9 +1503,9 @@ return new RoomraftError("INVALID_REQUEST", "another search of this client has r
 }
 const DEFAULT_TIMEOUT_MS=10_000
 export class Client{
-#config
-#warnedFilters=new Set()
-#keepsSeatsAt
+#b2
+#l5=new Set()
+#m5
 constructor(addresses,options={}){
 const{WebSocket:Socket=globalThis.WebSocket,token,immutableState=false,timeoutMs=DEFAULT_TIMEOUT_MS}=options
 const urls=[addresses??[]].flat().map(resolveAddress)
@@ -1515,37 +1515,37 @@ if(!(timeoutMs>0))throw new TypeError("timeoutMs must be a positive number")
 const attemptMs=Math.max(timeoutMs,DEFAULT_TIMEOUT_MS)
 const isFirefox=Socket===globalThis.WebSocket&&/Firefox\//.test(globalThis.navigator?.userAgent)
 const probe=isFirefox?new Probe():undefined
-if(options.keepSeat)this.#keepsSeatsAt=urls.map(withoutQuery)
+if(options.keepSeat)this.#m5=urls.map(withoutQuery)
 const book=new AddressBook(urls)
 const queues={pastMatches:new PastMatches(),singleSearches:options.singleSearch?new Set():undefined}
-this.#config={Socket,token,addresses:book,immutableState,timeoutMs,attemptMs,handshakeMs:0,isFirefox,probe,...queues}
+this.#b2={Socket,token,addresses:book,immutableState,timeoutMs,attemptMs,handshakeMs:0,isFirefox,probe,...queues}
 }
 joinOrCreate(roomType,options={}){
 const{metadata,...rest}=options
-this.#checkFilter(metadata)
-return this.#join({roomType,...rest,query:metadata&&{metadata}})
+this.#n5(metadata)
+return this.#k5({roomType,...rest,query:metadata&&{metadata}})
 }
 join(roomId,options={}){
-return this.#join({roomId,playerData:options.playerData})
+return this.#k5({roomId,playerData:options.playerData})
 }
 joinNamed(roomType,key,options={}){
-return this.#join({roomType,roomKey:key??"", playerData: options.playerData })
+return this.#k5({roomType,roomKey:key??"", playerData: options.playerData })
 }
 watch(roomId){
-return this.#join({roomId,watch:true})
+return this.#k5({roomId,watch:true})
 }
 findMatch(queue,options={}){
-return this.#keep({queue},()=>Ticket.findMatch(this.#config,queue,options),options.signal)
+return this.#o5({queue},()=>Ticket.findMatch(this.#b2,queue,options),options.signal)
 }
 reconnect(token){
-return this.#reconnect(token,true)
+return this.#j4(token,true)
 }
 async list(query={}){
-this.#checkFilter(query?.metadata)
+this.#n5(query?.metadata)
 const limit=query?.limit??Infinity
 const found=new Map()
 for(let page=query; ;){
-const{rooms,nextOffset}=await this.#request("ListRooms", page)
+const{rooms,nextOffset}=await this.#v2("ListRooms", page)
 for(const room of rooms)found.set(room.roomId,room)
 if(!nextOffset||found.size>=limit)return Array.from(found.values())
 page={...query,offset:nextOffset,limit:query?.limit&&limit - found.size}
@@ -1553,40 +1553,40 @@ page={...query,offset:nextOffset,limit:query?.limit&&limit - found.size}
 }
 watchRooms(query,handler){
 if(typeof handler!=="function") throw new TypeError("watchRooms takes a query and a function: watchRooms({ type }, (rooms) => …)")
-this.#checkFilter(query?.metadata)
-return new RoomList(this.#config,query,handler).start()
+this.#n5(query?.metadata)
+return new RoomList(this.#b2,query,handler).start()
 }
 info(roomId){
-return this.#request("GetRoomInfo", { roomId })
+return this.#v2("GetRoomInfo", { roomId })
 }
-#reconnect(token,mayBeReserved,urls){
+#j4(token,mayBeReserved,urls){
 const call={name:"ReconnectRoom", input: { sessionToken: token, ...CAPABILITIES }, mayBeReserved }
-return Room.enter(this.#config,call,(roomId)=>this.#config.pastMatches.add(roomId),urls)
+return Room.enter(this.#b2,call,(roomId)=>this.#b2.pastMatches.add(roomId),urls)
 }
-#join(input){
-const enter=()=>Room.enter(this.#config,{name:"JoinRoom", input: { ...input, ...CAPABILITIES } })
-return input.watch?enter():this.#keep({...input,playerData:undefined,options:undefined},enter)
+#k5(input){
+const enter=()=>Room.enter(this.#b2,{name:"JoinRoom", input: { ...input, ...CAPABILITIES } })
+return input.watch?enter():this.#o5({...input,playerData:undefined,options:undefined},enter)
 }
-#keep(call,enter,signal){
-const{addresses}=this.#config
+#o5(call,enter,signal){
+const{addresses}=this.#b2
 const resume=async(seat)=>{
-const room=await this.#reconnect(seat.token,false,addresses.recall(seat.addresses??[]))
+const room=await this.#j4(seat.token,false,addresses.recall(seat.addresses??[]))
 if(!signal?.aborted)return room
 await room.leave()
 throw signal.reason
 }
-return this.#keepsSeatsAt?keepSeat(this.#keepsSeatsAt,addresses,call,resume,enter):enter()
+return this.#m5?keepSeat(this.#m5,addresses,call,resume,enter):enter()
 }
-async #request(name,input){
-const{addresses,timeoutMs}=this.#config
-const{link,response}=await new Search(this.#config).run({name,input},addresses.ordered(),timeoutMs)
+async #v2(name,input){
+const{addresses,timeoutMs}=this.#b2
+const{link,response}=await new Search(this.#b2).run({name,input},addresses.ordered(),timeoutMs)
 link.close()
 return response
 }
-#checkFilter(metadata){
+#n5(metadata){
 for(const [key,value] of Object.entries(metadata??{})){
-if(value!==undefined||this.#warnedFilters.has(key))continue
-this.#warnedFilters.add(key)
+if(value!==undefined||this.#l5.has(key))continue
+this.#l5.add(key)
 warn(`the filter metadata.${key} is undefined, so it matches every room`)
 }
 }
