@@ -10,7 +10,7 @@ use roomraft::{
 };
 use test_support::{
     process::{ARGUMENTS, Cluster},
-    wait::{DEADLINE, poll, until},
+    wait::{DEADLINE, poll},
 };
 
 #[derive(Serialize, Deserialize)]
@@ -146,14 +146,6 @@ impl Runs {
 
     async fn owner(&self, cluster: &Cluster) -> usize {
         let room = self.seat.joined().expect("a seat").room_id.as_str();
-        until("the room's owner", async || {
-            for (place, node) in cluster.nodes.iter().enumerate() {
-                if node.runs(room).await? {
-                    return Ok(place);
-                }
-            }
-            Err(room.to_owned())
-        })
-        .await
+        crate::requests::owner(cluster, room).await
     }
 }

@@ -97,7 +97,7 @@ async fn more_answers(answered: &AtomicUsize) {
     until("more answers", async || if answered.load(Ordering::SeqCst) >= wanted { Ok(()) } else { Err(wanted) }).await;
 }
 
-async fn owner(cluster: &Cluster, room: &str) -> usize {
+pub(crate) async fn owner(cluster: &Cluster, room: &str) -> usize {
     until("the room's owner", async || {
         for (place, node) in cluster.nodes.iter().enumerate() {
             if node.runs(room).await? {
