@@ -140,7 +140,8 @@ impl LocalServer {
             tokio::select! {
                 biased;
                 () = self.shared.lease.over_for(patience) => return,
-                () = self.majority_stopped(), if is_saved || self.phase() == Phase::Stopping => return,
+                // A stop cancels after its rooms have ended.
+                () = self.majority_stopped(), if is_saved || self.cancel.is_cancelled() => return,
                 _ = majority_leaves.changed() => {}
             }
         }
