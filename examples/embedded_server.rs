@@ -6,7 +6,7 @@
 use std::{error::Error, net::IpAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use roomraft::{prelude::*, relay::RelayOptions, server::OpsOptions};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -37,7 +37,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let file = std::env::args().nth(1).ok_or("usage: embedded_server FILE")?;
     let config: Config = toml::from_str(&std::fs::read_to_string(file)?)?;
     let security = ClusterSecurity::Secret(ClusterSecret::read(&config.secret_file)?);
-    let mut terminate = signal(SignalKind::terminate())?;
+    #[cfg(unix)]
+    let mut terminate = signal::unix::signal(signal::unix::SignalKind::terminate())?;
+    #[cfg(windows)]
+    let mut terminate = signal::windows::ctrl_c()?;
 
     let server = Server::builder()
         .bind_address(config.public_address)

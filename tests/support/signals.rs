@@ -3,12 +3,10 @@
 use std::process::Child;
 
 use nix::{
-    sys::{
-        signal::{Signal, kill},
-        wait::{Id, WaitPidFlag, waitid},
-    },
+    sys::signal::{Signal, kill},
     unistd::Pid,
 };
+use rustix::process::{self, WaitId, WaitIdOptions, waitid};
 
 /// Sends a signal to a child process. For SIGSTOP, waits until all threads have stopped, because the process can still
 /// respond until then.
@@ -16,6 +14,7 @@ pub fn send(child: &Child, signal: Signal) {
     let id = Pid::from_raw(i32::try_from(child.id()).expect("a process id"));
     kill(id, signal).expect("the process takes the signal");
     if signal == Signal::SIGSTOP {
-        waitid(Id::Pid(id), WaitPidFlag::WSTOPPED).expect("the process stops");
+        // nix has no `waitid` on macOS.
+        waitid(WaitId::Pid(process::Pid::from_child(child)), WaitIdOptions::STOPPED).expect("the process stops");
     }
 }
