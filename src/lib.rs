@@ -52,7 +52,7 @@ pub mod contract;
 pub mod game;
 #[cfg(feature = "gateway")]
 pub mod gateway;
-// The guide is compiled only for rustdoc, so that editing a page does not rebuild the crate.
+// The guide and the modules' READMEs are included only for rustdoc, so that editing a page does not rebuild the crate.
 #[cfg(any(doc, doctest))]
 pub mod guide;
 mod health;

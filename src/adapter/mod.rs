@@ -6,7 +6,7 @@
 //!
 //! To wrap an adapter, see [`DistributedAdapter::forward_defaults_to`].
 //!
-#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
+#![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
 mod backend;
 mod carry_over;

@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn manual_lists_the_same_missing_features() {
-        let manual = include_str!("README.md");
+        let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/src/adapter/README.md")).unwrap();
         let rows = manual.lines().skip_while(|line| !line.starts_with("| Feature")).skip(2);
         let listed: Vec<_> = rows.take_while(|line| line.starts_with('|')).collect();
         let cells = |lacks: [bool; 3]| lacks.map(|lacks| if lacks { " lacks |" } else { " |" }).concat();

@@ -46,7 +46,7 @@
 //! | how an imported state is checked | `import` |
 //! | the test kit | `testing` |
 //!
-#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
+#![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
 mod exact;
 mod feed;

@@ -16,7 +16,7 @@
 //! Players' messages go directly to their room, and rooms write directly to the players' sockets. A message goes
 //! through the connection's task only if it has to wait.
 //!
-#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
+#![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
 mod accept;
 mod calls;

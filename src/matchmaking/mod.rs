@@ -21,7 +21,7 @@
 //! The owner keeps nothing that the other servers cannot send again. After a lost message, a move or a failover, each
 //! server starts a new session and sends all its tickets and matches. Only rooms and seats are written to the registry.
 //!
-#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
+#![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
 mod deposit;
 pub(crate) mod entrance;

@@ -10,7 +10,7 @@
 //! This module decides nothing about rooms or players. The ops listener starts before the cluster has formed, so that
 //! operators can see what a node waits for.
 //!
-#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
+#![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
 mod backend;
 pub(crate) mod config;

@@ -6,7 +6,7 @@
 //! node actions under `/admin/` to a [`NodeControl`]. Without the token or the key, it only serves requests addressed to an
 //! IP address, localhost or a configured host name.
 //!
-#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
+#![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
 mod admin;
 mod audit;

@@ -6,7 +6,7 @@
 //!
 //! [limits]: crate::guide::limits
 //!
-#![doc = include_str!("README.md")]
+#![cfg_attr(any(doc, doctest), doc = include_str!("README.md"))]
 
 #[cfg(feature = "gateway")]
 mod call_id;

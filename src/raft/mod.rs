@@ -19,7 +19,7 @@
 //! | what an entry of the log holds | `batch` |
 //! | the parts that are replaced in cluster simulations | `machine` |
 //!
-#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
+#![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
 mod adapter;
 mod batch;

@@ -21,7 +21,7 @@
 //! its data, and events are delivered at most once. New epochs are never below the current time, so epochs from before
 //! such a loss are never given out again.
 //!
-#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
+#![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
 mod backlog;
 mod batches;

@@ -23,7 +23,7 @@
 //! | the gateway's side | `room_stream`, `session`, `backlog`, `timing` |
 //! | the room's side | `host`, `gateway_queue` |
 //!
-#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
+#![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
 mod backlog;
 mod endpoint;

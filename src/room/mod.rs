@@ -22,7 +22,7 @@
 //! | the work of `wait_for` | `work`, `actor::running_work`, `actor::ended_room` |
 //! | what all rooms of a server share: the lease, the standby, throttling of saves and restores | `shared` |
 //!
-#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
+#![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
 mod actor;
 mod admission;

@@ -17,7 +17,7 @@
 //!
 //! A game can write its own router and pass it to [`ManagerOptions`](crate::room::ManagerOptions):
 //!
-#![doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md"))]
+#![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 #![cfg_attr(feature = "gateway", doc = "```")]
 #![cfg_attr(not(feature = "gateway"), doc = "```ignore")]
 //! use std::sync::Arc;
