@@ -69,8 +69,8 @@ async fn socket_and_sdk_are_served_under_a_path_prefix() {
     routed.routes(Router::new().route("/own/roomraft.js", get(async || "a patched client")));
     routed.start().await.expect("started");
     for (server, prefix, content) in [
-        (&plain, "/games/one", "class Client"),
-        (&routed, "/games/one", "class Client"),
+        (&plain, "/games/one", "Client=class"),
+        (&routed, "/games/one", "Client=class"),
         (&routed, "/own", "a patched client"),
     ] {
         Raw::open(server, prefix).await.expect("connected").assert_alive().await;

@@ -43,9 +43,9 @@ async fn plain_http_request_gets_426() {
 async fn sdk_files_are_served_with_cors_and_etag() {
     let server = alone().await;
     for (path, kind, part) in [
-        ("/roomraft.js", "text/javascript", "export class Client"),
+        ("/roomraft.js", "text/javascript", "Client=class"),
         ("/roomraft.d.ts", "application/typescript", "export interface Room"),
-        ("/roomraft-steps.js", "text/javascript", "export function predict"),
+        ("/roomraft-steps.js", "text/javascript", "function predict("),
         ("/roomraft-steps.d.ts", "application/typescript", "export interface Prediction"),
         ("/Roomraft.cs", "text/plain", "public sealed class Client"),
     ] {

@@ -30,6 +30,12 @@ fn addresses_are_resolved_and_blocked_ones_skipped() {
 
 #[test]
 #[ignore = "needs node"]
+fn bundles_keep_names_and_exports() {
+    run(&["client/bundles.mjs"]);
+}
+
+#[test]
+#[ignore = "needs node"]
 fn client_needs_only_websocket_and_timers() {
     run(&["client/runtimes.mjs"]);
 }

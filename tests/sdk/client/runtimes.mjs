@@ -11,7 +11,7 @@ const SOURCE = readFileSync(new URL("../../../src/gateway/web/roomraft.js", impo
 function bare(servers, more) {
   const network = new Network(servers)
   const globals = { setTimeout, clearTimeout, setInterval, clearInterval, console: undefined, ...more }
-  const Client = runInNewContext(`${SOURCE.replace(/^export /gm, "")}; Client`, globals)
+  const Client = runInNewContext(`${SOURCE.replace(/export\s*\{[^}]*\}/, "")}; Client`, globals)
   return { network, client: new Client(`wss://${Object.keys(servers)[0]}?token=t`, { WebSocket: globalThis.WebSocket }) }
 }
 

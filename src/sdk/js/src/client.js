@@ -18,6 +18,8 @@ import { warn } from "./runtime.js"
 import { Search } from "./search.js"
 import { Ticket } from "./ticket.js"
 
+export { RoomraftError } from "./error.js"
+
 /** @typedef {import("roomraft").Client} PublicClient */
 /** @typedef {import("roomraft").ClientOptions} ClientOptions */
 /**

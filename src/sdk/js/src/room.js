@@ -87,7 +87,7 @@ export class Room {
    * @param {string[]} [urls]
    */
   static async enter(config, call, onEnd, urls = config.addresses.ordered()) {
-    const room = new Room(config)
+    const room = new this(config)
     room.#onEnd = onEnd
     for (const event of WAKE_EVENTS) globalThis.addEventListener?.(event, room.#wake)
     try {

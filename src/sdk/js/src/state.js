@@ -37,7 +37,7 @@ export class Reader {
   #read(value) {
     if (this.#bytes[3] % 2) {
       const length = this.#number(0, false)
-      const steps = new Reader(this.#view.buffer)
+      const steps = new /** @type {typeof Reader} */ (this.constructor)(this.#view.buffer)
       steps.#at = this.#at
       this.#at += length
       value = this.#writable(value)

@@ -53,7 +53,7 @@ export class Ticket {
    * @returns {Promise<MatchRoom>}
    */
   static async findMatch(config, queue, { playerData, onWait, signal, ...input }) {
-    const own = new Ticket(config, { queue, ...input }, playerData)
+    const own = new this(config, { queue, ...input }, playerData)
     const ticket = own.#others().find((other) => other.#key === own.#key && !other.#isEnded && !signal?.aborted) ?? own
     ticket.#signal?.removeEventListener("abort", ticket.#stop)
     ticket.#caller?.reject(replaced())

@@ -26,7 +26,7 @@ export class Timeline {
 
   /** @param {Room} room */
   static of(room) {
-    const timeline = TIMELINES.get(room) ?? new Timeline(room)
+    const timeline = TIMELINES.get(room) ?? new this(room)
     TIMELINES.set(room, timeline)
     return timeline
   }
