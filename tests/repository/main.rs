@@ -1,6 +1,8 @@
-//! Checks the repository's own files: the code map, the manual and its example commands, and the SDK packages.
+//! Checks the repository's own files: the code map, the manual and its example commands, the SDK packages, and
+//! `tests/run`.
 #![expect(clippy::expect_used, reason = "tests report failures by panicking")]
 
+mod check;
 mod code_map;
 mod left_out;
 mod manual;

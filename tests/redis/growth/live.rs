@@ -49,7 +49,7 @@ impl Room for Guild {
 }
 
 #[test]
-#[ignore = "the program of the nodes on redis"]
+#[ignore = "a child process of other tests"]
 fn serve() {
     if std::env::var_os(ARGUMENTS).is_some() {
         let game = Game::from_env().unwrap().named::<Guild>("guild").room::<Guild>("match");

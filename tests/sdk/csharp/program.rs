@@ -136,7 +136,7 @@ fn dotnet() -> Command {
 }
 
 async fn output(command: &mut Command) -> String {
-    let output = command.output().await.expect("the compiler is installed: see tests/tools.sh");
+    let output = command.output().await.expect("the compiler is installed: see tests/check/tools.sh");
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!(output.status.success(), "{text}");
     text

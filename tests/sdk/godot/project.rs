@@ -4,6 +4,7 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Stdio,
+    sync::LazyLock,
     time::Duration,
 };
 
@@ -17,6 +18,8 @@ use tokio::{
 
 pub(super) const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const DEADLINE: Duration = Duration::from_mins(3);
+/// Warnings fail a test only on this version, since any other may add some.
+const KNOWN_VERSION: &str = "4.6.3.";
 /// What an import leaves for a game to find each `class_name`.
 const CLASSES: &str = ".godot/global_script_class_cache.cfg";
 /// Classes that games are likely to have. Godot prefers them to an addon's constants and enums of the same name.
@@ -102,7 +105,12 @@ impl Project {
 }
 
 fn is_complaint(line: &str) -> bool {
-    ["ERROR:", "WARNING:", "Unicode parsing error"].iter().any(|mark| line.contains(mark))
+    static IS_KNOWN_VERSION: LazyLock<bool> = LazyLock::new(|| {
+        let output = std::process::Command::new("godot").arg("--version").output().expect("godot");
+        output.stdout.starts_with(KNOWN_VERSION.as_bytes())
+    });
+    ["ERROR:", "Unicode parsing error"].iter().any(|mark| line.contains(mark))
+        || (line.contains("WARNING:") && *IS_KNOWN_VERSION)
 }
 
 /// Leaves out hidden files, such as an editor's `.godot`.

@@ -1,0 +1,63 @@
+# The parts of the check that are not suites. The prefix of a function gives the kind of part, and the rest its name.
+
+# with TOOL COMMAND...
+with() { if provide "$1"; then "${@:2}"; else may_be_missing "$1"; fi; }
+
+quick_lint_format() { each check_format --all --manifest-path=examples/window/Cargo.toml; }
+check_format() { cargo fmt --check "$1"; }
+
+quick_lint_shell() {
+  with shellcheck shellcheck --external-sources --check-sourced .ci/run tests/{run,last_release,platforms,public_api}
+}
+
+quick_lint_types() { with npm each check_types src/sdk/js src/ops/page examples/{tag,shooter} tests/sdk/types; }
+check_types() { tsc --project "$1"; }
+
+quick_lint_eslint() {
+  with npm eslint --config .config/eslint.config.cjs \
+    src/sdk/js tests/sdk examples/{tag,shooter,database} bench/packet_loss bench/traffic/bun_relay.mjs
+}
+
+# With UPDATE=1, the next two rewrite the files.
+quick_lint_bundle() { with npm check_or_update node src/sdk/js/build.mjs; }
+quick_lint_gdformat() { with gdtoolkit check_or_update gdformat src tests examples; }
+check_or_update() { if [ -n "${UPDATE:-}" ]; then "$@"; else "$@" --check; fi; }
+
+# gdlint reads its settings from the current folder.
+quick_lint_gdlint() { with gdtoolkit env --chdir .config gdlint ../src ../tests ../examples; }
+
+quick_lint_book() { with mdbook src/guide/book/build; }
+
+# Examples and tests must reuse what `cargo run` has built.
+quick_lint_dev_features() {
+  local normal dev
+  normal=$(enabled_features normal,build) && dev=$(enabled_features normal,build,dev) &&
+    ! comm -23 <(echo "$normal") <(echo "$dev") | grep .
+}
+enabled_features() { cargo tree --locked --edges "$1" --prefix none --no-dedupe --format '{p} {f}' | sort -u; }
+
+slow_lint_clippy() { cargo clippy --locked --workspace --all-features --all-targets --keep-going -- -D warnings; }
+
+slow_lint_rustdoc() { RUSTDOCFLAGS="-D warnings" cargo doc --locked --no-deps --features contract; }
+
+slow_lint_released_examples() { with history tests/last_release examples; }
+
+slow_lint_few_features() { each check_feature "" gateway; }
+
+# Cargo locks its target directory, and each feature needs other builds of the dependencies anyway.
+check_feature() { cargo check --target-dir "$target/features" --locked --lib --no-default-features --features "$1"; }
+
+# This also checks the feature `client` alone.
+slow_lint_window() {
+  cargo clippy --target-dir "$target/features" --locked --manifest-path examples/window/Cargo.toml -- -D warnings
+}
+
+release_check_features() { each check_feature "" raft redis gateway client contract; }
+release_check_platforms() { tests/platforms; }
+release_check_public_api() { tests/public_api; }
+
+# The next two can begin to fail without a commit.
+release_check_without_lock() { tests/without_lock; }
+release_check_advisories() {
+  provide cargo-deny && cargo-deny --locked --all-features check --config .config/deny.toml advisories
+}
