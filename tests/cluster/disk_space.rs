@@ -106,11 +106,17 @@ async fn purged_directory_of_the_last_release_migrates_and_rolls_back() {
     Box::pin(purged_directory_migrates_and_rolls_back(Release::Last)).await;
 }
 
-/// Format 7 has no packs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the release before the last"]
-async fn purged_directory_older_than_last_release_migrates_and_rolls_back() {
+async fn purged_directory_of_the_second_last_release_migrates_and_rolls_back() {
     Box::pin(purged_directory_migrates_and_rolls_back(Release::BeforeLast)).await;
+}
+
+/// The oldest release has no packs.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the program of the oldest tested release"]
+async fn purged_directory_of_the_oldest_release_migrates_and_rolls_back() {
+    Box::pin(purged_directory_migrates_and_rolls_back(Release::Oldest)).await;
 }
 
 async fn purged_directory_migrates_and_rolls_back(from: Release) {

@@ -1,4 +1,4 @@
-//! Compatibility with the last two releases: mixed fleets and stored data.
+//! Compatibility with earlier releases: mixed fleets and stored data.
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
@@ -196,14 +196,15 @@ async fn play_tables(node: &Node, tables: &mut Vec<(Player, Place)>) {
     tables.push((player, place));
 }
 
+/// The oldest release cannot follow a raise of shards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the release before the last"]
-async fn redis_cluster_is_updated_from_second_last_release_and_then_gets_more_shards() {
+#[ignore = "needs redis-server and the program of the oldest tested release"]
+async fn redis_cluster_is_updated_from_oldest_release_and_then_gets_more_shards() {
     let redis = RedisCluster::start();
     redis.never_fails_over();
     let arena = "arena=relay,max_players=16,reconnect_grace_ms=60000";
     let mut cluster = nodes(2, &redis.urls(), &["--room", arena, "--redirect", "never", "--drain-wait-ms", "0"]);
-    cluster.nodes.iter_mut().for_each(|node| node.program = Some(Release::BeforeLast.program()));
+    cluster.nodes.iter_mut().for_each(|node| node.program = Some(Release::Oldest.program()));
     cluster.start().await;
     let (raise, mut tables) = (|count| run(&["raise-shards", count, "--redis-url", &redis.urls()[0]]), Vec::new());
     for node in &mut cluster.nodes {
@@ -218,7 +219,7 @@ async fn redis_cluster_is_updated_from_second_last_release_and_then_gets_more_sh
     }
     assert!(tables.iter().any(|(_, place)| !place.room_id.starts_with("arena__0")));
     let node = &mut cluster.nodes[0];
-    replace(node, Some(Release::BeforeLast)).await;
+    replace(node, Some(Release::Oldest)).await;
     assert!(!node.exit().await.success() && node.log().contains("has 8"), "{}", node.log_tail());
     node.set_variable("ROOMRAFT_REDIS_SHARDS", "8");
     node.start();

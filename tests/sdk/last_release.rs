@@ -1,4 +1,4 @@
-//! Tests that clients and servers of this release work with those of the previous two releases.
+//! Tests that clients and servers of this release work with those of the last and the oldest release.
 
 use std::path::PathBuf;
 

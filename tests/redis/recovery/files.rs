@@ -85,8 +85,9 @@ async fn full_folder_takes_no_more_files() {
     assert_eq!(fs::read_dir(folder(&cluster)).unwrap().count(), 1);
 }
 
+/// The oldest release leaves no end marks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the last release"]
-async fn room_that_the_last_release_has_ended_stays_ended() {
-    return_to_an_ended_room(|cluster| cluster.nodes[1].program = Some(Release::Last.program())).await;
+#[ignore = "needs redis-server and the program of the oldest tested release"]
+async fn room_that_the_oldest_release_has_ended_stays_ended() {
+    return_to_an_ended_room(|cluster| cluster.nodes[1].program = Some(Release::Oldest.program())).await;
 }
