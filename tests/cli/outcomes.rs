@@ -137,8 +137,8 @@ async fn commands_reject_responses_from_other_services() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
-#[cfg(target_os = "linux")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: /dev/full")]
+#[cfg_attr(all(target_os = "linux", not(feature = "internals")), ignore = "starts nodes: add --all-features")]
 fn full_disk_is_an_error_but_closed_pipe_is_not() {
     for arguments in [&["cert", "secret"][..], &["--version"]] {
         let full = std::fs::File::options().write(true).open("/dev/full").expect("a full device");

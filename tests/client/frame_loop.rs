@@ -64,6 +64,7 @@ struct Running {
 }
 
 fn serve(configure: impl FnOnce(ServerBuilder) -> ServerBuilder) -> Running {
+    test_support::ports::raise_open_file_limit();
     let runtime = Runtime::new().expect("a runtime");
     let server = runtime.block_on(async {
         let builder = configure(Server::builder().bind_address([127, 0, 0, 1].into()).port(0));

@@ -44,12 +44,10 @@ async fn idle_connections_leave_descriptors_for_storage_and_health_checks() {
     assert!(!node.log().contains("cannot accept"), "{}", node.log());
 }
 
-#[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: prlimit")]
+#[cfg_attr(all(target_os = "linux", not(feature = "internals")), ignore = "starts nodes: add --all-features")]
 async fn descriptor_exhaustion_error_mentions_ulimit() {
-    use rustix::process::{Pid, Resource, Rlimit, prlimit};
-
     let mut cluster = alone(256);
     cluster.start().await;
     let node = &mut cluster.nodes[0];
@@ -58,8 +56,13 @@ async fn descriptor_exhaustion_error_mentions_ulimit() {
     let player = Player::connect(&node.gateway).await.expect("a connection");
     let (mut player, _) = player.join_with(input).await.expect("a seat");
     // Simulate a game that has used up all file descriptors.
-    let process = node.process().and_then(|id| Pid::from_raw(id.try_into().ok()?)).expect("it runs");
-    prlimit(Some(process), Resource::Nofile, Rlimit { current: Some(3), maximum: Some(256) }).expect("lowered");
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::process::{Pid, Resource, Rlimit, prlimit};
+
+        let process = node.process().and_then(|id| Pid::from_raw(id.try_into().ok()?)).expect("it runs");
+        prlimit(Some(process), Resource::Nofile, Rlimit { current: Some(3), maximum: Some(256) }).expect("lowered");
+    }
     for moves in 0..1_000 {
         let said = player.say("$set", json!({ "key": "move", "value": moves })).await;
         if said.is_err() || player.heard("$state").await.is_err() {

@@ -93,6 +93,7 @@ impl RoomHooks for Ledger {
 
 /// A builder for a server on a free loopback port.
 pub(crate) fn builder(adapter: MemoryAdapter, name: &str) -> ServerBuilder {
+    test_support::ports::raise_open_file_limit();
     let distributed = ManagerOptions { server_id: name.parse().expect("a valid name"), ..ManagerOptions::default() };
     Server::builder().bind_address([127, 0, 0, 1].into()).port(0).adapter(Arc::new(adapter)).distributed(distributed)
 }

@@ -4,7 +4,6 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
-    io,
     net::SocketAddr,
     sync::Arc,
     time::Duration,
@@ -17,7 +16,7 @@ use tokio::{net::UdpSocket, task::JoinSet, time::sleep};
 const DATAGRAM_MAX: usize = 65_536;
 
 /// IP address of the proxies that add latency. For relay traffic, a node can advertise a different host but not a
-/// different port. Each proxy therefore uses its node's port on this separate address.
+/// different port. Each proxy therefore uses its node's port on this separate address. macOS lacks it by default.
 pub const FAR_HOST: &str = "127.0.0.2";
 
 /// A set of proxies, which stop when this is dropped.
@@ -102,7 +101,8 @@ struct Proxy {
 
 impl Proxy {
     async fn run(self) {
-        // One socket per sender, so that the node's replies can be routed back.
+        // One socket per sender, so that the node's replies can be routed back. They are not connected, because
+        // macOS would then refuse `send_to`.
         let mut senders: HashMap<SocketAddr, Arc<UdpSocket>> = HashMap::new();
         let mut answers = JoinSet::new();
         let mut buffer = vec![0; DATAGRAM_MAX];
@@ -112,7 +112,7 @@ impl Proxy {
                 continue;
             }
             if !senders.contains_key(&sender)
-                && let Ok(forward) = self.dial().await
+                && let Ok(forward) = UdpSocket::bind("127.0.0.1:0").await.map(Arc::new)
             {
                 answers.spawn(self.clone().answer(Arc::clone(&forward), sender));
                 senders.insert(sender, forward);
@@ -122,18 +122,11 @@ impl Proxy {
         }
     }
 
-    async fn dial(&self) -> io::Result<Arc<UdpSocket>> {
-        let forward = UdpSocket::bind("127.0.0.1:0").await?;
-        forward.connect(self.node).await?;
-        Ok(Arc::new(forward))
-    }
-
     async fn answer(self, forward: Arc<UdpSocket>, sender: SocketAddr) {
         let mut buffer = vec![0; DATAGRAM_MAX];
         loop {
-            // `recv` fails while the node is down.
-            let Ok(length) = forward.recv(&mut buffer).await else { continue };
-            if self.passes(self.node, sender) {
+            let Ok((length, from)) = forward.recv_from(&mut buffer).await else { continue };
+            if from == self.node && self.passes(self.node, sender) {
                 self.send(&self.socket, &buffer[..length], sender).await;
             }
         }

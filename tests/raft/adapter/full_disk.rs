@@ -16,9 +16,12 @@ use roomraft::{
     quic::{ClusterSecret, ClusterSecurity},
     raft::{RaftAdapter, RaftConfig, RaftOptions},
 };
+use rustix::process::{Resource, Rlimit, setrlimit};
 use serde_json::json;
+use test_support::command::number_variable;
 
 const FOLDER: &str = "ROOMRAFT_TEST_FULL_DISK_FOLDER";
+const FILE_BYTES_MAX: &str = "ROOMRAFT_TEST_FULL_DISK_BYTES";
 const HELD: Duration = Duration::from_mins(30);
 
 fn handle(folder: &Path) -> RaftAdapter {
@@ -36,6 +39,9 @@ fn handle(folder: &Path) -> RaftAdapter {
 #[ignore = "a child process of other tests"]
 async fn writer_process() {
     let folder = std::env::var(FOLDER).expect("set by the parent test");
+    // Shells disagree on the unit of `ulimit -f`.
+    let bytes = number_variable(FILE_BYTES_MAX).expect("set by the parent test");
+    setrlimit(Resource::Fsize, Rlimit { current: Some(bytes), maximum: Some(bytes) }).unwrap();
     let handle = handle(Path::new(&folder));
     if let Err(error) = handle.connect().await {
         println!("ended {error}");
@@ -90,14 +96,14 @@ async fn write(handle: &RaftAdapter) {
     }
 }
 
-/// Starts the writer with a file size limit of `blocks` 512-byte blocks.
-fn start(folder: &Path, blocks: u64) -> Child {
-    let limited = format!("trap '' XFSZ; ulimit -f {blocks}; exec \"$0\" \"$@\"");
+/// Starts the writer with a file size limit.
+fn start(folder: &Path, file_bytes_max: u64) -> Child {
     Command::new("sh")
-        .args(["-c", &limited])
+        .args(["-c", r#"trap '' XFSZ; exec "$0" "$@""#])
         .arg(std::env::current_exe().unwrap())
         .args(["--ignored", "--exact", "adapter::full_disk::writer_process", "--nocapture"])
         .env(FOLDER, folder)
+        .env(FILE_BYTES_MAX, file_bytes_max.to_string())
         .stdout(Stdio::piped())
         .spawn()
         .unwrap()
@@ -108,8 +114,8 @@ async fn node_exits_on_full_disk_and_recovers_later() {
     let folder = tempfile::tempdir().unwrap();
     let (mut granted, mut ends): (Vec<Vec<String>>, _) = (Vec::new(), Vec::new());
 
-    for blocks in [2_500, 2_500, 5_000] {
-        let mut child = start(folder.path(), blocks);
+    for file_bytes_max in [1_280_000, 1_280_000, 2_560_000] {
+        let mut child = start(folder.path(), file_bytes_max);
         for line in BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok) {
             if let Some((_, said)) = line.split_once("granted ") {
                 granted.push(said.split(' ').map(str::to_owned).collect());

@@ -102,6 +102,7 @@ pub(crate) fn room_bytes(index: u64) -> Bytes {
 }
 
 pub(crate) async fn open(folder: &Path) -> Result<Storage, StorageError> {
+    test_support::ports::raise_open_file_limit();
     Storage::open(folder, EventHub::default()).await
 }
 

@@ -9,5 +9,4 @@ mod sequences;
 mod space;
 mod stored_rooms;
 mod suite;
-#[cfg(target_os = "linux")]
 mod traffic;

@@ -11,6 +11,7 @@ fn traffic() -> u64 {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: /proc/thread-self/io")]
 async fn checkpoint_writes_only_changed_rooms_and_records() {
     let mut stored = StoredRooms::saved(50, 100_000).await;
     stored.apply(|rooms| vec![rooms.save(7, 100_000)]).await;
@@ -21,6 +22,7 @@ async fn checkpoint_writes_only_changed_rooms_and_records() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: /proc/thread-self/io")]
 async fn start_reads_no_room_even_after_a_crash() {
     let (mut stored, mut before) = (StoredRooms::saved(40, 600_000).await, 0);
     for crashes in [false, true] {
