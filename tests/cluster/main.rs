@@ -9,6 +9,7 @@ mod death;
 mod disk_space;
 mod distance;
 mod draining;
+mod earlier_data;
 mod fast_failover;
 mod fencing;
 mod formation;
