@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use nix::sys::signal::Signal;
 use serde_json::json;
 use test_support::{
     balancer::Balancer,
@@ -84,5 +85,38 @@ async fn players_behind_a_balancer_survive_any_crash() {
             hear_each_other(&mut speaker.0, &mut listener.0, dying).await;
         }
         cluster.start().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+async fn sender_learns_of_a_message_that_a_stalled_relay_dropped() {
+    // The stall outlasts the relay's idle timeout, but no lease. Waiting players answer no pings.
+    let flags = ["--room", "arena=relay,max_players=9", "--lease-ms", "60000", "--ping-interval-ms", "60000"];
+    let cluster = Cluster::started(3, &flags).await;
+    let [owner, stalled, running] = &cluster.nodes[..] else { unreachable!() };
+    let (mut listener, place) = plain(&owner.gateway).await;
+    assert_eq!(owner.runs(&place.room_id).await, Ok(true));
+    let (mut at_stalled, mut at_running) = (plain(&stalled.gateway).await.0, plain(&running.gateway).await.0);
+    let uncertain = |message_type| json!({ "messages": [{ "type": message_type, "data": 7 }] });
+
+    owner.signal(Signal::SIGSTOP);
+    stalled.signal(Signal::SIGSTOP);
+    at_stalled.say("sell", json!(7)).await.expect("a connection");
+    at_running.say("buy", json!(7)).await.expect("a connection");
+    assert_eq!(at_running.message("$uncertain").await.expect("a report"), uncertain("buy"));
+    owner.signal(Signal::SIGCONT);
+    stalled.signal(Signal::SIGCONT);
+
+    // A gateway that has stalled too reads the message before or after it notices the timeout.
+    tokio::select! {
+        heard = listener.heard("sell") => assert_eq!(heard.expect("the message or a report")["data"], 7),
+        told = at_stalled.message("$uncertain") => assert_eq!(told.expect("the message or a report"), uncertain("sell")),
+    }
+    at_running.say("again", json!(8)).await.expect("its socket stays open");
+    // The sender must keep reading: the gateway reconnects only players that answer a ping.
+    tokio::select! {
+        heard = listener.heard("again") => assert_eq!(heard.expect("the relay works again")["data"], 8),
+        told = at_running.message("$uncertain") => panic!("{told:?}"),
     }
 }
