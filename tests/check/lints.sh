@@ -1,13 +1,14 @@
 # The parts of the check that are not suites. The prefix of a function gives the kind of part, and the rest its name.
 
-# with TOOL COMMAND...
-with() { if provide "$1"; then "${@:2}"; else may_be_missing "$1"; fi; }
+# with TOOL COMMAND...: an update that was asked for is never skipped.
+with() { if provide "$1"; then "${@:2}"; else may_be_missing "$1" && [ -z "${UPDATE:-}" ]; fi; }
 
 quick_lint_format() { each check_format --all --manifest-path=examples/window/Cargo.toml; }
 check_format() { cargo fmt --check "$1"; }
 
 quick_lint_shell() {
-  with shellcheck shellcheck --external-sources --check-sourced .ci/run tests/{run,last_release,platforms,public_api}
+  with shellcheck shellcheck --external-sources --check-sourced .ci/run tests/{run,last_release,platforms,public_api} \
+    tests/cluster/earlier_data/record
 }
 
 quick_lint_types() { with npm each check_types src/sdk/js src/ops/page examples/{tag,shooter} tests/sdk/types; }

@@ -5,6 +5,12 @@ pending="$target/check/pending"
 mkdir -p "$pending" "$work/failures" || exit
 touch "$work/times"
 
+# Two runs would change each other's pending tests, and replace the binary that tests start.
+lock_target() {
+  exec 8>"$target/check/lock" || exit
+  flock --nonblock 8 || { echo "Waiting for another tests/run in $target" && flock 8; }
+}
+
 mark_pending() { echo '*' >"$pending/$1"; }
 is_pending() { [ -e "$pending/$1" ]; }
 
@@ -26,11 +32,15 @@ logged() {
   ) | cat
 }
 
-# timed NAME COMMAND...: runs it in a subshell, and adds a line to the report.
+# A part that has skipped something stays pending as it was, also if the run passes.
+note_skip() { touch "$work/$current_part.skips"; }
+
+# timed NAME COMMAND...: runs it in a subshell, and adds a line to the report. Its children do not inherit the run's lock.
 timed() (
   printf '\n== %s\n' "$1"
-  TIMEFORMAT='%0R %0U %0S' verdict=ok
-  { time { ("${@:2}") 2>&3 3>&- || verdict=FAILED; }; } 3>&2 2>"$work/$1.time"
+  TIMEFORMAT='%0R %0U %0S' verdict=FAILED current_part=$1
+  { time { ("${@:2}") 2>&3 3>&- 8>&- && verdict=ok; }; } 3>&2 2>"$work/$1.time"
+  [[ $verdict != ok || ! -e $work/$1.skips ]] || verdict=skips
   read -r elapsed user system < <(tail -1 "$work/$1.time")
   printf '%5d s %5d CPU s  %-6s  %s\n' "$elapsed" $((user + system)) "$verdict" "$1" | tee -a "$work/times"
   [ "$verdict" = ok ]
@@ -40,7 +50,7 @@ timed() (
 run_part() {
   if timed "$@"; then
     rm -f "$pending/$1"
-  elif [ -s "$work/failures/$1" ]; then
+  elif [ -s "$work/failures/$1" ] && [ ! -e "$work/$1.skips" ]; then
     sort -u "$work/failures/$1" >"$pending/$1"
   fi
 }
@@ -54,7 +64,7 @@ report() {
   failures=$(
     sed -n 's/.* FAILED  /- /p' "$work/times"
     for part in "$@"; do
-      grep -q " ok  *$part$" "$work/times" || echo "- $part"
+      grep -qE " (ok|skips) +$part$" "$work/times" || echo "- $part"
       [ ! -e "$work/failures/$part" ] || sed -n "/^\*$/!s/^/- $part: /p" "$work/failures/$part"
     done
   )

@@ -4,7 +4,7 @@
 need_internals='["cli", "cluster", "histories", "registry"]'
 
 # The reasons of ignored tests that check nothing by themselves.
-not_tests='^(a child process|another build|records |needs a recorded history|needs the folder of a power cut)'
+not_tests='^(a child process|another build|records the data of a release|needs a recorded history|needs the folder of a power cut)'
 
 # For each suite, the flag that selects it in Cargo, and its build: `default` is that of `cargo test`, `full` has all features.
 declare -A suite_flags=([doctests]=--doc) suite_builds=([doctests]=none)
@@ -30,7 +30,7 @@ find_suites() {
 
 # The README's command. The suites count its failures as theirs, and do not repeat its tests on the same build.
 run_cargo_test() {
-  local log
+  local log repeats_whole=
   # Most tests wait for leases and timeouts, so more run at once than there are cores.
   RUST_TEST_THREADS=4 CARGO_TERM_COLOR=never \
     run_part "cargo test" logged "$work/cargo_test.log" cargo test --locked --no-fail-fast
@@ -38,13 +38,16 @@ run_cargo_test() {
     /^     Running .*-[0-9a-f]+\)$/ { suite = $NF; sub(/.*\//, "", suite); sub(/-[0-9a-f]+\)$/, "", suite) }
     /^   Doc-tests / { suite = "doctests" }
     suite { print > (logs "/" suite) }' "$work/cargo_test.log"
-  grep -rlE '^error: (doc)?test failed, to rerun' "$work/cargo_test" | while read -r log; do
+  while read -r log; do
     note_failures "${log##*/}" "$log"
-    rm -f "$pending/cargo test"
-  done
+    ran_in_cargo_test "${log##*/}" || repeats_whole=yes
+    : "${repeats_whole:=no}"
+  done < <(grep -rlE '^error: (doc)?test failed, to rerun' "$work/cargo_test")
+  # A suite can repeat a failure only if it runs on the same build.
+  [ "$repeats_whole" != no ] || rm -f "$pending/cargo test"
 }
 
-ran_in_cargo_test() { [[ -e $work/cargo_test/$1 && ${suite_builds[$1]} != full ]]; }
+ran_in_cargo_test() { [ "${suite_builds[$1]:-full}" != full ] && grep -qs '^test result: ' "$work/cargo_test/$1"; }
 
 # build_suites SUITE...: the full build comes last, since each replaces the binary that tests start.
 build_suites() {
@@ -109,18 +112,18 @@ tools_of_suite() { due_tests "$1" | cut -d ' ' -f 2- | tools_in_reasons; }
 
 run_suite() {
   if [ "$1" != doctests ]; then
-    run_program "$1" || echo '*' >>"$work/failures/$1"
+    run_due_tests "$1" || return
   elif ! ran_in_cargo_test doctests; then
     # Cargo builds only the library for these, and leaves the binary alone.
     cargo test --locked --doc || return
   fi
+  # Its failures in `cargo test`.
   [ ! -e "$work/failures/$1" ]
 }
 
-# Notes the tests that fail, and fails itself if some could not run.
-run_program() {
+run_due_tests() {
   local tests tool names status=0
-  tests=$(due_tests "$1") || { echo "$1 was not built, or cannot list its tests"; return 1; }
+  tests=$(due_tests "$1") || { echo "$1 was not built, or cannot list its tests"; note_skip; return 1; }
   for tool in $(tools_of_suite "$1"); do
     if ! provide "$tool"; then
       may_be_missing "$tool" || status=1
@@ -128,8 +131,12 @@ run_program() {
     fi
   done
   mapfile -t names < <(cut -d ' ' -f 1 <<<"$tests")
-  [ -z "$tests" ] ||
-    logged "$work/$1.log" timeout --foreground 60m "$(<"$work/programs/$1")" --include-ignored --exact "${names[@]}" \
-      --test-threads "$(threads_of "$1")" || note_failures "$1" "$work/$1.log"
+  [ -z "$tests" ] || run_tests "$1" "${names[@]}" || { note_failures "$1" "$work/$1.log"; status=1; }
   return "$status"
+}
+
+# run_tests SUITE TEST...: also checks their count, since a test can end the program early with status 0.
+run_tests() {
+  logged "$work/$1.log" timeout --foreground 60m "$(<"$work/programs/$1")" --include-ignored --exact "${@:2}" \
+    --test-threads "$(threads_of "$1")" && grep -q "^test result: ok. $(($# - 1)) passed" "$work/$1.log"
 }

@@ -20,7 +20,7 @@ declare -A remedies=(
   [mono]="install mono-mcs and mono-runtime"
   [namespaces]="allow user namespaces"
   [node]="install Debian's nodejs and node-ws"
-  [npm]="install npm"
+  [npm]="install npm, or see why npm ci has failed"
   [prometheus]="install prometheus"
   [redis-server]="install redis-server and redis-cli"
   [release]="use a full git clone (git fetch --unshallow)"
@@ -39,6 +39,7 @@ provide() {
   ! grep -qs "^- $1:" "$work/missing" && "provide_$1" && return
   echo "$1 is missing: ${remedies[$1]}"
   echo "- $1: ${remedies[$1]}" >>"$work/missing"
+  note_skip
   return 1
 }
 
@@ -102,10 +103,10 @@ provide_history() { tests/last_release commit >/dev/null; }
 # A release that does not build is not missing: its tests fail.
 provide_release() {
   provide_history || return
-  ROOMRAFT_LAST_RELEASE=$(tests/last_release)
+  LAST_RELEASE=$(tests/last_release)
   RELEASE_BEFORE_LAST=$(tests/last_release before)
   OLDEST_RELEASE=$(tests/last_release oldest)
-  export ROOMRAFT_LAST_RELEASE RELEASE_BEFORE_LAST OLDEST_RELEASE
+  export LAST_RELEASE RELEASE_BEFORE_LAST OLDEST_RELEASE
 }
 
 provide_npm() {

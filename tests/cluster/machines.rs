@@ -145,7 +145,7 @@ fn is_inside(test: &str) -> bool {
     // As process 1, the shell collects the nodes that have exited.
     unshare.args(["bash", "-c", r#""$0" "$@"; exit"#]).arg(env::current_exe().expect("this program"));
     unshare.args([&format!("machines::{test}"), "--exact", "--ignored", "--nocapture"]);
-    let output = unshare.env(INSIDE, "1").env_remove("ROOMRAFT_LAST_RELEASE").output().expect("unshare starts");
+    let output = unshare.env(INSIDE, "1").output().expect("unshare starts");
     let printed = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
     assert!(output.status.success() && printed.contains("1 passed"), "{printed}");
     false

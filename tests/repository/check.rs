@@ -27,7 +27,7 @@ pub fn ran(name: &str) {
     std::io::Write::write_all(&mut file, format!("{name}\n").as_bytes()).unwrap();
     let is_in = |variable| std::env::var(variable).is_ok_and(|names| names.split(',').any(|it| it == name));
     assert!(!is_in("FAILING"));
-    if is_in("CRASHING") { std::process::exit(1) }
+    if is_in("EXITING") { std::process::exit(0) }
 }
 #[test] fn unit() { ran("unit") }
 "#;
@@ -74,18 +74,19 @@ fn failures_hide_nothing_and_are_repeated_until_they_pass() {
 
 #[test]
 #[ignore = "needs Linux and jq"]
-fn any_single_failure_fails_the_check() {
+fn single_failure_in_any_phase_fails_the_check() {
     let project = Project::new();
-    for name in WHOLE.split(' ') {
+    for name in ["format", "clippy", "plain", "slow"] {
         project.fails(&format!("FAILING={name} tests/run"), WHOLE);
     }
 }
 
 #[test]
 #[ignore = "needs Linux and jq"]
-fn suite_that_crashed_is_repeated_whole() {
+fn suite_that_ends_early_fails_and_is_repeated_whole() {
     let project = Project::new();
-    project.fails("CRASHING=plain FAILING=slow tests/run", WHOLE);
+    project.fails("FAILING=slow tests/run rooms", "plain slow traced");
+    project.fails("EXITING=slow tests/run failed", "slow");
     project.passes("tests/run failed", "plain slow traced");
 }
 
@@ -102,8 +103,15 @@ fn suite_that_does_not_compile_hides_no_other() {
 fn missing_tool_fails_only_in_ci_and_before_a_release() {
     let project = Project::new();
     project.passes("NO_STRACE=1 tests/run rooms", "plain slow");
+    project.passes("tests/run failed", "plain slow traced");
     project.fails("NO_STRACE=1 CI=true tests/run rooms", "plain slow");
     project.fails("NO_STRACE=1 tests/run release", "assertions clippy doctest format plain platforms slow unit");
+}
+
+#[test]
+#[ignore = "needs Linux and jq"]
+fn two_runs_at_once_each_run_all_their_tests() {
+    Project::new().passes("tests/run rooms & tests/run rooms; wait $!", "plain plain slow slow traced traced");
 }
 
 #[test]

@@ -167,7 +167,6 @@ impl Node {
             }
         };
         let child = command
-            .env_remove("ROOMRAFT_LAST_RELEASE")
             .env("FAILPOINTS", &self.failpoints)
             .envs(self.variables.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())

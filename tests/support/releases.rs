@@ -13,7 +13,7 @@ pub enum Release {
 impl Release {
     pub fn program(self) -> PathBuf {
         let (variable, command) = match self {
-            Self::Last => ("ROOMRAFT_LAST_RELEASE", "tests/last_release"),
+            Self::Last => ("LAST_RELEASE", "tests/last_release"),
             Self::BeforeLast => ("RELEASE_BEFORE_LAST", "tests/last_release before"),
             Self::Oldest => ("OLDEST_RELEASE", "tests/last_release oldest"),
         };
