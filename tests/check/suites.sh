@@ -30,7 +30,7 @@ find_suites() {
 
 # The README's command. The suites count its failures as theirs, and do not repeat its tests on the same build.
 run_cargo_test() {
-  local log repeats_whole=
+  local failed suite
   # Most tests wait for leases and timeouts, so more run at once than there are cores.
   RUST_TEST_THREADS=4 CARGO_TERM_COLOR=never \
     run_part "cargo test" logged "$work/cargo_test.log" cargo test --locked --no-fail-fast
@@ -38,13 +38,12 @@ run_cargo_test() {
     /^     Running .*-[0-9a-f]+\)$/ { suite = $NF; sub(/.*\//, "", suite); sub(/-[0-9a-f]+\)$/, "", suite) }
     /^   Doc-tests / { suite = "doctests" }
     suite { print > (logs "/" suite) }' "$work/cargo_test.log"
-  while read -r log; do
-    note_failures "${log##*/}" "$log"
-    ran_in_cargo_test "${log##*/}" || repeats_whole=yes
-    : "${repeats_whole:=no}"
-  done < <(grep -rlE '^error: (doc)?test failed, to rerun' "$work/cargo_test")
+  mapfile -t failed < <(cd "$work/cargo_test" && grep -rlE '^error: (doc)?test failed, to rerun')
+  for suite in "${failed[@]}"; do
+    note_failures "$suite" "$work/cargo_test/$suite"
+  done
   # A suite can repeat a failure only if it runs on the same build.
-  [ "$repeats_whole" != no ] || rm -f "$pending/cargo test"
+  if [ "${#failed[@]}" != 0 ] && each ran_in_cargo_test "${failed[@]}"; then rm -f "$pending/cargo test"; fi
 }
 
 ran_in_cargo_test() { [ "${suite_builds[$1]:-full}" != full ] && grep -qs '^test result: ' "$work/cargo_test/$1"; }

@@ -74,6 +74,15 @@ fn failures_hide_nothing_and_are_repeated_until_they_pass() {
 
 #[test]
 #[ignore = "needs Linux and jq"]
+fn failure_without_internals_is_repeated_on_that_build() {
+    let project = Project::new();
+    project.write("tests/cli.rs", r#"#[test] fn flag() { assert!(cfg!(feature = "internals")) }"#);
+    project.fails("tests/run", WHOLE);
+    project.fails("tests/run failed", "doctest plain");
+}
+
+#[test]
+#[ignore = "needs Linux and jq"]
 fn single_failure_in_any_phase_fails_the_check() {
     let project = Project::new();
     for name in ["format", "clippy", "plain", "slow"] {
