@@ -92,11 +92,14 @@ fn book_has_every_page() {
 }
 
 #[test]
-fn manual_can_be_read_in_two_hours() {
-    let written = files("src/guide", "md").into_iter().map(read).filter(|text| !text.contains(GENERATED));
-    let pages: Vec<_> = written.chain([read("README.md")]).collect();
-    let count = pages.iter().flat_map(|page| page.split_whitespace()).count();
-    assert!(count <= 25_000, "{count} words: move what few readers need to the README.md of its module");
+fn pages_are_short() {
+    for page in files("src/guide", "md") {
+        let text = read(&page);
+        // Each release adds a section there, and users read only those after their own.
+        let limit = if page.ends_with("upgrades.md") { 2600 } else { 1600 };
+        let count = text.split_whitespace().count();
+        assert!(count <= limit || text.contains(GENERATED), "{} has {count} words: shorten it", page.display());
+    }
 }
 
 #[test]
