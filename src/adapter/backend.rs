@@ -284,7 +284,7 @@ impl Backend {
         Ok(record.filter(|record| record.epoch == room.epoch).map(|record| record.seat_count))
     }
 
-    /// The seats whose players count as connected. Empty if the backend cannot lose a release.
+    /// The seats that have no deadline. Empty if the backend cannot lose a release.
     pub(crate) async fn joined_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<SeatId>> {
         let Some(remote) = self.remote_registry() else { return Ok(Vec::new()) };
         remote.joined_seats(room_id).await

@@ -12,7 +12,7 @@ use crate::{
     health::HealthProblem,
     model::{
         Epoch, NewRoom, NodeId, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins,
-        ServerEpoch, ServerRegistration,
+        Seat, ServerEpoch, ServerRegistration,
     },
     registry::{
         BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, RoomDetails, RoomImport,
@@ -92,6 +92,8 @@ pub trait InternalRegistry: Send + Sync {
     async fn carry_details(&self, room: &RoomEpoch, carried: CarriedDetails) -> AdapterResult<()>;
     /// Disposes of a room without claiming it. Fails with `RoomOwned` if it has an owner or another epoch.
     async fn dispose_ownerless(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()>;
+    /// Lists a room's seats, by a local read.
+    async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>>;
     /// Reads a room's private record; `None` if there is no such room.
     async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>>;
 

@@ -14,8 +14,8 @@ use crate::{
     clock::{Clock, millis},
     health::HealthProblem,
     model::{
-        Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, ServerEpoch,
-        ServerRegistration, ServerStatus,
+        Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, Seat,
+        ServerEpoch, ServerRegistration, ServerStatus,
     },
     registry::{
         BacklogSummary, CALL_PAGE, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence, Format,
@@ -234,6 +234,10 @@ impl<B: RegistryBackend> InternalRegistry for B {
 
     async fn dispose_ownerless(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
         outcome::done(propose(self, InternalOperation::DisposeOwnerless(room.clone(), reason.to_owned())).await?)
+    }
+
+    async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>> {
+        self.look(Consistency::Local, |registry| registry.seats(room_id)).await
     }
 
     async fn room_details(&self, room_id: &RoomId, consistency: Consistency) -> AdapterResult<Option<RoomDetails>> {

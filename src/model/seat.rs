@@ -13,9 +13,9 @@ pub struct TokenHash(pub [u8; 32]);
 pub enum SeatState {
     /// The seat is reserved for a redirected player until the deadline.
     Held,
-    /// The player is in the room.
+    /// The player is in the room. It may be disconnected: the room frees the seat when its grace period is over.
     Joined,
-    /// The player has disconnected, and may reconnect until the deadline.
+    /// No running room keeps the seat, as after a change of owner. The player may connect until the deadline.
     Away,
 }
 

@@ -22,8 +22,8 @@ use crate::{
     clock::{Clock, ClockReading},
     health::{HealthProblem, ProblemKind},
     model::{
-        Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, ServerEpoch,
-        ServerRegistration,
+        Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, Seat,
+        ServerEpoch, ServerRegistration,
     },
     registry::{
         BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, Rejection, RoomDetails, RoomImport,
@@ -184,6 +184,9 @@ impl InternalRegistry for Core {
                 Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => Ok(None),
                 answer => records::details(&answer?.fields()?).map(Some),
             }
+        },
+        async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>> {
+            self.read_seats(room_id).await
         },
         async fn save_raw(&self, epoch: Epoch, snapshot: &RawSnapshot, logins: &SavedLogins) -> AdapterResult<()> {
             let bytes = snapshot.encode(logins, self.options.snapshots.bytes_max)?;

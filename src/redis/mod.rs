@@ -89,7 +89,7 @@ use crate::{
         DistributedEvent, Epoch, EventKind, EventPayload, LockToken, NewRoom, NewServer, OrphanClaim, PlayerId,
         Revision, RoomClaim, RoomEpoch, RoomId, RoomKind, RoomOffer, RoomQuery, RoomRegistration, RoomSnapshot,
         RoomType, RoomTypeSpec, RoomUpdate, SavedLogins, SeatConfirmation, SeatGrant, SeatId, SeatRelease, SeatRequest,
-        ServerEpoch, ServerId, ServerRegistration, ServerUpdate, Sleep,
+        SeatState, ServerEpoch, ServerId, ServerRegistration, ServerUpdate, Sleep,
     },
     util::{boxed::boxed, task::spawn},
 };
@@ -214,7 +214,13 @@ impl RemoteRegistry for RedisAdapter {
     boxed!(
         RedisAdapter,
         async fn joined_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<SeatId>> {
-            Ok(self.core.seats_in_state(room_id, "j").await?.into_iter().map(|(_, seat_id)| seat_id).collect())
+            Ok(self
+                .core
+                .seats_in_state(room_id, SeatState::Joined)
+                .await?
+                .into_iter()
+                .map(|(_, seat_id)| seat_id)
+                .collect())
         },
         async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {
             self.core.routing_list(freshness).await
@@ -339,7 +345,7 @@ impl DistributedAdapter for RedisAdapter {
             self.core.players(room_id).await
         },
         async fn held_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
-            self.core.seats_in_state(room_id, "h").await
+            self.core.seats_in_state(room_id, SeatState::Held).await
         },
         async fn totals(&self, server_id: &ServerId) -> AdapterResult<Totals> {
             self.core.totals(server_id).await

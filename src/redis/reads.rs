@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, Totals},
-    model::{PlayerId, RoomEpoch, RoomId, RoomQuery, RoomRegistration, RoomType, SeatId, ServerId},
+    model::{PlayerId, RoomEpoch, RoomId, RoomQuery, RoomRegistration, RoomType, Seat, SeatId, SeatState, ServerId},
     util::task::{join_all, try_join_all},
 };
 
@@ -63,14 +63,22 @@ impl Core {
         Ok(names.into_iter().filter_map(|name| PlayerId::new(name).ok()).collect())
     }
 
-    /// Lists a room's seats in the given `state`: `h` for held or `j` for joined.
-    pub(super) async fn seats_in_state(&self, room_id: &RoomId, state: &str) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
+    pub(super) async fn read_seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>> {
         let Some(shard) = self.shard_of(room_id).await? else { return Ok(Vec::new()) };
-        let call = arguments!({ "op": "seats", "room": room_id, "state": state });
+        let call = arguments!({ "op": "seats", "room": room_id });
         let seats = self.shard_plain(&scripts::READS, &shard, call).await?.texts()?;
         let parse =
-            |seat: &String| seat.split_once(' ').and_then(|(id, player)| player.parse().ok().zip(id.parse().ok()));
+            |seat: &String| seat.split_once(' ').and_then(|(id, text)| records::seat(id.parse().ok()?, text).ok());
         Ok(seats.iter().filter_map(parse).collect())
+    }
+
+    pub(super) async fn seats_in_state(
+        &self,
+        room_id: &RoomId,
+        state: SeatState,
+    ) -> AdapterResult<Vec<(PlayerId, SeatId)>> {
+        let seats = self.read_seats(room_id).await?.into_iter().filter(|seat| seat.state == state);
+        Ok(seats.map(|seat| (seat.player_id, seat.seat_id)).collect())
     }
 
     /// Returns the rooms that match `query`. Reads in chunks, so the result may or may not reflect concurrent changes.

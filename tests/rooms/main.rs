@@ -24,6 +24,7 @@ mod migration;
 mod outages;
 mod panic_reports;
 mod panic_senders;
+mod pauses;
 mod probation;
 mod redirects;
 mod refusals;

@@ -152,7 +152,7 @@ pub(in crate::redis) fn token_text(token: &TokenHash) -> String {
 }
 
 /// Parses a seat stored as `state|deadline|origin|token|player`.
-fn seat(seat_id: SeatId, text: &str) -> AdapterResult<Seat> {
+pub(in crate::redis) fn seat(seat_id: SeatId, text: &str) -> AdapterResult<Seat> {
     let parts: Vec<&str> = text.splitn(5, '|').collect();
     let [state, deadline, origin, hash, player] = parts[..] else {
         return Err(damaged("a seat", format!("it has {} parts", parts.len())));

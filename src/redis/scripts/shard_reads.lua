@@ -188,13 +188,11 @@ local function players()
   return { 'OK', list }
 end
 
--- The seats of a room that are in one state, each as its id, a space and its player.
+-- The seats of a room, each as its id, a space and its stored text.
 local function seats()
   local list = {}
   for _, entry in ipairs(seats_of({ id = call.room })) do
-    if entry.seat.state == call.state then
-      list[#list + 1] = entry.id .. ' ' .. entry.seat.player
-    end
+    list[#list + 1] = entry.id .. ' ' .. pack_seat(entry.seat)
   end
   return { 'OK', list }
 end

@@ -82,8 +82,7 @@ impl RoomActor {
 
     /// Whether the room is empty and would soon have been disposed of anyway.
     async fn is_unused(&mut self) -> bool {
-        let waits =
-            self.keep_empty.for_first_player || self.keep_empty.until.is_some_and(|until| until > Instant::now());
+        let waits = self.keep_empty.for_first_player || self.keep_empty.waits_until(&self.shared.lease).is_some();
         if waits
             || self.context.has_open_requests()
             || !self.core().config.auto_dispose

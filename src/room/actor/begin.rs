@@ -4,9 +4,8 @@ use std::{pin::pin, sync::atomic::Ordering, time::Duration};
 
 use bytes::Bytes;
 use serde_json::Value;
-use tokio::time::Instant;
 
-use super::{FormerOwner, Hook, RoomActor, Stop, hook::BEGIN_LIMIT, is_loss, wait_for, wait_for_stop};
+use super::{Countdown, FormerOwner, Hook, RoomActor, Stop, hook::BEGIN_LIMIT, is_loss, wait_for, wait_for_stop};
 use crate::{
     adapter::{RawSnapshot, Sealed, SnapshotContent, retry_for},
     health::{HealthProblem, ProblemKind},
@@ -244,13 +243,14 @@ impl RoomActor {
     fn start_grace(&mut self, has_failed: bool) {
         let (grace, wait) = if has_failed { (REPAIRED_WAIT, REPAIRED_WAIT) } else { (MOVE_GRACE, RESTORED_WAIT) };
         // Allow time to reconnect even if the room has no grace period, since the server caused the disconnect.
-        let due = Instant::now() + self.core().config.reconnect_grace.max(grace);
+        let grace = Countdown::start(self.core().config.reconnect_grace.max(grace), &self.shared.lease);
         for player in self.core().players() {
-            self.absent.away.insert(player.seat_id(), due);
+            self.absent.away.insert(player.seat_id(), grace);
         }
+        self.confirm_restored_seats_soon();
         // A kick in the restore hook has scheduled the check too early.
         self.timers.vacancy = None;
-        self.keep_empty.until = Some(Instant::now() + wait);
+        self.keep_empty.wait = Some(Countdown::start(wait, &self.shared.lease));
     }
 
     /// If `waits` is set, keeps the empty room alive until its first player joins. A private room waits only for
@@ -258,7 +258,7 @@ impl RoomActor {
     fn keep_while_empty(&mut self, waits: bool) {
         self.keep_empty.for_first_player = waits && !self.core().is_private;
         if waits && self.core().is_private {
-            self.keep_empty.until = Some(Instant::now() + RESTORED_WAIT);
+            self.keep_empty.wait = Some(Countdown::start(RESTORED_WAIT, &self.shared.lease));
         }
     }
 

@@ -138,7 +138,6 @@ impl RoomActor {
             }
             other => JoinError::Unavailable(other.to_string()),
         };
-        self.keep_seat_of_away(entry.seat_id);
         let _ = entry.reply.send(Err(refused));
     }
 

@@ -2,9 +2,8 @@
 
 use tokio::time::Instant;
 
-use super::{Hook, Leaver, RoomActor};
+use super::{Countdown, Hook, Leaver, RoomActor};
 use crate::{
-    clock::millis,
     model::{PlayerId, SeatId},
     room::{ConnectionId, DisconnectCause, output::packets::left_message},
 };
@@ -21,23 +20,16 @@ impl RoomActor {
         if grace.is_zero() {
             return self.remove(player_id, "disconnected").await;
         }
-        self.absent.away.insert(player.seat_id(), Instant::now() + grace);
-        self.keep_seat_of_away(player.seat_id());
+        self.absent.away.insert(player.seat_id(), Countdown::start(grace, &self.shared.lease));
         self.call_hook(Hook::Disconnected(&player)).await;
-    }
-
-    /// Asks the registry to keep a disconnected player's seat for the grace period, unless the player is reconnecting.
-    pub(super) fn keep_seat_of_away(&mut self, seat_id: SeatId) {
-        if self.absent.away.contains_key(&seat_id) && !self.absent.returning.contains(&seat_id) {
-            self.release(seat_id, millis(self.core().config.reconnect_grace));
-        }
     }
 
     /// Removes the players that did not reconnect in time.
     pub(super) async fn remove_expired(&mut self) {
-        let now = Instant::now();
-        let late: Vec<_> = self.absent.deadlines().filter(|(_, due)| *due <= now).collect();
-        for (seat_id, _) in late {
+        let periods = self.absent.grace_periods();
+        let late: Vec<_> =
+            periods.filter_map(|(seat, grace)| grace.is_over(&self.shared.lease).then_some(*seat)).collect();
+        for seat_id in late {
             self.absent.away.remove(&seat_id);
             if let Some(player) = self.core().player_on_seat(seat_id) {
                 if let Some(cause @ DisconnectCause::RoomRestored) = player.disconnect_cause() {
@@ -103,8 +95,7 @@ impl RoomActor {
 
     /// Sets the timer that checks whether the room is empty.
     pub(super) fn schedule_vacancy_check(&mut self) {
-        let now = Instant::now();
-        let due = self.keep_empty.until.unwrap_or(now).max(now);
+        let due = self.keep_empty.waits_until(&self.shared.lease).unwrap_or_else(Instant::now);
         self.timers.vacancy.get_or_insert(due);
     }
 

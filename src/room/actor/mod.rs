@@ -20,6 +20,7 @@ mod background;
 mod begin;
 mod command;
 mod copying;
+mod countdown;
 mod disposal;
 mod ended_room;
 mod ending;
@@ -40,6 +41,7 @@ mod pass_on;
 mod record;
 mod recovery;
 mod requests;
+mod restored_seats;
 mod rollback;
 mod room_messages;
 mod running_work;
@@ -70,6 +72,7 @@ use command::Done;
 pub(crate) use command::MoveOrder;
 pub(crate) use command::{Leaver, MAILBOX_CAPACITY, PlayerJoin, RoomCommand, SeatEntry, Stop};
 use copying::Copying;
+use countdown::Countdown;
 pub(crate) use disposal::unregister;
 use ended_room::EndedRoom;
 use gate::Gate;
@@ -92,7 +95,7 @@ use super::{
     requests::Receipts,
     reserved::REMOTE_REQUEST,
     saves::Reason,
-    shared::Shared,
+    shared::{Shared, lease_deadline::LeaseDeadline},
 };
 use crate::{
     adapter::RunOrigin,
@@ -134,8 +137,8 @@ pub(crate) struct RoomActor {
 /// The seats of players that are not connected.
 #[derive(Default)]
 struct AbsentPlayers {
-    /// The end of each seat's grace period.
-    away: BTreeMap<SeatId, Instant>,
+    /// Each seat's grace period. In the registry these seats stay joined, since a deadline there cannot be extended.
+    away: BTreeMap<SeatId, Countdown>,
     /// Seats of reconnecting players, while the registry verifies their session tokens.
     returning: BTreeSet<SeatId>,
     /// Pending rollback notifications; `Some` if the restored state may be older than the state that players last saw.
@@ -143,9 +146,9 @@ struct AbsentPlayers {
 }
 
 impl AbsentPlayers {
-    /// The expiry time of each seat, except seats with a reconnect in progress.
-    fn deadlines(&self) -> impl Iterator<Item = (SeatId, Instant)> {
-        self.away.iter().map(|(seat, due)| (*seat, *due)).filter(|(seat, _)| !self.returning.contains(seat))
+    /// The grace period of each seat, except seats with a reconnect in progress.
+    fn grace_periods(&mut self) -> impl Iterator<Item = (&SeatId, &mut Countdown)> {
+        self.away.iter_mut().filter(|(seat, _)| !self.returning.contains(seat))
     }
 }
 
@@ -153,8 +156,16 @@ impl AbsentPlayers {
 #[derive(Default)]
 struct KeepEmpty {
     for_first_player: bool,
-    /// A restored room is kept until this time even if empty, so that players who lost their seats can rejoin.
-    until: Option<Instant>,
+    /// A restored room is kept for this time even if empty, so that players who lost their seats can rejoin.
+    wait: Option<Countdown>,
+}
+
+impl KeepEmpty {
+    /// Returns the earliest end of the wait, unless that is over.
+    fn waits_until(&mut self, lease: &LeaseDeadline) -> Option<Instant> {
+        self.wait.take_if(|wait| wait.is_over(lease));
+        self.wait.as_ref().map(Countdown::earliest_end)
+    }
 }
 
 /// State of a restore or migration in progress.
@@ -291,7 +302,7 @@ impl RoomActor {
             self.timers.vacancy = None;
         }
         self.plan_sleep();
-        self.timers.grace = self.absent.deadlines().map(|(_, due)| due).min();
+        self.timers.grace = self.absent.grace_periods().map(|(_, grace)| grace.earliest_end()).min();
         let may_go_on = !self.context.saves.must_pause(Instant::now, || self.gate.held_bytes());
         if self.context.timers.take_change() {
             self.plan_game_timer();

@@ -5,7 +5,10 @@ use std::{pin::Pin, time::Duration};
 use rand::Rng;
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::ticks::{Ticks, next_slot};
+use super::{
+    countdown::Countdown,
+    ticks::{Ticks, next_slot},
+};
 
 /// After a room is created or a player joins, a snapshot is taken within this time. A crash before the snapshot loses
 /// the new room or the new player's data.
@@ -65,7 +68,7 @@ pub(super) struct Timers {
     /// When the room may fall asleep.
     pub(super) sleep_at: Option<Instant>,
     /// When to check whether the room is unused; `None` once it is known to be used.
-    pub(super) unused: Option<Instant>,
+    pub(super) unused: Option<Countdown>,
     tick_period: Option<Duration>,
     snapshot_period: Option<Duration>,
 }
@@ -159,7 +162,7 @@ impl Timers {
             (self.flush, Timer::Flush),
             (self.game, Timer::Game),
             (self.sleep_at, Timer::Sleep),
-            (self.unused, Timer::Unused),
+            (self.unused.as_ref().map(Countdown::earliest_end), Timer::Unused),
         ];
         timers.into_iter().filter_map(|(time, timer)| Some((time?, timer))).min_by_key(|(time, _)| *time)
     }

@@ -8,9 +8,7 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::Instant;
-
-use super::{RoomActor, command::Vacancy, record::is_vacant, wait_for_abandon};
+use super::{Countdown, RoomActor, command::Vacancy, record::is_vacant, wait_for_abandon};
 use crate::{adapter::AdapterResult, model::RoomKind, room::core::Ended, util::task::spawn};
 
 const REASON: &str = "nobody has entered it";
@@ -32,7 +30,7 @@ impl RoomActor {
         if !ends_when_empty || self.keep_empty.for_first_player {
             // A room that loads its members from a database may refuse everybody until it has them.
             let wait = if ends_when_empty || self.gate.starts_work() { LONG_WAIT } else { WAIT };
-            self.timers.unused = Some(Instant::now() + wait);
+            self.timers.unused = Some(Countdown::start(wait, &self.shared.lease));
         }
     }
 
@@ -63,6 +61,9 @@ impl RoomActor {
     }
 
     pub(super) async fn remove_if_unused(&mut self) {
+        if self.timers.unused.as_mut().is_some_and(|wait| !wait.is_over(&self.shared.lease)) {
+            return;
+        }
         let is_unused = matches!(self.is_still_unused().await, Ok(true));
         if is_unused && self.is_deserted() {
             match is_vacant(&self.shared, self.handle.core()).await {
@@ -74,7 +75,7 @@ impl RoomActor {
                 Ok(_) | Err(_) => _ = self.record.update.is_locked.get_or_insert(self.record.is_locked),
             }
         }
-        self.timers.unused = self.timers.unused.map(|_| Instant::now() + RECHECK);
+        self.timers.unused = self.timers.unused.map(|_| Countdown::start(RECHECK, &self.shared.lease));
     }
 
     /// Lets the messages that arrive too late for an unused room create it again. Call once the room is unregistered.

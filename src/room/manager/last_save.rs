@@ -121,6 +121,7 @@ impl LastSave {
         let mut pause = self.0.lock();
         let pause = pause.get_or_insert_with(|| {
             tracing::info!(server = %sender, "a stop takes the majority away: all rooms are saved, and pause");
+            local.shared.lease.begin_outage();
             local.spawn_until_stopped(Arc::clone(self).end_pause(Arc::clone(local)));
             let (over, rooms, saving) = Default::default();
             Pause { until: Instant::now(), over, rooms, saving }

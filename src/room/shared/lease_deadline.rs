@@ -8,6 +8,7 @@ use std::{
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::outages::Outages;
 use crate::{adapter::LeaseGap, clock::Clock};
 
 /// The longest time between two checks of the clock while waiting for the lease to end.
@@ -28,14 +29,15 @@ pub(crate) struct LeaseDeadline {
     gap: Mutex<Option<LeaseGap<Duration>>>,
     /// Whether the rooms are paused to simulate a stopped process.
     is_held: AtomicBool,
+    outages: Mutex<Outages>,
 }
 
 const NO_LEASE: u64 = u64::MAX;
 
 impl LeaseDeadline {
     pub(crate) fn new(clock: Clock) -> Self {
-        let (extended, revoked_at, gap, is_held) = Default::default();
-        Self { clock, deadline: AtomicU64::new(NO_LEASE), extended, revoked_at, gap, is_held }
+        let (extended, revoked_at, gap, is_held, outages) = Default::default();
+        Self { clock, deadline: AtomicU64::new(NO_LEASE), extended, revoked_at, gap, is_held, outages }
     }
 
     /// Whether the lease is still valid.
@@ -59,6 +61,7 @@ impl LeaseDeadline {
         let until = u64::try_from((sent + lease / 10 * 9).as_nanos()).unwrap_or(NO_LEASE - 1);
         let later = |deadline| (deadline == NO_LEASE || deadline < until).then_some(until);
         self.record_gap(Some(self.clock.boot()));
+        self.outages.lock().renewed(self.clock.boot(), Duration::from_nanos(until));
         if self.deadline.fetch_update(Ordering::AcqRel, Ordering::Acquire, later).is_ok() {
             self.extended.notify_waiters();
         }
@@ -68,9 +71,29 @@ impl LeaseDeadline {
     pub(crate) fn revoke(&self) {
         let mut revoked_at = self.revoked_at.lock();
         *revoked_at = self.clock.boot();
+        let mut outages = self.outages.lock();
+        outages.begin(*revoked_at);
+        outages.ignores_renewals = false;
         if self.deadline().is_some() {
             self.deadline.fetch_min(u64::try_from(revoked_at.as_nanos()).unwrap_or(NO_LEASE - 1), Ordering::AcqRel);
         }
+    }
+
+    /// Records that no player could reconnect since `sent`, although a long lease lets the rooms go on.
+    pub(crate) fn heartbeat_failed(&self, sent: Duration) {
+        self.outages.lock().begin(sent);
+    }
+
+    /// Records that the rooms pause until the lease is [revoked](Self::revoke) and renewed.
+    pub(crate) fn begin_outage(&self) {
+        let mut outages = self.outages.lock();
+        outages.begin(self.clock.boot());
+        outages.ignores_renewals = true;
+    }
+
+    /// The total time in which this server could not let players in.
+    pub(crate) fn outage_time(&self) -> Duration {
+        self.outages.lock().total(self.clock.boot())
     }
 
     /// Call when the registration is over. The next lease then does not count as a renewal.

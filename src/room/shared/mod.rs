@@ -7,6 +7,7 @@ pub(super) mod failed_admissions;
 pub(crate) mod health_finding;
 pub(super) mod lease_deadline;
 pub(super) mod lost_rooms;
+mod outages;
 pub(super) mod restore_queue;
 pub(super) mod rollout;
 pub(super) mod seat_releases;

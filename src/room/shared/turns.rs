@@ -22,6 +22,8 @@ const SNAPSHOT_KIB_MIN: u32 = 4;
 /// Maximum number of concurrent registry calls that check whether a room is empty or remove it. The calls can share one
 /// commit, so rooms end quickly even if a commit takes 400 ms.
 const ENDINGS_MAX: usize = 128;
+/// Maximum number of restored rooms that confirm seats at once. In a large failover, most players return first.
+const RESTORED_MAX: usize = 8;
 
 /// The permits that throttle periodic snapshots and room removals on one server.
 #[derive(Debug)]
@@ -31,6 +33,7 @@ pub(crate) struct Turns {
     pause: Duration,
     snapshots: Semaphore,
     endings: Semaphore,
+    restored: Semaphore,
 }
 
 impl Turns {
@@ -40,6 +43,7 @@ impl Turns {
             pause: (snapshot_interval / MOMENTS_EACH).clamp(Duration::from_millis(1), MOMENTS_MAX),
             snapshots: Semaphore::new(SNAPSHOTS_KIB as usize),
             endings: Semaphore::new(ENDINGS_MAX),
+            restored: Semaphore::new(RESTORED_MAX),
         }
     }
 
@@ -59,6 +63,11 @@ impl Turns {
     /// Waits for a permit to end a room. Do not hold the permit across retries.
     pub(crate) async fn ending(&self) -> Option<SemaphorePermit<'_>> {
         self.endings.acquire().await.ok()
+    }
+
+    /// Waits for a permit to confirm the seats of a restored room.
+    pub(crate) async fn restored_seats(&self) -> Option<SemaphorePermit<'_>> {
+        self.restored.acquire().await.ok()
     }
 }
 

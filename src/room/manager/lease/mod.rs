@@ -153,7 +153,8 @@ impl LeaseKeeper {
     /// Renews this server's lease, counted from the start of the call.
     async fn renew(&self, server: &ServerEpoch) -> AdapterResult<Lease> {
         let sent = self.local.options.clock.boot();
-        let lease = self.local.adapter.heartbeat(server).await?;
+        let answer = self.local.adapter.heartbeat(server).await;
+        let lease = answer.inspect_err(|_| self.local.shared.lease.heartbeat_failed(sent))?;
         self.local.shared.lease.extend(sent, lease.length);
         Ok(lease)
     }

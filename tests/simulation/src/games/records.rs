@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::FutureExt;
 use roomraft::{
     internals::RaftNode,
-    model::{RoomId, RoomQuery, RoomRegistration, RoomState, SeatState, ServerId},
+    model::{RoomId, RoomQuery, RoomRegistration, RoomState, Seat, SeatState, ServerId},
     registry::Registry,
 };
 use serde::Deserialize;
@@ -83,7 +83,9 @@ impl Records {
             }
             world.rules(|rules| rules.games.letters.owned(name, room.server_id.as_ref().map(|_| room.epoch.0)));
             record.update(&room, &releases, world.now_ms());
-            record.awaits_player = registry.seats(&room.room_id).iter().any(|seat| seat.state == SeatState::Away);
+            // The new owner confirms such a seat before its player is back.
+            let is_awaited = |seat: &Seat| record.awaits_player || seat.state == SeatState::Away;
+            record.awaits_player = registry.seats(&room.room_id).iter().any(is_awaited);
             let stored_by = registry.snapshot_meta(&room.room_id).map(|snapshot| snapshot.index);
             if stored_by != record.stored_by {
                 record.stored_by = stored_by;

@@ -1,0 +1,40 @@
+//! A wait for players, which does not count the time in which this server could not let them in.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::room::shared::lease_deadline::LeaseDeadline;
+
+/// The least time that is left after an extension. During an outage, a timer fires no more often than this.
+const LEFT_MIN: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Countdown {
+    end: Instant,
+    length: Duration,
+    /// The server's total outage time when `end` was set.
+    outages: Duration,
+}
+
+impl Countdown {
+    pub(super) fn start(length: Duration, lease: &LeaseDeadline) -> Self {
+        Self { end: Instant::now() + length, length, outages: lease.outage_time() }
+    }
+
+    /// When to ask [`is_over`](Self::is_over).
+    pub(super) fn earliest_end(&self) -> Instant {
+        self.end
+    }
+
+    /// Adds the outages since the last call, and returns whether the wait has ended.
+    pub(super) fn is_over(&mut self, lease: &LeaseDeadline) -> bool {
+        let (now, outages) = (Instant::now(), lease.outage_time());
+        let added = outages.saturating_sub(std::mem::replace(&mut self.outages, outages));
+        if !added.is_zero() && self.end + added + LEFT_MIN > now {
+            // Outages include the time in which the machine was suspended, and `Instant` may not.
+            self.end = (self.end + added).min(now + self.length).max(now + LEFT_MIN);
+        }
+        self.end <= now
+    }
+}
