@@ -18,6 +18,7 @@ mod redis_failover;
 mod redis_fast_failover;
 mod redis_faults;
 mod redis_fleet;
+mod redis_grace;
 mod redis_identity;
 mod redis_joining;
 mod redis_older_dump;
