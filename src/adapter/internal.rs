@@ -66,6 +66,10 @@ pub trait InternalRegistry: Send + Sync {
     }
     /// The other servers, if they lose their majority when this node stops.
     async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>>;
+    /// The number of nodes, running or not; 0 if the backend has no list of them.
+    fn member_count(&self) -> usize {
+        0
+    }
     /// Whether so many nodes have stopped gracefully that no call can succeed.
     fn has_majority_stopped(&self) -> bool {
         false

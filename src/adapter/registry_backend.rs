@@ -42,12 +42,12 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     fn roomraft_problems(&self, _: Sealed) -> Vec<HealthProblem> {
         Vec::new()
     }
-    /// The nodes of which a majority must run.
+    /// All members, and whether each is one of the voters, of which a majority must run.
     #[doc(hidden)]
-    fn roomraft_voters(&self, _: Sealed) -> Vec<NodeId> {
+    fn roomraft_members(&self, _: Sealed) -> Vec<(NodeId, bool)> {
         Vec::new()
     }
-    /// Whether so many of those have stopped gracefully that no call can succeed.
+    /// Whether so many voters have stopped gracefully that no call can succeed.
     #[doc(hidden)]
     fn roomraft_has_majority_stopped(&self, _: Sealed) -> bool {
         false

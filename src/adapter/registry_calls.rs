@@ -176,7 +176,8 @@ impl<B: RegistryBackend> InternalRegistry for B {
     }
 
     async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>> {
-        let (own, voters) = (self.node_id(), self.roomraft_voters(Sealed));
+        let (own, members) = (self.node_id(), self.roomraft_members(Sealed));
+        let voters: Vec<_> = members.into_iter().filter_map(|(node, is_voter)| is_voter.then_some(node)).collect();
         if !voters.contains(&own) {
             return Ok(Vec::new());
         }
@@ -192,6 +193,10 @@ impl<B: RegistryBackend> InternalRegistry for B {
             }
         }
         Ok(Vec::new())
+    }
+
+    fn member_count(&self) -> usize {
+        self.roomraft_members(Sealed).len()
     }
 
     fn has_majority_stopped(&self) -> bool {

@@ -332,8 +332,12 @@ impl RegistryBackend for RaftAdapter {
         self.running().map(|node| node.problems()).unwrap_or_default()
     }
 
-    fn roomraft_voters(&self, _: Sealed) -> Vec<NodeId> {
-        self.running().iter().flat_map(RaftNode::voters).map(NodeId).collect()
+    fn roomraft_members(&self, _: Sealed) -> Vec<(NodeId, bool)> {
+        self.running()
+            .iter()
+            .flat_map(RaftNode::member_votes)
+            .map(|(node, is_voter)| (NodeId(node), is_voter))
+            .collect()
     }
 
     fn roomraft_has_majority_stopped(&self, _: Sealed) -> bool {

@@ -134,6 +134,11 @@ impl RoomHandle {
         }
     }
 
+    /// Whether the room runs, and may have changed since its last save for a stop.
+    pub(crate) fn is_unsaved(&self) -> bool {
+        self.core.has_started() && !self.has_ended() && !self.core.saved_for_stop.is_set()
+    }
+
     /// Returns the snapshot that a save would write now, whatever its size.
     #[cfg(feature = "gateway")]
     pub(crate) async fn inspect(&self) -> Result<crate::model::RoomSnapshot, RoomError> {

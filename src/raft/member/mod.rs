@@ -202,6 +202,12 @@ impl RaftNode {
         2 * stopped >= voters.len() && voters.contains(self.raft().node_id())
     }
 
+    /// All members, and whether each is a voter.
+    pub(in crate::raft) fn member_votes(&self) -> Vec<(NodeNumber, bool)> {
+        let config = Arc::clone(&self.shared.parts.raft.metrics().borrow_watched().membership_config);
+        config.nodes().map(|(node, _)| (*node, config.voter_ids().any(|voter| voter == *node))).collect()
+    }
+
     /// Round-trip times to the other reachable members, by server id. The first call makes a learner measure them all.
     pub fn round_trips(&self) -> BTreeMap<String, Duration> {
         self.timing().latencies().is_wanted = true;

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use super::{EndedRoom, RoomActor, leave_to_others, unregister};
 use crate::{
-    adapter::{AdapterError, Pauses, Retryable, retry},
+    adapter::{AdapterError, retry},
     model::{RoomState, RoomUpdate},
     room::{RoomError, core::Ended, output::packets::left_message},
     util::log_limit::log_limited,
@@ -122,19 +122,15 @@ impl RoomActor {
 
     /// Saves the final state, retrying after temporary errors.
     async fn save_final_state(&mut self) -> Result<(), RoomError> {
-        let mut pauses = Pauses::default();
-        loop {
-            match self.save_now().await {
-                Ok(_) => {
-                    let steps = self.context.saves.release_all();
-                    self.perform(steps).await;
-                    self.tell_of_last_save();
-                    return Ok(());
-                }
-                Err(RoomError::NothingToSave) if !self.context.saves.is_holding() => return Ok(()),
-                Err(error) if error.is_retryable() => pauses.wait().await,
-                Err(error) => return Err(error),
+        match self.save_for_stop().await {
+            Ok(_) => {
+                let steps = self.context.saves.release_all();
+                self.perform(steps).await;
+                self.tell_of_last_save();
+                Ok(())
             }
+            Err(RoomError::NothingToSave) if !self.context.saves.is_holding() => Ok(()),
+            Err(error) => Err(error),
         }
     }
 

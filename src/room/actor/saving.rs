@@ -2,19 +2,16 @@
 
 use std::{collections::VecDeque, pin::pin, sync::Arc, time::Duration};
 
-use tokio::{
-    sync::oneshot,
-    time::{Instant, timeout_at},
-};
-use tokio_util::sync::CancellationToken;
+use tokio::time::{Instant, timeout_at};
 
 use super::{
     Done, RoomActor,
     errors::report_unsavable,
     guard::{HookOf, guard_call},
     is_loss,
+    paced_write::write_paced,
     record::in_own_task,
-    wait_for_abandon, wait_for_stop,
+    wait_for_abandon,
 };
 use crate::{
     adapter::{
@@ -28,6 +25,7 @@ use crate::{
         core::{Ended, RoomCore},
         effect::{Effect, Problem},
         saves::{Awaited, Reason, Step, Unsaved, health::SaveFailure},
+        shared::Shared,
     },
     util::log_limit::log_limited,
 };
@@ -131,28 +129,19 @@ impl RoomActor {
 
     /// Writes a snapshot and waits until the backend has stored it.
     pub(super) async fn save_now(&mut self) -> Result<u64, RoomError> {
+        self.save_paced_by(None).await
+    }
+
+    /// Like `save_now`. With a server, the write takes its turn among that server's last saves.
+    pub(super) async fn save_paced_by(&mut self, server: Option<&Shared>) -> Result<u64, RoomError> {
         let state = self.state()?;
-        let version = self.context.save_state(state).await?;
+        let version = self.context.save_state(state, server).await?;
         // A room that is not live yet would be created again after a crash.
         if self.core().has_started() {
             let calls = self.context.with_calls(|calls| calls.unstored());
             self.shared.caller.store(&calls).await.map_err(RoomError::Save)?;
         }
         Ok(version)
-    }
-
-    pub(super) async fn save_and_pause(&mut self, saved: oneshot::Sender<()>, over: CancellationToken) {
-        let shared = Arc::clone(&self.shared);
-        let turn = shared.turns.ending().await;
-        if matches!(self.save_now().await, Ok(_) | Err(RoomError::NothingToSave)) {
-            self.core().saved_for_stop.set();
-        }
-        drop((turn, saved));
-        match over.run_until_cancelled(wait_for_stop(&mut self.receivers.stop)).await {
-            // Leave the mailbox unhandled, since no further change could be saved.
-            Some(stop) => self.ending = Some(stop.into()),
-            None => self.timers.resume_after_pause(),
-        }
     }
 
     /// Replaces a snapshot that the backend has lost. After a failure, the next reconciliation triggers a retry.
@@ -200,11 +189,15 @@ impl RoomContext {
     pub fn save_now<R: RoomHooks>(&mut self, room: &R) -> impl Future<Output = Result<u64, RoomError>> + Send {
         // The state is taken before the first await, so that a room need not be `Sync`.
         let state = room.save().map(|state| serde_json::to_string(&state)).transpose();
-        async move { self.save_state(state?).await }
+        async move { self.save_state(state?, None).await }
     }
 
     /// Saves the JSON text `state` and waits for the result. Defined on the context so that hooks can call it.
-    pub(in crate::room) async fn save_state(&mut self, state: Option<String>) -> Result<u64, RoomError> {
+    pub(in crate::room) async fn save_state(
+        &mut self,
+        state: Option<String>,
+        paced_by: Option<&Shared>,
+    ) -> Result<u64, RoomError> {
         let Self { core, adapter, saves, .. } = self;
         let save = async {
             let logins = Player::logins(&core.players());
@@ -216,7 +209,11 @@ impl RoomContext {
                         saves.verified(unsaved, record.and_then(|record| record.snapshot_version))
                     }
                     Awaited::Write(unsaved) => {
-                        let answer = write_new(&**adapter, core, &unsaved, &logins).await;
+                        let write = || write_new(&**adapter, core, &unsaved, &logins);
+                        let answer = match paced_by {
+                            Some(server) => Box::pin(write_paced(server, core, &unsaved.snapshot, write)).await,
+                            None => write().await,
+                        };
                         saves.written_now(unsaved, answer)?
                     }
                     Awaited::Stored(version) => return Ok(version),

@@ -183,6 +183,8 @@ impl Events {
             PeerMessage::SaveAndPause { request } => {
                 self.hosting.last_save.on_request(&self.local, || self.hosting.table.rooms(), sender, request);
             }
+            PeerMessage::Sharing {} => self.hosting.on_sharing(sender),
+            PeerMessage::SharingOver {} => self.hosting.end_sharing(),
             PeerMessage::Health(report) if *sender != self.local.options.server_id => {
                 self.health_reports.set(sender, Some(report));
             }

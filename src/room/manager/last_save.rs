@@ -13,7 +13,9 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use super::local_server::LocalServer;
 use crate::{
     adapter::{AdapterError, AdapterResult, EventItem, EventStream},
+    health::{HealthProblem, ProblemGuard, ProblemKind},
     model::{EventKind, RoomId, ServerId, ServerRegistration},
+    registry::ROOMS_NAMED_MAX,
     room::{
         RoomHandle,
         peers::{PeerMessage, Peers},
@@ -30,24 +32,33 @@ const PAUSE: Duration = Duration::from_secs(2);
 pub(super) async fn ask_others(local: &LocalServer) {
     let asked = tokio::select! {
         biased;
-        asked = timeout(local.options.migration_timeout, ask_until_saved(local)) => asked,
+        asked = ask_until_saved(local) => asked,
         // The last node of that majority has asked.
         () = local.majority_stopped() => return,
     };
-    let problem = match asked {
-        Ok(Ok(())) => return,
-        Ok(Err(error)) => error.to_string(),
-        Err(_) => "they have not answered in time".to_owned(),
-    };
-    tracing::warn!(problem, "if this stop takes the majority away, other servers may not have saved their rooms");
+    if let Err(problem) = asked {
+        tracing::warn!(%problem, "if this stop takes the majority away, other servers may not have saved their rooms");
+    }
 }
 
-async fn ask_until_saved(local: &LocalServer) -> AdapterResult<()> {
+#[derive(Debug, thiserror::Error)]
+enum Unanswered {
+    #[error(transparent)]
+    Backend(#[from] AdapterError),
+    #[error("they could not be listed in time")]
+    Unlisted,
+    #[error("the saves of {0} make no progress")]
+    Stalled(String),
+}
+
+async fn ask_until_saved(local: &LocalServer) -> Result<(), Unanswered> {
+    let patience = local.options.migration_timeout;
     // This server's event loop has ended.
-    let events = local.adapter.own_events().await?;
+    let prepare =
+        async { AdapterResult::Ok((local.adapter.own_events().await?, local.adapter.dependent_servers().await?)) };
+    let (events, servers) = timeout(patience, prepare).await.map_err(|_| Unanswered::Unlisted)??;
     // Earlier releases do not know the request.
-    let (updated, older): (Vec<_>, Vec<_>) =
-        local.adapter.dependent_servers().await?.into_iter().partition(answers_starts);
+    let (updated, older): (Vec<_>, Vec<_>) = servers.into_iter().partition(answers_starts);
     for server in older.iter().filter(|server| server.room_count > 0).map(|server| &server.server_id) {
         tracing::warn!(%server, "this stop takes the majority from a server that is not updated, and so does not save");
     }
@@ -55,24 +66,39 @@ async fn ask_until_saved(local: &LocalServer) -> AdapterResult<()> {
     // The last server to stop takes the majority with it, so a request may still be under way.
     tokio::select! {
         biased;
-        saved = await_answers(peers, events, request, updated) => saved,
-        error = repeat_request(peers, request) => Err(error),
+        saved = await_answers(peers, events, request, updated, patience) => saved,
+        error = repeat_request(peers, request) => Err(error.into()),
     }
 }
 
-/// Returns once each of the servers has saved or is offline.
+/// Returns once each of the servers has saved or is offline. Fails if none has made progress for `patience`.
 async fn await_answers(
     peers: &Peers,
     mut events: EventStream,
     request: u32,
-    mut servers: Vec<ServerRegistration>,
-) -> AdapterResult<()> {
-    while !servers.is_empty() {
-        if let EventItem::Event(event) = events.next().await.ok_or(AdapterError::Disconnected)?
-            && (event.kind == EventKind::ServerOffline
-                || matches!(peers.receive(&event), Some(PeerMessage::Saved { request: answered }) if answered == request))
-        {
-            servers.retain(|server| event.server_id.as_ref() != Some(&server.server_id));
+    servers: Vec<ServerRegistration>,
+    patience: Duration,
+) -> Result<(), Unanswered> {
+    let mut awaited: Vec<_> = servers.into_iter().map(|server| server.server_id).collect();
+    let mut progress_at = Instant::now();
+    while !awaited.is_empty() {
+        let Ok(item) = timeout(patience.saturating_sub(progress_at.elapsed()), events.next()).await else {
+            let names: Vec<_> = awaited.iter().map(ServerId::as_str).collect();
+            return Err(Unanswered::Stalled(names.join(", ")));
+        };
+        let EventItem::Event(event) = item.ok_or(AdapterError::Disconnected)? else { continue };
+        let Some(server) = event.server_id.as_ref().filter(|server| awaited.contains(server)) else { continue };
+        match peers.receive(&event) {
+            Some(PeerMessage::Saving {}) => progress_at = Instant::now(),
+            Some(PeerMessage::Saved { request: answered, unsaved }) if answered == request => {
+                if unsaved > 0 {
+                    tracing::error!(%server, rooms = unsaved, "a server could not save all rooms: keep it running");
+                }
+                awaited.retain(|other| other != server);
+                progress_at = Instant::now();
+            }
+            _ if event.kind == EventKind::ServerOffline => awaited.retain(|other| other != server),
+            _ => {}
         }
     }
     Ok(())
@@ -96,9 +122,15 @@ struct Pause {
     over: CancellationToken,
     rooms: BTreeMap<RoomId, RoomHandle>,
     saving: TaskTracker,
+    /// The time of the latest save that the stopping servers have heard of.
+    reported: Option<Instant>,
 }
 
 impl Pause {
+    fn unsaved(&self) -> impl Iterator<Item = &RoomHandle> {
+        self.rooms.values().filter(|room| room.is_unsaved())
+    }
+
     /// Asks each run of a room only once, whatever its epoch: a paused room would not answer again.
     fn include(&mut self, room: &RoomHandle) {
         let known = self.rooms.insert(room.id().clone(), room.clone());
@@ -124,16 +156,19 @@ impl LastSave {
             local.shared.lease.begin_outage();
             local.spawn_until_stopped(Arc::clone(self).end_pause(Arc::clone(local)));
             let (over, rooms, saving) = Default::default();
-            Pause { until: Instant::now(), over, rooms, saving }
+            Pause { until: Instant::now(), over, rooms, saving, reported: local.shared.last_saves.stored_at() }
         });
         pause.until = Instant::now() + PAUSE;
         for room in rooms() {
             pause.include(&room);
         }
+        let stored_at = local.shared.last_saves.stored_at();
         if pause.saving.is_empty() {
             local.majority_leaves.send_replace(true);
             // To all, because the sender is no longer registered.
-            local.shared.peers.send_soon(None, PeerMessage::Saved { request });
+            local.shared.peers.send_soon(None, PeerMessage::Saved { request, unsaved: pause.unsaved().count() });
+        } else if std::mem::replace(&mut pause.reported, stored_at) != stored_at {
+            local.shared.peers.send_soon(None, PeerMessage::Saving {});
         }
     }
 
@@ -152,9 +187,27 @@ impl LastSave {
                 break pause;
             }
         };
+        let _listed = report_unsaved(&local, &pause);
         local.pause_until_confirmed();
         pause.over.cancel();
         local.shared.lease.renewed().await;
         local.majority_leaves.send_replace(false);
     }
+}
+
+/// Logs the rooms that pause without their last save, and lists them in the status until the guards are dropped.
+fn report_unsaved(local: &LocalServer, pause: &Pause) -> Vec<ProblemGuard> {
+    const MESSAGE: &str = "rooms were not saved before the majority stopped: keep this server running until it is back";
+    let rooms: Vec<_> = pause.unsaved().map(|room| room.id().as_str()).collect();
+    if !rooms.is_empty() {
+        tracing::error!(count = rooms.len(), first = ?&rooms[..rooms.len().min(ROOMS_NAMED_MAX)], "{MESSAGE}");
+    }
+    let problem = |room_id: &RoomId| HealthProblem {
+        kind: ProblemKind::UnsavedRoom,
+        room_id: Some(room_id.clone()),
+        message: MESSAGE.to_owned(),
+    };
+    // A room whose save has failed is listed already.
+    let unlisted = pause.unsaved().filter(|room| room.core().save_failure().is_none());
+    unlisted.map(|room| local.shared.health.report(problem(room.id()))).collect()
 }

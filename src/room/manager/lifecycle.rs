@@ -66,6 +66,7 @@ impl DistributedRoomManager {
         let granted = lease.register_first().await?;
         // The cluster may have had no quorum before the registration.
         clock_check.ensure_anchored().await;
+        hosting.begin_sharing().await;
         if !local.change_phase(Phase::Starting, Phase::Running) {
             // The manager was stopped meanwhile.
             let server = local.registered.send_replace(None);
@@ -206,7 +207,7 @@ impl Hosting {
 
     fn unsaved_rooms(&self) -> Vec<RoomHandle> {
         let mut rooms = self.table.rooms();
-        rooms.retain(|room| room.core().has_started() && !room.has_ended() && !room.core().saved_for_stop.is_set());
+        rooms.retain(RoomHandle::is_unsaved);
         rooms
     }
 

@@ -101,6 +101,7 @@ impl DistributedRoomManager {
         if let (None, RoomOrder::Dispose { reason }) = (&record.server_id, order) {
             return Ok(self.dispose_ownerless(record, reason).await?);
         }
+        self.parts.hosting.claim_if_sharing(room_id).await;
         let mut events = adapter.own_events().await?;
         send_internal(adapter.as_ref(), room_id, ORDER, &json!(order), IfMissing::Fail).await?;
         let deadline = Instant::now() + ORDER_MAX;

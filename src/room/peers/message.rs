@@ -42,8 +42,22 @@ pub(crate) enum PeerMessage {
     /// The sender is about to take the majority away. It repeats this until each server has [saved](Self::Saved).
     #[serde(rename = "roomraft:save")]
     SaveAndPause { request: u32 },
+    /// The sender has saved further rooms, but not all yet.
+    #[serde(rename = "roomraft:saving")]
+    Saving {},
+    /// The sender has saved all rooms that can be saved.
     #[serde(rename = "roomraft:saved")]
-    Saved { request: u32 },
+    Saved {
+        request: u32,
+        #[serde(default)]
+        unsaved: usize,
+    },
+    /// The sender has just started, and claims only its share of the rooms.
+    #[serde(rename = "roomraft:sharing")]
+    Sharing {},
+    /// The cluster runs, so no server need leave rooms to absent members.
+    #[serde(rename = "roomraft:sharing-over")]
+    SharingOver {},
     /// The sender's own problems.
     #[serde(rename = "roomraft:health")]
     Health(HealthReport),

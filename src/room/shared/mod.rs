@@ -5,6 +5,7 @@ pub(super) mod dev_mode;
 pub(super) mod disconnect_log;
 pub(super) mod failed_admissions;
 pub(crate) mod health_finding;
+pub(super) mod last_saves;
 pub(super) mod lease_deadline;
 pub(super) mod lost_rooms;
 mod outages;
@@ -26,9 +27,9 @@ use std::{
 use tokio::sync::SemaphorePermit;
 
 use self::{
-    dev_mode::DevMode, lease_deadline::LeaseDeadline, restore_queue::RestoreQueue, rollout::Rollout,
-    seat_releases::SeatReleases, seated::Sessions, shared_values::SharedValues, standby::Standby, tally::RoomTally,
-    turns::Turns,
+    dev_mode::DevMode, last_saves::LastSaves, lease_deadline::LeaseDeadline, restore_queue::RestoreQueue,
+    rollout::Rollout, seat_releases::SeatReleases, seated::Sessions, shared_values::SharedValues, standby::Standby,
+    tally::RoomTally, turns::Turns,
 };
 use super::{
     faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
@@ -67,6 +68,7 @@ pub(crate) struct Shared {
     pub(crate) caller: Arc<Caller>,
     pub(crate) waker: Arc<Waker>,
     pub(crate) turns: Turns,
+    pub(crate) last_saves: LastSaves,
     pub(crate) restore_queue: RestoreQueue,
     pub(crate) restarts: Restarts,
     pub(crate) lost_rooms: lost_rooms::LostRooms,

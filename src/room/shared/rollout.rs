@@ -10,15 +10,26 @@ use crate::{
 
 /// The value of `FEATURES` from which [`answers_starts`] holds.
 const ANSWERS_STARTS: u64 = 2;
+/// The same for [`shares_at_start`].
+const SHARES_AT_START: u64 = 3;
 
 /// Adds the `FEATURES` key to a server's metadata.
 pub(in crate::room) fn announced(metadata: &Metadata) -> Metadata {
-    metadata.with(FEATURES, Some(ANSWERS_STARTS.into()))
+    metadata.with(FEATURES, Some(SHARES_AT_START.into()))
 }
 
 /// Whether a server is known to answer the question whether its room has started.
 pub(in crate::room) fn answers_starts(server: &ServerRegistration) -> bool {
-    server.metadata.value(FEATURES).and_then(serde_json::Value::as_u64) >= Some(ANSWERS_STARTS)
+    features(server) >= ANSWERS_STARTS
+}
+
+/// Whether a server is known to leave rooms to the other members when a cluster starts.
+pub(in crate::room) fn shares_at_start(server: &ServerRegistration) -> bool {
+    features(server) >= SHARES_AT_START
+}
+
+fn features(server: &ServerRegistration) -> u64 {
+    server.metadata.value(FEATURES).and_then(serde_json::Value::as_u64).unwrap_or(0)
 }
 
 /// Whether all servers that run rooms support timers, named rooms and sleep.

@@ -10,7 +10,14 @@ mod places;
 mod target;
 mod unqueued;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use serde_json::Value;
 use tokio::{
@@ -28,7 +35,7 @@ pub(super) use self::{
 };
 use super::reserved::check_message_type;
 use crate::{
-    adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness},
+    adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter, Freshness},
     model::{Names, PlayerId, RoomId, RoomType},
     protocol::json_bytes,
     registry::Rejection,
@@ -79,6 +86,7 @@ pub(crate) struct Waker {
     calls: Semaphore,
     waiting_kib: Semaphore,
     awake_senders: Arc<Semaphore>,
+    claims_ownerless: AtomicBool,
 }
 
 /// Whether a send has failed for a reason that [`Waker::start`] may remove.
@@ -113,7 +121,13 @@ impl Waker {
             calls: Semaphore::new(CALLS_MAX),
             waiting_kib: Semaphore::new(WAITING_KIB_MAX),
             awake_senders: Arc::new(Semaphore::new(AWAKE_SENDERS_MAX)),
+            claims_ownerless: AtomicBool::new(false),
         }
+    }
+
+    /// Sets whether a message also starts a saved room that does not sleep, because no server may claim that soon.
+    pub(super) fn set_claims_ownerless(&self, claims: bool) {
+        self.claims_ownerless.store(claims, Ordering::Relaxed);
     }
 
     /// Sends a game's message to a room on any server. Wakes or creates the room if necessary.
@@ -224,6 +238,13 @@ impl Waker {
 
     async fn find(&self, room_id: &RoomId, cause: Cause) -> AdapterResult<Option<Target>> {
         let _turn = self.calls.acquire().await;
+        if self.claims_ownerless.load(Ordering::Relaxed)
+            && let Some(record) = self.adapter.room(room_id, Consistency::Linearizable).await?
+            && record.server_id.is_none()
+            && record.snapshot_version.is_some()
+        {
+            return Ok(Some(Target::Ownerless(Box::new(record))));
+        }
         Target::find(&*self.adapter, room_id, cause.if_missing()).await
     }
 

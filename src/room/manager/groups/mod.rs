@@ -142,7 +142,11 @@ impl Groups {
         let is_near = |room: &RoomRegistration| {
             servers.is_empty() || servers.iter().any(|near| room.server_id.as_ref() == Some(near))
         };
-        if request.private { Ok(None) } else { self.placement.room_for(request, is_near).await }
+        if request.private {
+            return Ok(None);
+        }
+        self.hosting.claim_open_if_sharing(&request.room_type, &request.metadata).await;
+        self.placement.room_for(request, is_near).await
     }
 
     /// Reserves seats for the players not yet in the room. Returns all players' tokens, or `None` if the group needs

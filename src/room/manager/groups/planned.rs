@@ -161,6 +161,7 @@ impl Attempt<'_> {
     }
 
     async fn in_existing(&self, room_id: &RoomId) -> Result<Option<GroupSeats>, JoinError> {
+        self.groups.hosting.claim_if_sharing(room_id).await;
         let Some(room) = self.groups.record(room_id).await? else { return Ok(None) };
         self.in_room(room).await
     }

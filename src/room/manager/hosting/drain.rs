@@ -10,7 +10,7 @@ use std::{
 use futures_util::{StreamExt, stream};
 use tokio::{
     sync::{Mutex, Semaphore},
-    time::{Instant, sleep, timeout},
+    time::{Instant, timeout},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -200,7 +200,7 @@ impl Drain {
         tokio::select! {
             biased;
             fate = self.park(room, unsaved) => fate,
-            () = sleep(self.local.options.migration_timeout) => {
+            () = self.local.shared.last_saves.stalled_for(self.local.options.migration_timeout) => {
                 stayed("it did not end in time: a hook is still running, or the registry does not answer")
             }
             () = self.local.lease_lost() => stayed("this server has lost its connection to the cluster"),

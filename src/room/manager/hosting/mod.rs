@@ -14,6 +14,7 @@ pub(super) mod reconcile;
 mod snapshots;
 mod stale_seats;
 pub(super) mod start;
+mod start_share;
 mod table;
 pub(super) mod waitlist;
 
@@ -24,7 +25,7 @@ use std::sync::{
 
 use tokio::sync::Notify;
 
-use self::{acceptance::Acceptance, table::RoomTable};
+use self::{acceptance::Acceptance, start_share::Sharing, table::RoomTable};
 use super::{last_save::LastSave, local_server::LocalServer};
 use crate::adapter::Recipient;
 
@@ -41,6 +42,7 @@ pub(crate) struct Hosting {
     comparison_due: AtomicBool,
     /// Set while this server may have capacity reserved for ownerless rooms.
     reserving: AtomicBool,
+    sharing: Sharing,
     /// The backend has only a weak reference to it.
     _acceptance: Arc<dyn Recipient>,
 }
@@ -61,6 +63,7 @@ impl Hosting {
             claim_now: Notify::new(),
             comparison_due: AtomicBool::new(false),
             reserving: AtomicBool::new(false),
+            sharing: Sharing::default(),
             _acceptance: acceptance,
         }
     }

@@ -35,9 +35,10 @@ impl Hosting {
         if !takes_rooms || self.local.phase() != Phase::Running {
             return Ok(());
         }
+        let rooms_max = self.rooms_max(&room_types).await?;
         // Claim single rooms (such as queues) first, because many players depend on each of them.
         let singles = self.claim_singles(server, &room_types).await;
-        let others = self.claim_all(server, &room_types).await;
+        let others = self.claim_all(server, &room_types, rooms_max).await;
         let due = self.wake_due_rooms(server, &room_types).await;
         singles.and(others).and(due).and(self.update_reservation(server, &room_types).await)
     }
@@ -67,27 +68,35 @@ impl Hosting {
         if singles.is_empty() || claim.limit == 0 || !self.local.adapter.has_orphans_for(&claim).await? {
             return Ok(());
         }
-        self.claim_all(server, &singles).await
+        self.claim_all(server, &singles, usize::MAX).await
     }
 
-    async fn claim_all(self: &Arc<Self>, server: &ServerEpoch, room_types: &[RoomType]) -> AdapterResult<()> {
+    async fn claim_all(
+        self: &Arc<Self>,
+        server: &ServerEpoch,
+        room_types: &[RoomType],
+        rooms_max: usize,
+    ) -> AdapterResult<()> {
         let mut rooms = 0;
-        let taken = self.claim_in_parts(server, room_types, &mut rooms).await;
+        let taken = self.claim_in_parts(server, room_types, rooms_max, &mut rooms).await;
         if rooms > 0 {
             tracing::info!(rooms, "took over rooms that had no server any more");
         }
         taken
     }
 
-    /// Claims rooms in batches until none is left for this server.
+    /// Claims rooms in batches until none is left for this server, or it has `rooms_max`.
     async fn claim_in_parts(
         self: &Arc<Self>,
         server: &ServerEpoch,
         room_types: &[RoomType],
+        rooms_max: usize,
         rooms: &mut usize,
     ) -> AdapterResult<()> {
-        while self.free_places() > 0 {
-            let claimed = self.local.adapter.claim_orphans(self.claim_of(server, room_types)).await?;
+        let wanted = || u32::try_from(rooms_max.saturating_sub(self.table.len())).unwrap_or(u32::MAX);
+        while let limit @ 1.. = self.free_places().min(wanted()) {
+            let claim = OrphanClaim { limit, ..self.claim_of(server, room_types) };
+            let claimed = self.local.adapter.claim_orphans(claim).await?;
             if claimed.is_empty() {
                 break;
             }

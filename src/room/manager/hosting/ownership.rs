@@ -26,15 +26,15 @@ pub(in crate::room::manager) enum Owner {
 }
 
 impl Hosting {
-    /// Finds a room's owner, claiming the room if it is parked. If this server cannot claim it, returns a server that
-    /// can.
+    /// Finds a room's owner, claiming the room if it is parked or left to an absent member. If this server cannot
+    /// claim it, returns a server that can.
     pub(crate) async fn owner(self: &Arc<Self>, server: &ServerEpoch, room_id: &RoomId) -> Result<Owner, JoinError> {
         for _ in 0..SENDINGS_MAX {
             let room = self.local.adapter.room(room_id, Consistency::Linearizable).await.map_err(refusal)?;
             let record = room.ok_or_else(|| room_not_open(room_id))?;
             match record.state {
-                RoomState::Orphaned => break,
-                RoomState::Parked => {
+                RoomState::Orphaned if !self.is_sharing() || record.snapshot_version.is_none() => break,
+                RoomState::Orphaned | RoomState::Parked => {
                     if let Some(owner) = self.claim_parked(server, record).await? {
                         return Ok(owner);
                     }
@@ -96,7 +96,8 @@ impl Hosting {
     pub(crate) async fn start_if_placed_here(self: &Arc<Self>, record: &RoomRegistration) -> AdapterResult<()> {
         // Do not start a room before its creator has taken a seat, or the room would wait indefinitely for its first
         // player. The next reconciliation starts the room if needed.
-        let is_wanted = record.seat_count > 0 || record.room_type.kind().has_fixed_id() || record.has_sleep_note();
+        let is_claimed = record.has_sleep_note() || record.failure.is_some();
+        let is_wanted = record.seat_count > 0 || record.room_type.kind().has_fixed_id() || is_claimed;
         match self.local.registration().filter(|server| record.server_id.as_ref() == Some(&server.server_id)) {
             Some(server) if is_wanted && !self.table.has_ended(&record.room_id, record.epoch) => {
                 self.start_or_clear(&server, record).await

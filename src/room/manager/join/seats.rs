@@ -74,6 +74,9 @@ impl Joins {
             return Err(JoinError::NotFound("the private room is full, locked or gone".to_owned()));
         }
         self.local.types.check_open(&room_type)?;
+        if let SeatTarget::Type { metadata, .. } = &seat.target {
+            self.hosting.claim_open_if_sharing(&room_type, metadata).await;
+        }
         let grant = if let Err(forbidden) = self.local.types.check_creation(&room_type).and(join.budget.check()) {
             // Without candidate servers the registry finds an open room, but creates none.
             self.seats.reserve(seat.clone()).await.map_err(|error| match error {
@@ -97,6 +100,7 @@ impl Joins {
     /// Takes a seat in the given room. A parked room is claimed first, by this or another server. A missing single or
     /// named room is created.
     async fn reserve_in(&self, seat: &SeatRequest, room_id: &RoomId, join: &mut Join) -> Result<Found, JoinError> {
+        self.hosting.claim_if_sharing(room_id).await;
         match self.seats.reserve_in_room(seat, room_id).await {
             Err(AdapterError::Rejected(Rejection::RoomParked(_))) => {
                 match self.hosting.owner(&seat.caller, room_id).await? {

@@ -1,0 +1,137 @@
+//! Spreads the rooms over all members when a whole Raft cluster starts.
+//!
+//! The registry shares ownerless rooms among the registered servers, and only for a second, so the first server would
+//! take them all. For [`SHARING_MAX`] a server therefore claims only its share, and the rooms that somebody asks for.
+//!
+//! The registry cannot tell such a start from that of one node, since it still lists the servers from before. So a
+//! sharing server sends `Sharing`, and any other answers `SharingOver`, which ends the limit.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+
+use super::Hosting;
+use crate::{
+    adapter::{AdapterResult, Consistency, InternalRegistry},
+    model::{Metadata, RoomId, RoomQuery, RoomType, ServerId, ServerRegistration},
+    registry::RoomSurvey,
+    room::{peers::PeerMessage, shared::rollout::shares_at_start},
+};
+
+const SHARING_MAX: Duration = Duration::from_secs(5);
+/// How many open rooms a join by type checks for one that runs.
+const OPEN_ROOMS_MAX: usize = 16;
+
+/// While this server shares: the servers that are known to have started too.
+pub(super) type Sharing = Mutex<Option<BTreeSet<ServerId>>>;
+
+impl Hosting {
+    /// Call after the registration, before the first claim and the first event.
+    pub(crate) async fn begin_sharing(self: &Arc<Self>) {
+        let (adapter, server_id) = (&self.local.adapter, &self.local.options.server_id);
+        if adapter.internal().map_or(0, InternalRegistry::member_count) < 2
+            || !adapter.totals(server_id).await.is_ok_and(|totals| totals.rooms > 0)
+        {
+            return;
+        }
+        *self.sharing.lock() = Some(BTreeSet::new());
+        self.local.shared.waker.set_claims_ownerless(true);
+        let hosting = Arc::clone(self);
+        self.local.spawn_until_stopped(async move {
+            tokio::time::sleep(SHARING_MAX).await;
+            hosting.end_sharing_everywhere();
+        });
+    }
+
+    pub(crate) fn is_sharing(&self) -> bool {
+        self.sharing.lock().is_some()
+    }
+
+    pub(crate) fn on_sharing(&self, other: &ServerId) {
+        match &mut *self.sharing.lock() {
+            Some(started) => _ = started.insert(other.clone()),
+            // To all, because this node may not know of the other's registration yet.
+            None => self.local.shared.peers.send_soon(None, PeerMessage::SharingOver {}),
+        }
+    }
+
+    pub(crate) fn end_sharing(&self) {
+        if self.sharing.lock().take().is_some() {
+            self.local.shared.waker.set_claims_ownerless(false);
+            self.claim_now.notify_one();
+        }
+    }
+
+    /// Claims a room that waits for another member. If that fails, the caller finds the room without an owner.
+    pub(crate) async fn claim_if_sharing(self: &Arc<Self>, room_id: &RoomId) {
+        if self.is_sharing()
+            && let Some(server) = self.local.registration()
+        {
+            let _ = Box::pin(self.owner(&server, room_id)).await;
+        }
+    }
+
+    /// Claims one of the open rooms if none of them runs, since a join by type would create a room beside them.
+    pub(crate) async fn claim_open_if_sharing(self: &Arc<Self>, room_type: &RoomType, metadata: &Metadata) {
+        if !self.is_sharing() {
+            return;
+        }
+        let query = RoomQuery { limit: Some(OPEN_ROOMS_MAX), ..RoomQuery::open(room_type.clone(), metadata.clone()) };
+        let rooms = self.local.adapter.rooms(&query, Consistency::Local).await.unwrap_or_default();
+        if rooms.iter().all(|room| room.server_id.is_none())
+            && let Some(room) = rooms.iter().find(|room| room.failure.is_none())
+        {
+            self.claim_if_sharing(&room.room_id).await;
+        }
+    }
+
+    /// Returns how many rooms this server may have after it has claimed ownerless ones.
+    pub(super) async fn rooms_max(&self, room_types: &[RoomType]) -> AdapterResult<usize> {
+        let (adapter, started) = (&self.local.adapter, self.sharing.lock().clone());
+        let Some((started, registry)) = started.zip(adapter.internal()) else { return Ok(usize::MAX) };
+        self.local.shared.peers.send_soon(None, PeerMessage::Sharing {});
+        // A local read could lack a server that has started.
+        let servers = adapter.servers(Consistency::Linearizable).await?;
+        if !is_cluster_starting(&started, &servers) {
+            self.end_sharing_everywhere();
+            return Ok(usize::MAX);
+        }
+        let rooms = usize::try_from(adapter.totals(&self.local.options.server_id).await?.rooms).unwrap_or(usize::MAX);
+        Ok(share(room_types, rooms, &registry.survey().await?, &servers, registry.member_count()))
+    }
+
+    fn end_sharing_everywhere(&self) {
+        if self.is_sharing() {
+            self.local.shared.peers.send_soon(None, PeerMessage::SharingOver {});
+            self.end_sharing();
+        }
+    }
+}
+
+/// False once a server that has started is lost again, and beside an earlier release, which would not answer.
+fn is_cluster_starting(started: &BTreeSet<ServerId>, online: &[ServerRegistration]) -> bool {
+    let still_online = online.iter().filter(|server| started.contains(&server.server_id)).count();
+    still_online == started.len() && online.iter().all(shares_at_start)
+}
+
+/// Divides the rooms that need a server of these types among the members that may be one.
+fn share(
+    room_types: &[RoomType],
+    rooms: usize,
+    surveys: &[RoomSurvey],
+    online: &[ServerRegistration],
+    members: usize,
+) -> usize {
+    let needless = surveys.iter().map(|survey| {
+        let waiting = survey.orphaned.count + survey.parked.count + survey.failed.count;
+        survey.asleep.count + if room_types.contains(&survey.room_type) { 0 } else { waiting }
+    });
+    let (mut rooms, mut takers) = (rooms.saturating_sub(needless.sum()), members);
+    for server in online {
+        let serves_some = room_types.iter().any(|room_type| server.room_types.contains_key(room_type));
+        if !serves_some || server.room_count >= server.capacity {
+            (rooms, takers) = (rooms.saturating_sub(server.room_count as usize), takers.saturating_sub(1));
+        }
+    }
+    rooms.div_ceil(takers.max(1))
+}

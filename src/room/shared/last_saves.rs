@@ -1,0 +1,52 @@
+//! Paces the saves before a stop, and tells whether they make progress.
+//!
+//! All rooms save at once then. On a slow link most calls would time out while they wait behind the others.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::{
+    sync::{Semaphore, SemaphorePermit},
+    time::{Instant, sleep},
+};
+
+/// Size limit of the snapshots in flight, in KiB. A Raft node sends no more at once.
+const IN_FLIGHT_KIB: u32 = 512;
+
+#[derive(Debug)]
+pub(crate) struct LastSaves {
+    in_flight: Semaphore,
+    stored_at: Mutex<Option<Instant>>,
+}
+
+impl Default for LastSaves {
+    fn default() -> Self {
+        Self { in_flight: Semaphore::new(IN_FLIGHT_KIB as usize), stored_at: Mutex::default() }
+    }
+}
+
+impl LastSaves {
+    /// Waits for a permit to write a snapshot of this size. Two may always be in flight.
+    pub(crate) async fn turn(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
+        let kib = u32::try_from(bytes / 1_024).unwrap_or(u32::MAX).clamp(1, IN_FLIGHT_KIB / 2);
+        self.in_flight.acquire_many(kib).await.ok()
+    }
+
+    pub(crate) fn record_progress(&self) {
+        *self.stored_at.lock() = Some(Instant::now());
+    }
+
+    /// When the latest of these saves was stored.
+    pub(crate) fn stored_at(&self) -> Option<Instant> {
+        *self.stored_at.lock()
+    }
+
+    /// Waits until `limit` has passed without progress.
+    pub(crate) async fn stalled_for(&self, limit: Duration) {
+        let mut left = limit;
+        while !left.is_zero() {
+            sleep(left).await;
+            left = self.stored_at().map_or(Duration::ZERO, |stored_at| limit.saturating_sub(stored_at.elapsed()));
+        }
+    }
+}
