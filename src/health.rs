@@ -80,7 +80,7 @@ pub enum ProblemKind {
     ///
     /// Free or add space there.
     SmallDisk,
-    /// A node's Raft storage has a fault that does not stop the node.
+    /// A node's Raft storage or data directory has a fault that does not stop the node.
     ///
     /// Follow the message.
     FaultyStorage,
@@ -88,10 +88,14 @@ pub enum ProblemKind {
     ///
     /// Check its persistence and the rooms that the log names, and consider restoring its backup.
     LostData,
+    /// A server keeps files of rooms that it could not store in Redis again, and the newest is less than a day old.
+    ///
+    /// Import those that you need with `roomraft import --replace FILE`, and remove the files from `lost-rooms`.
+    LostRooms,
     /// Redis may evict keys, rooms sleep on a Redis without an append-only file, or most Sentinels do not name the
     /// master.
     ///
-    /// Follow the message.
+    /// Follow the message. Only the missing file can be accepted, with `--redis-accept-no-aof`.
     UnsafeRedis,
     /// A server is not registered. It waits for its peers, for Redis, or until another process with its name has gone.
     ///
@@ -150,6 +154,7 @@ impl ProblemKind {
         Self::SmallDisk,
         Self::FaultyStorage,
         Self::LostData,
+        Self::LostRooms,
         Self::UnsafeRedis,
         Self::WaitingServer,
         Self::RefusedPeer,

@@ -48,7 +48,7 @@ groups:
           action: "roomraft status has the rooms and the reason. After a bad release: take it back, then roomraft retry --all"
       - alert: RoomraftDegraded
         # Every node reports the problems of the whole cluster.
-        expr: max by (kind) (roomraft_problems{kind!~"failed_room|filling_store|small_disk|faulty_storage|failing_service|lost_data|unsafe_redis|waiting_server|refused_peer|short_timeouts|no_standby|no_witnesses|expiring_certificate"}) > 0
+        expr: max by (kind) (roomraft_problems{kind!~"failed_room|filling_store|small_disk|faulty_storage|failing_service|lost_data|lost_rooms|unsafe_redis|waiting_server|refused_peer|short_timeouts|no_standby|no_witnesses|expiring_certificate"}) > 0
         for: 1m
         labels: { severity: page }
         annotations:
@@ -81,12 +81,18 @@ groups:
         annotations:
           summary: "Redis has lost data: sleeping rooms may be outdated or gone"
           action: "Find out why Redis restarted, failed over or was flushed, and consider restoring its backup"
+      - alert: RoomraftLostRooms
+        expr: max(roomraft_problems{kind="lost_rooms"}) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $value }} rooms were not stored in Redis again, and are kept as files"
+          action: "roomraft status names the servers, the folder and the command that imports a file"
       - alert: RoomraftFaultyStorage
         expr: max(roomraft_problems{kind="faulty_storage"}) > 0
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "The Raft storage of {{ $value }} nodes has a fault"
+          summary: "The storage of {{ $value }} nodes has a fault"
           action: "roomraft status names the nodes, the fault and the remedy"
       - alert: RoomraftRepairedRooms
         expr: increase(roomraft_store_repaired_rooms_total[60m]) > 0

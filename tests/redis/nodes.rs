@@ -42,3 +42,17 @@ pub(crate) async fn servers(node: &Node, count: usize) {
     })
     .await;
 }
+
+/// Waits until the node's problem of this kind is as wanted, and returns it. It is null if there is none.
+pub(crate) async fn until_problem(node: &Node, kind: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
+    until(kind, async || {
+        let problems = node.status().await?["problems"].as_array().cloned().ok_or("no list of problems")?;
+        let problem = problems.into_iter().find(|problem| problem["kind"] == kind).unwrap_or_default();
+        if is_wanted(&problem) { Ok(problem) } else { Err(problem.to_string()) }
+    })
+    .await
+}
+
+pub(crate) async fn until_logged(node: &Node, text: &str) {
+    until(text, async || if node.log().contains(text) { Ok(()) } else { Err(node.log_tail()) }).await;
+}

@@ -14,7 +14,8 @@ use test_support::{
 
 use crate::{
     handles::until_probed,
-    nodes::{nodes, servers, started, write},
+    nodes::{nodes, servers, started, until_problem, write},
+    redis_update::order,
 };
 
 /// Node arguments that set a short lease and a short snapshot interval.
@@ -27,6 +28,7 @@ const TIMES: [&str; 6] = [
     "arena=relay,max_players=4,reconnect_grace_ms=60000",
 ];
 const WITH_DEFAULT_LEASE: &[&str] = TIMES.split_at(2).1;
+const LEASE_OF_2_S: &[&str] = &["--server-ttl-ms", "2000"];
 
 /// Waits until every server is ready, lists all the others and accepts joins.
 async fn until_healthy(cluster: &Cluster) {
@@ -57,10 +59,56 @@ async fn not_ready(node: &Node) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
 async fn rooms_and_seats_survive_a_flush() {
+    assert_survives_a_flush(WITH_DEFAULT_LEASE).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn rooms_and_seats_survive_a_flush_with_a_lease_of_2_s() {
+    assert_survives_a_flush(&[WITH_DEFAULT_LEASE, LEASE_OF_2_S].concat()).await;
+}
+
+async fn assert_survives_a_flush(flags: &[&str]) {
     let redis = RedisServer::start(&[]);
-    let cluster = started(3, &[redis.url()], WITH_DEFAULT_LEASE).await;
+    let cluster = started(3, &[redis.url()], flags).await;
     let (_player, place) = saved_room(&cluster, &redis).await;
     redis.cli(&["flushall"]);
+    until_saved(&cluster, &place.room_id, 1, |state| state["before"] == 1).await;
+    assert_survived(&cluster, &place, true).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn flush_during_a_stall_of_2_s_leaves_a_file_that_the_printed_command_imports() {
+    let redis = RedisServer::start(&[]);
+    let cluster = started(1, &[redis.url()], &[WITH_DEFAULT_LEASE, LEASE_OF_2_S].concat()).await;
+    let (node, (_player, place)) = (cluster.any(), saved_room(&cluster, &redis).await);
+    node.signal(Signal::SIGSTOP);
+    redis.cli(&["flushall"]);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    node.signal(Signal::SIGCONT);
+
+    until_problem(node, "lost_rooms", |problem| problem["count"] == 1).await;
+    node.ready().await;
+    assert!(node.rooms().await.unwrap().is_empty());
+    let status = order(node, &["status"]);
+    let between = |start, end| status.split_once(start).unwrap().1.split_once(end).unwrap().0;
+    let file = std::fs::read_dir(between("of them in ", ": ")).unwrap().next().unwrap().unwrap().path();
+    let words = between("run `roomraft ", "`").split(' ');
+    order(node, &words.map(|word| if word == "FILE" { file.to_str().unwrap() } else { word }).collect::<Vec<_>>());
+    assert!(order(node, &["export", "--saved", &place.room_id]).contains(r#""before": 1"#));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn rooms_survive_an_older_dump_after_4_s_with_the_default_lease() {
+    let mut redis = RedisServer::start(&[]);
+    let cluster = started(3, &[redis.url()], &[WITH_DEFAULT_LEASE, &["--fast-failover"]].concat()).await;
+    redis.cli(&["save"]);
+    let (_player, place) = saved_room(&cluster, &redis).await;
+    redis.kill();
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    redis.restart();
     until_saved(&cluster, &place.room_id, 1, |state| state["before"] == 1).await;
     assert_survived(&cluster, &place, true).await;
 }

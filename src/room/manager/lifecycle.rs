@@ -86,6 +86,10 @@ impl DistributedRoomManager {
         local.spawn_until_stopped(clock_check.run());
         local.spawn_until_stopped(keep_declared(Arc::clone(local)));
         local.spawn_until_stopped(retry_old_failures(Arc::clone(local)));
+        if local.adapter.unwrapped_shards().is_some() {
+            let shared = Arc::clone(&local.shared);
+            local.spawn_until_stopped(async move { shared.lost_rooms.keep_counting().await });
+        }
         spawn(summarise_rooms(Arc::clone(local)));
         local.shared.caller.start(&local.shared.health).await;
         Ok(())

@@ -8,10 +8,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tokio::{sync::Mutex, task::spawn_blocking};
+use tokio::{sync::Mutex, task::spawn_blocking, time::sleep};
 
+use super::health_finding::HealthFinding;
 use crate::{
     adapter::LostRoom,
+    health::ProblemKind,
     model::RoomFile,
     util::private_files::{create_file, create_folder},
 };
@@ -22,18 +24,47 @@ const BYTES_MAX: u64 = 256 << 20;
 const FILE_BYTES_MIN: u64 = 16 << 10;
 /// How long a measurement of the folder is used. Thousands of rooms may be lost at once.
 const MEASURED_FOR: Duration = Duration::from_secs(10);
+/// Time between two counts of the files. Operators remove them without telling the server.
+const COUNT_PERIOD: Duration = Duration::from_secs(5);
+/// How long a file is a problem. Files that nobody wants must not fail every later health check.
+const SHOWN_FOR: Duration = Duration::from_hours(24);
 
 #[derive(Debug)]
-pub(crate) struct LostRooms(Option<Arc<Mutex<Folder>>>);
+pub(crate) struct LostRooms {
+    folder: Option<Arc<Mutex<Folder>>>,
+    /// The last count, if it has found a recent file.
+    shown: parking_lot::Mutex<Option<HealthFinding>>,
+}
 
 impl LostRooms {
     pub(crate) fn new(data_dir: Option<&Path>) -> Self {
-        Self(data_dir.map(|data_dir| Arc::new(Mutex::new(Folder { path: data_dir.join("lost-rooms"), used: None }))))
+        let folder = data_dir.map(|data_dir| Folder { path: data_dir.join("lost-rooms"), used: None });
+        Self { folder: folder.map(|folder| Arc::new(Mutex::new(folder))), shown: parking_lot::Mutex::default() }
+    }
+
+    pub(crate) fn finding(&self) -> Option<HealthFinding> {
+        self.shown.lock().clone()
+    }
+
+    /// Keeps the [finding](Self::finding) up to date. Logs the files of earlier processes once, whatever their age.
+    pub(crate) async fn keep_counting(&self) {
+        let Some(folder) = &self.folder else { return };
+        let (path, mut is_first) = (folder.lock().await.path.clone(), true);
+        loop {
+            let folder = path.clone();
+            let ages = spawn_blocking(move || file_ages(&folder)).await.unwrap_or_default();
+            let finding = finding(&path, ages.len());
+            if std::mem::take(&mut is_first) && !ages.is_empty() {
+                tracing::warn!("{}", finding.message);
+            }
+            *self.shown.lock() = ages.iter().any(|age| *age < SHOWN_FOR).then_some(finding);
+            sleep(COUNT_PERIOD).await;
+        }
     }
 
     /// Returns the path of the new file.
     pub(crate) async fn keep(&self, lost: LostRoom) -> io::Result<PathBuf> {
-        let folder = self.0.as_ref().ok_or_else(|| io::Error::other("this server has no data directory"))?;
+        let folder = self.folder.as_ref().ok_or_else(|| io::Error::other("this server has no data directory"))?;
         let mut folder = Arc::clone(folder).lock_owned().await;
         spawn_blocking(move || folder.add(&file_name(&lost), &exported(lost)?)).await?
     }
@@ -69,6 +100,22 @@ impl Folder {
 fn measure(folder: &Path) -> io::Result<u64> {
     let files = fs::read_dir(folder)?.flatten().filter_map(|entry| entry.metadata().ok());
     Ok(files.map(|file| file.len().max(FILE_BYTES_MIN)).sum())
+}
+
+/// The age of each complete file.
+fn file_ages(folder: &Path) -> Vec<Duration> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let files = entries.filter(|entry| entry.path().extension().is_some_and(|extension| extension == "json"));
+    files.filter_map(|file| Some(file.metadata().ok()?.modified().ok()?.elapsed().unwrap_or_default())).collect()
+}
+
+fn finding(folder: &Path, count: usize) -> HealthFinding {
+    let message = format!(
+        "rooms that were not stored in Redis again are kept as files, {count} of them in {}: where a file has the better \
+         state, run `roomraft import --replace FILE`, and then remove the files",
+        folder.display()
+    );
+    HealthFinding { count: count as u64, ..HealthFinding::new(ProblemKind::LostRooms, message) }
 }
 
 /// Players choose keys, so only letters and digits of the id are used. Its checksum keeps the names apart.

@@ -1,8 +1,11 @@
 //! A state that is not stored again is named in the log, and kept for `roomraft import`.
 
-use std::fs;
+use std::{
+    fs,
+    time::{Duration, SystemTime},
+};
 
-use serde_json::json;
+use serde_json::{Value, json};
 use test_support::{
     command::roomraft, player::Player, process::Cluster, redis::RedisServer, releases::Release, snapshots::until_saved,
     wait::until,
@@ -10,7 +13,7 @@ use test_support::{
 
 use crate::{
     handles::until_probed,
-    nodes::{TOKEN, nodes, write},
+    nodes::{TOKEN, nodes, until_logged, until_problem, write},
     proxies::Address,
     redis_update::order,
 };
@@ -83,6 +86,29 @@ async fn full_folder_takes_no_more_files() {
     .await;
     assert!(line.contains("is full"), "{line}");
     assert_eq!(fs::read_dir(folder(&cluster)).unwrap().count(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn files_of_earlier_processes_are_a_problem_until_they_are_removed_or_old() {
+    let redis = RedisServer::start(&[]);
+    let mut cluster = nodes(2, &[redis.url()], &[]);
+    let files = [(0, "a.json", 0), (0, "partial", 0), (1, "b.json", 23), (1, "c.json", 25)];
+    let files = files.map(|(node, name, hours)| {
+        let folder = cluster.nodes[node].data_dir.join("lost-rooms");
+        fs::create_dir_all(&folder).unwrap();
+        let written_at = SystemTime::now() - Duration::from_hours(hours);
+        fs::File::create(folder.join(name)).unwrap().set_modified(written_at).unwrap();
+        folder.join(name)
+    });
+    cluster.start().await;
+    until_problem(cluster.any(), "lost_rooms", |problem| problem["count"] == 3).await;
+    until_logged(&cluster.nodes[1], "2 of them in").await;
+
+    fs::remove_file(&files[0]).unwrap();
+    fs::remove_file(&files[2]).unwrap();
+    until_problem(cluster.any(), "lost_rooms", Value::is_null).await;
+    assert!(files[3].exists());
 }
 
 /// The oldest release leaves no end marks.

@@ -82,10 +82,10 @@ pub(super) fn own(local: &LocalServer) -> Vec<HealthFinding> {
     }
     let findings = problems.into_iter().map(|problem| HealthFinding {
         rooms: problem.room_id.into_iter().collect(),
-        servers: vec![local.options.server_id.clone()],
         ..HealthFinding::new(problem.kind, limits::reason(&problem.message))
     });
-    merge(findings.collect())
+    let findings = findings.chain(local.shared.lost_rooms.finding());
+    merge(findings.map(|finding| HealthFinding { servers: vec![local.options.server_id.clone()], ..finding }).collect())
 }
 
 fn data_loss(local: &LocalServer) -> Option<HealthProblem> {
