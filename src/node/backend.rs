@@ -23,7 +23,8 @@ pub(super) fn adapter(node: &NodeConfig) -> Result<Arc<dyn DistributedAdapter>, 
         }
         Backend::Redis(options, folder) => {
             let adapter = RedisAdapter::with_data_dir(RedisOptions::clone(options), folder);
-            Arc::new(adapter.map_err(|error| NodeFault::Other(format!("--data-dir: {error}")))?)
+            let adapter = adapter.map_err(|error| NodeFault::Other(format!("--data-dir: {error}")))?;
+            Arc::new(adapter.accept_no_aof(node.accepts_no_aof))
         }
     })
 }

@@ -22,7 +22,6 @@ mod key_proxy;
 mod key_refresh;
 mod login;
 mod logs;
-mod relay_address;
 mod renewal;
 mod secret_check;
 mod settings_check;
@@ -42,7 +41,7 @@ pub(crate) use logs::log_json_error;
 use renewal::SecretFile;
 pub(crate) use signal::StopSignals;
 
-use self::config::{ConfigError, NodeConfig};
+use self::config::{Backend, ConfigError, NodeConfig};
 use crate::{
     certificate::ExpiryMonitor,
     health::ProblemKind,
@@ -198,8 +197,11 @@ async fn server(
         .ops(ops)
         .wait_for_cluster(true)
         .distributed(manager);
-    if let Some(relay) = relay_address::options(config).await {
+    if let Some(relay) = config.relay.clone() {
         builder = builder.relay(relay);
+        if let (Backend::Redis(redis, _), false) = (&config.backend, config.states_own_address) {
+            builder = builder.relay_towards(redis.hosts());
+        }
     }
     if let Some(limit) = config.rooms_per_address {
         builder = builder.rooms_per_address(limit);

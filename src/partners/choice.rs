@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 use super::Attribute;
 use crate::{
     model::{Epoch, Metadata, Place, ServerEpoch, ServerRegistration},
-    room::ManagerOptions,
+    room::DistributedRoomManager,
 };
 
 /// How many partners a server has.
@@ -35,9 +35,9 @@ impl Member {
     }
 
     /// Describes this server, with a placeholder epoch.
-    pub(super) fn own(options: &ManagerOptions) -> Option<Self> {
-        let server = ServerEpoch { server_id: options.server_id.clone(), epoch: Epoch(0) };
-        Self::new(server, &options.place.written_to(&options.metadata))
+    pub(super) fn own(manager: &DistributedRoomManager) -> Option<Self> {
+        let server = ServerEpoch { server_id: manager.options().server_id.clone(), epoch: Epoch(0) };
+        Self::new(server, &manager.attributes())
     }
 
     fn new(server: ServerEpoch, metadata: &Metadata) -> Option<Self> {

@@ -82,7 +82,7 @@ impl Partners {
     /// Starts choosing partners whenever the manager is registered, until [`close`](Self::close). The caller must serve
     /// the endpoint. Returns `None` if the manager's attributes lack the [`Attribute`].
     pub fn start(endpoint: Endpoint, manager: DistributedRoomManager) -> Option<Self> {
-        let roster = Mutex::new(Roster::new(Member::own(manager.options())?, Instant::now()));
+        let roster = Mutex::new(Roster::new(Member::own(&manager)?, Instant::now()));
         let changes = manager.server_changes();
         let (chosen, closed) = (watch::Sender::default(), CancellationToken::new());
         let (copies, requests) = Copies::new(chosen.subscribe());

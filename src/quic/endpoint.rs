@@ -131,6 +131,13 @@ impl Endpoint {
         Ok(Self { inner, identity, certificates, closed, _following: Arc::new(AbortOnDropHandle::new(following)) })
     }
 
+    /// Replaces the socket, and returns the new one's address.
+    #[cfg(feature = "gateway")]
+    pub(crate) fn rebind(&self, listen: SocketAddr) -> Result<SocketAddr, EndpointError> {
+        let bound = socket::bind(listen).and_then(|socket| self.inner.rebind(socket)).and_then(|()| self.local_addr());
+        Ok(bound.map_err(|error| bind_error(&listen, &error))?)
+    }
+
     /// Serves the streams of other nodes until [`close`](Self::close).
     pub fn serve(&self, handler: Arc<dyn StreamHandler>) {
         spawn(accept::accept_all(self.inner.clone(), self.identity.clone(), handler, Arc::clone(&self.certificates)));

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::Instant;
-use tokio_util::task::AbortOnDropHandle;
+use tokio_util::sync::CancellationToken;
 
 use super::{
     batches::Batches,
@@ -18,7 +18,7 @@ use super::{
     events::{channels::Channels, inbox::Inbox},
     fleet::{census::Census, directory::Directory, server_cache::ServerCache},
     growth::counts::ShardCounts,
-    keys::{ShardName, servers_base, shard_base},
+    keys::{ShardName, servers_base, shard_base, shard_count_key},
     link::Link,
     options::RedisOptions,
     scripts::{
@@ -54,8 +54,8 @@ pub(super) struct Core {
     pub(super) health: Health,
     /// Listed while the last attempt to connect has failed.
     pub(super) waiting: Mutex<Option<ProblemGuard>>,
-    /// The task that checks the append-only file, once rooms sleep.
-    pub(super) persistence_check: Mutex<Option<AbortOnDropHandle<()>>>,
+    /// Cancelled once a server has declared that rooms sleep.
+    pub(super) rooms_sleep: CancellationToken,
     /// The servers that were registered through this adapter.
     pub(super) own_servers: Mutex<BTreeMap<ServerId, Epoch>>,
     /// The types of named rooms that this adapter's servers can run.
@@ -97,7 +97,7 @@ impl Core {
             directory: Directory::default(),
             data_loss: DataLoss::default(),
             vacancies: Vacancies::default(),
-            persistence_check: Mutex::default(),
+            rooms_sleep: CancellationToken::new(),
             link: Mutex::new(None),
             cache: ServerCache::default(),
             own_servers: Mutex::new(BTreeMap::new()),
@@ -115,6 +115,17 @@ impl Core {
     /// The number of shards for each room type. It may grow at any time.
     pub(super) fn shard_count(&self) -> u32 {
         self.shard_counts.current()
+    }
+
+    /// Reads the stored count if a higher one is announced, since the announcement may come from another database.
+    /// After a failure, the next heartbeat brings the count.
+    pub(super) async fn verify_shard_count(&self, announced: u32) {
+        if announced > self.shard_count()
+            && let Ok(link) = self.link()
+            && let Some(stored) = link.try_query(&redis::Cmd::get(shard_count_key(&self.options.prefix))).await
+        {
+            self.shard_counts.note(redis::from_redis_value(stored).unwrap_or_default());
+        }
     }
 
     pub(super) fn census(&self) -> Census {

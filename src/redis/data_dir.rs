@@ -33,6 +33,8 @@ impl DataDir {
     pub(super) fn open(folder: &Path) -> AdapterResult<Self> {
         let unusable =
             |error: io::Error| fault(folder, &format!("cannot be used ({error}): give a folder to write in"));
+        // The program may change its working directory, and the status names this path.
+        let folder = &std::path::absolute(Path::new(".").join(folder)).map_err(unusable)?;
         create_folder(folder).map_err(unusable)?;
         let lock = open_lock(&folder.join("lock")).map_err(unusable)?;
         match lock.try_lock() {
@@ -64,6 +66,26 @@ impl DataDir {
                 Ok(Self { node_id: NodeId(number), path: folder.to_owned(), _lock: lock })
             }
             Err(error) => Err(unusable(error)),
+        }
+    }
+
+    /// Returns a blocking function that describes what has made the directory unusable since it was opened.
+    pub(super) fn check(&self) -> impl FnOnce() -> Option<String> + use<> {
+        let (folder, node_id) = (self.path.clone(), self.node_id);
+        move || {
+            let writable = File::options().write(true).open(folder.join("lock"));
+            let cause = match writable.and_then(|_| fs::read_to_string(folder.join(FILE))).map_err(|error| error.kind())
+            {
+                Ok(text) if text.trim().parse() != Ok(node_id.0) => "has the id of another node",
+                Err(io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => "has lost its files",
+                Err(io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem) => "cannot be written",
+                // Other errors, such as too many open files, prove nothing about the directory.
+                _ => return None,
+            };
+            Some(format!(
+                "the data directory {} {cause}, so crash markers and lost rooms may not be kept: repair it, and restart this node",
+                folder.display()
+            ))
         }
     }
 }

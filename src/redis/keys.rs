@@ -126,6 +126,11 @@ pub(super) fn servers_base(prefix: &str) -> String {
     format!("{prefix}{{servers}}:")
 }
 
+/// The key of the number of shards for each room type.
+pub(super) fn shard_count_key(prefix: &str) -> String {
+    format!("{}shards_per_type", servers_base(prefix))
+}
+
 /// Returns the key prefix of the services' backlog.
 pub(super) fn backlog_base(prefix: &str) -> String {
     format!("{prefix}{{services}}:")

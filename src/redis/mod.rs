@@ -25,6 +25,7 @@
 
 mod backlog;
 mod batches;
+mod checks;
 mod core;
 pub(crate) mod data_dir;
 mod data_loss;
@@ -59,9 +60,9 @@ use tokio_util::task::AbortOnDropHandle;
 
 #[cfg(feature = "cli")]
 pub(crate) use self::growth::raise::{MovedRooms, raise_shards};
-pub(crate) use self::options::first_host;
 pub use self::options::{RedisOptions, RedisTls};
 use self::{
+    checks::{Check, Subject},
     core::{Core, timed},
     data_dir::DataDir,
     events::{
@@ -70,7 +71,10 @@ use self::{
         shard_bus::ShardBus,
     },
     keys::ShardName,
-    link::{Link, permissions::missing_permissions, settings::EVICTION},
+    link::{
+        Link,
+        settings::{APPEND_ONLY, EVICTION},
+    },
     scripts::arguments::arguments,
 };
 #[cfg(feature = "cli")]
@@ -102,6 +106,7 @@ const RENEWAL_MAX: Duration = Duration::from_secs(5);
 pub struct RedisAdapter {
     core: Arc<Core>,
     session: tokio::sync::Mutex<Option<Arc<Session>>>,
+    accepts_no_aof: bool,
 }
 
 /// The subscriptions and background tasks of a connected adapter.
@@ -111,13 +116,13 @@ struct Session {
     /// The subscriptions to sharded channels; `None` unless the backend is a Redis Cluster.
     shard_bus: Option<Arc<ShardBus>>,
     _following: AbortOnDropHandle<()>,
-    _tasks: [AbortOnDropHandle<()>; 3],
+    _tasks: [AbortOnDropHandle<()>; 6],
 }
 
 impl RedisAdapter {
     /// Creates an adapter without connecting it.
     pub fn new(options: RedisOptions) -> Self {
-        Self { core: Arc::new(Core::new(options, None)), session: tokio::sync::Mutex::new(None) }
+        Self { core: Arc::new(Core::new(options, None)), session: tokio::sync::Mutex::new(None), accepts_no_aof: false }
     }
 
     /// Like [`new`](Self::new), with a directory that keeps the node's id, instead of [`RedisOptions::node_id`]. A
@@ -130,7 +135,14 @@ impl RedisAdapter {
     pub fn with_data_dir(options: RedisOptions, directory: impl AsRef<Path>) -> AdapterResult<Self> {
         let data_dir = DataDir::open(directory.as_ref())?;
         let core = Core::new(RedisOptions { node_id: data_dir.node_id, ..options }, Some(data_dir));
-        Ok(Self { core: Arc::new(core), session: tokio::sync::Mutex::new(None) })
+        Ok(Self { core: Arc::new(core), session: tokio::sync::Mutex::new(None), accepts_no_aof: false })
+    }
+
+    /// Accepts that rooms sleep on a Redis without an append-only file, which some hosted services lack. That is then
+    /// no [problem](crate::guide::problems), although a crash of Redis loses their latest changes. Default off.
+    #[must_use]
+    pub fn accept_no_aof(self, accepts: bool) -> Self {
+        Self { accepts_no_aof: accepts, ..self }
     }
 
     async fn session(&self) -> AdapterResult<Arc<Session>> {
@@ -138,9 +150,9 @@ impl RedisAdapter {
     }
 
     async fn open_session(&self) -> AdapterResult<Session> {
-        // A missing permission is only a warning, since the application may never use the forbidden Redis command.
-        let missing = missing_permissions(&self.core).await.inspect(|problem| tracing::warn!("{problem}"));
-        self.check_shard_count().await.map_err(|error| match (error, missing) {
+        let check = |subject| Check::new(Arc::clone(&self.core), subject);
+        let permissions = check(Subject::Permissions).run().await;
+        self.check_shard_count().await.map_err(|error| match (error, &permissions.flaw) {
             (AdapterError::Startup(problem), Some(missing)) => AdapterError::Startup(format!("{missing}; {problem}")),
             (error, _) => error,
         })?;
@@ -151,7 +163,10 @@ impl RedisAdapter {
             bus.receive_all(&link).await;
             self.core.request_all_events().await;
         }
-        let eviction = EVICTION.check(link, &self.core.health).await;
+        if let Some(warning) = self.core.options.shared_channels_warning() {
+            tracing::warn!("{warning}");
+        }
+        let eviction = check(Subject::Setting(EVICTION)).run().await;
         Ok(Session {
             bus,
             _following: AbortOnDropHandle::new(spawn(growth::follow::keep_following(core(), shard_bus.clone()))),
@@ -159,10 +174,23 @@ impl RedisAdapter {
             _tasks: [
                 spawn(fleet::ticks::keep_ticking(core())),
                 spawn(fleet::ticks::keep_requesting_events(core())),
-                spawn(eviction),
+                spawn(permissions.repeat()),
+                spawn(eviction.repeat()),
+                spawn(self.check_persistence()),
+                spawn(check(Subject::DataDir).repeat()),
             ]
             .map(AbortOnDropHandle::new),
         })
+    }
+
+    fn check_persistence(&self) -> impl Future<Output = ()> + use<> {
+        let (core, is_accepted) = (Arc::clone(&self.core), self.accepts_no_aof);
+        async move {
+            if !is_accepted {
+                core.rooms_sleep.cancelled().await;
+                Check::new(core, Subject::Setting(APPEND_ONLY)).run().await.repeat().await;
+            }
+        }
     }
 
     /// Records a local server's room types, and subscribes to this node's sharded channels for those types.
@@ -265,7 +293,7 @@ impl DistributedAdapter for RedisAdapter {
                 return Ok(());
             }
             let link = Link::open(&self.core.options).await;
-            let at = first_host(&self.core.options).map(|(host, port)| format!(" at {host}:{port}"));
+            let at = self.core.options.hosts().first().map(|(host, port)| format!(" at {host}:{port}"));
             let problem = link
                 .as_ref()
                 .err()
@@ -281,7 +309,6 @@ impl DistributedAdapter for RedisAdapter {
             let mut session = self.session.lock().await;
             if session.take().is_some() {
                 *self.core.link.lock() = None;
-                *self.core.persistence_check.lock() = None;
                 self.core.inbox.hubs().into_iter().for_each(EventHub::close);
             }
             Ok(())

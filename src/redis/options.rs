@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fmt, ops::RangeInclusive, time::Duration};
 
-use redis::{ClientTlsConfig, ConnectionAddr, IntoConnectionInfo, TlsCertificates};
+use redis::{ClientTlsConfig, ConnectionAddr, ConnectionInfo, IntoConnectionInfo, TlsCertificates};
 
 use crate::{
     adapter::{AdapterError, AdapterResult, SnapshotTerms},
@@ -16,6 +16,8 @@ pub(super) const SHARDS: RangeInclusive<u32> = 1..=64;
 const SERVER_TTL_MIN: Duration = Duration::from_millis(100);
 /// Maximum length of the prefix and of the channel name, in bytes.
 const NAME_BYTES_MAX: usize = 128;
+const DEFAULT_PREFIX: &str = "dist:";
+const DEFAULT_CHANNEL: &str = "distributed:events";
 
 /// Options of a [`RedisAdapter`](super::RedisAdapter).
 ///
@@ -34,7 +36,8 @@ pub struct RedisOptions {
     /// Prefix of all keys and channels; `dist:` by default. Must not contain braces. Adapters with
     /// the same prefix share one registry.
     pub prefix: String,
-    /// How long a server counts as alive after its last heartbeat; 30 s by default, 100 ms at least.
+    /// How long a server counts as alive after its last heartbeat; 30 s by default, 100 ms at least. A short
+    /// lease [has a price](crate::guide::redis#choosing-the-lease).
     pub server_ttl: Duration,
     /// TTL of an owned room, counted from its last claim or change by the owner. Zero, the default, means no expiry.
     pub room_ttl: Duration,
@@ -72,11 +75,11 @@ impl RedisOptions {
             user: None,
             password: None,
             tls: RedisTls::default(),
-            prefix: "dist:".to_owned(),
+            prefix: DEFAULT_PREFIX.to_owned(),
             server_ttl: Duration::from_secs(30),
             room_ttl: Duration::ZERO,
             snapshots: SnapshotTerms::default(),
-            channel: "distributed:events".to_owned(),
+            channel: DEFAULT_CHANNEL.to_owned(),
             shards: 1,
             call_max: Duration::from_secs(5),
             node_id: NodeId(rand::random::<u64>().max(1)),
@@ -87,6 +90,31 @@ impl RedisOptions {
     /// Checks the options; the error contains no passwords.
     pub(crate) fn check(&self) -> AdapterResult<()> {
         self.problem().map_or(Ok(()), |problem| Err(AdapterError::Startup(problem)))
+    }
+
+    /// The host and port of each URL.
+    pub(crate) fn hosts(&self) -> Vec<(String, u16)> {
+        let host = |endpoint: ConnectionInfo| match endpoint.addr() {
+            ConnectionAddr::Tcp(host, port) | ConnectionAddr::TcpTls { host, port, .. } => Some((host.clone(), *port)),
+            _ => None,
+        };
+        self.endpoints().filter_map(host).collect()
+    }
+
+    /// Warns if only a database number may separate this deployment from another.
+    pub(super) fn shared_channels_warning(&self) -> Option<String> {
+        let database = self.endpoints().map(|endpoint| endpoint.redis_settings().db()).find(|number| *number != 0)?;
+        (self.prefix == DEFAULT_PREFIX && self.channel == DEFAULT_CHANNEL).then(|| {
+            format!(
+                "Redis database {database} is used with the default prefix, but all databases share their channels, so \
+                 deployments in other databases can kick players here: give a new deployment its own --redis-prefix, \
+                 or stop all servers of one that has data and give it its own --redis-channel"
+            )
+        })
+    }
+
+    fn endpoints(&self) -> impl Iterator<Item = ConnectionInfo> {
+        self.urls.iter().filter_map(|url| url.as_str().into_connection_info().ok())
     }
 
     fn problem(&self) -> Option<String> {
@@ -173,14 +201,6 @@ impl fmt::Debug for RedisTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (ca, identity) = (self.ca.is_some(), self.identity.is_some());
         f.debug_struct("RedisTls").field("ca", &ca).field("identity", &identity).finish()
-    }
-}
-
-/// The host and port of the first URL.
-pub(crate) fn first_host(options: &RedisOptions) -> Option<(String, u16)> {
-    match options.urls.first()?.as_str().into_connection_info().ok()?.addr() {
-        ConnectionAddr::Tcp(host, port) | ConnectionAddr::TcpTls { host, port, .. } => Some((host.clone(), *port)),
-        _ => None,
     }
 }
 

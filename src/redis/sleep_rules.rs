@@ -1,11 +1,8 @@
 //! Declares to the shards of a type how long its rooms may sleep.
 
-use tokio_util::task::AbortOnDropHandle;
-
 use super::{
     core::Core,
     keys::ShardName,
-    link::settings::APPEND_ONLY,
     scripts::{
         self,
         arguments::{arguments, number, time},
@@ -15,7 +12,7 @@ use crate::{
     adapter::{AdapterResult, Consistency},
     model::{RoomType, ServerEpoch},
     registry::SleepRule,
-    util::task::{join_all, spawn},
+    util::task::join_all,
 };
 
 impl Core {
@@ -41,9 +38,7 @@ impl Core {
         rule: SleepRule,
     ) -> AdapterResult<()> {
         if rule != SleepRule::StayAwake {
-            let (link, health) = (self.link()?, self.health.clone());
-            let check = async move { APPEND_ONLY.check(link, &health).await.await };
-            self.persistence_check.lock().get_or_insert_with(|| AbortOnDropHandle::new(spawn(check)));
+            self.rooms_sleep.cancel();
         }
         let rule = match rule {
             SleepRule::ExpireAfter(ttl_ms) => number(time(ttl_ms)),

@@ -126,7 +126,7 @@ pub struct Relay {
 
 struct Inner {
     endpoint: Endpoint,
-    address: String,
+    address: Mutex<String>,
     /// Whether this server has a public address configured for redirects.
     public: bool,
     peers: Mutex<HashMap<ServerId, KnownPeer>>,
@@ -162,7 +162,7 @@ impl Relay {
             None => SocketAddr::new(bound.ip(), port).to_string(),
         };
         let (peers, room_streams, streams) = (Mutex::default(), Mutex::default(), TaskTracker::new());
-        let partners = OnceLock::new();
+        let (address, partners) = (Mutex::new(address), OnceLock::new());
         let inner = Arc::new(Inner { endpoint, address, public, peers, room_streams, streams, partners });
         let relay = Arc::downgrade(&inner);
         spawn(async move {
@@ -173,12 +173,19 @@ impl Relay {
         Ok(Self { inner })
     }
 
+    /// Listens on another address, and advertises that. Call it before [`serve`](Self::serve).
+    pub(crate) fn rebind(&self, listen: SocketAddr) -> Result<(), RelayError> {
+        let bound =
+            self.inner.endpoint.rebind(listen).map_err(|source| RelayError { listen, source: Box::new(source) })?;
+        *self.inner.address.lock() = bound.to_string();
+        Ok(())
+    }
+
     /// Adds the relay and partner addresses to a server's attributes.
     pub(crate) fn publish(&self, metadata: &Metadata) -> Metadata {
-        let Inner { address, public, .. } = &*self.inner;
-        let own =
-            serde_json::json!(Attribute { address: address.clone(), version: VERSION, public: *public, rejoins: true });
-        partners::Attribute::publish(address, machine_name(), metadata).with(RELAY, Some(own))
+        let (address, public) = (self.inner.address.lock().clone(), self.inner.public);
+        let own = serde_json::json!(Attribute { address: address.clone(), version: VERSION, public, rejoins: true });
+        partners::Attribute::publish(&address, machine_name(), metadata).with(RELAY, Some(own))
     }
 
     /// Whether this server has a public address configured for redirects.
@@ -330,7 +337,7 @@ async fn follow_deaths(relay: Weak<Inner>, mut events: broadcast::Receiver<Event
 
 impl fmt::Debug for Relay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Relay").field("address", &self.inner.address).field("players", &self.players()).finish()
+        f.debug_struct("Relay").field("address", &*self.inner.address.lock()).field("players", &self.players()).finish()
     }
 }
 
@@ -357,7 +364,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn idle_peers_are_dropped_in_a_large_fleet() {
         let relay = relay();
-        let peer = |_| relay.inner.peer(&host_at(relay.inner.address.clone()));
+        let peer = |_| relay.inner.peer(&host_at(relay.inner.address.lock().clone()));
         let mut used: Vec<_> = (0..20).map(peer).collect();
         used.truncate(2);
         sleep(IDLE_CHECK * 3).await;

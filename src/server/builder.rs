@@ -9,7 +9,7 @@ use std::{
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::{GatewayState, Operators, OpsOptions, Parts, Server, ServerError, public_host::public_host};
+use super::{GatewayState, Operators, OpsOptions, Parts, RelayStart, Server, ServerError, public_host::public_host};
 use crate::{
     adapter::{DistributedAdapter, MemoryAdapter},
     gateway::{Authenticator, ConnectionInfo, DuplicateJoinPolicy, Gateway, GatewayConfig, Hooks, NoLogin},
@@ -35,6 +35,7 @@ pub struct ServerBuilder {
     adapter: Option<Arc<dyn DistributedAdapter>>,
     options: ManagerOptions,
     relay: Option<RelayOptions>,
+    relay_towards: Vec<(String, u16)>,
     fast_failover: bool,
     rooms_per_address: Option<usize>,
     ops: Option<OpsOptions>,
@@ -54,6 +55,7 @@ impl Default for ServerBuilder {
             adapter: None,
             options: ManagerOptions::default(),
             relay: None,
+            relay_towards: Vec::new(),
             fast_failover: false,
             rooms_per_address: None,
             ops: None,
@@ -133,6 +135,14 @@ impl ServerBuilder {
     #[must_use]
     pub fn relay(mut self, options: RelayOptions) -> Self {
         self.relay = Some(options);
+        self.relay_towards.clear();
+        self
+    }
+
+    /// Moves the relay to the private address from which this machine reaches the backend at `hosts`, once that answers.
+    #[cfg(feature = "cli")]
+    pub(crate) fn relay_towards(mut self, hosts: Vec<(String, u16)>) -> Self {
+        self.relay_towards = hosts;
         self
     }
 
@@ -207,7 +217,12 @@ impl ServerBuilder {
         let adapter = self.adapter.unwrap_or_else(|| Arc::new(MemoryAdapter::default()));
         let mut options = self.options;
         let is_public = !options.server_address.is_empty();
-        let relay_listen = self.relay.as_ref().map(|relay| relay.listen);
+        let relay_start = self.relay.as_ref().map(|relay| RelayStart {
+            listen: relay.listen,
+            towards: self.relay_towards,
+            leaves_first: bound.leaves_first(),
+            fast_failover: self.fast_failover,
+        });
         let relay = self.relay.map(|relay| Relay::bind(&relay, &options.server_id, is_public)).transpose()?;
         if let Some(relay) = &relay {
             options.metadata = relay.publish(&options.metadata);
@@ -234,8 +249,7 @@ impl ServerBuilder {
             queues: bound.queues(),
             gateway: Mutex::new(GatewayState::Bound(Box::new(bound.relaying(relay.clone())))),
             relay,
-            relay_listen,
-            fast_failover: self.fast_failover,
+            relay_start: tokio::sync::Mutex::new(relay_start),
             stopping: CancellationToken::new(),
             left: CancellationToken::new(),
         })

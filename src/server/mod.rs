@@ -14,9 +14,11 @@ mod error;
 #[cfg(feature = "raft")]
 mod leaving;
 mod operators;
-pub(crate) mod public_host;
+mod public_host;
 #[cfg(feature = "raft")]
 mod raft_status;
+mod relay_address;
+mod relay_start;
 mod runtime;
 mod view;
 
@@ -32,6 +34,7 @@ pub use builder::{DEFAULT_PORT, DEFAULT_TICK_RATE, ServerBuilder};
 pub use error::ServerError;
 use operators::Operators;
 pub use operators::OpsOptions;
+use relay_start::RelayStart;
 pub use runtime::players_runtime;
 
 use crate::{
@@ -77,9 +80,8 @@ struct Parts {
     gateway: Mutex<GatewayState>,
     queues: Queues,
     relay: Option<Relay>,
-    /// The address at which partners connect to this server; `None` without a relay.
-    relay_listen: Option<SocketAddr>,
-    fast_failover: bool,
+    /// `None` without a relay, and once it serves.
+    relay_start: tokio::sync::Mutex<Option<RelayStart>>,
     /// Makes `/readyz` fail.
     stopping: CancellationToken,
     /// Cancelled once `roomraft leave` has removed this node from its cluster.
@@ -187,7 +189,7 @@ impl Server {
         if self.waits_for_cluster {
             self.parts.wait_until_registered().await?;
         } else {
-            self.parts.manager.start().await?;
+            self.parts.register().await?;
         }
         let checks = std::mem::take(&mut *self.parts.saved_checks.lock());
         // Development mode skips the checks, because it reports each unreadable room when dropping it.
@@ -294,11 +296,22 @@ impl Parts {
         self.manager.adapter().internal()?.as_any().downcast_ref()
     }
 
+    /// Starts the relay first, since the registration has its address.
+    async fn register(&self) -> Result<(), ServerError> {
+        let mut pending = self.relay_start.lock().await;
+        if let Some((start, relay)) = pending.as_ref().zip(self.relay.as_ref()) {
+            start.run(relay, &self.manager).await?;
+        }
+        *pending = None;
+        drop(pending);
+        Ok(self.manager.start().await?)
+    }
+
     /// Registers this server, however long its backend is unavailable.
     async fn wait_until_registered(&self) -> Result<(), ServerError> {
         loop {
-            match self.manager.start().await {
-                Err(error) if error.is_temporary() => {
+            match self.register().await {
+                Err(ServerError::Adapter(error)) if error.is_temporary() => {
                     let problems = self.manager.adapter().problems();
                     let waiting = problems.iter().find(|problem| problem.kind == ProblemKind::WaitingServer);
                     let awaited = if self.manager.adapter().is_remote() {
@@ -312,7 +325,7 @@ impl Parts {
                     );
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
-                outcome => return Ok(outcome?),
+                outcome => return outcome,
             }
         }
     }
@@ -353,15 +366,6 @@ impl Parts {
         match std::mem::replace(&mut *state, GatewayState::Closed) {
             GatewayState::Bound(bound) => {
                 let (manager, hooks) = (self.manager.clone(), self.hooks.clone());
-                if let Some(relay) = &self.relay {
-                    relay.serve(manager.clone(), bound.leaves_first());
-                    if let Some((partners, listen)) = relay.partners().zip(self.relay_listen) {
-                        partners.send_crash_markers(listen);
-                        if self.fast_failover {
-                            partners.request_watches(listen);
-                        }
-                    }
-                }
                 let bound = bound.with_routes(self.routes.lock().take());
                 *state = GatewayState::Open(Arc::new(bound.serve(manager, Arc::clone(&self.authenticator), hooks)));
                 Ok(())

@@ -33,7 +33,7 @@ fn own_address(listen: IpAddr) -> IpAddr {
 }
 
 /// Returns the local address that this machine would use to reach `far`.
-pub(crate) fn address_towards(far: SocketAddr) -> Option<IpAddr> {
+pub(super) fn address_towards(far: SocketAddr) -> Option<IpAddr> {
     let any = if far.is_ipv4() { IpAddr::V4(Ipv4Addr::UNSPECIFIED) } else { IpAddr::V6(Ipv6Addr::UNSPECIFIED) };
     let socket = UdpSocket::bind((any, 0)).ok()?;
     // Connecting a UDP socket selects a route without sending anything.

@@ -32,6 +32,22 @@ for n in 1 2 3; do
 done
 redis-server --bind 10.0.0.9 --protected-mode no --save '' > redis.log &
 ";
+/// The nodes start before a name of Redis resolves, and show that they wait. The first Sentinel's name never resolves.
+const LATE_NAME: &str = r"
+echo 'hosts: files' > nsswitch.conf; mount --bind nsswitch.conf /etc/nsswitch.conf
+echo '127.0.0.1 localhost' > hosts; mount --bind hosts /etc/hosts
+echo 'sentinel monitor game 10.0.0.9 6379 1' > sentinel.conf
+redis-server sentinel.conf --sentinel --bind 10.0.0.9 > sentinel.log &
+export ROOMRAFT_SECRET=$(roomraft cert secret)
+export ROOMRAFT_REDIS_URL='redis://gone.test:26379,redis://late.test:26379?sentinel_master=game'
+for n in 1 2 3; do
+  ssh 10.0.0.$n roomraft node --server-id s$n --gateway 10.0.0.$n:3000 --room world=relay --fast-failover \
+    > 10.0.0.$n/node.log 2>&1 &
+  until ssh 10.0.0.$n roomraft status 2>&1 | grep -q 'waits for Redis'; do sleep 0.2; done
+done
+echo '10.0.0.9 late.test' >> hosts
+for n in 1 2 3; do healthy $n; done
+";
 const SSH: &str = r#"cd "$1"; host=$1; shift; exec nsenter --net="/run/netns/$host" sh -c "$*""#;
 const SCP: &str = r#"cp "$1" "$2" "${3%:}""#;
 
@@ -53,16 +69,33 @@ async fn embedded_server_keeps_a_room_from_first_start_to_redis_in_user_namespac
     }
 }
 
+#[tokio::test]
+#[ignore = "needs redis-server, ip and user namespaces"]
+async fn nodes_that_start_before_redis_has_a_name_get_standbys_in_user_namespace() {
+    if is_inside("nodes_that_start_before_redis_has_a_name_get_standbys_in_user_namespace") {
+        let folder = machines(&format!(r#"exec "{}" "$@""#, binary().display()));
+        shell(folder.path(), LATE_NAME);
+        until_copied(&mut World { room_id: None, turn: 0 }.play().await).await;
+        let witnesses = || [1, 2, 3].map(|n| metric(n, "roomraft_witnesses "));
+        until("two witnesses each", async || (witnesses() == [Some(2); 3]).then_some(()).ok_or_else(witnesses)).await;
+    }
+}
+
 /// `roomraft` is the script of that command.
-async fn follow_the_page(roomraft: &str) {
+fn machines(roomraft: &str) -> tempfile::TempDir {
     let folder = tempfile::tempdir().expect("a temporary directory");
     for (name, script) in [("roomraft", roomraft), ("ssh", SSH), ("scp", SCP)] {
         let path = folder.path().join(name);
         fs::write(&path, format!("#!/bin/sh\n{script}\n")).expect("a script");
         fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("an executable");
     }
-    let step = |heading| shell(folder.path(), &snippet(PAGE, heading, "sh"));
     shell(folder.path(), NETWORK);
+    folder
+}
+
+async fn follow_the_page(roomraft: &str) {
+    let folder = machines(roomraft);
+    let step = |heading| shell(folder.path(), &snippet(PAGE, heading, "sh"));
     step("Configure");
     step("Start");
     let mut world = World { room_id: None, turn: 0 };
@@ -83,22 +116,23 @@ async fn follow_the_page(roomraft: &str) {
 
 /// A kill may lose the last 0.1 s, so the player goes on until a standby has a later change.
 async fn until_copied(player: &mut Player) {
-    const METRICS: &str =
-        r"exec 3<> /dev/tcp/127.0.0.1/9400; printf 'GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n' >&3; cat <&3";
     let (drawing, mut moves) = ("x".repeat(10_000), tokio::time::interval(Duration::from_millis(200)));
-    let has_copy = |n| {
-        let output =
-            Command::new("nsenter").arg(format!("--net=/run/netns/10.0.0.{n}")).args(["bash", "-c", METRICS]).output();
-        let metrics = String::from_utf8(output.expect("nsenter starts").stdout).expect("text");
-        metrics.lines().find_map(|line| line.strip_prefix("roomraft_standby_bytes ")?.parse().ok())
-            > Some(drawing.len())
-    };
+    let has_copy = |n| metric(n, "roomraft_standby_bytes ") > Some(drawing.len());
     until("a copy on a standby", async || {
         player.say("$set", json!({ "key": "drawing", "value": drawing })).await.expect("a connection");
         moves.tick().await;
         (1..=3).any(has_copy).then_some(()).ok_or("none")
     })
     .await;
+}
+
+fn metric(n: u8, prefix: &str) -> Option<usize> {
+    const METRICS: &str =
+        r"exec 3<> /dev/tcp/127.0.0.1/9400; printf 'GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n' >&3; cat <&3";
+    let output =
+        Command::new("nsenter").arg(format!("--net=/run/netns/10.0.0.{n}")).args(["bash", "-c", METRICS]).output();
+    let metrics = String::from_utf8(output.expect("nsenter starts").stdout).expect("text");
+    metrics.lines().find_map(|line| line.strip_prefix(prefix)?.parse().ok())
 }
 
 struct World {

@@ -4,7 +4,9 @@
 #![allow(unreachable_pub, reason = "a test program exports nothing")]
 #![allow(clippy::expect_used, clippy::unwrap_used, reason = "a test fails by a panic")]
 
+mod checks;
 mod cluster_changes;
+mod databases;
 mod founding;
 mod growth;
 mod handles;

@@ -62,6 +62,7 @@ const HOUR_MS: u64 = 3_600_000;
 
 /// The checked configuration of a node.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub(crate) struct NodeConfig {
     /// The server's name, address, capacity, intervals and timeouts.
     pub(crate) manager: ManagerOptions,
@@ -85,6 +86,8 @@ pub(crate) struct NodeConfig {
     pub(crate) format_max: Format,
     /// The quota that a Raft node states; 0 if it states none.
     pub(crate) store_quota_bytes: u64,
+    /// Whether rooms may sleep on a Redis without an append-only file.
+    pub(crate) accepts_no_aof: bool,
     pub(crate) log_format: LogFormat,
     /// The explicitly configured operators' token. If `None`, the token is derived from the cluster secret.
     pub(crate) ops_token: Option<String>,
@@ -233,6 +236,7 @@ impl NodeConfig {
             )?,
             format_max: Format::up_to(number("format-max", given.format_max, Format::NEWEST.number(), 5..=99)?),
             store_quota_bytes: store_quota(given.store_quota_bytes)?,
+            accepts_no_aof: given.redis_accept_no_aof.unwrap_or(false),
             ops_token: ops_token(),
             backend_key: secret::backend_key(),
             webhook: webhook::webhook(given.webhook.as_deref())?,

@@ -46,7 +46,7 @@ impl Partners {
     }
 
     async fn open_port(&self, listen: SocketAddr) -> Result<OpenPort, String> {
-        let own = Attribute::of(&self.inner.manager.options().metadata).ok_or("this server has no relay")?;
+        let own = Attribute::of(&self.inner.manager.attributes()).ok_or("this server has no relay")?;
         let listener = self.tcp().listen(listen).await.map_err(|error| error.to_string())?;
         let address = match own.address.rsplit_once(':') {
             Some((host, _)) if listen.port() == 0 => format!("{host}:{}", listener.port()),

@@ -181,7 +181,7 @@ impl Listener {
         tokio::select! {
             message = subscription.stream.next() => {
                 let broken = || RedisError::from(std::io::Error::from(std::io::ErrorKind::BrokenPipe));
-                self.receive(&message.ok_or_else(broken)?);
+                self.receive(&message.ok_or_else(broken)?).await;
             }
             Some(done) = self.requests.recv() => {
                 self.all_wanted_at = Some(Instant::now());
@@ -246,7 +246,7 @@ impl Listener {
         Ok(())
     }
 
-    fn receive(&self, message: &Msg) {
+    async fn receive(&self, message: &Msg) {
         let (payload, channels) = (message.get_payload_bytes(), &self.core.channels);
         if payload.starts_with(MARKER.as_bytes()) {
             let waiting = std::str::from_utf8(payload).ok().and_then(|name| self.waiting.lock().remove(name));
@@ -257,7 +257,8 @@ impl Listener {
         } else if payload == b"legacy" {
             self.core.census.lock().legacy_at = Some(Instant::now());
         } else if let Some(count) = payload.strip_prefix(b"shards ") {
-            self.core.shard_counts.note(String::from_utf8_lossy(count).parse().unwrap_or_default());
+            // Later events wait, since they may concern a new shard.
+            self.core.verify_shard_count(String::from_utf8_lossy(count).parse().unwrap_or_default()).await;
         } else {
             let source = match message.get_channel_name() {
                 name if name == channels.all => Source::All,

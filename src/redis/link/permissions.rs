@@ -1,8 +1,9 @@
-//! Checks at startup that the Redis user's ACL allows all required commands. Otherwise a script could fail halfway
+//! Checks that the Redis user's ACL allows all required commands. Otherwise a script could fail halfway
 //! without undoing its writes, and the error from Redis 7.0 would not name the forbidden command.
 
 use serde_json::Value;
 
+use super::{Link, connection::script_call};
 use crate::redis::{core::Core, keys::servers_base, scripts};
 
 /// Required commands as (sample arguments, command names). `KEY` and `CHANNEL` are placeholders for prefixed names.
@@ -15,14 +16,15 @@ const COMMANDS: [(&str, &str); 6] = [
     ("CHANNEL 0", "PUBLISH"),
 ];
 
-/// Returns a message that lists the forbidden commands. `None` if all are allowed or the check fails.
-pub(in crate::redis) async fn missing_permissions(core: &Core) -> Option<String> {
+/// Returns a message that lists the forbidden commands, if there are any. Fails with the reason if they are unknown.
+pub(in crate::redis) async fn missing_permissions(core: &Core, link: &Link) -> Result<Option<String>, String> {
     let prefix = &core.options.prefix;
     let base = servers_base(prefix);
-    let reply = core.link().ok()?.script(&scripts::PERMISSIONS, &base, &samples(&base, &core.channels.fleet)).await;
-    let missing = redis::from_redis_value::<Vec<String>>(reply.ok()?).ok()?.join(", ");
+    let call = script_call("EVAL", &scripts::PERMISSIONS.code, &base, &samples(&base, &core.channels.fleet));
+    let missing = link.try_query(&call).await.and_then(|reply| redis::from_redis_value::<Vec<String>>(reply).ok());
+    let missing = missing.ok_or("the Redis user's permissions could not be checked")?.join(", ");
     let advice = format!("allow that in its ACL, with all keys and channels that begin with {prefix:?}");
-    (!missing.is_empty()).then(|| format!("the Redis user may not run {missing}: {advice}"))
+    Ok((!missing.is_empty()).then(|| format!("the Redis user may not run {missing}: {advice}")))
 }
 
 /// Builds a sample call of each command, encoded as a JSON array.

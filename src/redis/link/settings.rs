@@ -1,13 +1,6 @@
-//! Reports Redis settings that lose data, until they are corrected.
-
-use std::time::Duration;
-
-use tokio::time::sleep;
+//! Reads the Redis settings that can lose data.
 
 use super::Link;
-use crate::health::{Health, HealthProblem, ProblemKind};
-
-const RECHECK: Duration = Duration::from_secs(10);
 
 /// A field of `INFO` that must have one value on each master.
 #[derive(Debug, Clone, Copy)]
@@ -31,28 +24,16 @@ pub(in crate::redis) const APPEND_ONLY: Setting = Setting {
     section: "persistence",
     field: "aof_enabled:",
     safe: "1",
-    problem: "rooms sleep on a Redis without an append-only file, so its crash loses their changes since its last dump: set appendonly yes",
+    problem: "rooms sleep on a Redis without an append-only file, so its crash loses their changes since its last dump: set appendonly yes, or accept that with --redis-accept-no-aof",
 };
 
 impl Setting {
-    /// Logs an unsafe value, and returns a future that lists the problem for as long as it lasts.
-    pub(in crate::redis) async fn check(self, link: Link, health: &Health) -> impl Future<Output = ()> + use<> {
-        let is_unsafe = move |value: &String| value != self.safe;
-        let values = info(&link, self.section, self.field).await;
-        if values.is_none() {
-            tracing::info!("Redis does not answer INFO, so this is not checked: {} {}", self.field, self.safe);
-        }
-        let listed = values.into_iter().flatten().find(is_unsafe).map(|found| {
-            tracing::warn!(found, "{}", self.problem);
-            health.report(HealthProblem::of_server(ProblemKind::UnsafeRedis, self.problem))
-        });
-        async move {
-            let Some(_listed) = listed else { return };
-            sleep(RECHECK).await;
-            while info(&link, self.section, self.field).await.is_none_or(|values| values.iter().any(is_unsafe)) {
-                sleep(RECHECK).await;
-            }
-        }
+    /// Describes an unsafe value. Fails with the reason if the values are unknown.
+    pub(in crate::redis) async fn flaw(self, link: &Link) -> Result<Option<String>, String> {
+        let Self { section, field, safe, problem } = self;
+        let unknown = || format!("Redis does not answer INFO, so this is not checked: {field} {safe}");
+        let values = info(link, section, field).await.ok_or_else(unknown)?;
+        Ok(values.iter().find(|value| *value != safe).map(|found| format!("{problem} (found {field}{found})")))
     }
 }
 

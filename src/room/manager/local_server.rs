@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::{ManagerOptions, refusal::refusal, room_types::RoomTypes};
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, InternalRegistry, ServerList, retry_for},
-    model::{NewServer, ServerEpoch, ServerStatus, ServerUpdate},
+    model::{Metadata, NewServer, ServerEpoch, ServerStatus, ServerUpdate},
     registry::Rejection,
     room::{JoinError, entry::policy::SENDINGS_MAX, shared::Shared},
     util::task::spawn,
@@ -40,6 +40,8 @@ pub(crate) enum Phase {
 pub(crate) struct LocalServer {
     pub(super) adapter: Arc<dyn DistributedAdapter>,
     pub(super) options: ManagerOptions,
+    /// The attributes with which this server registers.
+    pub(super) attributes: Mutex<Metadata>,
     pub(super) shared: Arc<Shared>,
     pub(super) types: RoomTypes,
     pub(super) phase: Mutex<Phase>,
@@ -91,7 +93,8 @@ impl LocalServer {
 
     /// Builds this server's registration, including its room types.
     pub(crate) fn description(&self) -> NewServer {
-        NewServer { room_types: self.types.specs(), ..self.options.registration() }
+        let metadata = self.attributes.lock().clone();
+        NewServer { room_types: self.types.specs(), metadata, ..self.options.registration() }
     }
 
     /// Returns this server's registration if it accepts new players. Waits out a brief lease expiry, which can happen

@@ -207,6 +207,7 @@ impl DistributedRoomManager {
         shared.values.insert(shared.caller.table.clone());
         let local = Arc::new(LocalServer {
             adapter,
+            attributes: Mutex::new(options.registration().metadata),
             options,
             shared: Arc::new(shared),
             types: RoomTypes::default(),
@@ -277,6 +278,18 @@ impl DistributedRoomManager {
     /// The options that this manager was created with.
     pub fn options(&self) -> &ManagerOptions {
         &self.parts.local.options
+    }
+
+    /// The attributes with which this server registers.
+    #[cfg(feature = "gateway")]
+    pub(crate) fn attributes(&self) -> crate::model::Metadata {
+        self.parts.local.attributes.lock().clone()
+    }
+
+    /// Call before the start.
+    #[cfg(feature = "gateway")]
+    pub(crate) fn set_attributes(&self, attributes: crate::model::Metadata) {
+        *self.parts.local.attributes.lock() = attributes;
     }
 
     /// Returns the adapter for this manager's backend.

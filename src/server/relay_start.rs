@@ -1,0 +1,39 @@
+//! Starts a bound relay, and the connections to the partners.
+
+use std::net::SocketAddr;
+
+use super::{ServerError, relay_address::private_address_towards};
+use crate::{relay::Relay, room::DistributedRoomManager};
+
+pub(super) struct RelayStart {
+    pub(super) listen: SocketAddr,
+    /// The backend's hosts, if the route to them decides the relay's IP address.
+    pub(super) towards: Vec<(String, u16)>,
+    pub(super) leaves_first: bool,
+    pub(super) fast_failover: bool,
+}
+
+impl RelayStart {
+    /// May be repeated after an error.
+    pub(super) async fn run(&self, relay: &Relay, manager: &DistributedRoomManager) -> Result<(), ServerError> {
+        let mut listen = self.listen;
+        if !self.towards.is_empty() {
+            // Until the backend answers, its name or the route to it may be missing.
+            manager.adapter().connect().await?;
+            if let Some(address) = private_address_towards(&self.towards).await {
+                tracing::info!(%address, "other servers reach this one's relay here: to change that, set --relay");
+                listen.set_ip(address);
+                relay.rebind(listen)?;
+                manager.set_attributes(relay.publish(&manager.attributes()));
+            }
+        }
+        relay.serve(manager.clone(), self.leaves_first);
+        if let Some(partners) = relay.partners() {
+            partners.send_crash_markers(listen);
+            if self.fast_failover {
+                partners.request_watches(listen);
+            }
+        }
+        Ok(())
+    }
+}
