@@ -22,6 +22,8 @@ struct Config {
 fn adapter(config: Config, security: ClusterSecurity) -> Result<Arc<dyn DistributedAdapter>, Box<dyn Error>> {
     if let Some(url) = config.redis_url {
         let mut redis = RedisOptions::new([url]);
+        // Suits matches. If Redis loses data in a longer outage, running rooms may be kept only as files. For lasting
+        // rooms, keep the default of 30 s and set `appendonly yes`.
         redis.server_ttl = Duration::from_secs(2);
         return Ok(Arc::new(RedisAdapter::with_data_dir(redis, "data")?));
     }

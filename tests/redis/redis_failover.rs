@@ -1,10 +1,13 @@
 //! Tests promotion of a Redis replica to master, both behind a fixed address and with Redis Sentinel.
 
+use std::process::{Command, Output};
+
 use roomraft::{
     adapter::{DistributedAdapter, EventItem},
     redis::RedisOptions,
 };
-use test_support::{ports::free_port, redis::RedisServer, wait::until};
+use test_support::{manual::snippet, ports::free_port, redis::RedisServer, wait::until};
+use tokio::task::{JoinHandle, spawn_blocking};
 
 use crate::{
     handles::{TTL, assert_delivered, assert_refused, connected, receive, subscribe},
@@ -74,6 +77,46 @@ async fn adapter_follows_a_sentinel_failover_even_if_the_old_master_is_up() {
     handle.acquire_lock("gate", TTL).await.expect("an answer");
     assert!(new.cli(&["-n", "3", "keys", "*"]).contains("gate"));
     assert_delivered(&handle, &mut events).await;
+}
+
+fn run_planned_failover(sentinel: &RedisServer) -> JoinHandle<Output> {
+    let script = snippet("src/guide/redis.md", "A planned failover", "sh").replace("mymaster", "game");
+    let (before, after) = script.split_once("-h a -p 26379").expect("the Sentinel's address");
+    let script = format!("{before}-h 127.0.0.1 -p {}{after}", sentinel.port);
+    spawn_blocking(move || Command::new("sh").args(["-c", &script]).env("REDISCLI_AUTH", "sesame").output().unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn planned_failover_of_the_manual_loses_no_write() {
+    let [old, new] = master_and_replica();
+    let sentinel = sentinel_of(&old);
+    sentinel.wait_for(&["sentinel", "replicas", "game"], "master-link-status\nok");
+    let options = RedisOptions::new([format!("{}?sentinel_master=game", url(sentinel.port))]);
+    let handle = connected(RedisOptions { call_max: TTL, ..options }).await;
+
+    let (script, mut locks) = (run_planned_failover(&sentinel), Vec::new());
+    while !script.is_finished() {
+        let key = locks.len().to_string();
+        locks.push((handle.acquire_lock(&key, TTL).await.expect("an answer").expect("a free lock"), key));
+    }
+    let output = script.await.unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert!(new.cli(&["role"]).starts_with("master"));
+    old.wait_for(&["info", "replication"], "master_link_status:up");
+    for (token, key) in locks {
+        assert!(handle.release_lock(&key, token).await.expect("an answer"), "lock {key} is lost");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn refused_planned_failover_ends_the_pause() {
+    let master = RedisServer::start(&["--requirepass", "sesame"]);
+    let sentinel = sentinel_of(&master);
+    let output = run_planned_failover(&sentinel).await.unwrap();
+    assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("NOGOODSLAVE"), "{output:?}");
+    connected(RedisOptions::new([url(master.port)])).await.acquire_lock("door", TTL).await.expect("an answer");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
