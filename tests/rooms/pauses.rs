@@ -109,6 +109,19 @@ async fn grace_period_outlasts_hanging_heartbeats() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn player_who_keeps_trying_outlasts_a_failed_shard() {
+    let cluster = VirtualCluster::new(1, SECOND).await;
+    let (owner, seat) = match_without_player(&cluster, Absence::Disconnected).await;
+    cluster.handles[0].unavailable.store(true, Ordering::SeqCst);
+    for _ in 0..4 {
+        Guest::new("ann").reconnect(&owner, &seat.session_token).await.expect_err("no seat can be confirmed");
+        sleep(GRACE / 2).await;
+    }
+    cluster.handles[0].unavailable.store(false, Ordering::SeqCst);
+    joined(Guest::new("ann").reconnect(&owner, &seat.session_token).await);
+}
+
+#[tokio::test(start_paused = true)]
 async fn empty_restored_room_waits_its_minute_after_an_outage() {
     let cluster = VirtualCluster::new(2, SECOND * 2).await;
     let (_owner, seat) = match_without_player(&cluster, Absence::Parked).await;

@@ -22,6 +22,10 @@ impl Countdown {
         Self { end: Instant::now() + length, length, outages: lease.outage_time() }
     }
 
+    pub(super) fn restart(&mut self, lease: &LeaseDeadline) {
+        *self = Self::start(self.length, lease);
+    }
+
     /// When to ask [`is_over`](Self::is_over).
     pub(super) fn earliest_end(&self) -> Instant {
         self.end

@@ -138,6 +138,10 @@ impl RoomActor {
             }
             other => JoinError::Unavailable(other.to_string()),
         };
+        // A Redis shard can be down while heartbeats succeed.
+        if let Some(grace) = self.absent.away.get_mut(&entry.seat_id).filter(|_| error.is_temporary()) {
+            grace.restart(&self.shared.lease);
+        }
         let _ = entry.reply.send(Err(refused));
     }
 
