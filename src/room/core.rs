@@ -60,6 +60,8 @@ pub(crate) struct RoomCore {
     pub(crate) is_closing: AtomicBool,
     /// Whether the start of the room has had to wait for a server of a newer release.
     pub(crate) awaits_release: AtomicBool,
+    /// Whether the room may have an unsaved change that was not copied, because the server had no standby.
+    pub(crate) awaits_standby: AtomicBool,
     /// Notified when the room's record may have changed.
     pub(crate) record_changed: Notify,
     pub(crate) config: RoomConfig,
@@ -204,6 +206,7 @@ impl RoomCore {
             moving: AtomicBool::new(false),
             is_closing: AtomicBool::new(false),
             awaits_release: AtomicBool::new(false),
+            awaits_standby: AtomicBool::new(false),
             record_changed: Notify::new(),
             config,
             clock,

@@ -7,13 +7,10 @@ use test_support::{
     standby::{ARENA, a_kill_loses_no_copied_move, a_kill_spares_a_new_room},
 };
 
-use crate::nodes::{servers, started};
+use crate::nodes::started;
 
 async fn fleet(size: usize, redis: &RedisServer) -> Cluster {
-    let cluster = started(size, &[redis.url()], &[&ARENA[..], &["--server-ttl-ms", "2000"]].concat()).await;
-    // A change is copied only if its server knows of a partner by then.
-    servers(&cluster.nodes[0], size).await;
-    cluster
+    started(size, &[redis.url()], &[&ARENA[..], &["--server-ttl-ms", "2000"]].concat()).await
 }
 
 /// Uses five servers, so that the room's new owner may have no connection to the standby.

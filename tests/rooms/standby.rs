@@ -47,6 +47,11 @@ impl<const COPY_RATE: u32> Room for Board<COPY_RATE> {
         }
     }
 
+    fn on_remote_request(&mut self, _: &mut RoomContext, request: RoomRequest) -> Result<Value, RoomError> {
+        self.score = request.data().as_u64().expect("a score");
+        Ok(Value::Null)
+    }
+
     fn on_restore(&mut self, _: &mut RoomContext) -> Result<(), RoomError> {
         if self.score == CURSED { Err("cursed".into()) } else { Ok(()) }
     }
@@ -95,6 +100,18 @@ impl Pair {
         let (owner, standby) = (Server::start("owner", &backend).await, Server::start("standby", &backend).await);
         until(async || !owner.partners.chosen().borrow().is_empty()).await;
         Self { backend, owner, standby }
+    }
+
+    /// Stops the standby, and waits until the owner knows that it is alone.
+    async fn stop_standby(&self) {
+        self.standby.manager.stop(true).await.expect("a stop");
+        self.standby.partners.close();
+        until(async || self.owner.partners.chosen().borrow().is_empty()).await;
+    }
+
+    /// Returns once the room has the new score, which it does not save.
+    async fn set(&self, room: &RoomId, score: u64) {
+        self.owner.manager.request::<()>(room, "set", &score, Duration::from_secs(30)).await.expect("an answer");
     }
 
     async fn create(&self, room_type: &str) -> RoomId {
@@ -174,6 +191,35 @@ async fn new_room_fails_over_with_state_and_players() {
     pair.kill_owner().await;
     let restored = pair.taken_over(&room).await;
     assert_eq!((&restored.state["state"]["score"], restored.players[0].id.as_str()), (&json!(7), "ada"));
+}
+
+#[tokio::test]
+async fn changes_made_without_a_standby_reach_each_one_that_arrives() {
+    let mut pair = Pair::start().await;
+    pair.stop_standby().await;
+    // More rooms than are copied at one moment.
+    let rooms = futures_util::future::join_all((0..70).map(|_| pair.settled("copied"))).await;
+    for (name, score) in [("first", 5), ("first", 6), ("second", 7)] {
+        for room in &rooms {
+            pair.set(room, score).await;
+        }
+        pair.standby = Server::start(name, &pair.backend).await;
+        until(async || rooms.iter().all(|room| pair.copied(room) == Some(score))).await;
+        pair.stop_standby().await;
+    }
+}
+
+#[tokio::test]
+async fn unchanged_copy_reaches_a_standby_that_restarts_after_a_crash() {
+    let mut pair = Pair::start().await;
+    let room = pair.settled("copied").await;
+    pair.set_and_copy(&room, 7).await;
+    pair.standby.partners.close();
+    pair.standby.backend.unavailable.store(true, Ordering::SeqCst);
+    pair.standby = Server::start("standby", &pair.backend).await;
+    until(async || pair.copied(&room) == Some(7)).await;
+    pair.kill_owner().await;
+    assert_eq!(pair.score_after_takeover(&room).await, 7);
 }
 
 #[tokio::test]

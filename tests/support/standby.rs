@@ -47,7 +47,9 @@ async fn kill_after_a_copied_move(cluster: &mut Cluster, owner: usize, player: &
             for node in &cluster.nodes {
                 kept.push(standby_bytes(node).await?);
             }
-            if kept.iter().any(|bytes| *bytes > last.len()) { Ok(()) } else { Err(format!("{kept:?}")) }
+            // Once a snapshot has the move, the room may delete its copy before the metric shows it.
+            let is_safe = kept.iter().any(|bytes| *bytes > last.len()) || version().await != before;
+            if is_safe { Ok(()) } else { Err(format!("{kept:?}")) }
         })
         .await;
         // Retry if a snapshot was saved meanwhile, because it may contain the move.

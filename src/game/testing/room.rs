@@ -464,7 +464,7 @@ impl<R: Room> TestRoom<R> {
                     }
                 }
                 // Nothing to do: updates are already applied to the context, and a test has no other room to send to.
-                Effect::Update(_) | Effect::SendToRoom(_) | Effect::Inspect(_) | Effect::SaveAgain => {}
+                Effect::Update(_) | Effect::SendToRoom(_) | Effect::Inspect(_) | Effect::SaveAgain | Effect::Copy => {}
             }
         }
         if self.do_work() {

@@ -9,13 +9,14 @@
 //! | to understand | read |
 //! |---|---|
 //! | the wire format | `frame`, `delta` |
-//! | the owner's side | `outbox`, `sending` |
+//! | the owner's side | `outbox`, `sending`, `first_copies` |
 //! | the standby's side | `store`, `keeping` |
 //! | a takeover | `fetching`, `asking` |
 
 mod asking;
 mod delta;
 mod fetching;
+mod first_copies;
 mod frame;
 mod keeping;
 mod outbox;
@@ -99,6 +100,7 @@ impl Partners {
         let copies = &self.inner.copies;
         self.inner.manager.set_standby(Arc::clone(copies) as _);
         self.spawn(Arc::clone(copies).keep_sending());
+        self.spawn(self.clone().request_first_copies());
         self.spawn(self.clone().keep_fetching(requests));
         self.spawn(self.clone().maintain_copies());
     }

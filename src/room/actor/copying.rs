@@ -1,6 +1,9 @@
 //! Copies the room's state to its standby, and restores a room from a copy.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -92,10 +95,13 @@ impl RoomActor {
         self.copying.as_ref().is_some_and(|copying| copying.is_on_trial)
     }
 
-    /// Schedules a copy. Call whenever a hook may change the state.
+    /// Schedules a copy, now or once the server has a standby. Call whenever a hook may change the state.
     pub(super) fn copy_soon(&mut self) {
         let Some(copying) = self.copying.as_mut().filter(|copying| copying.changed_at.is_none()) else { return };
+        // Set the flag first, so that a standby which arrives right after the check finds it.
+        copying.core.awaits_standby.store(true, Ordering::Relaxed);
         if copying.is_on_trial || copying.standby.exists() {
+            copying.core.awaits_standby.store(false, Ordering::Relaxed);
             copying.changed_at = Some(Instant::now());
             self.timers.copy = Some(copying.next_moment());
         }
@@ -144,6 +150,7 @@ impl RoomActor {
     /// Deletes the standby's copy.
     pub(super) fn withdraw_copy(&self) {
         if let Some(copying) = &self.copying {
+            copying.core.awaits_standby.store(false, Ordering::Relaxed);
             copying.standby.withdraw(&copying.core.room_epoch());
         }
     }

@@ -523,6 +523,7 @@ impl RoomActor {
             Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
             Effect::Report(_, error) => self.check(Err(error)).await,
             Effect::SaveAgain => Box::pin(self.save_again()).await,
+            Effect::Copy => self.copy_soon(),
             Effect::Inspect(reply) => _ = reply.send(self.inspect()),
             output => self.gate.add(output),
         }
