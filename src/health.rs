@@ -65,8 +65,10 @@ pub enum ProblemKind {
     /// Shrink or export it before its server stops.
     UnsavedRoom,
     /// A request to a service fails repeatedly, has failed for good or is delayed by over 70 s, or the backlog is full.
+    /// Or a room has lost writes in the last 10 minutes.
     ///
     /// Repair the database or the service. Then retry or discard the failed requests.
+    /// For lost writes, the log names the limit: send them in batches.
     FailingService,
     /// A server's clock disagrees with the cluster.
     ///

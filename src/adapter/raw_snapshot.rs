@@ -81,11 +81,7 @@ impl RawSnapshot {
     /// # Errors
     /// [`AdapterError::TooLarge`] above `bytes_max`; [`Rejection::Invalid`] if decoding the JSON would fail.
     pub(crate) fn encode(&self, logins: &SavedLogins, bytes_max: usize) -> AdapterResult<Bytes> {
-        let Self { room_id, room_type, content: SnapshotContent { state, players, was_joined }, version, timestamp } =
-            self;
-        let head = format!(r#"{{"roomId":{},"roomType":{},"state":"#, json!(room_id), json!(room_type));
-        let tail =
-            format!(r#","players":{players},"wasJoined":{was_joined},"version":{version},"timestamp":{timestamp}"#);
+        let (room_id, state, (head, tail)) = (&self.room_id, &self.content.state, self.around_state());
         let bytes = head.len() + state.len() + tail.len() + "}".len();
         if bytes > bytes_max {
             let what = format!("the snapshot of room {room_id}");
@@ -97,6 +93,22 @@ impl RawSnapshot {
         let encoded = Bytes::from([head.as_str(), state, &tail, &logins, "}"].concat());
         check_readable(&encoded[..bytes]).map_err(unsavable)?;
         Ok(encoded)
+    }
+
+    /// The size that [`encode`](Self::encode) compares with its limit.
+    pub(crate) fn encoded_bytes(&self) -> usize {
+        let (head, tail) = self.around_state();
+        head.len() + self.content.state.len() + tail.len() + "}".len()
+    }
+
+    /// The JSON before and after the state, without the logins and the closing brace.
+    fn around_state(&self) -> (String, String) {
+        let Self { room_id, room_type, content: SnapshotContent { players, was_joined, .. }, version, timestamp } =
+            self;
+        let head = format!(r#"{{"roomId":{},"roomType":{},"state":"#, json!(room_id), json!(room_type));
+        let tail =
+            format!(r#","players":{players},"wasJoined":{was_joined},"version":{version},"timestamp":{timestamp}"#);
+        (head, tail)
     }
 
     /// Splits an encoded snapshot. Only the restore validates its state. Unreadable logins count as unknown.

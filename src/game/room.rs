@@ -159,7 +159,7 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
     fn on_dispose(&mut self, ctx: &mut RoomContext) {}
 
     /// Called when a background operation such as a save fails, or a [limit](crate::guide::limits#what-a-room-sends-and-saves) is exceeded.
-    /// The error has already been logged.
+    /// Also called for [lost writes](RoomContext::send_to_service). The error has already been logged.
     fn on_error(&mut self, ctx: &mut RoomContext, error: &RoomError) {}
 
     /// Returns the state that all players see. Default: the whole room.

@@ -24,6 +24,7 @@ use super::{
     reserved::check_message_type,
     saved_timers::{Kind, Now, SavedTimers},
     saves::Saves,
+    services::HookWrites,
     steps::Steps,
     waker::Waker,
     work::{HookWork, Progress},
@@ -65,6 +66,7 @@ pub struct RoomContext {
     /// The sender of the message that the current hook is handling.
     pub(crate) acting_player: Option<PlayerId>,
     pub(crate) blame: Blame,
+    pub(crate) writes: HookWrites,
 }
 
 impl RoomContext {
@@ -84,6 +86,7 @@ impl RoomContext {
             orders_steps_by_id: false,
             acting_player: None,
             blame: Blame::default(),
+            writes: HookWrites::default(),
         }
     }
 

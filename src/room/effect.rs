@@ -84,6 +84,10 @@ pub(crate) enum Problem {
     RequestSenders,
     /// The buffer for a reconnecting player is full.
     ReturnQueue,
+    /// Requests to a service are lost, or may be.
+    LostWrite,
+    /// A write names a service that this server lacks.
+    MissingService,
     Metadata,
     Timer,
     View,

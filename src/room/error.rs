@@ -45,7 +45,7 @@ pub enum RoomError {
     /// The room has ended, or runs on another server.
     #[error("the room is not running on this server")]
     Ended,
-    /// A request to another room has failed.
+    /// A request to another room or to a service has failed.
     #[error(transparent)]
     Request(#[from] RequestError),
 }

@@ -36,6 +36,7 @@ mod request_load;
 mod requests;
 mod restarts;
 mod saved_output;
+mod service_bursts;
 mod service_isolation;
 mod services;
 mod sessions;

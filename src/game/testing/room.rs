@@ -440,6 +440,7 @@ impl<R: Room> TestRoom<R> {
             return;
         }
         self.stage.context.answers_queued();
+        self.stage.context.writes.begin_hook(false);
         while let Some(effect) = self.stage.effect() {
             match effect {
                 Effect::Remove { player_id, reason } => {
@@ -457,14 +458,22 @@ impl<R: Room> TestRoom<R> {
                 }
                 Effect::Work(work) => self.work.push(work),
                 Effect::Request(_) | Effect::Answer(_) => self.requests.add(effect, self.clock.boot()),
-                Effect::Report(problem, error) => {
+                // A test need not define every service of its game.
+                Effect::Report(problem, error) if problem != Problem::MissingService => {
                     self.warnings.add(error.to_string());
                     if problem != Problem::UnsafeInteger {
+                        self.stage.context.writes.begin_hook(true);
                         self.hosted.room.on_error(&mut self.stage.context, &error);
+                        self.stage.context.writes.begin_hook(false);
                     }
                 }
                 // Nothing to do: updates are already applied to the context, and a test has no other room to send to.
-                Effect::Update(_) | Effect::SendToRoom(_) | Effect::Inspect(_) | Effect::SaveAgain | Effect::Copy => {}
+                Effect::Report(..)
+                | Effect::Update(_)
+                | Effect::SendToRoom(_)
+                | Effect::Inspect(_)
+                | Effect::SaveAgain
+                | Effect::Copy => {}
             }
         }
         if self.do_work() {

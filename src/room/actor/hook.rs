@@ -58,6 +58,7 @@ impl RoomActor {
         };
         self.context.acting_player =
             if let Hook::Message(player, ..) = hook { Some(player.id().clone()) } else { None };
+        self.context.writes.begin_hook(matches!(hook, Hook::Error(_)));
         let (room, ctx) = (&mut self.room, &mut self.context);
         let (name, running) = match hook {
             Hook::Create(options) => ("on_create", room.on_create(ctx, options)),

@@ -102,7 +102,7 @@ impl RoomActor {
         let limit = if order.is_forced() { FROZEN_WHEN_FORCED_MAX } else { FROZEN_FOR_WORK_MAX };
         self.wait_until_idle(order.deadline.min(Instant::now() + limit)).await?;
         crash_point("migration::frozen").await;
-        let version = self.save_now().await.map_err(|error| self.not_saved(error))?;
+        let version = self.save_with_all_calls().await.map_err(|error| self.not_saved(error))?;
         crash_point("migration::saved").await;
         self.offer_saved(order, version).await
     }
@@ -124,6 +124,7 @@ impl RoomActor {
     /// Waits for background work and in-flight registry calls, so that no call reaches the registry after the room is
     /// offered.
     pub(super) async fn wait_until_idle(&mut self, deadline: Instant) -> Result<(), MigrationError> {
+        self.end_waits_without_space();
         let answers_deadline = deadline.min(Instant::now() + FROZEN_FOR_ANSWERS_MAX);
         loop {
             if let Err(ended) = self.finish_hook().await {

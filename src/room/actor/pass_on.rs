@@ -88,7 +88,7 @@ impl RoomActor {
     /// along. An untried copy replaces the last snapshot only to prevent a loss.
     async fn ensure_stored(&mut self, state: &NewerState) -> bool {
         !self.is_from_copy()
-            || (state.needs_newer_code && self.context.save_state(Some(state.saved.to_string()), None).await.is_ok())
+            || (state.needs_newer_code && self.context.save_state(Some(state.saved.to_string())).await.is_ok())
     }
 
     /// Offers the stored snapshot to `target`. Returns `Ok` if this server still owns the room.

@@ -25,6 +25,7 @@ use crate::{
         core::{Ended, RoomCore},
         effect::{Effect, Problem},
         saves::{Awaited, Reason, Step, Unsaved, health::SaveFailure},
+        services::Risk,
         shared::Shared,
     },
     util::log_limit::log_limited,
@@ -32,6 +33,8 @@ use crate::{
 
 /// Timeout for the last snapshot writes and the last registry update after a hook has panicked.
 pub(super) const LAST_MAX: Duration = Duration::from_secs(5);
+/// Space in a snapshot for the count of its unlisted calls, and for the name of the logins' field.
+const SPARE_BYTES: usize = 128;
 
 impl RoomActor {
     pub(super) async fn perform(&mut self, steps: Vec<Step>) {
@@ -39,7 +42,7 @@ impl RoomActor {
         while let Some(step) = steps.pop_front() {
             match step {
                 Step::Take(reason) => {
-                    let snapshot = self.state().and_then(|state| snapshot(self.core(), state));
+                    let snapshot = self.take_snapshot(Risk::Answer);
                     let next = self.context.saves.taken(reason, snapshot, Instant::now());
                     if next.iter().all(|step| matches!(step, Step::Release | Step::Report(Ok(())))) {
                         // The state needs no write.
@@ -92,9 +95,40 @@ impl RoomActor {
         }
     }
 
-    /// Calls the room's `save` hook and returns the state as JSON text.
-    fn state(&self) -> Result<Option<String>, RoomError> {
-        self.call_save(|| self.room.roomraft_save_text(Sealed, &self.context))
+    /// Takes a snapshot. Leaves out calls of services, up to `risk_max`, if only they make it too large.
+    fn take_snapshot(&mut self, risk_max: Risk) -> Result<RawSnapshot, RoomError> {
+        let whole = self.next_snapshot()?;
+        let has_calls = !self.context.with_calls(|calls| calls.is_empty());
+        let limit = self.core().save_health.lock().bytes_max();
+        let Some(limit) = limit.filter(|limit| has_calls && whole.encoded_bytes() > *limit) else { return Ok(whole) };
+        // Logins get only the space that is left, and must not give way to calls.
+        let logins = serde_json::to_vec(&Player::logins(&self.core().players()))?;
+        let excess = whole.encoded_bytes() + logins.len() + SPARE_BYTES - limit;
+        let shorter = self.context.with_fewer_calls(excess, risk_max, || self.next_snapshot())?;
+        if shorter.encoded_bytes() > limit {
+            return Ok(whole);
+        }
+        if self.context.with_calls(|calls| calls.0.iter().any(|pending| !pending.committed.is_cancelled())) {
+            // Replace this snapshot soon, so that a restore does not report writes which the backlog has.
+            self.timers.save_soon();
+        }
+        Ok(shorter)
+    }
+
+    /// Gives the calls of services their outcome here if the room's next owner could not learn of them all.
+    pub(super) fn end_waits_without_space(&mut self) {
+        let awaits_answers = self.context.with_calls(|calls| calls.0.iter().any(|pending| !pending.wants_no_answer));
+        let Some(limit) = self.core().save_health.lock().bytes_max().filter(|_| awaits_answers) else { return };
+        let mut fits = |risk_max| self.take_snapshot(risk_max).is_ok_and(|snapshot| snapshot.encoded_bytes() <= limit);
+        if !fits(Risk::Write) && fits(Risk::Answer) {
+            self.context.with_calls(|calls| calls.stop_waiting());
+        }
+    }
+
+    /// Calls the room's `save` hook. The version is set because it counts towards the size.
+    fn next_snapshot(&self) -> Result<RawSnapshot, RoomError> {
+        let state = self.call_save(|| self.room.roomraft_save_text(Sealed, &self.context))?;
+        Ok(RawSnapshot { version: self.context.saves.version() + 1, ..snapshot(self.core(), state)? })
     }
 
     fn call_save<T>(&self, save: impl FnOnce() -> Result<T, RoomError>) -> Result<T, RoomError> {
@@ -134,8 +168,18 @@ impl RoomActor {
 
     /// Like `save_now`. With a server, the write takes its turn among that server's last saves.
     pub(super) async fn save_paced_by(&mut self, server: Option<&Shared>) -> Result<u64, RoomError> {
-        let state = self.state()?;
-        let version = self.context.save_state(state, server).await?;
+        self.save_risking(Risk::Answer, server).await
+    }
+
+    /// Like [`save_now`](Self::save_now), but fails if a restored room would miss a call of a service. For callers
+    /// that lose nothing by a failure.
+    pub(super) async fn save_with_all_calls(&mut self) -> Result<u64, RoomError> {
+        self.save_risking(Risk::Nothing, None).await
+    }
+
+    async fn save_risking(&mut self, risk_max: Risk, paced_by: Option<&Shared>) -> Result<u64, RoomError> {
+        let snapshot = self.take_snapshot(risk_max);
+        let version = self.context.save_snapshot(snapshot, paced_by).await?;
         // A room that is not live yet would be created again after a crash.
         if self.core().has_started() {
             let calls = self.context.with_calls(|calls| calls.unstored());
@@ -189,19 +233,24 @@ impl RoomContext {
     pub fn save_now<R: RoomHooks>(&mut self, room: &R) -> impl Future<Output = Result<u64, RoomError>> + Send {
         // The state is taken before the first await, so that a room need not be `Sync`.
         let state = room.save().map(|state| serde_json::to_string(&state)).transpose();
-        async move { self.save_state(state?, None).await }
+        async move { self.save_state(state?).await }
     }
 
     /// Saves the JSON text `state` and waits for the result. Defined on the context so that hooks can call it.
-    pub(in crate::room) async fn save_state(
+    pub(in crate::room) async fn save_state(&mut self, state: Option<String>) -> Result<u64, RoomError> {
+        let snapshot = snapshot(&self.core, state);
+        self.save_snapshot(snapshot, None).await
+    }
+
+    async fn save_snapshot(
         &mut self,
-        state: Option<String>,
+        snapshot: Result<RawSnapshot, RoomError>,
         paced_by: Option<&Shared>,
     ) -> Result<u64, RoomError> {
         let Self { core, adapter, saves, .. } = self;
         let save = async {
             let logins = Player::logins(&core.players());
-            let mut next = saves.save_now(snapshot(core, state)?)?;
+            let mut next = saves.save_now(snapshot?)?;
             loop {
                 next = match next {
                     Awaited::Verify(unsaved) => {

@@ -205,6 +205,7 @@ impl DistributedRoomManager {
             work_patience: WORK_PATIENCE.min(options.migration_timeout / 2),
         };
         shared.values.insert(shared.caller.table.clone());
+        shared.values.insert(super::services::LastLoss::default());
         let local = Arc::new(LocalServer {
             adapter,
             attributes: Mutex::new(options.registration().metadata),

@@ -9,7 +9,7 @@
 //! | which requests a room has handled | `handled`, `history`, `id_set` |
 //! | from a request to its answer | `incoming` |
 //! | what travels | `request`, `answer` |
-//! | a room's own requests | `outgoing`, `actor::requests` |
+//! | a room's own requests | `outgoing`, `writes`, `actor::requests` |
 //! | when their targets may forget them | `receipts` |
 //! | transport between servers, and retries | `dispatcher` |
 
@@ -23,6 +23,7 @@ mod outgoing;
 mod receipts;
 mod request;
 mod room_request;
+mod writes;
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
@@ -36,13 +37,17 @@ pub(super) use dispatcher::Dispatcher;
 pub(crate) use dispatcher::RemoteRequest;
 use handled::HandledRequests;
 pub use incoming::Reply;
-pub(crate) use outgoing::{NoAnswer, RestoredAnswer};
+pub(crate) use outgoing::RestoredAnswer;
 pub(crate) use receipts::{Receipt, Receipts};
 pub(crate) use request::OpenRequest;
 pub(crate) use request::Request;
 pub use room_request::RoomRequest;
+pub(crate) use writes::NoAnswer;
 
-use super::{RoomContext, RoomError, services::PendingCalls};
+use super::{
+    RoomContext, RoomError,
+    services::{PendingCalls, Risk, Unlisted},
+};
 use crate::protocol::{RequestError, read_answer};
 
 /// The request state of one room. Allocated on the first request.
@@ -54,6 +59,9 @@ pub(crate) struct Requests {
     sent: outgoing::Sent,
     #[serde(default, skip_serializing_if = "PendingCalls::is_empty")]
     calls: PendingCalls,
+    /// Only set in a snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    unlisted: Option<Unlisted>,
     #[serde(skip)]
     hook: incoming::CurrentHook,
 }
@@ -63,6 +71,7 @@ impl Requests {
     pub(crate) fn prepare_import(&mut self, is_copy: bool) {
         self.sent.time_out();
         self.calls.time_out();
+        self.unlisted = None;
         if is_copy {
             self.handled = HandledRequests::default();
         }
@@ -73,11 +82,24 @@ impl RoomContext {
     /// Calls `read` with the request state to save, or with `None` if it is empty.
     pub(crate) fn with_saved_requests<T>(&self, read: impl FnOnce(Option<&Requests>) -> T) -> T {
         let requests = self.requests.lock();
-        read(
-            requests.as_deref().filter(|requests| {
-                !requests.handled.is_empty() || !requests.sent.is_empty() || !requests.calls.is_empty()
-            }),
-        )
+        read(requests.as_deref().filter(|requests| {
+            !requests.handled.is_empty()
+                || !requests.sent.is_empty()
+                || !requests.calls.is_empty()
+                || requests.unlisted.is_some()
+        }))
+    }
+
+    /// Calls `save` while the list of calls is [shortened](PendingCalls::shortened).
+    pub(super) fn with_fewer_calls<T>(&self, bytes: usize, risk_max: Risk, save: impl FnOnce() -> T) -> T {
+        let all = self.with_requests(|requests| {
+            let (listed, unlisted) = requests.calls.shortened(bytes, risk_max);
+            requests.unlisted = unlisted;
+            std::mem::replace(&mut requests.calls, listed)
+        });
+        let saved = save();
+        self.with_requests(|requests| (requests.calls, requests.unlisted) = (all, None));
+        saved
     }
 
     /// Restores the saved request state and resends the unanswered requests.
@@ -86,6 +108,9 @@ impl RoomContext {
         requests.handled.restart(self.clock().boot());
         self.send_again(&requests.sent);
         self.call_again(&requests.calls);
+        if let Some(unlisted) = requests.unlisted.take() {
+            self.report_unlisted(&unlisted);
+        }
         *self.requests.lock() = Some(Box::new(requests));
         Ok(())
     }

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::{
     Outcome, RoomRequest, read_outcome,
     request::{Callback, OpenRequest, Request},
+    writes::NoAnswer,
 };
 use crate::{
     clock::millis,
@@ -18,7 +19,6 @@ use crate::{
         Effect, RoomContext, Then,
         services::{PendingCalls, Service, ServiceTable, Wait},
     },
-    util::log_limit::log_limited,
 };
 
 /// Default request timeout. Longer than a failover with the default lease of any backend.
@@ -46,9 +46,6 @@ pub(super) struct Sent {
 
 /// The argument of `on_work_done` for a restored request, which has no callback.
 pub(crate) struct RestoredAnswer(pub(crate) RoomRequest, pub(crate) Result<Value, RequestError>);
-
-/// The argument of `on_work_done` for a request that wants no answer.
-pub(crate) struct NoAnswer;
 
 impl RoomContext {
     /// Sends a [request](crate::guide::requests) to a room on any server. The target's `on_remote_request` handles it
@@ -86,26 +83,6 @@ impl RoomContext {
         self.send_request(target.as_ref(), request, Wait::For(timeout.min(TIMEOUT_MAX)), then);
     }
 
-    /// Like [`request`](Self::request) to a [service](crate::guide::databases), for a write that needs no answer. If it
-    /// cannot be stored, because this server lacks the service or a limit refuses it, that is logged as an error.
-    pub fn send_to_service(&self, service: &str, request_type: &str, data: &(impl Serialize + ?Sized)) {
-        self.send_without_answer(service, request_type, Request::new(service, request_type, data));
-    }
-
-    fn send_without_answer(&self, name: &str, request_type: &str, request: Result<Request, RequestError>) {
-        let Some(service) = RoomId::new(name).ok().and_then(|name| self.service(&name)) else {
-            let room = self.id();
-            return log_limited!(error, service = name, %room, request_type, "a write is lost: this server has no such service");
-        };
-        match request.and_then(|request| self.open_request(request, Wait::NoAnswer)) {
-            Ok(open) => {
-                let then: Callback = Box::new(|_| Box::new(NoAnswer));
-                self.effects().send(Effect::Request(Box::new(OpenRequest { then: Some(then), ..open })));
-            }
-            Err(error) => service.note_refusal(self.id(), &error),
-        }
-    }
-
     fn send_request<R: 'static, T: DeserializeOwned + Send + 'static>(
         &self,
         target: &str,
@@ -135,7 +112,7 @@ impl RoomContext {
     }
 
     /// Adds a request to the saved state.
-    fn open_request(&self, request: Request, wait: Wait) -> Result<OpenRequest, RequestError> {
+    pub(super) fn open_request(&self, request: Request, wait: Wait) -> Result<OpenRequest, RequestError> {
         let wall_ms = self.clock().wall_ms();
         if let Some(service) = self.service(&request.target) {
             let content = CallContent::Request(request.kind.clone(), request.data.as_str().into());

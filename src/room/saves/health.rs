@@ -59,6 +59,10 @@ impl SaveHealth {
         Self { server: Some(server), bytes_max, ..Self::default() }
     }
 
+    pub(in crate::room) fn bytes_max(&self) -> Option<usize> {
+        self.bytes_max
+    }
+
     /// Why the latest save failed; `None` if it succeeded.
     pub(in crate::room) fn failure(&self) -> Option<SaveFailure> {
         self.failure
@@ -69,6 +73,10 @@ impl SaveHealth {
             return;
         }
         self.version = version;
+        if let SaveFailure::TooLarge { limit, .. } = failure {
+            // A custom adapter names its limit only in this error.
+            self.bytes_max.get_or_insert(limit);
+        }
         if self.failure.replace(failure) != Some(failure) {
             let message = format!("room {room_id} cannot be saved, so do not stop its server: {failure}");
             let problem = HealthProblem { kind: ProblemKind::UnsavedRoom, room_id: Some(room_id.clone()), message };

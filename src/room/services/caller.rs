@@ -8,7 +8,7 @@ use std::{
 use tokio::time::sleep;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::{PendingCall, ServiceError, ServiceTable, retry_pause, table::UNSTORED_MAX};
+use super::{PendingCall, ServiceError, ServiceTable, pending::STOPPED_WAITING, retry_pause, table::UNSTORED_MAX};
 use crate::{
     adapter::{AdapterResult, DistributedAdapter},
     model::{RoomEpoch, RoomId},
@@ -58,7 +58,7 @@ impl Caller {
         }
     }
 
-    /// Adds calls to the backlog, if the backend has one. A stored snapshot must list them.
+    /// Adds calls to the backlog, if the backend has one. A stored snapshot must include their hooks.
     pub(in crate::room) async fn store(&self, calls: &[Arc<PendingCall>]) -> AdapterResult<()> {
         let unstored: Vec<_> = calls.iter().filter(|pending| !pending.is_stored()).cloned().collect();
         if !unstored.is_empty() {
@@ -171,7 +171,7 @@ impl Caller {
             () = self.repeat(pending, room), if !timeout.is_zero() => {}
         }
         let outcome = pending.outcome.borrow().clone();
-        outcome.unwrap_or_else(|| unanswered("the room has stopped waiting, but the service is still called"))
+        outcome.unwrap_or_else(|| unanswered(STOPPED_WAITING))
     }
 
     /// Returns `None` once the call is in the backlog. While the backend has none, calls the service directly.

@@ -21,18 +21,18 @@ use crate::{
     room::{peers::Awaiting, requests::Outcome},
 };
 
-/// Size limit of a room's pending calls to one service, which its snapshot must hold.
+/// Size limit of a room's pending calls to one service, which are part of its snapshots.
 const PENDING_BYTES_MAX: u64 = 256 * 1024;
 /// A player, or the room itself, with less than this is checked against twice that limit.
 const RESERVED_BYTES: u64 = 4 * 1024;
-/// How far the calls to all services together may exceed the limit for one. A snapshot that is too large would block
-/// them all, since a call leaves its room only after a save.
+/// How far the calls to all services together may exceed the limit for one.
 const OTHER_SERVICES_BYTES: u64 = 128 * 1024;
 /// The limit in the last hooks, after which no snapshot is taken.
 const LAST_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// Above this size, a room waits only for [`BRIEF_WAIT`]. So it stays below its limit while a database is down.
 const PATIENT_BYTES_MAX: u64 = 64 * 1024;
 const BRIEF_WAIT: Duration = Duration::from_secs(2);
+pub(super) const STOPPED_WAITING: &str = "the room has stopped waiting, but the service is still called";
 
 /// How long a room waits for an answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -173,6 +173,14 @@ impl PendingCalls {
     /// Drops the calls of the hooks that a panic undoes.
     pub(in crate::room) fn roll_back(&mut self) {
         self.0.retain(|pending| !pending.is_new || pending.committed.is_cancelled());
+    }
+
+    /// Makes each unanswered call time out as soon as the backlog has it.
+    pub(in crate::room) fn stop_waiting(&self) {
+        let timed_out = || Err(RequestError::TimedOut(STOPPED_WAITING.to_owned()));
+        for pending in &self.0 {
+            pending.outcome.send_modify(|outcome| _ = outcome.get_or_insert_with(timed_out));
+        }
     }
 
     /// Limits the wait for the answers, because the room wants to end or to sleep.

@@ -17,6 +17,7 @@ use crate::{
     room::{
         manager::local_server::LocalServer,
         peers::{HealthReport, PeerMessage},
+        services::LastLoss,
         shared::health_finding::{HealthFinding, merge},
     },
 };
@@ -74,6 +75,7 @@ pub(crate) async fn publish_problems(local: Arc<LocalServer>) {
 pub(super) fn own(local: &LocalServer) -> Vec<HealthFinding> {
     let problems = local.shared.health.problems().into_iter().chain(local.shared.restarts.problems());
     let problems = problems.chain(local.shared.failed_admissions.problems());
+    let problems = problems.chain(local.shared.values.value::<LastLoss>().and_then(|last| last.problem()));
     let store = local.adapter.store_status();
     let problems = problems.chain(store.iter().flat_map(storage_problems)).chain(data_loss(local));
     let mut problems: Vec<_> = problems.chain(local.adapter.problems()).collect();

@@ -1,0 +1,63 @@
+//! Chooses the calls that a snapshot leaves out if it has no space for them.
+//!
+//! A call leaves its room only after a save, so calls that made the snapshot too large would stay for ever. An unlisted
+//! call still enters the backlog after the save, and its room still waits for the answer. Only a restore misses it.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::{PendingCall, PendingCalls};
+
+/// Stands in a snapshot for the unlisted calls that a restored room would have needed.
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::room) struct Unlisted {
+    pub(in crate::room) count: usize,
+    /// Makes snapshots with different unlisted calls differ, since an unchanged snapshot is not written.
+    checksum: u32,
+}
+
+/// What a restored room misses if a call is not listed. Calls are left out in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::room) enum Risk {
+    /// The backlog has the call, and no hook gets its outcome.
+    Nothing,
+    /// The call itself, but only until the backlog has it.
+    Write,
+    /// The call's outcome, for as long as the service takes.
+    Answer,
+}
+
+impl Risk {
+    fn of(pending: &PendingCall) -> Self {
+        match (pending.wants_no_answer, pending.is_stored()) {
+            (true, true) => Self::Nothing,
+            (true, false) => Self::Write,
+            (false, _) => Self::Answer,
+        }
+    }
+}
+
+impl PendingCalls {
+    /// Returns a list whose JSON is shorter by `bytes`, as far as `risk_max` allows. Prefers to keep older calls.
+    pub(in crate::room) fn shortened(&self, mut bytes: usize, risk_max: Risk) -> (Self, Option<Unlisted>) {
+        let mut order: Vec<_> = self.0.iter().map(|pending| Risk::of(pending)).enumerate().rev().collect();
+        order.sort_by_key(|(_, risk)| *risk);
+        let mut listed: Vec<_> = self.0.iter().map(Some).collect();
+        let (mut count, mut ids) = (0, crc32fast::Hasher::new());
+        for (index, risk) in order {
+            if bytes == 0 || risk > risk_max {
+                break;
+            }
+            let pending = &self.0[index];
+            listed[index] = None;
+            bytes = bytes.saturating_sub(serde_json::to_vec(pending).map_or(0, |text| text.len()));
+            if risk > Risk::Nothing {
+                count += 1;
+                ids.update(pending.call.id.as_bytes());
+            }
+        }
+        let unlisted = (count > 0).then(|| Unlisted { count, checksum: ids.finalize() });
+        (Self(listed.into_iter().flatten().map(Arc::clone).collect()), unlisted)
+    }
+}
