@@ -64,6 +64,7 @@ pub(crate) mod internals {
         storage::{
             RaftHandle, Storage,
             error::StorageError,
+            file_check::FileCheck,
             log::LogStore,
             snapshots::{Snapshot, incoming::IncomingSnapshot, outgoing::OutgoingSnapshot},
             state::{StateMachine, view::StateView},

@@ -124,3 +124,26 @@ async fn every_port_tolerates_random_bytes() {
         Player::join(&node.gateway, "relay").await.expect("a join after the noise");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+async fn missing_files_are_reported_and_stop_no_node() {
+    let cluster = Cluster::started(1, &["--bootstrap-expect", "1"]).await;
+    let (node, elsewhere) = (cluster.any(), cluster.folder.path().join("elsewhere"));
+    let until_listed = async |is_listed: bool| {
+        until("the status", async || {
+            let problems = node.status().await?["problems"].to_string();
+            if problems.contains("faulty_storage") == is_listed { Ok(()) } else { Err(problems) }
+        })
+        .await;
+    };
+    fs::rename(node.data_dir.join("log"), &elsewhere).expect("moved");
+    until_listed(true).await;
+    fs::rename(&elsewhere, node.data_dir.join("log")).expect("moved back");
+    until_listed(false).await;
+    assert_eq!(node.log().matches(".wal is gone").count(), 1);
+
+    fs::rename(&node.data_dir, &elsewhere).expect("moved");
+    until_listed(true).await;
+    node.ready().await;
+}

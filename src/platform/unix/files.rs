@@ -70,3 +70,8 @@ pub(crate) fn free_bytes(path: &Path) -> io::Result<u64> {
 pub(crate) fn disk_id(path: &Path) -> Option<String> {
     Some(format!("{}/{}", super::machine_name()?, fs::metadata(path).ok()?.dev()))
 }
+
+/// Returns numbers that no other file has while this one is open.
+pub(crate) fn file_id(metadata: &fs::Metadata) -> (u64, u64) {
+    (metadata.dev(), metadata.ino())
+}

@@ -46,3 +46,8 @@ pub(crate) fn free_bytes(_: &Path) -> io::Result<u64> {
 pub(crate) fn disk_id(_: &Path) -> Option<String> {
     None
 }
+
+/// The same for all files. Only the Raft backend asks.
+pub(crate) fn file_id(_: &std::fs::Metadata) -> (u64, u64) {
+    (0, 0)
+}

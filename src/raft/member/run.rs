@@ -47,6 +47,7 @@ use crate::{
         storage::{
             RaftHandle, Storage,
             binding::{Binding, RecordFile},
+            file_check::FileCheck,
             rejection::Rejection,
         },
         timing::Timing,
@@ -263,6 +264,9 @@ impl Running {
         tasks.spawn(boxed(self.elections().run()));
         tasks.spawn(boxed(self.snapshot_trigger(config).run()));
         tasks.spawn(boxed(self.repair().run()));
+        if config.machine.is_none() {
+            tasks.spawn(boxed(FileCheck::new(&self.storage).run()));
+        }
         tasks.spawn(boxed(report_disk_failure(Arc::clone(&self.storage), fatal.clone())));
         tasks.spawn(boxed(report_end(self.raft.clone(), Arc::clone(&self.storage), fatal.clone(), stopping.clone())));
         tasks.spawn(boxed(become_member(self.bootstrapper(config), Arc::clone(&self.storage), joined, fatal.clone())));

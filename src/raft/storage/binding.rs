@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Name of the file in the data directory that stores the binding.
-const FILE: &str = "binding.json";
+pub(super) const FILE: &str = "binding.json";
 
 /// Maximum size of the record file, in bytes.
 const RECORD_BYTES_MAX: u64 = 64 * 1024;

@@ -11,7 +11,7 @@ use std::{
     },
 };
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
 use crate::{
@@ -30,13 +30,15 @@ pub(in crate::raft) struct DataDir {
     /// Each running [`write`](Self::write) holds a read lock.
     writes: RwLock<()>,
     failure: watch::Sender<Option<String>>,
+    /// What the last check of the files has found.
+    pub(super) file_problem: Mutex<Option<String>>,
 }
 
 impl DataDir {
     /// Blocks on I/O.
     pub(in crate::raft) fn new(path: &Path) -> Arc<Self> {
-        let (free_bytes, is_closed, writes, failure) = Default::default();
-        let dir = Self { path: path.to_owned(), free_bytes, is_closed, writes, failure };
+        let (free_bytes, is_closed, writes, failure, file_problem) = Default::default();
+        let dir = Self { path: path.to_owned(), free_bytes, is_closed, writes, failure, file_problem };
         dir.measure();
         Arc::new(dir)
     }

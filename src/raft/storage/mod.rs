@@ -17,6 +17,7 @@ pub(in crate::raft) mod binding;
 mod data_dir;
 pub(in crate::raft) mod disk;
 pub(in crate::raft) mod error;
+pub(in crate::raft) mod file_check;
 pub(in crate::raft) mod files;
 pub(in crate::raft) mod identity;
 #[cfg_attr(not(unix), path = "unsupported_log.rs")]

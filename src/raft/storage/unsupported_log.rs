@@ -46,6 +46,10 @@ impl LogStore {
         match self.0 {}
     }
 
+    pub(in crate::raft) fn file_names(&self) -> Vec<String> {
+        match self.0 {}
+    }
+
     pub(in crate::raft) fn flush_time(&self) -> Duration {
         match self.0 {}
     }
@@ -57,6 +61,10 @@ impl LogStore {
     pub(in crate::raft) fn close(&self) -> io::Result<()> {
         match self.0 {}
     }
+}
+
+pub(super) fn has_damage(_: &[u8]) -> bool {
+    false
 }
 
 impl RaftLogReader<TypeConfig> for LogStore {

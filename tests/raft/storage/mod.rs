@@ -1,6 +1,7 @@
 //! Tests a node's storage with openraft's test suite, and under crashes, corruption and restarts.
 
 mod crash;
+mod file_check;
 mod first_start;
 mod helpers;
 mod power_cuts;

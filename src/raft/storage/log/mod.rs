@@ -26,6 +26,7 @@ use std::{
     time::Duration,
 };
 
+use codeq::Decode;
 use openraft::{
     OptionalSend, RaftLogReader,
     storage::{IOFlushed, LogState, RaftLogStorage},
@@ -39,7 +40,7 @@ use self::{
     codec::{StoredLogId, StoredPayload, StoredVote},
     flush::{FlushOutcome, GroupCommit, LogTypes},
     purged_files::remove_purged,
-    torn_tail::{Prepared, prepare},
+    torn_tail::{Prepared, Record, prepare},
 };
 use super::error::StorageError;
 use crate::{
@@ -127,6 +128,13 @@ impl LogStore {
         files.filter_map(|file| Some((file.log_state.last()?.0.index, written_at(file.global_end)))).collect()
     }
 
+    /// Returns the names of the files that hold the log. A file exists before it is listed, and until it no longer is.
+    pub(in crate::raft) fn file_names(&self) -> Vec<String> {
+        let Ok(stat) = self.shared.lock().log().map(raft_log::RaftLog::stat) else { return Vec::new() };
+        let files = stat.closed_chunks.iter().chain([&stat.open_chunk]);
+        files.map(|file| raft_log::chunked_wal::Config::chunk_file_name(file.chunk_id)).collect()
+    }
+
     /// Returns the current flush latency.
     pub(in crate::raft) fn flush_time(&self) -> Duration {
         self.shared.lock().pace.flush_time(Instant::now())
@@ -142,6 +150,15 @@ impl LogStore {
         let Some(mut log) = self.shared.lock().close() else { return Ok(()) };
         log.flush(true, None)?;
         log.wait_worker_idle()
+    }
+}
+
+/// Whether a log file's content has an invalid record. The last one may be incomplete, since it may be being written.
+pub(super) fn has_damage(mut content: &[u8]) -> bool {
+    loop {
+        if let Err(error) = Record::decode(&mut content) {
+            return error.kind() != io::ErrorKind::UnexpectedEof;
+        }
     }
 }
 

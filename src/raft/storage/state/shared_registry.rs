@@ -136,7 +136,8 @@ impl SharedRegistry {
     pub fn storage_problems(&self) -> Vec<String> {
         let postponed = self.snapshots.status().postponed;
         let postponed = postponed.map(|cause| format!("no Raft snapshot can be written, so the log grows: {cause}"));
-        self.packs.damage.problem().into_iter().chain(postponed).collect()
+        let of_files = self.dir.file_problem.lock().clone();
+        of_files.into_iter().chain(self.packs.damage.problem()).chain(postponed).collect()
     }
 
     /// Returns how many room snapshots this process has repaired from other nodes.
