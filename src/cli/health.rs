@@ -55,7 +55,7 @@ pub(super) fn warn_if_stale(status: &Value) {
     }
 }
 
-fn missing_quorum(status: &Value) -> Option<&'static str> {
+fn missing_quorum(status: &Value) -> Option<String> {
     let problem = if status["adapter"] != "raft" {
         "the node does not reach its backend"
     } else if status["cluster_id"].is_null() {
@@ -63,7 +63,10 @@ fn missing_quorum(status: &Value) -> Option<&'static str> {
     } else {
         "the node reaches no leader with a majority"
     };
-    (status["quorum"] != true).then_some(problem)
+    let silent = list(status, "members").filter(|member| member["voter"] == true && member["reachable"] != true);
+    let silent: Vec<_> = silent.map(|voter| output::cell(&voter["server_id"])).collect();
+    let awaited = if silent.is_empty() { String::new() } else { format!(" (it waits for {})", silent.join(" or ")) };
+    (status["quorum"] != true).then(|| format!("{problem}{awaited}"))
 }
 
 fn member_problem(member: &Value, status: &Value) -> Option<String> {

@@ -22,6 +22,7 @@ mod process_one;
 mod query;
 mod raise_shards;
 mod recover;
+mod remove_member;
 mod restore;
 mod retry;
 mod rooms;

@@ -4,7 +4,7 @@ use clap::Subcommand;
 
 use super::{
     Failure, backlog, backup, cert, drain, export, import, move_to_redis, orders, process_one, query, raise_shards,
-    recover, restore, retry, rooms, servers, status,
+    recover, remove_member, restore, retry, rooms, servers, status,
 };
 
 #[derive(Debug, Subcommand)]
@@ -19,6 +19,7 @@ pub(super) enum OperatorCommand {
     Drain(query::ChangeRequest),
     /// Drain a server and permanently remove its node from the cluster; its process exits
     Leave(query::ChangeRequest),
+    RemoveMember(remove_member::Arguments),
     /// Lock a room so that no new players can join
     Lock(orders::RoomArguments),
     /// Unlock a room so that new players can join
@@ -53,6 +54,7 @@ impl OperatorCommand {
             Self::Rooms(arguments) => rooms::run(&arguments),
             Self::Drain(request) => drain::run(&request, "/admin/drain"),
             Self::Leave(request) => drain::run(&request, "/admin/leave"),
+            Self::RemoveMember(arguments) => remove_member::run(&arguments),
             Self::Lock(arguments) => orders::lock(&arguments),
             Self::Unlock(arguments) => orders::unlock(&arguments),
             Self::Move(arguments) => orders::move_room(&arguments),

@@ -92,7 +92,7 @@ impl ChangeRequest {
         self.post(path, Some(body), read)
     }
 
-    /// Sends the admin command `verb` for the room or player `id`, and checks that the response contains the same id.
+    /// Sends the admin command `verb` for the room, player or member `id`, and checks that the response contains the same id.
     pub(super) fn order(&self, verb: &str, id: &str, details: &[(&str, &str)]) -> Result<Value, Failure> {
         // Send the id in the query string, because a proxy may alter an id in the path. If the node runs an older
         // release that rejects the `id` parameter, retry with the id in the path.
@@ -102,7 +102,7 @@ impl ChangeRequest {
             }
             answer => answer,
         }?;
-        let named = answer.get("playerId").unwrap_or(&answer["roomId"]);
+        let named = answer.get("playerId").or_else(|| answer.get("member")).unwrap_or(&answer["roomId"]);
         let is_meant = |(first, others): (RoomId, Vec<RoomId>)| {
             others.iter().chain([&first]).any(|room_id| named == room_id.as_str())
         };

@@ -123,6 +123,7 @@ async fn act(state: &OpsState, action: &str, details: Details, body: Body) -> Re
     match verb {
         "drain" => drain(state).await,
         "leave" => state.control.leave().await.map(|report| drained(&report)).map_err(conflict),
+        "remove-member" => remove_member(state, name).await,
         "backup" => state.control.backup().await.map(Reply::Download).map_err(conflict),
         "partial-backup" => state.control.partial_backup().await.map(Reply::Download).map_err(conflict),
         "lock" => order(state, name, RoomOrder::Lock).await,
@@ -195,6 +196,14 @@ fn drained(report: &DrainReport) -> Reply {
     let (moved, parked, disposed, stayed) = (report.moved(), report.parked(), report.disposed(), report.stayed());
     let result = format!("{moved} rooms moved, {parked} parked, {disposed} disposed of, {stayed} stayed");
     Reply::Json(json!(report), if stayed == 0 { Outcome::Done(Some(result)) } else { Outcome::Failed(result) })
+}
+
+async fn remove_member(state: &OpsState, name: &str) -> Result<Reply, Refused> {
+    if name.is_empty() {
+        return Err(bad("give the member as ?id=SERVER"));
+    }
+    let was_member = state.control.remove_member(name).await.map_err(conflict)?;
+    Ok(done(json!({ "member": name, "wasMember": was_member }), (!was_member).then_some("was no member")))
 }
 
 async fn retry(state: &OpsState, room_id: &RoomId) -> Result<Reply, AdapterError> {

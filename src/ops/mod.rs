@@ -86,6 +86,13 @@ pub trait NodeControl: Send + Sync + 'static {
     /// # Errors
     /// A human-readable reason why the node is still a member. The call can be retried.
     async fn leave(&self) -> Result<DrainReport, String>;
+    /// Removes a member that is gone, by its server id or node id. Returns whether it was a member. By default it refuses.
+    ///
+    /// # Errors
+    /// A human-readable reason why the member was not removed. The call can be retried.
+    async fn remove_member(&self, name: &str) -> Result<bool, String> {
+        Err(format!("this node cannot remove members: ask another one to remove {name}"))
+    }
     /// Streams a backup of the cluster's state in chunks. The backup is invalid if any item is an error.
     ///
     /// # Errors

@@ -141,6 +141,22 @@ impl RaftAdapter {
         node.leave().await
     }
 
+    /// Removes a member that is gone, by its server id or node id. Returns whether it was a member. Its rooms fail over
+    /// when its lease ends, as after any crash. If it returns with its data directory, it joins again.
+    ///
+    /// # Errors
+    /// A human-readable reason: there is no quorum, the member answers this node or the leader, or the leader's release
+    /// cannot remove members. If the quorum is lost during the call, the outcome is unknown: try again.
+    pub async fn remove_member(&self, name: &str) -> Result<bool, String> {
+        let node = self.running().ok_or("this node has not started yet: try again shortly")?;
+        // This also brings the node's list of members up to date.
+        if let Err(error) = self.catch_up().await {
+            let advice = node.status().majority_advice().unwrap_or_else(|| error.to_string());
+            return Err(format!("a removal needs a majority of the voters: {advice}"));
+        }
+        node.remove_member(name).await
+    }
+
     /// Streams a consistent backup of the registry and all room snapshots. It includes every write that was
     /// acknowledged before the call. The backup arrives in chunks, and is complete if no chunk is an error.
     /// [`check_backup`](super::check_backup) verifies it, and [`restore_backup`](super::restore_backup) creates a new

@@ -42,7 +42,7 @@ mod types;
 pub use adapter::{RaftAdapter, RaftOptions};
 pub use config::{RaftConfig, RaftConfigError, RaftTiming, SnapshotLimits};
 pub use member::status::{MemberStatus, RaftRole, RaftStatus};
-#[cfg(feature = "cli")]
+#[cfg(feature = "gateway")]
 pub(crate) use membership::no_quorum_without;
 pub use recovery::{Contents, RecoveryError, RecoveryPlan, check_backup, recover, recovery_plan, restore_backup};
 #[cfg(feature = "cli")]

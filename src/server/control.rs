@@ -1,4 +1,4 @@
-//! Carries out operators' requests to drain this server, or to leave the cluster.
+//! Carries out operators' requests to drain this server, to make a backup, or to change the members.
 
 use std::io;
 
@@ -38,6 +38,13 @@ impl NodeControl for Parts {
                 return self.leave_raft(raft).await;
             }
             Err("this node is not in a Raft cluster: end its process instead".to_owned())
+        },
+        async fn remove_member(&self, name: &str) -> Result<bool, String> {
+            #[cfg(feature = "raft")]
+            if let Some(raft) = self.raft() {
+                return raft.remove_member(name).await;
+            }
+            Err(format!("this node is not in a Raft cluster: {name} needs no removal, since its lease ends by itself"))
         }
     );
 }

@@ -6,13 +6,16 @@ use crate::{
     raft::{self, RaftAdapter, RaftRole, RaftStatus},
 };
 
-pub(super) fn in_quorum(raft: &RaftAdapter) -> Result<(), String> {
-    match raft.status() {
-        None => Err("this node has not started yet".to_owned()),
-        Some(status) if status.cluster_id.is_none() => Err("this node waits for its cluster to form".to_owned()),
-        Some(status) if !status.quorum => Err("this node has not heard from a quorum lately".to_owned()),
-        Some(_) => Ok(()),
+pub(super) fn in_quorum(raft: &RaftAdapter, holds_lease: bool) -> Result<(), String> {
+    let status = raft.status().ok_or("this node has not started yet")?;
+    if status.cluster_id.is_none() {
+        return Err("this node waits for its cluster to form".to_owned());
     }
+    let advice = status.majority_advice().map(|advice| format!(": {advice}")).unwrap_or_default();
+    if without_stale_leader(cluster_status(status), holds_lease).quorum {
+        return Ok(());
+    }
+    Err(format!("this node has not heard from a quorum lately{advice}"))
 }
 
 pub(super) fn cluster_status(status: RaftStatus) -> ClusterStatus {

@@ -48,7 +48,7 @@ impl NodeView for Parts {
             }
             #[cfg(feature = "raft")]
             if let Some(raft) = self.raft() {
-                super::raft_status::in_quorum(raft)?;
+                super::raft_status::in_quorum(raft, self.manager.is_serving())?;
             }
             serving(&self.manager)?;
             // Other problems leave the node ready: it still serves the players of its other rooms.

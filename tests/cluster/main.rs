@@ -30,6 +30,7 @@ mod quota;
 mod recovery;
 mod regions;
 mod relay;
+mod replacing;
 mod requests;
 mod restart;
 mod rollbacks;

@@ -181,10 +181,10 @@ impl RaftNode {
         let mut problems = self.shared.parts.links.health().problems();
         problems.extend(self.timing().warning().map(|text| HealthProblem::of_server(ProblemKind::ShortTimeouts, text)));
         let status = self.status();
-        let silent = status.members.iter().filter(|member| member.voter && !member.reachable);
-        let silent: Vec<_> = silent.map(|member| format!("{} at {}", member.server_id, member.addr)).collect();
-        if !status.quorum && !silent.is_empty() {
-            let message = format!("this node waits for a majority: start {}", silent.join(" or "));
+        if !status.quorum
+            && let Some(advice) = status.majority_advice()
+        {
+            let message = format!("this node waits for a majority: {advice}");
             problems.push(HealthProblem::of_server(ProblemKind::WaitingServer, message));
         }
         problems
@@ -371,6 +371,16 @@ impl RaftNode {
         let Parts { departure, runtime, .. } = &self.shared.parts;
         let left = runtime.spawn(boxed(departure.clone().leave())).await;
         left.unwrap_or_else(|_| Err("the node was stopped".to_owned()))
+    }
+
+    /// Removes a member that does not answer. Returns whether it was a member.
+    ///
+    /// # Errors
+    /// A description of why it was not removed.
+    pub async fn remove_member(&self, name: &str) -> Result<bool, String> {
+        let Parts { departure, runtime, .. } = &self.shared.parts;
+        let removed = runtime.spawn(boxed(departure.clone().remove(name.to_owned()))).await;
+        removed.unwrap_or_else(|_| Err("the node was stopped".to_owned()))
     }
 
     /// Transfers leadership if this node leads, then stops the node, which remains a member. Does nothing if already

@@ -175,7 +175,7 @@ impl Running {
             replace_after: config.voter_silence_max,
             remove_after: config.member_silence_max,
         };
-        let membership = Membership::new(raft.clone(), voter_settings);
+        let membership = Membership::new(raft.clone(), links.clone(), voter_settings);
         let (heartbeats, sender) = Heartbeats::new(raft.clone(), links.clone(), timing.clone());
         let leadership = Leadership {
             raft: raft.clone(),

@@ -264,6 +264,7 @@ impl Service {
             PeerRequest::Process => PeerResponse::Process(self.process),
             PeerRequest::RoomSnapshot(index) => PeerResponse::RoomSnapshot(self.registry.copy_of(index).await),
             PeerRequest::Leave(node) => PeerResponse::Membership(self.membership.leave(node).await),
+            PeerRequest::RemoveDead(node) => PeerResponse::Membership(self.membership.remove_dead(node).await),
             PeerRequest::Application(request) => PeerResponse::Application(match self.handler.get() {
                 Some(handler) => handler.handle(from.node_id.0, request).await,
                 None => ApplicationResponse::Refused(ApplicationRefusal::NotReady("it is starting".to_owned())),
@@ -283,7 +284,10 @@ impl Service {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let applied = metrics.last_applied.map_or(0, |id| id.index);
-        let disowns = metrics.state.is_leader() && metrics.membership_config.get_node(&asker.node_id.0).is_none();
+        // Followers say so too, because a removed node does not know a leader that has joined after it.
+        let has_leader = metrics.state.is_leader()
+            || metrics.current_leader.is_some_and(|leader| self.answered.lock().contains_key(&leader));
+        let disowns = has_leader && metrics.membership_config.get_node(&asker.node_id.0).is_none();
         Presence { node, member, expect, standing: Standing::from(&self.record.binding()), applied, disowns }
     }
 

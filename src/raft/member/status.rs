@@ -74,6 +74,15 @@ pub struct RaftStatus {
     pub busy: Duration,
 }
 
+impl RaftStatus {
+    /// Tells an operator which voters to start; `None` if all answer.
+    pub(crate) fn majority_advice(&self) -> Option<String> {
+        let silent = self.members.iter().filter(|member| member.voter && !member.reachable);
+        let silent: Vec<_> = silent.map(|member| format!("{} at {}", member.server_id, member.addr)).collect();
+        (!silent.is_empty()).then(|| format!("start {}", silent.join(" or ")))
+    }
+}
+
 /// Builds the status from openraft's metrics. `answered` maps each reachable member to its last applied index.
 /// `quorum_answers` is true if a quorum has recently acknowledged this node's heartbeats.
 pub(in crate::raft) fn status(

@@ -1,4 +1,4 @@
-//! Removes a node from its cluster at its own request.
+//! Removes a node from its cluster at its own request, or a member that is gone at an operator's.
 
 use std::{
     sync::{
@@ -8,10 +8,11 @@ use std::{
     time::Duration,
 };
 
+use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use super::{Membership, leadership::Leadership};
+use super::{Membership, leadership::Leadership, plan::DEAD_AFTER};
 use crate::{
     raft::{
         peers::{
@@ -22,6 +23,7 @@ use crate::{
             RaftHandle,
             binding::{Binding, RecordFile},
         },
+        types::NodeNumber,
     },
     util::threads,
 };
@@ -33,7 +35,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(6);
 /// Delay between retries.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Removes this node from its cluster. Cheap to clone.
+/// Removes a node from its cluster. Cheap to clone.
 #[derive(Clone)]
 pub(in crate::raft) struct Departure {
     pub(in crate::raft) raft: RaftHandle,
@@ -58,7 +60,7 @@ impl Departure {
         self.leaving.store(true, Ordering::SeqCst);
         // Transfer leadership first, so that the others need not wait for an election.
         self.leadership.hand_over().await;
-        if let Err(why) = self.request_removal().await {
+        if let Err(why) = self.request_removal(*self.raft.node_id()).await {
             self.leaving.store(false, Ordering::SeqCst);
             return Err(why);
         }
@@ -72,10 +74,35 @@ impl Departure {
         Ok(())
     }
 
-    async fn request_removal(&self) -> Result<(), String> {
+    /// Removes the member with this server id or node id, unless it answers this node or the leader. Returns whether
+    /// there was such a member.
+    ///
+    /// # Errors
+    /// A description of why it was not removed.
+    pub(in crate::raft) async fn remove(self, name: String) -> Result<bool, String> {
+        let membership = Arc::clone(&self.raft.metrics().borrow_watched().membership_config);
+        let named: Vec<_> = membership
+            .nodes()
+            .filter(|(node, member)| member.server_id == name || format!("{node:016x}") == name)
+            .collect();
+        let (node, member) = match *named {
+            [] => return Ok(false),
+            [(node, member)] => (*node, member),
+            _ => return Err(format!("several members are named {name}: give a node id from `roomraft status`")),
+        };
+        let address = self.links.address_of(node, &member.addr);
+        if node == *self.raft.node_id()
+            || self.links.ask(&address, Some(node), PeerRequest::Status, DEAD_AFTER).await.is_ok()
+        {
+            return Err(format!("{member} answers: run `roomraft leave` with its ops address instead"));
+        }
+        self.request_removal(node).await.map(|()| true)
+    }
+
+    async fn request_removal(&self, node: NodeNumber) -> Result<(), String> {
         let deadline = Instant::now() + LEAVE_MAX;
         loop {
-            let why = match self.ask().await {
+            let why = match self.ask(node).await {
                 Ok(JoinAnswer::Done) => return Ok(()),
                 Ok(JoinAnswer::Refused(why)) => return Err(why),
                 Ok(JoinAnswer::NotNow(why)) | Err(why) => why,
@@ -88,17 +115,20 @@ impl Departure {
         }
     }
 
-    async fn ask(&self) -> Result<JoinAnswer, String> {
-        let own = *self.raft.node_id();
-        match self.membership.leave(own).await {
-            JoinAnswer::NotLeader(Some(leader)) => {
-                match self.links.ask(&leader, None, PeerRequest::Leave(own), ANSWER_MAX).await {
-                    Ok(PeerResponse::Membership(answer)) => Ok(answer),
-                    Ok(_) => Err(format!("{leader} sent an unexpected response")),
-                    Err(error) => Err(error.to_string()),
-                }
+    async fn ask(&self, node: NodeNumber) -> Result<JoinAnswer, String> {
+        let (answer, request) = if node == *self.raft.node_id() {
+            (self.membership.leave(node).await, PeerRequest::Leave(node))
+        } else {
+            (self.membership.remove_dead(node).await, PeerRequest::RemoveDead(node))
+        };
+        let JoinAnswer::NotLeader(Some(leader)) = answer else { return Ok(answer) };
+        match self.links.ask(&leader, None, request, ANSWER_MAX).await {
+            Ok(PeerResponse::Membership(answer)) => Ok(answer),
+            Ok(_) => Err(format!("{leader} sent an unexpected response")),
+            Err(error) if error.is_unknown_request() => {
+                Ok(JoinAnswer::Refused(format!("the leader at {leader} runs an older roomraft: update it first")))
             }
-            other => Ok(other),
+            Err(error) => Err(error.to_string()),
         }
     }
 }

@@ -75,6 +75,7 @@ mod tests {
             has_space: true,
             lag: Some(0),
             silent: Duration::from_secs(*silent),
+            has_stopped: false,
         };
         (1..).zip(silent_secs).map(member).collect()
     }

@@ -3,6 +3,7 @@
 //! [`plan`] decides which change comes next. A node asks the leader in order to join, leave or update its address. The
 //! request waits for any change in progress, and is refused if a joint configuration is left unfinished.
 
+mod awaited;
 pub(in crate::raft) mod bootstrap;
 pub(in crate::raft) mod departure;
 pub(in crate::raft) mod leadership;
@@ -32,7 +33,10 @@ use self::{
     plan::{Change, DEAD_AFTER, MemberView, VoterSettings, missing_without, next_change},
 };
 use super::{
-    peers::messages::{JoinAnswer, JoinRequest},
+    peers::{
+        links::Links,
+        messages::{JoinAnswer, JoinRequest},
+    },
     storage::RaftHandle,
     types::{LogId, Member, NodeNumber, TypeConfig},
 };
@@ -46,6 +50,7 @@ const CHANGE_MAX: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub(in crate::raft) struct Membership {
     raft: RaftHandle,
+    links: Links,
     settings: VoterSettings,
     /// Lock that allows only one membership change at a time.
     changing: Arc<tokio::sync::Mutex<()>>,
@@ -64,8 +69,8 @@ struct FirstSeen {
 type Changes = ChangeMembers<NodeNumber, Member>;
 
 impl Membership {
-    pub(in crate::raft) fn new(raft: RaftHandle, settings: VoterSettings) -> Self {
-        Self { raft, settings, changing: Arc::default(), first_seen: Arc::default(), promotable: Arc::default() }
+    pub(in crate::raft) fn new(raft: RaftHandle, links: Links, settings: VoterSettings) -> Self {
+        Self { raft, links, settings, changing: Arc::default(), first_seen: Arc::default(), promotable: Arc::default() }
     }
 
     /// Keeps all other learners from becoming voters.
@@ -162,6 +167,19 @@ impl Membership {
         self.answer(self.change(changes, false, last).await)
     }
 
+    /// Removes a node at another's request, unless it answers this leader.
+    pub(in crate::raft) async fn remove_dead(&self, node: NodeNumber) -> JoinAnswer {
+        if !self.raft.is_leader() {
+            return self.not_leader();
+        }
+        let (_, members, _) = self.view();
+        match members.iter().find(|member| member.node == node && member.lives()) {
+            // Allow a retry: it may have stopped just now, or this leader may be new.
+            Some(member) => JoinAnswer::NotNow(format!("{} still answers the leader", member.server_id)),
+            None => self.leave(node).await,
+        }
+    }
+
     fn not_leader(&self) -> JoinAnswer {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -202,6 +220,7 @@ impl Membership {
                 has_space: self.promotable.lock().as_ref().is_none_or(|nodes| nodes.contains(node)),
                 lag: if own { Some(0) } else { matching.map(|id| last_index.saturating_sub(id.index)) },
                 silent: if own { Duration::ZERO } else { silent },
+                has_stopped: !own && self.links.has_stopped(*node),
             }
         };
         (joint, membership.nodes().map(member).collect(), *membership.log_id())

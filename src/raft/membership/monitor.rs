@@ -22,6 +22,7 @@ use tracing::{debug, info, warn};
 
 use super::{
     Membership,
+    awaited::AwaitedVoters,
     bootstrap::{decide::Own, discovery::Discovery, run::ask_to_join},
     polling::Polling,
 };
@@ -76,7 +77,7 @@ struct Round {
     applied: BTreeMap<NodeNumber, u64>,
     /// The addresses at which other members answered.
     answered: Vec<String>,
-    /// The leader's address, if the leader has reported that this node is not a member.
+    /// The address of a member that has reported that this node is no longer one.
     disowned_by: Option<String>,
     /// Why a node and this one refuse each other.
     refusal: Option<String>,
@@ -88,6 +89,7 @@ impl MemberMonitor {
         let mut refused = BTreeSet::new();
         let (mut all_answered, mut unreported_since) = (false, None);
         let (mut refusal, mut logged_leader) = (None, None);
+        let mut awaited = AwaitedVoters::default();
         // The nodes do not all search at the same members first.
         for turn in usize::from(self.own.node.to_le_bytes()[0]).. {
             let (members, leader) = self.members();
@@ -117,11 +119,25 @@ impl MemberMonitor {
             self.timing.latencies().prune(|node| applied.contains_key(&node), Instant::now());
             self.timing.adapt(&polling.voters);
             *self.applied.lock() = applied;
+            self.log_awaited(&mut awaited, &members, &polling.voters);
             match round.disowned_by {
                 Some(address) => self.join_again(&address, &mut refused).await,
                 None => self.publish_address(&members, leader, &round.answered).await,
             }
             sleep(if all_answered { ASK_EVERY } else { ASK_AGAIN }).await;
+        }
+    }
+
+    fn log_awaited(
+        &self,
+        awaited: &mut AwaitedVoters,
+        members: &BTreeMap<NodeNumber, Member>,
+        voters: &BTreeSet<NodeNumber>,
+    ) {
+        let silent = voters.iter().filter(|voter| **voter != self.own.node && !self.applied.lock().contains_key(voter));
+        let silent: Vec<_> = silent.filter_map(|voter| members.get(voter)).collect();
+        if let Some(names) = awaited.news(&silent, voters.len(), Instant::now()) {
+            warn!("this node reaches no majority of the voters: start {names}");
         }
     }
 
@@ -189,6 +205,7 @@ impl MemberMonitor {
         refused: &mut BTreeSet<String>,
     ) -> Round {
         self.links.keep(|address| addresses.iter().chain(&self.former_peers).any(|wanted| wanted == address));
+        let own_applied = self.raft.metrics().borrow_watched().last_applied.map_or(0, |id| id.index);
         let asked = addresses.iter().map(|address| self.ask_status(address));
         let answers = join_all(asked).await;
         let duplicated = self.duplicated(&answers, refused);
@@ -205,7 +222,8 @@ impl MemberMonitor {
             let Ok(PeerResponse::Status(presence)) = answer else { continue };
             self.links.answered(address, presence.node);
             if self.is_of_this_cluster(&presence) {
-                if presence.disowns {
+                // A member that lags may not have heard of this node yet.
+                if presence.disowns && presence.applied >= own_applied {
                     self.links.gate().note_contact();
                     round.disowned_by = Some(address.clone());
                 }
@@ -255,14 +273,14 @@ impl MemberMonitor {
     }
 
     /// Asks to become a member again, if this node was removed while it was away. Does nothing if it is leaving.
-    async fn join_again(&self, leader: &str, refused: &mut BTreeSet<String>) {
+    async fn join_again(&self, member: &str, refused: &mut BTreeSet<String>) {
         let is_member = matches!(self.record.binding(), Binding::Member { .. });
         if !is_member || self.leaving.load(Ordering::SeqCst) {
             return;
         }
         let Member { addr: address, server_id } = self.own.member.clone();
         let request = JoinRequest { node: self.own.node, server_id, address };
-        match ask_to_join(&self.links, leader, &request).await {
+        match ask_to_join(&self.links, member, &request).await {
             Ok(()) => info!("this node was removed from its cluster, and has joined it again"),
             Err(why) if refused.insert(why.clone()) => {
                 warn!(why, "this node was removed from its cluster, and cannot join it again");

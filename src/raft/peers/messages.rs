@@ -64,6 +64,8 @@ pub(in crate::raft) enum PeerRequest {
     Process,
     /// Ask for the room snapshot that the command with this index has saved, to repair the sender's copy.
     RoomSnapshot(u64),
+    /// Like `Leave`, but only if that node does not answer the leader.
+    RemoveDead(NodeNumber),
 }
 
 impl PeerRequest {
@@ -222,7 +224,7 @@ pub(in crate::raft) struct Presence {
     pub(in crate::raft) standing: Standing,
     /// The last applied log index, or 0 if none.
     pub(in crate::raft) applied: u64,
-    /// True if the responder is a leader and the requester is not in its membership.
+    /// True if the responder leads or reaches its leader, and the requester is not in its membership.
     pub(in crate::raft) disowns: bool,
 }
 

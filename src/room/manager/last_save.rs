@@ -57,6 +57,12 @@ async fn ask_until_saved(local: &LocalServer) -> Result<(), Unanswered> {
     let prepare =
         async { AdapterResult::Ok((local.adapter.own_events().await?, local.adapter.dependent_servers().await?)) };
     let (events, servers) = timeout(patience, prepare).await.map_err(|_| Unanswered::Unlisted)??;
+    if !servers.is_empty() {
+        tracing::warn!(
+            "without this node the other servers have no majority. If it is to go for good, start it again with its data \
+             directory, and run `roomraft leave` on it"
+        );
+    }
     // Earlier releases do not know the request.
     let (updated, older): (Vec<_>, Vec<_>) = servers.into_iter().partition(answers_starts);
     for server in older.iter().filter(|server| server.room_count > 0).map(|server| &server.server_id) {

@@ -148,6 +148,25 @@ async fn absent_voters_are_removed_and_can_rejoin() {
     stop_all(nodes).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn removed_member_rejoins_under_a_leader_that_it_never_knew() {
+    let places = places(3);
+    let mut nodes = start_all(&places).await;
+    nodes.remove(2).stop().await;
+    assert_eq!(nodes[0].remove_member("s3").await, Ok(true));
+    let place = Place::new("n1", test_support::ports::free_address(), &[places[0].config.listen]);
+    nodes.push(place.joined().await);
+    until("the new node votes", &nodes[2], |status| votes(status, &status.node_id) == Some(true)).await;
+    while let leader @ 0..2 = leader_of(&nodes).await {
+        nodes[leader].transfer_leadership(nodes[2].proposer().node).await;
+    }
+    let index = write(&nodes.iter().collect::<Vec<_>>()).await;
+
+    nodes.push(places[2].joined().await);
+    until("it follows again", &nodes[3], |status| status.last_applied >= index && status.members.len() == 4).await;
+    stop_all(nodes).await;
+}
+
 /// Whether a node is a voter, or `None` if it is not a member.
 fn votes(status: &roomraft::raft::RaftStatus, node_id: &str) -> Option<bool> {
     status.members.iter().find(|member| member.node_id == node_id).map(|member| member.voter)

@@ -6,6 +6,13 @@
 //! A new node replaces a dead member with the same server id. A voter that is dead for `replace_after` swaps roles with
 //! a learner that has caught up. A member that is dead for `remove_after` is removed, and rejoins automatically if it
 //! comes back.
+//!
+//! The voters do not grow while one of them is absent: that voter swaps roles with a learner instead. Otherwise replaced
+//! machines would keep their votes until they are the majority. If the voter returns, the growth follows then. A stop
+//! alone moves no vote, so that after a stop of all nodes the same ones are a majority.
+
+#[cfg(test)]
+mod sequences;
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -28,6 +35,8 @@ pub(in crate::raft) struct MemberView {
     pub(in crate::raft) lag: Option<u64>,
     /// Time since the member's last response.
     pub(in crate::raft) silent: Duration,
+    /// Whether the member has said that it stops, and has not been reached since.
+    pub(in crate::raft) has_stopped: bool,
 }
 
 impl MemberView {
@@ -37,12 +46,17 @@ impl MemberView {
         self.silent < DEAD_AFTER
     }
 
+    /// Whether the member has answered this leader, and nothing shows that it has gone since.
+    fn is_present(&self) -> bool {
+        self.lives() && self.lag.is_some() && !self.has_stopped
+    }
+
     fn is_silent(&self, silence_max: Duration) -> bool {
         self.silent >= silence_max.max(DEAD_AFTER)
     }
 
     fn is_fit(&self) -> bool {
-        self.has_space && self.lives() && self.lag.is_some_and(|lag| lag <= CAUGHT_UP_ENTRIES)
+        self.has_space && self.is_present() && self.lag.is_some_and(|lag| lag <= CAUGHT_UP_ENTRIES)
     }
 }
 
@@ -83,7 +97,7 @@ pub(in crate::raft) fn next_change(
         return Some(Change::FinishJoint(voters));
     }
     replace_dead_node(members)
-        .or_else(|| promote_learners(members, settings.voters_max))
+        .or_else(|| grow_or_swap(members, settings.voters_max))
         .or_else(|| relieve_dead_voter(members, settings))
         .or_else(|| remove_long_dead(members, settings))
 }
@@ -92,7 +106,7 @@ pub(in crate::raft) fn next_change(
 /// otherwise. openraft does not check this.
 pub(in crate::raft) fn missing_without(members: &[MemberView], node: NodeNumber) -> Vec<&MemberView> {
     let others = members.iter().filter(|member| member.voter && member.node != node);
-    let (living, missing): (Vec<_>, Vec<_>) = others.partition(|voter| voter.lives() && voter.lag.is_some());
+    let (living, missing): (Vec<_>, Vec<_>) = others.partition(|voter| voter.is_present());
     if living.len() > missing.len() { Vec::new() } else { missing }
 }
 
@@ -108,6 +122,17 @@ fn replace_dead_node(members: &[MemberView]) -> Option<Change> {
         }
     }
     None
+}
+
+fn grow_or_swap(members: &[MemberView], voters_max: usize) -> Option<Change> {
+    let growth = promote_learners(members, voters_max)?;
+    let voters = members.iter().filter(|member| member.voter);
+    let (present, absent): (Vec<_>, Vec<_>) = voters.partition(|voter| voter.is_present());
+    match absent.iter().max_by_key(|voter| voter.silent) {
+        None => Some(growth),
+        Some(voter) if present.len() > absent.len() => swap_with_learner(members, voter),
+        Some(_) => None,
+    }
 }
 
 fn promote_learners(members: &[MemberView], voters_max: usize) -> Option<Change> {
@@ -126,7 +151,10 @@ fn relieve_dead_voter(members: &[MemberView], settings: VoterSettings) -> Option
         return None;
     }
     let voters = members.iter().filter(|member| member.voter);
-    let dead = longest_silent(voters, settings.replace_after)?;
+    swap_with_learner(members, longest_silent(voters, settings.replace_after)?)
+}
+
+fn swap_with_learner(members: &[MemberView], dead: &MemberView) -> Option<Change> {
     let learners = members.iter().filter(|member| !member.voter && member.is_fit());
     let learner = learners.min_by_key(|learner| (learner.lag, learner.node))?;
     Some(Change::Relieve { dead: dead.node, by: learner.node })
@@ -166,13 +194,21 @@ mod tests {
 
     use super::*;
 
-    fn settings(voters_max: usize) -> VoterSettings {
+    pub(super) fn settings(voters_max: usize) -> VoterSettings {
         VoterSettings { voters_max, replace_after: Duration::from_secs(30), remove_after: Duration::from_secs(50) }
     }
 
-    fn member(node: NodeNumber, voter: bool, lag: u64, silent_secs: u64) -> MemberView {
+    pub(super) fn member(node: NodeNumber, voter: bool, lag: u64, silent_secs: u64) -> MemberView {
         let silent = Duration::from_secs(silent_secs);
-        MemberView { node, server_id: format!("s{node}"), voter, has_space: true, lag: Some(lag), silent }
+        MemberView {
+            node,
+            server_id: format!("s{node}"),
+            voter,
+            has_space: true,
+            lag: Some(lag),
+            silent,
+            has_stopped: false,
+        }
     }
 
     fn named(server_id: &str, mut member: MemberView) -> MemberView {
@@ -269,7 +305,7 @@ mod tests {
     }
 
     /// Applies `change` to the members, as Raft would.
-    fn changed(members: &[MemberView], change: &Change) -> Vec<MemberView> {
+    pub(super) fn changed(members: &[MemberView], change: &Change) -> Vec<MemberView> {
         let mut members = members.to_vec();
         let nobody = BTreeSet::new;
         let (up, down, out) = match change {
@@ -295,7 +331,7 @@ mod tests {
     prop_compose! {
         fn any_member()(voter: bool, name in 0_u64..7, lag in prop::option::of(0_u64..2_000), silent in 0_u64..60)
             -> MemberView {
-            MemberView { node: 0, server_id: format!("s{name}"), voter, has_space: true, lag, silent: Duration::from_secs(silent) }
+            MemberView { lag, ..member(name, voter, 0, silent) }
         }
     }
 
