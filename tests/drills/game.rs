@@ -13,8 +13,6 @@ use roomraft::prelude::*;
 /// Hooks take time, so that signals arrive while they run. They sleep, which costs no CPU.
 const TICK_TIME: Duration = Duration::from_millis(20);
 const RESTORE_TIME: Duration = Duration::from_millis(40);
-/// Outlasts every fault.
-const GRACE: Duration = Duration::from_mins(5);
 
 #[derive(Deserialize)]
 enum Input {
@@ -49,8 +47,7 @@ impl<const TICK_RATE: u32, const SLEEPS: bool> Vault<TICK_RATE, SLEEPS> {
 
 impl<const TICK_RATE: u32, const SLEEPS: bool> Room for Vault<TICK_RATE, SLEEPS> {
     type Input = Input;
-    const CONFIG: RoomConfig =
-        RoomConfig::new().tick_rate(TICK_RATE).max_players(100).auto_dispose(false).reconnect_grace(GRACE);
+    const CONFIG: RoomConfig = RoomConfig::new().tick_rate(TICK_RATE).max_players(100).auto_dispose(false);
     const SAVING: SaveConfig =
         if SLEEPS { SaveConfig::new().sleep_after(Duration::from_millis(500)) } else { SaveConfig::new() };
 
@@ -87,10 +84,33 @@ impl<const TICK_RATE: u32, const SLEEPS: bool> Room for Vault<TICK_RATE, SLEEPS>
     }
 }
 
+#[derive(Deserialize)]
+enum Turn {
+    /// Answers with the number of moves so far.
+    Move,
+}
+
+/// Ends when its player's grace does. Periodic snapshots are rare, so only a copy takes its moves through a crash.
+#[derive(Default, Serialize, Deserialize)]
+struct Match {
+    moves: u64,
+}
+
+impl Room for Match {
+    type Input = Turn;
+    const SAVING: SaveConfig = SaveConfig::new().snapshot_interval(Duration::from_hours(1));
+
+    fn on_request(&mut self, _: &mut RoomContext, _: &Player, _: Turn) -> Result<Value, RoomError> {
+        self.moves += 1;
+        Ok(json!(self.moves))
+    }
+}
+
 fn main() -> Result<(), GameError> {
     Game::from_args()
         .room::<Vault<15, false>>("arena")
         .room::<Vault<0, false>>("table")
+        .room::<Match>("chess")
         .named::<Vault<0, true>>("guild")
         // A payment is a file with the order's name.
         .service("bank", async |request| {

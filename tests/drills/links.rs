@@ -21,7 +21,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use crate::plan::SERVERS;
+use crate::plan::SERVERS_MAX;
 
 /// The delay of a link that is cut. As with TCP, what was sent arrives when the link is back.
 pub const CUT: Duration = Duration::from_hours(1);
@@ -43,6 +43,13 @@ pub fn user(server: usize) -> String {
     format!("game-server-{server}")
 }
 
+pub fn listen() -> (TcpListener, SocketAddr) {
+    let (socket, address) = (TcpSocket::new_v4().unwrap(), free_address());
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(address).unwrap();
+    (socket.listen(128).unwrap(), address)
+}
+
 #[derive(Default)]
 pub struct Links {
     delays: watch::Sender<Delays>,
@@ -51,16 +58,19 @@ pub struct Links {
 impl Links {
     /// Returns the port of a new proxy, which ends with the runtime.
     pub fn proxy(&self, host: Host, port: u16) -> u16 {
-        let (socket, address) = (TcpSocket::new_v4().unwrap(), free_address());
-        socket.set_reuseaddr(true).unwrap();
-        socket.bind(address).unwrap();
-        tokio::spawn(accept(socket.listen(128).unwrap(), host, port, self.delays.subscribe()));
+        let (listener, address) = listen();
+        tokio::spawn(accept(listener, host, port, self.delays.subscribe()));
         address.port()
     }
 
     /// Also applies to what is under way.
     pub fn delay(&self, from: Host, to: Host, delay: Duration) {
         self.delays.send_modify(|delays| delays.extend([((from, to), delay)]));
+    }
+
+    pub fn cut(&self, one: Host, other: Host) {
+        self.delay(one, other, CUT);
+        self.delay(other, one, CUT);
     }
 
     pub fn heal(&self) {
@@ -95,7 +105,7 @@ async fn caller(stream: &TcpStream) -> io::Result<Option<Host>> {
     let mut first = [0; 256];
     let length = stream.peek(&mut first).await?;
     let first = String::from_utf8_lossy(&first[..length]);
-    Ok((0..SERVERS).find(|server| first.contains(&user(*server))).map(Host::Server))
+    Ok((0..SERVERS_MAX).find(|server| first.contains(&user(*server))).map(Host::Server))
 }
 
 async fn forward(

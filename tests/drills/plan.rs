@@ -1,12 +1,16 @@
-//! What a seed chooses: each kind of fault once, in some order.
+//! What a seed chooses: the number of servers, the players' distance, and the order and size of the faults.
 
 use std::time::Duration;
 
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
 
-pub const SERVERS: usize = 3;
+pub const SERVERS_MAX: usize = 7;
 /// The default seed. Its faults are shortened.
 pub const SHORT_SEED: u64 = 0;
+/// Longer than the players' grace of 20 s.
+const OUTAGE_MIN: Duration = Duration::from_secs(25);
+/// Longer than the minute for which empty rooms and copies are kept.
+const OUTAGE_MAX: Duration = Duration::from_secs(75);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Setup {
@@ -16,14 +20,14 @@ pub enum Setup {
 }
 
 /// `master` counts the masters of a Redis Cluster, beginning with the one that has the leases.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub enum Fault {
     /// The busy room's server is killed and restarted, each time as soon as the room plays again.
     Kills { count: usize },
     /// The same, but the server returns with an empty directory, and on Redis under another name.
     Replacements { count: usize },
     /// All servers get SIGTERM, `gap` apart, and then start in the same order.
-    Stops { order: [usize; SERVERS], gap: Duration },
+    Stops { order: Vec<usize>, gap: Duration },
     /// All servers are killed. Their next starts get SIGTERM while they restore rooms.
     InterruptedStarts { count: usize },
     /// The Raft leader is cut off, or `server` together with the Redis masters up to `master`. The other side fails
@@ -33,6 +37,18 @@ pub enum Fault {
     Lag { master: usize, length: Duration },
     /// The shards are raised while replicas lag. A master is killed when a room has just arrived there.
     Raise { shards: u32 },
+    /// No server reaches the store for `length`. Just before, some players lose their connection.
+    Outage { length: Duration },
+    /// A majority of the voters, or every server on Redis, gets SIGTERM and stays down for `length`.
+    Reboots { length: Duration },
+    /// A server is killed. Once all rooms play again, another one gets SIGTERM. Both stay down for `length`.
+    StopWhileDead { length: Duration },
+    /// A server is killed a few seconds after its matches have changed.
+    QuietKill,
+    /// The same, but they change while all other servers are drained. Those restart before the kill.
+    LateStandby,
+    /// For each server, one with another name and address starts, and the old one gets SIGTERM. Steps are `gap` apart.
+    NewMachines { gap: Duration },
 }
 
 impl Fault {
@@ -43,6 +59,9 @@ impl Fault {
             Self::Stops { gap: time, .. } | Self::Lag { length: time, .. } => *time /= 2,
             Self::Partition { length, .. } => *length = Duration::from_secs(5),
             Self::Raise { shards } => *shards = 8,
+            Self::Outage { length } | Self::Reboots { length } => *length = OUTAGE_MIN,
+            Self::StopWhileDead { length: time } | Self::NewMachines { gap: time } => *time = Duration::from_secs(2),
+            Self::QuietKill | Self::LateStandby => {}
         }
     }
 }
@@ -51,15 +70,18 @@ impl Fault {
 pub struct Plan {
     pub setup: Setup,
     pub seed: u64,
+    pub servers: usize,
+    /// Between players and gateways.
+    pub round_trip: Duration,
     pub fast_failover: bool,
     pub faults: Vec<Fault>,
 }
 
 impl Plan {
-    pub fn new(setup: Setup, seed: u64) -> Self {
+    pub fn new(setup: Setup, servers: usize, seed: u64) -> Self {
         let mut random = StdRng::seed_from_u64(seed);
         let masters = if setup == Setup::RedisCluster { 3 } else { 1 };
-        let mut order = std::array::from_fn(|server| server);
+        let mut order: Vec<usize> = (0..servers).collect();
         order.shuffle(&mut random);
         let mut faults = vec![
             Fault::Kills { count: random.random_range(3..=6) },
@@ -67,7 +89,7 @@ impl Plan {
             Fault::Stops { order, gap: Duration::from_millis(random.random_range(0..1000)) },
             Fault::InterruptedStarts { count: 3 },
             Fault::Partition {
-                server: random.random_range(0..SERVERS),
+                server: random.random_range(0..servers),
                 master: random.random_range(0..masters),
                 length: Duration::from_millis(random.random_range(2000..10_000)),
             },
@@ -75,15 +97,35 @@ impl Plan {
                 master: random.random_range(0..masters),
                 length: Duration::from_millis(random.random_range(100..4000)),
             },
+            Fault::Outage { length: random.random_range(OUTAGE_MIN..OUTAGE_MAX) },
+            Fault::Reboots { length: random.random_range(OUTAGE_MIN..OUTAGE_MAX) },
+            Fault::StopWhileDead { length: random.random_range(Duration::ZERO..OUTAGE_MAX) },
+            Fault::QuietKill,
+            Fault::LateStandby,
+            Fault::NewMachines { gap: Duration::from_secs(random.random_range(2..=5)) },
         ];
         if setup == Setup::RedisCluster {
             faults.push(Fault::Raise { shards: 8 * random.random_range(1..=2) });
         }
         faults.shuffle(&mut random);
-        if seed == SHORT_SEED {
-            faults.iter_mut().for_each(Fault::shorten);
-        }
-        Self { setup, seed, fast_failover: random.random_ratio(1, 3), faults }
+        let round_trip = Duration::from_millis(if seed % 4 == 3 { 0 } else { 80 });
+        Self { setup, seed, servers, round_trip, fast_failover: random.random_ratio(1, 3), faults }
+    }
+
+    /// Shortens each fault, and divides the slow ones among the drills.
+    pub fn shorten(&mut self) {
+        let is_large = self.servers == SERVERS_MAX;
+        let reboots = self.setup == Setup::Raft && !is_large;
+        self.faults.retain(|fault| match fault {
+            Fault::Stops { .. } | Fault::StopWhileDead { .. } => true,
+            Fault::Reboots { .. } => reboots,
+            Fault::Outage { .. } => !reboots,
+            Fault::QuietKill => is_large,
+            _ => !is_large,
+        });
+        self.faults.iter_mut().for_each(Fault::shorten);
+        // A later fault would have to wait until the last old machine has lost its vote.
+        self.faults.sort_by_key(|fault| matches!(fault, Fault::NewMachines { .. }));
     }
 
     /// Drops the faults that are not in a list such as `Kills,Lag`.

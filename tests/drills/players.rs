@@ -2,38 +2,28 @@
 //!
 //! Their clients wait for as long as a fault lasts. Once the backend works, each must be served within [`PATIENCE`].
 
-use std::{
-    fmt::Display,
-    fs::{self, File},
-    io::Write,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::{Duration, SystemTime},
-};
+use std::{sync::Arc, time::Duration};
 
-use futures_util::{StreamExt, future::try_join_all, stream};
-use parking_lot::Mutex;
+use futures_util::{StreamExt, stream};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use roomraft::{
     client::{Client, ClientConfig, Event, JoinOptions},
     model::{RoomId, RoomType},
 };
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use test_support::process::{Node, http};
 use tokio::{
     sync::watch,
     task::JoinSet,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep},
 };
 
-use crate::ledger::{Coins, Ledger};
+use crate::{
+    ledger::Coins,
+    world::{PATIENCE, World},
+};
 
-/// Less than the minute for which a client reconnects by default.
-const PATIENCE: Duration = Duration::from_secs(45);
-const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 const LONGER_THAN_ANY_FAULT: Duration = Duration::from_mins(10);
-/// The directory with a file for each payment.
-pub const BANK: &str = "bank";
 const GUILDS: usize = 24;
 /// Rooms that run without players. They are restored last.
 pub const EMPTY_TABLES: usize = 24;
@@ -50,88 +40,6 @@ enum Habit {
 
 /// A room's name in reports, and how to join it.
 type Target = (String, JoinOptions);
-
-/// What the players and the faults share.
-pub struct World {
-    pub ledger: Mutex<Ledger>,
-    gateways: Vec<String>,
-    ops: Vec<String>,
-    journal: File,
-    bank: PathBuf,
-}
-
-impl World {
-    pub fn new(nodes: &[Node], folder: &Path) -> Arc<Self> {
-        let (gateways, ops) = nodes.iter().map(|node| (node.gateway.clone(), node.ops.clone())).unzip();
-        let journal = File::options().create(true).append(true).open(folder.join("drill.log")).unwrap();
-        let bank = folder.join(BANK);
-        fs::create_dir(&bank).unwrap();
-        Arc::new(Self { ledger: Mutex::default(), gateways, ops, journal, bank })
-    }
-
-    /// Adds a line to `drill.log`, with the time of day as in the servers' logs.
-    pub fn note(&self, text: impl Display) {
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap();
-        let (seconds, ms) = (now.as_secs() % 86_400, now.subsec_millis());
-        let line = format!("{:02}:{:02}:{:02}.{ms:03} {text}\n", seconds / 3600, seconds / 60 % 60, seconds % 60);
-        (&self.journal).write_all(line.as_bytes()).unwrap();
-    }
-
-    pub fn violation(&self, text: String) {
-        self.note(&text);
-        self.ledger.lock().violations.push(text);
-    }
-
-    /// Deposits a coin in each room that must exist, which shows what it has kept, and checks its purchases. The
-    /// backend must work.
-    pub async fn audit(self: &Arc<Self>) {
-        let rooms = self.ledger.lock().open_rooms();
-        self.visit(rooms.iter().map(|room| by_id(RoomId::new(room).unwrap())), true).await;
-    }
-
-    /// The coin of each payment.
-    fn payments(&self) -> Vec<String> {
-        let orders = fs::read_dir(&self.bank).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
-        orders.map(|order| order.split_once(' ').unwrap().1.to_owned()).collect()
-    }
-
-    async fn visit(self: &Arc<Self>, rooms: impl IntoIterator<Item = Target>, audits: bool) {
-        let visits = stream::iter(rooms).enumerate().for_each_concurrent(8, |(gateway, (room, options))| async move {
-            let visit = async {
-                let seat = Seat::take(self, gateway, options).await?;
-                seat.deposit().await?;
-                if audits {
-                    seat.check_purchases().await?;
-                }
-                seat.leave().await;
-                Ok::<_, String>(())
-            };
-            let outcome = self.within_patience(visit).await.unwrap_or_else(|| panic!("{room} does not answer"));
-            if let Err(problem) = outcome {
-                self.violation(format!("a visitor of {room} gave up: {problem}"));
-            }
-        });
-        visits.await;
-    }
-
-    /// Counts only the time in which all servers promptly say that they are ready, as they do not on a starved machine.
-    async fn within_patience<T>(&self, work: impl Future<Output = T>) -> Option<T> {
-        let patience = async {
-            let (began, mut worked) = (Instant::now(), Duration::ZERO);
-            while worked < PATIENCE {
-                sleep(PROBE_INTERVAL).await;
-                match timeout(PROBE_INTERVAL, try_join_all(self.ops.iter().map(|ops| http(ops, "/readyz")))).await {
-                    Ok(Ok(_)) => worked += PROBE_INTERVAL,
-                    problem => assert!(began.elapsed() < 5 * PATIENCE, "the servers do not stay ready: {problem:?}"),
-                }
-            }
-        };
-        tokio::select! {
-            outcome = work => Some(outcome),
-            () = patience => None,
-        }
-    }
-}
 
 #[derive(Default)]
 struct Progress {
@@ -151,7 +59,7 @@ impl Players {
     pub async fn start(world: &Arc<World>, seed: u64) -> Self {
         let (mut random, mut tasks) = (StdRng::seed_from_u64(seed), JoinSet::new());
         let tables = (0..EMPTY_TABLES).map(|_| new_room("table", &mut random));
-        world.visit((0..GUILDS).map(guild).chain(tables), false).await;
+        visit(world, (0..GUILDS).map(guild).chain(tables), false).await;
         let habits = HABITS.into_iter().flat_map(|(habit, count)| std::iter::repeat_n(habit, count));
         let progress = habits.map(|habit| {
             let (progress, receiver) = watch::channel(Progress::default());
@@ -172,6 +80,32 @@ impl Players {
         served(&self.world, &self.progress[..1]).await;
         self.progress[0].borrow().room.clone()
     }
+}
+
+/// Deposits a coin in each room that must exist, which shows what it has kept, and checks its purchases. The
+/// backend must work.
+pub async fn audit(world: &Arc<World>) {
+    let rooms = world.ledger.lock().open_rooms();
+    visit(world, rooms.iter().map(|room| by_id(RoomId::new(room).unwrap())), true).await;
+}
+
+async fn visit(world: &Arc<World>, rooms: impl IntoIterator<Item = Target>, audits: bool) {
+    let visits = stream::iter(rooms).enumerate().for_each_concurrent(8, |(gateway, (room, options))| async move {
+        let visit = async {
+            let seat = Seat::take(world, gateway, options).await?;
+            seat.deposit().await?;
+            if audits {
+                seat.check_purchases().await?;
+            }
+            seat.leave().await;
+            Ok::<_, String>(())
+        };
+        let outcome = world.within_patience(visit).await.unwrap_or_else(|| panic!("{room} does not answer"));
+        if let Err(problem) = outcome {
+            world.violation(format!("a visitor of {room} gave up: {problem}"));
+        }
+    });
+    visits.await;
 }
 
 async fn served(world: &World, players: &[watch::Receiver<Progress>]) {
@@ -197,7 +131,7 @@ fn guild(number: usize) -> Target {
     by_id(RoomId::named("guild", &format!("g{number}")).unwrap())
 }
 
-fn new_room(room_type: &str, random: &mut StdRng) -> Target {
+pub fn new_room(room_type: &str, random: &mut impl Rng) -> Target {
     let unshared = [("match", random.random::<u32>())].into_iter().collect();
     (format!("a new {room_type}"), JoinOptions::room_type(RoomType::new(room_type).unwrap()).metadata(unshared))
 }
@@ -262,14 +196,14 @@ impl Player {
 }
 
 /// A client in a room.
-struct Seat {
+pub struct Seat {
     world: Arc<World>,
     client: Client,
-    room: String,
+    pub room: String,
 }
 
 impl Seat {
-    async fn take(world: &Arc<World>, first_gateway: usize, options: JoinOptions) -> Result<Self, String> {
+    pub async fn take(world: &Arc<World>, first_gateway: usize, options: JoinOptions) -> Result<Self, String> {
         let mut gateways = world.gateways.clone();
         gateways.rotate_left(first_gateway % world.gateways.len());
         let config = ClientConfig {
@@ -292,6 +226,10 @@ impl Seat {
         Ok(seat)
     }
 
+    pub async fn ask<T: DeserializeOwned>(&self, name: &str, data: Value) -> Result<T, String> {
+        self.client.request_with_timeout(name, data, LONGER_THAN_ANY_FAULT).await.map_err(|error| error.to_string())
+    }
+
     async fn deposit(&self) -> Result<(), String> {
         let coin = self.world.ledger.lock().new_coin();
         let call = self.world.ledger.lock().call(&self.room);
@@ -305,8 +243,7 @@ impl Seat {
         let mut polls = tokio::time::interval(Duration::from_millis(100));
         loop {
             polls.tick().await;
-            let answer = self.client.request_with_timeout("audit", Value::Null, LONGER_THAN_ANY_FAULT).await;
-            let answer: Option<(Vec<String>, Vec<String>)> = answer.map_err(|error| error.to_string())?;
+            let answer: Option<(Vec<String>, Vec<String>)> = self.ask("audit", Value::Null).await?;
             if let Some((coins, items)) = answer {
                 self.world.ledger.lock().delivered(&self.room, coins, items, &self.world.payments());
                 return Ok(());
@@ -329,8 +266,8 @@ impl Seat {
     }
 
     async fn request(&self, name: &str, data: Value) -> Result<Coins, String> {
-        let answer = self.client.request_with_timeout(name, data.clone(), LONGER_THAN_ANY_FAULT).await;
+        let answer = self.ask(name, data.clone()).await;
         self.world.note(format!("{}: {name} {data}: {:?}", self.room, answer.as_ref().map(Coins::len)));
-        answer.map_err(|error| error.to_string())
+        answer
     }
 }

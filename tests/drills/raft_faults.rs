@@ -5,12 +5,20 @@ use std::time::Duration;
 use test_support::{network::Network, process::Cluster};
 use tokio::time::sleep;
 
-use crate::{plan::SERVERS, servers::Servers, wait::until};
+use crate::{servers::Servers, wait::until};
 
 pub async fn partition(cluster: &Cluster, network: &Network, length: Duration) {
     let leader = cluster.leader().await;
     network.cut_off(&cluster.nodes[leader].listen);
     left_behind(cluster, leader).await;
+    sleep(length).await;
+    network.heal();
+}
+
+pub async fn outage(cluster: &Cluster, network: &Network, length: Duration) {
+    for node in &cluster.nodes {
+        network.cut_off(&node.listen);
+    }
     sleep(length).await;
     network.heal();
 }
@@ -29,7 +37,7 @@ pub async fn lag(servers: &mut Servers, network: &Network, length: Duration) {
 /// Waits until another node leads, and has applied entries that `server` lacks. Returns that leader.
 async fn left_behind(cluster: &Cluster, server: usize) -> usize {
     until("a leader that is ahead of the node that is cut off", async || {
-        for other in (0..SERVERS).filter(|other| *other != server) {
+        for other in (0..cluster.nodes.len()).filter(|other| *other != server) {
             let (ahead, behind) = (cluster.nodes[other].status().await?, cluster.nodes[server].status().await?);
             if ahead["role"] == "leader" && ahead["last_applied"].as_u64() > behind["last_applied"].as_u64() {
                 return Ok(other);

@@ -1,4 +1,4 @@
-//! The faults of Redis. Each is a split, as the ledger calls it.
+//! The faults of Redis. Each but the outage is a split, as the ledger calls it.
 
 use std::{
     path::Path,
@@ -14,10 +14,10 @@ use tokio::{
 use crate::{
     ledger::{Coins, Contents},
     links::{CUT, Host},
-    plan::SERVERS,
-    players::World,
+    plan::SERVERS_MAX,
     redis_store::{Pair, RedisStore},
     wait::{DEADLINE, until},
+    world::World,
 };
 
 /// How far replicas are behind during a raise of shards.
@@ -30,11 +30,10 @@ pub async fn partition(redis: &mut RedisStore, world: &World, server: usize, las
     let masters: Vec<usize> = redis.pairs[..=last_pair].iter().map(|pair| pair.master).collect();
     let processes = masters.iter().chain(redis.sentinels.first()).copied();
     let zone: Vec<Host> = processes.map(Host::Redis).chain([Host::Server(server)]).collect();
-    let hosts = (0..SERVERS).map(Host::Server).chain((0..redis.processes.len()).map(Host::Redis));
+    let hosts = (0..SERVERS_MAX).map(Host::Server).chain((0..redis.processes.len()).map(Host::Redis));
     for outside in hosts.filter(|host| !zone.contains(host)) {
         for inside in &zone {
-            redis.links.delay(*inside, outside, CUT);
-            redis.links.delay(outside, *inside, CUT);
+            redis.links.cut(*inside, outside);
         }
     }
     world.note(format!("cut off: {zone:?}"));
@@ -50,6 +49,14 @@ pub async fn partition(redis: &mut RedisStore, world: &World, server: usize, las
         assert!(redis.processes[master].cli(&["role"]).starts_with("master"), "Redis {master} was not cut off");
     }
     end_split(redis, world).await;
+}
+
+pub async fn outage(redis: &RedisStore, length: Duration) {
+    for server in 0..SERVERS_MAX {
+        (0..redis.processes.len()).for_each(|process| redis.links.cut(Host::Server(server), Host::Redis(process)));
+    }
+    sleep(length).await;
+    redis.links.heal();
 }
 
 pub async fn lag(redis: &mut RedisStore, world: &World, pair: usize, length: Duration) {

@@ -14,7 +14,7 @@ use test_support::{
 use crate::{
     ledger::{Coins, Contents},
     links::{Host, Links, source_address, user},
-    plan::{SERVERS, Setup},
+    plan::{SERVERS_MAX, Setup},
     wait::until,
 };
 
@@ -38,8 +38,8 @@ pub struct RedisStore {
 }
 
 impl RedisStore {
-    /// Starts Redis with its logs in `folder`, and configures `nodes` for it.
-    pub fn start(setup: Setup, folder: &Path, nodes: &mut [Node]) -> Self {
+    /// Starts Redis with its logs in `folder`.
+    pub fn start(setup: Setup, folder: &Path) -> Self {
         let mut store = Self {
             links: Links::default(),
             processes: Vec::new(),
@@ -52,12 +52,15 @@ impl RedisStore {
         } else {
             store.start_cluster(folder);
         }
+        store
+    }
+
+    pub fn configure(&self, nodes: &mut [Node]) {
         for (server, node) in nodes.iter_mut().enumerate() {
-            node.set_variable("ROOMRAFT_REDIS_URL", &store.url(&format!("{}:any@", user(server))));
+            node.set_variable("ROOMRAFT_REDIS_URL", &self.url(&format!("{}:any@", user(server))));
             node.set_variable("ROOMRAFT_REDIS_SHARDS", "2");
             node.set_variable("ROOMRAFT_SERVER_TTL_MS", "2000");
         }
-        store
     }
 
     pub fn url(&self, login: &str) -> String {
@@ -181,7 +184,7 @@ impl RedisStore {
         let log = folder.join(format!("redis{process}.log")).display().to_string();
         self.processes.push(RedisServer::start_with(|_, port| {
             proxy.set(self.links.proxy(Host::Redis(process), port));
-            let users = (0..SERVERS).map(|server| format!("--user {} on nopass ~* &* +@all", user(server)));
+            let users = (0..SERVERS_MAX).map(|server| format!("--user {} on nopass ~* &* +@all", user(server)));
             let common = format!("--bind-source-addr {} --repl-diskless-sync-delay 0", source_address(process));
             let flags = users.chain([common, flags(proxy.get())]).collect::<Vec<_>>().join(" ");
             ["--logfile", &log].into_iter().chain(flags.split(' ')).map(str::to_owned).collect()
