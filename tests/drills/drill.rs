@@ -100,7 +100,7 @@ async fn inject(fault: Fault, servers: &mut Servers, store: &mut Store, players:
         (Fault::QuietKill, _) => matches.check_copies(servers, false).await,
         (Fault::LateStandby, _) => matches.check_copies(servers, true).await,
         (Fault::Outage { length }, store) => {
-            servers.internet.drop_about_half_of_the_connections();
+            servers.internet.interrupt();
             match store {
                 Store::Raft(network) => raft_faults::outage(&servers.cluster, network, length).await,
                 Store::Redis(redis) => redis_faults::outage(redis, length).await,

@@ -1,6 +1,6 @@
-//! The network between players and gateways: TCP proxies that add a round trip, and can drop connections.
+//! The network between players and gateways: TCP proxies that add a round trip, and can be interrupted.
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, time::Duration};
 
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -8,7 +8,7 @@ use tokio::{
         TcpStream,
         tcp::{ReadHalf, WriteHalf},
     },
-    sync::{Notify, mpsc},
+    sync::{mpsc, watch},
     time::{Instant, sleep, sleep_until},
 };
 
@@ -16,16 +16,19 @@ use crate::links::listen;
 
 /// Those of TCP and TLS.
 const HANDSHAKE_ROUND_TRIPS: u32 = 2;
+/// A quarter of the players' grace.
+const INTERRUPTION: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
 pub struct Internet {
     round_trip: Duration,
-    drops: Arc<Notify>,
+    /// The end of the last interruption.
+    back_at: watch::Sender<Instant>,
 }
 
 impl Internet {
     pub fn new(round_trip: Duration) -> Self {
-        Self { round_trip, drops: Arc::default() }
+        Self { round_trip, back_at: watch::Sender::new(Instant::now()) }
     }
 
     /// Returns the address of a new proxy, which ends with the runtime. It calls `gateway` for each connection.
@@ -39,18 +42,22 @@ impl Internet {
         address
     }
 
-    pub fn drop_about_half_of_the_connections(&self) {
-        self.drops.notify_waiters();
+    /// Drops about half of the connections, and holds new ones for [`INTERRUPTION`].
+    pub fn interrupt(&self) {
+        self.back_at.send_replace(Instant::now() + INTERRUPTION);
     }
 
     async fn connect(self, mut near: TcpStream, gateway: String) -> io::Result<()> {
+        let mut interruptions = self.back_at.subscribe();
+        let back_at = *interruptions.borrow();
+        sleep_until(back_at).await;
         sleep(self.round_trip * HANDSHAKE_ROUND_TRIPS).await;
         let mut far = TcpStream::connect(gateway).await?;
         near.set_nodelay(true).and(far.set_nodelay(true))?;
         let ((from_near, to_near), (from_far, to_far)) = (near.split(), far.split());
         tokio::select! {
             _ = async { tokio::join!(self.forward(from_near, to_far), self.forward(from_far, to_near)) } => {}
-            () = self.drops.notified(), if rand::random::<bool>() => {}
+            _ = interruptions.changed(), if rand::random::<bool>() => {}
         }
         Ok(())
     }

@@ -39,7 +39,7 @@ pub enum Fault {
     Raise { shards: u32 },
     /// No server reaches the store for `length`. Just before, some players lose their connection.
     Outage { length: Duration },
-    /// A majority of the voters, or every server on Redis, gets SIGTERM and stays down for `length`.
+    /// The same, because a majority of the voters, or every server on Redis, gets SIGTERM and stays down.
     Reboots { length: Duration },
     /// A server is killed. Once all rooms play again, another one gets SIGTERM. Both stay down for `length`.
     StopWhileDead { length: Duration },
@@ -124,6 +124,7 @@ impl Plan {
             _ => !is_large,
         });
         self.faults.iter_mut().for_each(Fault::shorten);
+        self.fast_failover = is_large || self.setup == Setup::Sentinel;
         // A later fault would have to wait until the last old machine has lost its vote.
         self.faults.sort_by_key(|fault| matches!(fault, Fault::NewMachines { .. }));
     }

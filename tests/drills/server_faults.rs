@@ -49,6 +49,7 @@ pub async fn interrupted_starts(servers: &mut Servers, voters: &[usize], count: 
 
 pub async fn reboots(servers: &mut Servers, voters: &[usize], length: Duration) {
     let rebooted = if servers.is_raft { majority(voters) } else { voters };
+    servers.internet.interrupt();
     servers.stop(rebooted, Duration::ZERO).await;
     sleep(length).await;
 }
