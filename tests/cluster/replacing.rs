@@ -43,8 +43,8 @@ async fn until_voters(node: &Node, count: usize, gone: &[Node]) {
         let status = node.status().await?;
         let members = status["members"].as_array().into_iter().flatten();
         let voters: Vec<&Value> = members.filter(|member| member["voter"] == true).collect();
-        let votes = |node: &Node| voters.iter().any(|voter| voter["server_id"] == node.server_id);
-        if voters.len() == count && !gone.iter().any(votes) { Ok(()) } else { Err(format!("{voters:?}")) }
+        let has_vote = |node: &Node| voters.iter().any(|voter| voter["server_id"] == node.server_id);
+        if voters.len() == count && !gone.iter().any(has_vote) { Ok(()) } else { Err(format!("{voters:?}")) }
     })
     .await;
 }
@@ -71,6 +71,17 @@ async fn machines_replaced_in_turn_keep_the_majority() {
     }
     until_voters(cluster.any(), 3, &cluster.nodes[..3]).await;
     until_checked(cluster.any(), 0, "").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+async fn new_machine_takes_a_stopped_vote_where_voters_cannot_grow() {
+    let mut cluster = Cluster::started(3, &[&PATIENT[..], &["--voters-max", "3"]].concat()).await;
+    for old in 0..2 {
+        stop(&mut cluster.nodes[old]).await;
+        add(&mut cluster, &format!("n{old}")).await;
+        until_voters(&cluster.nodes[3], 3, &cluster.nodes[..=old]).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

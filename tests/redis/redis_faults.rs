@@ -59,13 +59,13 @@ async fn not_ready(node: &Node) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
 async fn rooms_and_seats_survive_a_flush() {
-    assert_survives_a_flush(WITH_DEFAULT_LEASE).await;
+    Box::pin(assert_survives_a_flush(WITH_DEFAULT_LEASE)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs redis-server"]
 async fn rooms_and_seats_survive_a_flush_with_a_lease_of_2_s() {
-    assert_survives_a_flush(&[WITH_DEFAULT_LEASE, LEASE_OF_2_S].concat()).await;
+    Box::pin(assert_survives_a_flush(&[WITH_DEFAULT_LEASE, LEASE_OF_2_S].concat())).await;
 }
 
 async fn assert_survives_a_flush(flags: &[&str]) {

@@ -153,7 +153,8 @@ async fn state_can_grow_while_requests_wait_for_their_answers() {
     ada.request("act", json!([{ "leave": 2_000 }])).await.unwrap();
     sleep(SECOND * 15).await;
     assert_eq!(ada.request("act", json!([])).await, Ok(json!({ "answers": 20, "errors": [] })));
-    assert_eq!((rows.lock().len(), problems(&cluster.manager(0)).await.as_str()), (30, ""));
+    assert_eq!(rows.lock().len(), 30);
+    assert_eq!(problems(&cluster.manager(0)).await, "");
 }
 
 #[tokio::test(start_paused = true)]

@@ -76,6 +76,7 @@ mod tests {
             lag: Some(0),
             silent: Duration::from_secs(*silent),
             has_stopped: false,
+            is_replaceable: false,
         };
         (1..).zip(silent_secs).map(member).collect()
     }

@@ -11,6 +11,7 @@ mod missing;
 pub(in crate::raft) mod monitor;
 pub(in crate::raft) mod plan;
 mod polling;
+mod stops;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,6 +32,7 @@ use tracing::{debug, info, warn};
 use self::{
     missing::MissingVoters,
     plan::{Change, DEAD_AFTER, MemberView, VoterSettings, missing_without, next_change},
+    stops::Stops,
 };
 use super::{
     peers::{
@@ -55,6 +57,7 @@ pub(in crate::raft) struct Membership {
     /// Lock that allows only one membership change at a time.
     changing: Arc<tokio::sync::Mutex<()>>,
     first_seen: Arc<Mutex<FirstSeen>>,
+    stops: Arc<Mutex<Stops>>,
     /// The members that have enough disk space to vote; `None` while the disks are not compared.
     promotable: Arc<Mutex<Option<Vec<NodeNumber>>>>,
 }
@@ -70,7 +73,8 @@ type Changes = ChangeMembers<NodeNumber, Member>;
 
 impl Membership {
     pub(in crate::raft) fn new(raft: RaftHandle, links: Links, settings: VoterSettings) -> Self {
-        Self { raft, links, settings, changing: Arc::default(), first_seen: Arc::default(), promotable: Arc::default() }
+        let (changing, first_seen, stops, promotable) = Default::default();
+        Self { raft, links, settings, changing, first_seen, stops, promotable }
     }
 
     /// Keeps all other learners from becoming voters.
@@ -87,6 +91,7 @@ impl Membership {
             checks.tick().await;
             if !self.raft.is_leader() {
                 missing = MissingVoters::default();
+                self.replaceable_voters();
                 continue;
             }
             let _changing = self.changing.lock().await;
@@ -197,8 +202,17 @@ impl Membership {
         self.raft.metrics().borrow_watched().membership_config.get_node(&node).cloned()
     }
 
+    /// Records which voters have stopped, and returns those whose vote a learner should get.
+    fn replaceable_voters(&self) -> BTreeSet<NodeNumber> {
+        let membership = Arc::clone(&self.raft.metrics().borrow_watched().membership_config);
+        let members = membership.nodes().map(|(node, _)| *node).collect();
+        let stopped = membership.voter_ids().filter(|voter| self.links.has_stopped(*voter)).collect();
+        self.stops.lock().replaceable(&members, &stopped, self.settings.replace_after.max(DEAD_AFTER), Instant::now())
+    }
+
     /// Returns the target voters of a joint configuration (if any), the members, and the membership's log id.
     fn view(&self) -> (Option<BTreeSet<NodeNumber>>, Vec<MemberView>, Option<LogId>) {
+        let replaceable = self.replaceable_voters();
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let membership = &metrics.membership_config;
@@ -221,6 +235,7 @@ impl Membership {
                 lag: if own { Some(0) } else { matching.map(|id| last_index.saturating_sub(id.index)) },
                 silent: if own { Duration::ZERO } else { silent },
                 has_stopped: !own && self.links.has_stopped(*node),
+                is_replaceable: !own && replaceable.contains(node),
             }
         };
         (joint, membership.nodes().map(member).collect(), *membership.log_id())

@@ -7,9 +7,10 @@
 //! a learner that has caught up. A member that is dead for `remove_after` is removed, and rejoins automatically if it
 //! comes back.
 //!
-//! The voters do not grow while one of them is absent: that voter swaps roles with a learner instead. Otherwise replaced
-//! machines would keep their votes until they are the majority. If the voter returns, the growth follows then. A stop
-//! alone moves no vote, so that after a stop of all nodes the same ones are a majority.
+//! The voters do not grow while one of them is absent: that voter swaps roles with a learner instead, as does a stopped
+//! voter when a new member joins. Otherwise replaced machines would keep their votes until they are the majority. If the
+//! voter returns, the growth follows then. A stop alone moves no vote, so that after a stop of all nodes the same ones
+//! are a majority.
 
 #[cfg(test)]
 mod sequences;
@@ -25,6 +26,7 @@ const CAUGHT_UP_ENTRIES: u64 = 1000;
 
 /// One member as the leader sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "observations from different sources")]
 pub(in crate::raft) struct MemberView {
     pub(in crate::raft) node: NodeNumber,
     pub(in crate::raft) server_id: String,
@@ -37,6 +39,8 @@ pub(in crate::raft) struct MemberView {
     pub(in crate::raft) silent: Duration,
     /// Whether the member has said that it stops, and has not been reached since.
     pub(in crate::raft) has_stopped: bool,
+    /// Whether it has stopped long ago, or before another member joined.
+    pub(in crate::raft) is_replaceable: bool,
 }
 
 impl MemberView {
@@ -125,11 +129,11 @@ fn replace_dead_node(members: &[MemberView]) -> Option<Change> {
 }
 
 fn grow_or_swap(members: &[MemberView], voters_max: usize) -> Option<Change> {
-    let growth = promote_learners(members, voters_max)?;
+    let growth = promote_learners(members, voters_max);
     let voters = members.iter().filter(|member| member.voter);
     let (present, absent): (Vec<_>, Vec<_>) = voters.partition(|voter| voter.is_present());
-    match absent.iter().max_by_key(|voter| voter.silent) {
-        None => Some(growth),
+    match absent.iter().filter(|voter| growth.is_some() || voter.is_replaceable).max_by_key(|voter| voter.silent) {
+        None => growth,
         Some(voter) if present.len() > absent.len() => swap_with_learner(members, voter),
         Some(_) => None,
     }
@@ -208,6 +212,7 @@ mod tests {
             lag: Some(lag),
             silent,
             has_stopped: false,
+            is_replaceable: false,
         }
     }
 
