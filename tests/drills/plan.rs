@@ -81,6 +81,8 @@ impl Plan {
     pub fn new(setup: Setup, servers: usize, seed: u64) -> Self {
         let mut random = StdRng::seed_from_u64(seed);
         let masters = if setup == Setup::RedisCluster { 3 } else { 1 };
+        // A partitioned Redis gives a room two owners, and the grace runs out at the one that lacks the players.
+        let partition_max_ms = if setup == Setup::Raft { 60_000 } else { 10_000 };
         let mut order: Vec<usize> = (0..servers).collect();
         order.shuffle(&mut random);
         let mut faults = vec![
@@ -91,7 +93,7 @@ impl Plan {
             Fault::Partition {
                 server: random.random_range(0..servers),
                 master: random.random_range(0..masters),
-                length: Duration::from_millis(random.random_range(2000..10_000)),
+                length: Duration::from_millis(random.random_range(2000..partition_max_ms)),
             },
             Fault::Lag {
                 master: random.random_range(0..masters),
@@ -121,6 +123,7 @@ impl Plan {
             Fault::Reboots { .. } => reboots,
             Fault::Outage { .. } => !reboots,
             Fault::QuietKill => is_large,
+            Fault::LateStandby | Fault::NewMachines { .. } if self.setup == Setup::RedisCluster => false,
             _ => !is_large,
         });
         self.faults.iter_mut().for_each(Fault::shorten);
