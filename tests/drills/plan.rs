@@ -117,13 +117,12 @@ impl Plan {
     /// Shortens each fault, and divides the slow ones among the drills.
     pub fn shorten(&mut self) {
         let is_large = self.servers == SERVERS_MAX;
-        let reboots = self.setup == Setup::Raft && !is_large;
         self.faults.retain(|fault| match fault {
-            Fault::Stops { .. } | Fault::StopWhileDead { .. } => true,
-            Fault::Reboots { .. } => reboots,
-            Fault::Outage { .. } => !reboots,
-            Fault::QuietKill => is_large,
-            Fault::LateStandby | Fault::NewMachines { .. } if self.setup == Setup::RedisCluster => false,
+            Fault::Reboots { .. } | Fault::NewMachines { .. } => self.setup == Setup::Raft && !is_large,
+            Fault::Outage { .. } => self.setup == Setup::Sentinel || is_large,
+            Fault::LateStandby => self.setup == Setup::Sentinel,
+            Fault::QuietKill => self.setup == Setup::RedisCluster,
+            Fault::StopWhileDead { .. } => is_large,
             _ => !is_large,
         });
         self.faults.iter_mut().for_each(Fault::shorten);

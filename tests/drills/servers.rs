@@ -188,8 +188,8 @@ impl Servers {
             let member = named.next().filter(|member| member["reachable"] == true && named.next().is_none())?;
             voters.extend((member["voter"] == true).then_some(server));
         }
-        let votes = members.iter().filter(|member| member["voter"] == true).count();
-        (votes == voters.len() && votes == self.all().len().min(VOTERS_MAX)).then_some(voters)
+        let count = members.iter().filter(|member| member["voter"] == true).count();
+        (count == voters.len() && count == self.all().len().min(VOTERS_MAX)).then_some(voters)
     }
 }
 
@@ -214,6 +214,6 @@ fn take_out<'a>(node: &'a mut Node, world: &World, action: &str) -> &'a mut Node
 }
 
 async fn graceful_exit(node: &mut Node) {
-    let status = node.exit().await;
+    let status = node.exit_within(DEADLINE).await;
     assert!(status.success(), "{} did not stop gracefully: {status}", node.server_id);
 }

@@ -16,7 +16,7 @@ use super::{
     network::{FAR_HOST, Network},
     ports::free_address,
     signals::send,
-    wait::until,
+    wait::{DEADLINE, poll, until},
 };
 
 /// Environment variable that carries the node's arguments when a test function runs in place of the `roomraft` binary.
@@ -244,10 +244,15 @@ impl Node {
 
     /// Waits for the process to exit.
     pub async fn exit(&mut self) -> ExitStatus {
+        self.exit_within(DEADLINE).await
+    }
+
+    /// Like [`exit`](Self::exit), with another time limit.
+    pub async fn exit_within(&mut self, limit: Duration) -> ExitStatus {
         let child = self.child.as_mut().expect("a started node");
         let server_id = self.server_id.clone();
         let cell = std::cell::RefCell::new(child);
-        let status = until(&format!("exit of {server_id}"), || {
+        let status = poll(&format!("exit of {server_id}"), limit, Duration::from_millis(10), || {
             let status = cell.borrow_mut().try_wait().expect("a process of ours");
             async move { status.ok_or("it still runs") }
         })
