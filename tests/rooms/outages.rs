@@ -96,6 +96,32 @@ async fn seat_granted_in_an_old_epoch_does_not_start_a_room() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn seat_granted_after_the_drain_of_a_stop_starts_no_room() {
+    let (_, flaky, adapter) = flaky();
+    let (grants, script) = (flaky.grant_gate.get_or_init(|| Semaphore::new(0)), Script::saving());
+    flaky.deaf.store(true, Ordering::SeqCst);
+    let (manager, ann) = (serving(&adapter, "s1", seats(4), &script).await, Guest::new("ann"));
+    let step = |number: u32| tokio::time::sleep(Duration::from_millis(10) * number);
+    // The stop waits in the read before it unregisters.
+    let reads = || flaky.read_gate.get_or_init(|| Semaphore::new(0));
+    let stop = async {
+        step(1).await;
+        reads();
+        manager.stop(true).await.expect("a stop");
+    };
+    let answers = async {
+        step(2).await;
+        grants.add_permits(1);
+        step(1).await;
+        reads().add_permits(1);
+    };
+    step(1).await;
+    let (refusal, (), ()) = tokio::join!(ann.enter_fails(&manager), stop, answers);
+    assert!(matches!(refusal, JoinError::Unavailable(_)), "{refusal:?}");
+    assert_eq!(script.creations(), 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn granted_seat_is_freed_if_every_registry_response_is_lost() {
     let (backend, flaky, adapter) = flaky();
     let manager = serving(&adapter, "s1", seats(4), &Script::default()).await;

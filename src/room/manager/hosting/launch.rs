@@ -82,7 +82,7 @@ impl Hosting {
             }
             Admission::Over => None,
             Admission::Refused => {
-                let over = "this server's registration has ended meanwhile: try again, or connect to another one";
+                let over = "this server has stopped or lost its registration: try again, or connect to another one";
                 return Err(JoinError::Unavailable(over.to_owned()));
             }
         })

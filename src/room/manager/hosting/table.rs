@@ -43,6 +43,7 @@ struct Inner {
     interrupted: VecDeque<RoomEpoch>,
     /// Rooms whose creation has recently failed, with the reason.
     failures: VecDeque<(RoomEpoch, String)>,
+    is_closed: bool,
 }
 
 #[derive(Debug)]
@@ -61,7 +62,7 @@ pub(crate) enum Admission<T> {
     New(RoomHandle, T),
     /// The room has already ended on this server under this epoch.
     Over,
-    /// The room was not added, because the caller's `prepare` callback returned `None`.
+    /// The room was not added, because the table is closed or the caller's `prepare` callback returned `None`.
     Refused,
 }
 
@@ -84,6 +85,9 @@ impl RoomTable {
         }
         if inner.over.contains_key(room) {
             return Admission::Over;
+        }
+        if inner.is_closed {
+            return Admission::Refused;
         }
         let Some((handle, prepared)) = prepare(inner.interrupted.contains(room)) else { return Admission::Refused };
         let entry = Entry { handle: handle.clone(), waitlist: Arc::default(), task: None };
@@ -159,8 +163,9 @@ impl RoomTable {
             || inner.returning.contains(room_id)
     }
 
-    /// Aborts the tasks of all rooms without waiting for them.
+    /// Aborts the tasks of all rooms without waiting for them. Admits no further room, since nobody would save it.
     pub(crate) fn abort_all(&self) {
+        self.inner.lock().is_closed = true;
         let tasks: Vec<AbortHandle> = self.inner.lock().rooms.values().filter_map(|entry| entry.task.clone()).collect();
         for task in tasks {
             task.abort();
