@@ -19,9 +19,13 @@ const SECOND: Duration = Duration::from_secs(1);
 enum Absence {
     Disconnected,
     Moved,
+    NotMoved,
     Parked,
     Panicked,
 }
+
+const ABSENCES: &[Absence] =
+    &[Absence::Disconnected, Absence::Moved, Absence::NotMoved, Absence::Parked, Absence::Panicked];
 
 /// Returns the owner of a locked match, whose only player's grace period has just begun.
 async fn match_without_player(cluster: &VirtualCluster, absence: Absence) -> (DistributedRoomManager, JoinedRoom) {
@@ -39,6 +43,13 @@ async fn match_without_player(cluster: &VirtualCluster, absence: Absence) -> (Di
             let second = cluster.start(1).await;
             first.stop(true).await.expect("a stop");
             second
+        }
+        Absence::NotMoved => {
+            let second = cluster.start(1).await;
+            ann.drop_connection(&first);
+            cluster.script.fail_restore.store(true, Ordering::SeqCst);
+            first.migrate_room(&seat.room_id, &second.options().server_id).await.expect_err("its restore fails");
+            first
         }
         Absence::Parked => {
             first.stop(true).await.expect("a stop");
@@ -70,7 +81,7 @@ proptest! {
 
     #[test]
     fn grace_period_grows_by_exactly_the_outages(
-        absence in prop::sample::select(&[Absence::Disconnected, Absence::Moved, Absence::Parked, Absence::Panicked][..]),
+        absence in prop::sample::select(ABSENCES),
         lease in prop::sample::select(&[2_u32, 30][..]),
         outages in prop::collection::vec((1_u32..6, 1_u32..45), 0..4),
         returns: bool,

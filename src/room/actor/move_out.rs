@@ -265,6 +265,7 @@ impl RoomActor {
         if !was_elsewhere {
             return;
         }
+        self.confirm_restored_seats_soon();
         let core = Arc::clone(self.handle.core_arc());
         for player in core.players().into_iter().filter(crate::room::Player::connected) {
             let Some((_, token)) = player.session_token().and_then(|text| SessionToken::parse(&text)) else { continue };

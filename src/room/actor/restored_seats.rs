@@ -1,4 +1,4 @@
-//! Keeps the registry from ending the seats of a restored room's players.
+//! Keeps the registry from ending the seats of absent players after a restore or a failed move.
 //!
 //! The registry gives these seats a deadline, which would pass during an outage. A confirmed seat has none: the room
 //! frees it when its player's [`Countdown`](super::countdown::Countdown) is over.
@@ -11,7 +11,7 @@ use super::RoomActor;
 use crate::{
     adapter::{AdapterError, AdapterResult, retry},
     model::SeatConfirmation,
-    room::{DisconnectCause, Player, core::RoomCore, shared::Shared},
+    room::{Player, core::RoomCore, shared::Shared},
     util::task::{join_all, spawn},
 };
 
@@ -37,8 +37,7 @@ impl RoomActor {
 
 /// Confirms the seats of the players who have not returned yet. Skips seats that the registry refuses.
 pub(super) async fn confirm_restored_seats(shared: &Shared, core: &RoomCore) -> AdapterResult<()> {
-    let is_awaited =
-        |player: Player| !player.connected() && player.disconnect_cause() == Some(DisconnectCause::RoomRestored);
+    let is_awaited = |player: Player| !player.connected();
     let Some(registry) = shared.adapter.internal().filter(|_| core.players().into_iter().any(is_awaited)) else {
         return Ok(());
     };
