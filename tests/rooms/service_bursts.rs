@@ -59,6 +59,8 @@ impl Guild {
                     ctx.request(&service, "row", &row, |room: &mut Self, _, answer: Result<(), _>| {
                         room.answers += usize::from(answer.is_ok());
                         room.errors
+                            .extend(matches!(answer, Err(RequestError::NotHandled(_))).then(|| "refused".to_owned()));
+                        room.errors
                             .extend(matches!(answer, Err(RequestError::TimedOut(_))).then(|| "timeout".to_owned()));
                     });
                 }),
@@ -132,17 +134,35 @@ async fn problems(manager: &DistributedRoomManager) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn acknowledged_burst_survives_a_kill_whatever_space_the_state_leaves() {
-    for free in [1_500, 300_000, 500_000] {
+async fn only_writes_without_space_are_refused_and_the_room_stays_savable() {
+    // The second state shrinks in the hook that writes.
+    for (before, after, stored) in [(500_000, 1_500, 0..=1), (1_500, 500_000, 300..=300), (300_000, 300_000, 230..=260)]
+    {
         let (mut cluster, rows) = start(2).await;
         let mut ada = cluster.join("ada").await;
-        let burst = json!([{ "write": ["gold", 150] }, { "ask": ["statistics", 150] }, { "leave": free }]);
+        ada.request("act", json!([{ "leave": before }])).await.unwrap();
+        let burst = json!([{ "write": ["gold", 150] }, { "write": ["statistics", 150] }, { "leave": after }]);
         ada.request("act", burst).await.unwrap();
+        sleep(SECOND).await;
+        let errors = ada.request("act", json!([{ "leave": after - 1 }])).await.unwrap()["errors"].clone();
         cluster.kill(ada.server()).await;
         sleep(SECOND * 15).await;
-        assert_eq!(rows.lock().len(), 300, "with {free} free bytes");
-        ada.request("act", json!([{ "leave": free - 1 }])).await.unwrap();
+        let count = rows.lock().len();
+        assert!(stored.contains(&count), "{count} rows with {after} free bytes");
+        assert_eq!(errors, if count == 300 { json!([]) } else { json!(["lost"]) });
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn request_without_space_is_refused_and_never_called() {
+    let (cluster, rows) = start(1).await;
+    let mut ada = cluster.join("ada").await;
+    ada.request("act", json!([{ "leave": 14_000 }, { "ask": ["gold", 20] }])).await.unwrap();
+    sleep(SECOND * 15).await;
+    let called = rows.lock().len();
+    assert!((9..=12).contains(&called), "{called}");
+    let expected = json!({ "answers": called, "errors": vec!["refused"; 20 - called] });
+    assert_eq!(ada.request("act", json!([])).await, Ok(expected));
 }
 
 #[tokio::test(start_paused = true)]
@@ -158,11 +178,11 @@ async fn state_can_grow_while_requests_wait_for_their_answers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn crash_soon_after_a_burst_of_writes_costs_no_answer_and_reports_nothing() {
+async fn growing_state_displaces_stored_writes_before_awaited_answers() {
     let (mut cluster, _) = start(2).await;
     let mut ada = cluster.join("ada").await;
-    ada.request("act", json!([{ "leave": 9_000 }, { "write": ["slow", 20] }, { "ask": ["slow", 2] }])).await.unwrap();
-    sleep(SECOND * 3 / 2).await;
+    ada.request("act", json!([{ "write": ["slow", 20] }, { "ask": ["slow", 2] }])).await.unwrap();
+    ada.request("act", json!([{ "leave": 9_000 }])).await.unwrap();
     cluster.kill(ada.server()).await;
     ada.request("act", json!([])).await.unwrap();
     sleep(SECOND * 25).await;
@@ -174,7 +194,8 @@ async fn graceful_stop_gives_an_outcome_to_requests_without_space() {
     for (free, answers, timeouts) in [(2_000, 0, 20), (30_000, 20, 0)] {
         let (cluster, rows) = start(2).await;
         let mut ada = cluster.join("ada").await;
-        ada.request("act", json!([{ "leave": free }, { "ask": ["slow", 20] }])).await.unwrap();
+        ada.request("act", json!([{ "ask": ["slow", 20] }])).await.unwrap();
+        ada.request("act", json!([{ "leave": free }])).await.unwrap();
         cluster.manager(ada.server()).stop(true).await.unwrap();
         ada.request("act", json!([])).await.unwrap();
         sleep(SECOND * 25).await;

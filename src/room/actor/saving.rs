@@ -95,21 +95,26 @@ impl RoomActor {
         }
     }
 
-    /// Takes a snapshot. Leaves out calls of services, up to `risk_max`, if only they make it too large.
+    /// Takes a snapshot. Refuses or leaves out calls of services, up to `risk_max`, if only they make it too large.
     fn take_snapshot(&mut self, risk_max: Risk) -> Result<RawSnapshot, RoomError> {
         let whole = self.next_snapshot()?;
         let has_calls = !self.context.with_calls(|calls| calls.is_empty());
         let limit = self.core().save_health.lock().bytes_max();
-        let Some(limit) = limit.filter(|limit| has_calls && whole.encoded_bytes() > *limit) else { return Ok(whole) };
+        let Some(limit) = limit.filter(|limit| has_calls && whole.encoded_bytes() > *limit) else {
+            self.context.with_calls(|calls| calls.accept_all_but(&[]));
+            return Ok(whole);
+        };
         // Logins get only the space that is left, and must not give way to calls.
         let logins = serde_json::to_vec(&Player::logins(&self.core().players()))?;
         let excess = whole.encoded_bytes() + logins.len() + SPARE_BYTES - limit;
-        let shorter = self.context.with_fewer_calls(excess, risk_max, || self.next_snapshot())?;
+        let fewer = self.context.with_calls(|calls| calls.shortened(excess, risk_max));
+        let shorter = self.context.with_fewer_calls(fewer.listed, fewer.unlisted, || self.next_snapshot())?;
         if shorter.encoded_bytes() > limit {
             return Ok(whole);
         }
-        if self.context.with_calls(|calls| calls.0.iter().any(|pending| !pending.committed.is_cancelled())) {
-            // Replace this snapshot soon, so that a restore does not report writes which the backlog has.
+        self.context.with_calls(|calls| calls.accept_all_but(&fewer.refused));
+        if !fewer.refused.is_empty() {
+            // Replace this snapshot soon, so that a restore does not report these calls again.
             self.timers.save_soon();
         }
         Ok(shorter)

@@ -46,7 +46,7 @@ pub(crate) use writes::NoAnswer;
 
 use super::{
     RoomContext, RoomError,
-    services::{PendingCalls, Risk, Unlisted},
+    services::{PendingCalls, Unlisted},
 };
 use crate::protocol::{RequestError, read_answer};
 
@@ -91,9 +91,13 @@ impl RoomContext {
     }
 
     /// Calls `save` while the list of calls is [shortened](PendingCalls::shortened).
-    pub(super) fn with_fewer_calls<T>(&self, bytes: usize, risk_max: Risk, save: impl FnOnce() -> T) -> T {
+    pub(super) fn with_fewer_calls<T>(
+        &self,
+        listed: PendingCalls,
+        unlisted: Option<Unlisted>,
+        save: impl FnOnce() -> T,
+    ) -> T {
         let all = self.with_requests(|requests| {
-            let (listed, unlisted) = requests.calls.shortened(bytes, risk_max);
             requests.unlisted = unlisted;
             std::mem::replace(&mut requests.calls, listed)
         });

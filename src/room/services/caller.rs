@@ -153,6 +153,12 @@ impl Caller {
             () = pending.committed.cancelled() => {}
             () = room.gone.cancelled() => return unanswered("the room has ended before it was saved"),
         }
+        if pending.is_refused() {
+            let problem = "the room's snapshot has no space for it: raise --room-snapshot-bytes-max";
+            let error = RequestError::NotHandled(problem.to_owned());
+            self.table.service(&pending.call.service).inspect(|service| service.note_refusal(&room.room_id, &error));
+            return Err(error);
+        }
         match self.stopped.run_until_cancelled(self.tasks.track_future(self.store_or_call(pending))).await {
             None => return unanswered("the server has stopped"),
             Some(Some(outcome)) => return outcome,

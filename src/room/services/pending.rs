@@ -70,6 +70,12 @@ pub(crate) struct PendingCall {
     /// Whether this run of the room has made the call.
     #[serde(skip)]
     pub(super) is_new: bool,
+    /// Whether a snapshot of its hook may be stored. From then on the call cannot be refused.
+    #[serde(skip)]
+    is_accepted: AtomicBool,
+    /// Whether the first snapshot of its hook had no space for it.
+    #[serde(skip)]
+    is_refused: AtomicBool,
     /// Cancelled once no crash can undo the hook that made the call.
     #[serde(skip)]
     pub(in crate::room) committed: CancellationToken,
@@ -89,6 +95,14 @@ impl PendingCall {
 
     pub(super) fn set_stored(&self) {
         self.is_stored.store(true, Ordering::Release);
+    }
+
+    pub(super) fn may_be_refused(&self) -> bool {
+        self.is_new && !self.is_accepted.load(Ordering::Acquire) && !self.committed.is_cancelled()
+    }
+
+    pub(super) fn is_refused(&self) -> bool {
+        self.is_refused.load(Ordering::Acquire)
     }
 
     /// How much longer the room waits for the answer.
@@ -143,6 +157,8 @@ impl PendingCalls {
             wants_no_answer: wait == Wait::NoAnswer,
             cause,
             is_new: true,
+            is_accepted: AtomicBool::new(false),
+            is_refused: AtomicBool::new(false),
             committed: CancellationToken::new(),
             room_is_idle: CancellationToken::new(),
             outcome: watch::Sender::default(),
@@ -168,6 +184,16 @@ impl PendingCalls {
 
     pub(in crate::room) fn unstored(&self) -> Vec<Arc<PendingCall>> {
         self.0.iter().filter(|pending| !pending.is_stored()).cloned().collect()
+    }
+
+    /// Records that a snapshot is about to be written without the `refused` calls.
+    pub(in crate::room) fn accept_all_but(&mut self, refused: &[Arc<PendingCall>]) {
+        for pending in refused {
+            pending.is_refused.store(true, Ordering::Release);
+            pending.committed.cancel();
+        }
+        self.0.retain(|pending| !pending.is_refused());
+        self.0.iter().for_each(|pending| pending.is_accepted.store(true, Ordering::Release));
     }
 
     /// Drops the calls of the hooks that a panic undoes.

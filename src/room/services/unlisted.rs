@@ -1,7 +1,8 @@
 //! Chooses the calls that a snapshot leaves out if it has no space for them.
 //!
-//! A call leaves its room only after a save, so calls that made the snapshot too large would stay for ever. An unlisted
-//! call still enters the backlog after the save, and its room still waits for the answer. Only a restore misses it.
+//! A call leaves its room only after a save, so calls that made the snapshot too large would stay for ever. New calls
+//! are refused. Accepted ones lose their space only if the state grows: they are then *unlisted*. Such a call still enters
+//! the backlog, and its room still waits for the answer. Only a restore misses it.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{PendingCall, PendingCalls};
 
-/// Stands in a snapshot for the unlisted calls that a restored room would have needed.
+/// Stands in a snapshot for the calls whose outcome a restored room would miss.
 #[derive(Debug, Serialize, Deserialize)]
 pub(in crate::room) struct Unlisted {
     pub(in crate::room) count: usize,
@@ -22,6 +23,8 @@ pub(in crate::room) struct Unlisted {
 pub(in crate::room) enum Risk {
     /// The backlog has the call, and no hook gets its outcome.
     Nothing,
+    /// The news that the call is refused, until the next snapshot.
+    Refusal,
     /// The call itself, but only until the backlog has it.
     Write,
     /// The call's outcome, for as long as the service takes.
@@ -31,6 +34,7 @@ pub(in crate::room) enum Risk {
 impl Risk {
     fn of(pending: &PendingCall) -> Self {
         match (pending.wants_no_answer, pending.is_stored()) {
+            _ if pending.may_be_refused() => Self::Refusal,
             (true, true) => Self::Nothing,
             (true, false) => Self::Write,
             (false, _) => Self::Answer,
@@ -38,13 +42,20 @@ impl Risk {
     }
 }
 
+/// What a snapshot does with a room's calls.
+pub(in crate::room) struct Shortened {
+    pub(in crate::room) listed: PendingCalls,
+    pub(in crate::room) unlisted: Option<Unlisted>,
+    pub(in crate::room) refused: Vec<Arc<PendingCall>>,
+}
+
 impl PendingCalls {
     /// Returns a list whose JSON is shorter by `bytes`, as far as `risk_max` allows. Prefers to keep older calls.
-    pub(in crate::room) fn shortened(&self, mut bytes: usize, risk_max: Risk) -> (Self, Option<Unlisted>) {
+    pub(in crate::room) fn shortened(&self, mut bytes: usize, risk_max: Risk) -> Shortened {
         let mut order: Vec<_> = self.0.iter().map(|pending| Risk::of(pending)).enumerate().rev().collect();
         order.sort_by_key(|(_, risk)| *risk);
         let mut listed: Vec<_> = self.0.iter().map(Some).collect();
-        let (mut count, mut ids) = (0, crc32fast::Hasher::new());
+        let (mut count, mut ids, mut refused) = (0, crc32fast::Hasher::new(), Vec::new());
         for (index, risk) in order {
             if bytes == 0 || risk > risk_max {
                 break;
@@ -52,12 +63,15 @@ impl PendingCalls {
             let pending = &self.0[index];
             listed[index] = None;
             bytes = bytes.saturating_sub(serde_json::to_vec(pending).map_or(0, |text| text.len()));
+            if risk == Risk::Refusal {
+                refused.push(Arc::clone(pending));
+            }
             if risk > Risk::Nothing {
                 count += 1;
                 ids.update(pending.call.id.as_bytes());
             }
         }
         let unlisted = (count > 0).then(|| Unlisted { count, checksum: ids.finalize() });
-        (Self(listed.into_iter().flatten().map(Arc::clone).collect()), unlisted)
+        Shortened { listed: Self(listed.into_iter().flatten().map(Arc::clone).collect()), unlisted, refused }
     }
 }
