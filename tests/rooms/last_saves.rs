@@ -59,8 +59,8 @@ impl Worlds {
 
 #[tokio::test(start_paused = true)]
 async fn stop_waits_for_slow_saves_and_each_is_sent_once() {
-    // From one second on, calls time out while they wait in the link.
-    for (time, stops_host) in [(SECOND / 3, false), (SECOND, false), (SECOND * 7, false), (SECOND, true)] {
+    // Except in the first case, calls time out while they wait in the link.
+    for (time, stops_host) in [(SECOND / 10, false), (SECOND, false), (SECOND * 7, false), (SECOND, true)] {
         let worlds = Worlds::changed(40, 50_000).await;
         let link = worlds.slow_down(time);
         if stops_host { &worlds.host } else { &worlds.voter }.stop(true).await.expect("a stop");
@@ -84,14 +84,14 @@ async fn failed_save_is_repeated() {
 
 #[tokio::test(start_paused = true)]
 async fn stop_gives_up_without_progress_and_the_rooms_are_reported() {
-    let (worlds, began) = (Worlds::changed(20, 50_000).await, Instant::now());
+    let (worlds, began) = (Worlds::changed(40, 50_000).await, Instant::now());
     let link = worlds.slow_down(Duration::from_hours(1));
     worlds.voter.stop(true).await.expect("a stop");
     assert_eq!(began.elapsed().as_secs(), 10);
-    assert_eq!(link.snapshots.load(Ordering::SeqCst), 10, "512 KiB are in flight");
+    assert_eq!(link.snapshots.load(Ordering::SeqCst), 32, "1.5 MiB are in flight");
     worlds.cluster.handles[1].silent.store(true, Ordering::SeqCst);
     eventually("all are listed", async || {
-        worlds.host.health().await.iter().any(|found| found.kind == ProblemKind::UnsavedRoom && found.count == 20)
+        worlds.host.health().await.iter().any(|found| found.kind == ProblemKind::UnsavedRoom && found.count == 40)
     })
     .await;
 }

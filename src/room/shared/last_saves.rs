@@ -10,8 +10,11 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-/// Size limit of the snapshots in flight, in KiB. A Raft node sends no more at once.
-const IN_FLIGHT_KIB: u32 = 512;
+/// A Raft node adds snapshots to a frame until it has this size, so no snapshot counts for more.
+const FRAME_KIB: u32 = 256;
+/// Size limit of the snapshots in flight. It keeps the node's two frames and the next one full, each at up to twice
+/// [`FRAME_KIB`]. With less, a slow disk would need more commits.
+const IN_FLIGHT_KIB: u32 = 6 * FRAME_KIB;
 
 #[derive(Debug)]
 pub(crate) struct LastSaves {
@@ -26,9 +29,9 @@ impl Default for LastSaves {
 }
 
 impl LastSaves {
-    /// Waits for a permit to write a snapshot of this size. Two may always be in flight.
+    /// Waits for a permit to write a snapshot of this size.
     pub(crate) async fn turn(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
-        let kib = u32::try_from(bytes / 1_024).unwrap_or(u32::MAX).clamp(1, IN_FLIGHT_KIB / 2);
+        let kib = u32::try_from(bytes / 1_024).unwrap_or(u32::MAX).clamp(1, FRAME_KIB);
         self.in_flight.acquire_many(kib).await.ok()
     }
 
