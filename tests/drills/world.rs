@@ -10,12 +10,12 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use futures_util::future::try_join_all;
+use futures_util::future::join_all;
 use parking_lot::Mutex;
 use test_support::process::http;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::ledger::Ledger;
+use crate::{ledger::Ledger, wait::DEADLINE};
 
 /// Less than the minute for which a client reconnects by default.
 pub const PATIENCE: Duration = Duration::from_secs(45);
@@ -69,13 +69,15 @@ impl World {
 
     /// Counts only the time in which all servers promptly say that they are ready, as they do not on a starved machine.
     pub async fn ready_for(&self, time: Duration) {
-        let (began, mut worked) = (Instant::now(), Duration::ZERO);
+        let (deadline, mut worked) = (Instant::now() + 5 * PATIENCE, Duration::ZERO);
         while worked < time {
             sleep(PROBE_INTERVAL).await;
-            let serving = self.serving.lock().clone();
-            match timeout(PROBE_INTERVAL, try_join_all(serving.iter().map(|ops| http(ops, "/readyz")))).await {
-                Ok(Ok(_)) => worked += PROBE_INTERVAL,
-                problem => assert!(began.elapsed() < 5 * PATIENCE, "the servers do not stay ready: {problem:?}"),
+            let (serving, asked) = (self.serving.lock().clone(), Instant::now());
+            // Slow probes are awaited too. Abandoned ones would queue up at the server, before the drill's requests.
+            let answers = timeout(DEADLINE, join_all(serving.iter().map(|ops| http(ops, "/readyz")))).await;
+            assert!(Instant::now() < deadline, "the servers do not stay ready: {answers:?}");
+            if asked.elapsed() <= PROBE_INTERVAL && answers.is_ok_and(|answers| answers.iter().all(Result::is_ok)) {
+                worked += PROBE_INTERVAL;
             }
         }
     }
