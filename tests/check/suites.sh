@@ -76,7 +76,7 @@ build_targets() {
 # How many tests of a suite run at once on two cores.
 threads_of() {
   case $1 in
-    scenarios | decoders | sdk) echo 2 ;;
+    scenarios | decoders | sdk | drills) echo 2 ;;
     cli | cluster | redis) echo 3 ;;
     adapter_contract | rooms | gateway) echo 6 ;;
     *) echo 4 ;;
