@@ -70,11 +70,19 @@ async fn each_member_gets_its_share() {
 #[tokio::test(start_paused = true)]
 async fn rooms_wait_five_seconds_for_absent_members() {
     let (cluster, _) = stopped_cluster(true).await;
-    let servers = [cluster.start(0).await];
+    let servers = [cluster.start(0).await, cluster.start(1).await];
     sleep(SECOND * 4).await;
-    assert_eq!(room_counts(&servers).await, [6]);
+    assert_eq!(room_counts(&servers).await, [6, 6]);
     sleep(SECOND).await;
-    assert_eq!(room_counts(&servers).await, [24]);
+    assert_eq!(room_counts(&servers).await, [12, 12]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn share_of_a_server_that_claims_nothing_goes_to_the_others() {
+    let (cluster, _) = stopped_cluster(true).await;
+    let servers = [cluster.start(0).await, cluster.start_with(1, |options| options.enable_failover = false).await];
+    sleep(SECOND * 7).await;
+    assert_eq!(room_counts(&servers).await, [24, 0]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -183,7 +183,7 @@ impl Events {
             PeerMessage::SaveAndPause { request } => {
                 self.hosting.last_save.on_request(&self.local, || self.hosting.table.rooms(), sender, request);
             }
-            PeerMessage::Sharing {} => self.hosting.on_sharing(sender),
+            PeerMessage::Sharing { awaits_absent } => self.hosting.on_sharing(sender, awaits_absent),
             PeerMessage::SharingOver {} => self.hosting.end_sharing(),
             PeerMessage::Health(report) if *sender != self.local.options.server_id => {
                 self.health_reports.set(sender, Some(report));

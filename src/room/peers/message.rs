@@ -54,7 +54,7 @@ pub(crate) enum PeerMessage {
     },
     /// The sender has just started, and claims only its share of the rooms.
     #[serde(rename = "roomraft:sharing")]
-    Sharing {},
+    Sharing { awaits_absent: bool },
     /// The cluster runs, so no server need leave rooms to absent members.
     #[serde(rename = "roomraft:sharing-over")]
     SharingOver {},

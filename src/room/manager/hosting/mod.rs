@@ -23,6 +23,7 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use self::{acceptance::Acceptance, start_share::Sharing, table::RoomTable};
@@ -42,7 +43,7 @@ pub(crate) struct Hosting {
     comparison_due: AtomicBool,
     /// Set while this server may have capacity reserved for ownerless rooms.
     reserving: AtomicBool,
-    sharing: Sharing,
+    sharing: Mutex<Option<Sharing>>,
     /// The backend has only a weak reference to it.
     _acceptance: Arc<dyn Recipient>,
 }
@@ -63,7 +64,7 @@ impl Hosting {
             claim_now: Notify::new(),
             comparison_due: AtomicBool::new(false),
             reserving: AtomicBool::new(false),
-            sharing: Sharing::default(),
+            sharing: Mutex::default(),
             _acceptance: acceptance,
         }
     }

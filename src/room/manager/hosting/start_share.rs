@@ -1,14 +1,15 @@
 //! Spreads the rooms over all members when a whole Raft cluster starts.
 //!
 //! The registry shares ownerless rooms among the registered servers, and only for a second, so the first server would
-//! take them all. For [`SHARING_MAX`] a server therefore claims only its share, and the rooms that somebody asks for.
+//! take them all. A server therefore claims only its share, and the rooms that somebody asks for. Absent members have
+//! a share for [`ABSENT_WAIT`].
 //!
 //! The registry cannot tell such a start from that of one node, since it still lists the servers from before. So a
 //! sharing server sends `Sharing`, and any other answers `SharingOver`, which ends the limit.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use parking_lot::Mutex;
+use tokio::time::sleep;
 
 use super::Hosting;
 use crate::{
@@ -18,12 +19,19 @@ use crate::{
     room::{peers::PeerMessage, shared::rollout::shares_at_start},
 };
 
-const SHARING_MAX: Duration = Duration::from_secs(5);
+const ABSENT_WAIT: Duration = Duration::from_secs(5);
+/// How long the servers then get to divide the rest, before any may take it all.
+const REST_WAIT: Duration = Duration::from_secs(2);
 /// How many open rooms a join by type checks for one that runs.
 const OPEN_ROOMS_MAX: usize = 16;
 
-/// While this server shares: the servers that are known to have started too.
-pub(super) type Sharing = Mutex<Option<BTreeSet<ServerId>>>;
+/// The state of a server while it shares.
+#[derive(Clone)]
+pub(super) struct Sharing {
+    /// The servers that are known to have started too.
+    started: BTreeSet<ServerId>,
+    awaits_absent: bool,
+}
 
 impl Hosting {
     /// Call after the registration, before the first claim and the first event.
@@ -34,11 +42,16 @@ impl Hosting {
         {
             return;
         }
-        *self.sharing.lock() = Some(BTreeSet::new());
+        *self.sharing.lock() = Some(Sharing { started: BTreeSet::new(), awaits_absent: true });
         self.local.shared.waker.set_claims_ownerless(true);
         let hosting = Arc::clone(self);
         self.local.spawn_until_stopped(async move {
-            tokio::time::sleep(SHARING_MAX).await;
+            sleep(ABSENT_WAIT).await;
+            if hosting.is_sharing() {
+                // This server gets the message too.
+                hosting.local.shared.peers.send_soon(None, PeerMessage::Sharing { awaits_absent: false });
+            }
+            sleep(REST_WAIT).await;
             hosting.end_sharing_everywhere();
         });
     }
@@ -47,9 +60,14 @@ impl Hosting {
         self.sharing.lock().is_some()
     }
 
-    pub(crate) fn on_sharing(&self, other: &ServerId) {
+    pub(crate) fn on_sharing(&self, other: &ServerId, awaits_absent: bool) {
         match &mut *self.sharing.lock() {
-            Some(started) => _ = started.insert(other.clone()),
+            Some(sharing) => {
+                sharing.started.insert(other.clone());
+                if !awaits_absent && std::mem::take(&mut sharing.awaits_absent) {
+                    self.claim_now.notify_one();
+                }
+            }
             // To all, because this node may not know of the other's registration yet.
             None => self.local.shared.peers.send_soon(None, PeerMessage::SharingOver {}),
         }
@@ -87,9 +105,11 @@ impl Hosting {
 
     /// Returns how many rooms this server may have after it has claimed ownerless ones.
     pub(super) async fn rooms_max(&self, room_types: &[RoomType]) -> AdapterResult<usize> {
-        let (adapter, started) = (&self.local.adapter, self.sharing.lock().clone());
-        let Some((started, registry)) = started.zip(adapter.internal()) else { return Ok(usize::MAX) };
-        self.local.shared.peers.send_soon(None, PeerMessage::Sharing {});
+        let (adapter, sharing) = (&self.local.adapter, self.sharing.lock().clone());
+        let Some((Sharing { started, awaits_absent }, registry)) = sharing.zip(adapter.internal()) else {
+            return Ok(usize::MAX);
+        };
+        self.local.shared.peers.send_soon(None, PeerMessage::Sharing { awaits_absent });
         // A local read could lack a server that has started.
         let servers = adapter.servers(Consistency::Linearizable).await?;
         if !is_cluster_starting(&started, &servers) {
@@ -97,7 +117,8 @@ impl Hosting {
             return Ok(usize::MAX);
         }
         let rooms = usize::try_from(adapter.totals(&self.local.options.server_id).await?.rooms).unwrap_or(usize::MAX);
-        Ok(share(room_types, rooms, &registry.survey().await?, &servers, registry.member_count()))
+        let members = if awaits_absent { registry.member_count() } else { servers.len() };
+        Ok(share(room_types, rooms, &registry.survey().await?, &servers, members))
     }
 
     fn end_sharing_everywhere(&self) {
