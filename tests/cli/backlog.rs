@@ -106,11 +106,9 @@ async fn operate(cluster: &Cluster) {
 
 #[tokio::test]
 #[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
-async fn misspelled_service_is_logged_and_failing_admit_is_a_problem() {
+async fn failing_admit_and_misspelled_service_are_problems() {
     let cluster = start(&["--adapter", "memory"]).await;
     let node = cluster.any();
-    call(&node.ops, "request", None, &json!({ "roomId": "lobby", "type": "gift", "data": "shpo" })).await;
-    assert!(node.log().contains(r#"no such service service="shpo""#), "{}", node.log());
     for failures in 0..5 {
         if failures == 4 {
             until_check_gives(node, 0, "").await;
@@ -119,4 +117,7 @@ async fn misspelled_service_is_logged_and_failing_admit_is_a_problem() {
         assert!(player.join_with(json!({ "roomId": "lobby" })).await.is_err());
     }
     until_check_gives(node, 3, "`admit` of type lobby keeps failing").await;
+    call(&node.ops, "request", None, &json!({ "roomId": "lobby", "type": "gift", "data": "shpo" })).await;
+    assert!(node.log().contains(r#"no such service service="shpo""#), "{}", node.log());
+    until_check_gives(node, 3, "writes to service shpo are lost").await;
 }
