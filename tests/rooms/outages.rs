@@ -104,7 +104,7 @@ async fn seat_granted_after_the_drain_of_a_stop_starts_no_room() {
     let step = |number: u32| tokio::time::sleep(Duration::from_millis(10) * number);
     // The stop waits in the read before it unregisters.
     let reads = || flaky.read_gate.get_or_init(|| Semaphore::new(0));
-    let stop = async {
+    let shutdown = async {
         step(1).await;
         reads();
         manager.stop(true).await.expect("a stop");
@@ -116,7 +116,7 @@ async fn seat_granted_after_the_drain_of_a_stop_starts_no_room() {
         reads().add_permits(1);
     };
     step(1).await;
-    let (refusal, (), ()) = tokio::join!(ann.enter_fails(&manager), stop, answers);
+    let (refusal, (), ()) = tokio::join!(ann.enter_fails(&manager), shutdown, answers);
     assert!(matches!(refusal, JoinError::Unavailable(_)), "{refusal:?}");
     assert_eq!(script.creations(), 0);
 }
