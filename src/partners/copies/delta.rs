@@ -6,12 +6,14 @@
 
 /// Block size of the index, and the minimum length of a range that is found with it.
 const BLOCK: usize = 16;
-/// The minimum length of a range that follows a changed number. A shorter one saves less than its step takes.
+/// The minimum length of a range between two changed numbers. A shorter one saves less than its step takes.
 const RANGE_MIN: usize = 6;
+/// The minimum length of a guess. Different items of a list share their keys, but rarely this much.
+const GUESS_MIN: usize = 40;
 /// A longer run of digits is no number, but a text such as a map of tiles.
 const DIGITS_MAX: usize = 32;
-/// The most numbers in a row that are skipped, such as those of a quaternion.
-const NUMBERS_MAX: usize = 4;
+/// The most numbers that are skipped before a guess, such as those of a position.
+const NUMBERS_MAX: usize = 3;
 /// Guesses in a row are checked ever less often, down to one in this many.
 const CHECK_EVERY: usize = 32;
 /// A guess that yields a range of this length needs no check.
@@ -37,18 +39,13 @@ impl Common {
 
 /// Computes the delta from `old` to `new`.
 pub(super) fn between(old: &[u8], new: &[u8]) -> Vec<u8> {
-    let mut matcher = Matcher { old, new, index: None, guesses: 0 };
-    let (mut delta, mut last) = (Vec::new(), Common::default());
-    let mut is_in_order = true;
-    // After a jump, the items may have another order. A guess would then pair different items.
-    while let Some(next) = if is_in_order { matcher.next_after(last) } else { matcher.search(last) } {
-        let added = &new[last.new_end()..next.new];
-        write_step(&mut delta, added, next.old, next.length);
-        is_in_order = next.old.abs_diff(last.old_end() + added.len()) <= BLOCK;
-        last = next;
+    let (mut delta, mut done) = (Vec::new(), 0);
+    for range in (Matcher { old, new, index: None, ranges: Vec::new(), guesses: 0 }).find_all() {
+        write_step(&mut delta, &new[done..range.new], range.old, range.length);
+        done = range.new_end();
     }
-    if last.new_end() < new.len() {
-        write_step(&mut delta, &new[last.new_end()..], 0, 0);
+    if done < new.len() {
+        write_step(&mut delta, &new[done..], 0, 0);
     }
     delta
 }
@@ -57,24 +54,41 @@ struct Matcher<'a> {
     old: &'a [u8],
     new: &'a [u8],
     index: Option<Index>,
+    ranges: Vec<Common>,
     /// How many ranges in a row were short, and found by skipping numbers.
     guesses: usize,
 }
 
 impl Matcher<'_> {
-    fn next_after(&mut self, last: Common) -> Option<Common> {
-        if self.old.len() < BLOCK {
-            return None;
+    fn find_all(mut self) -> Vec<Common> {
+        let mut is_in_order = true;
+        // After a jump, the items may have another order. A guess would then pair different items.
+        while let Some(next) = is_in_order.then(|| self.guess()).flatten().or_else(|| self.search()) {
+            let last = self.last();
+            is_in_order = next.old.abs_diff(last.old_end() + next.new - last.new_end()) <= BLOCK;
+            self.ranges.push(next);
         }
-        let Some(guess) = self.after_numbers(last) else { return self.search(last) };
+        self.ranges
+    }
+
+    fn last(&self) -> Common {
+        self.ranges.last().copied().unwrap_or_default()
+    }
+
+    fn guess(&mut self) -> Option<Common> {
+        let count = self.ranges.len();
+        let Some(guess) = self.after_numbers() else {
+            self.ranges.truncate(count);
+            return None;
+        };
         if guess.length >= LONG_RANGE {
             self.guesses = 0;
             return Some(guess);
         }
-        // The items of a list have the same keys, so a guess also fits after they have shifted.
+        // Items may be so much alike that a guess also fits after they have shifted.
         self.guesses += 1;
         if (self.guesses.is_power_of_two() || self.guesses.is_multiple_of(CHECK_EVERY))
-            && let Some(longer) = self.longer_than(guess, last)
+            && let Some(longer) = self.longer_than(guess)
         {
             self.guesses = 0;
             return Some(longer);
@@ -82,23 +96,24 @@ impl Matcher<'_> {
         Some(guess)
     }
 
-    /// Most changes are those of numbers, after which both sides continue alike.
-    fn after_numbers(&self, mut last: Common) -> Option<Common> {
+    /// Most changes are those of numbers, after which both sides continue alike. Adds the ranges between the numbers.
+    fn after_numbers(&mut self) -> Option<Common> {
+        let mut last = self.last();
         for _ in 0..NUMBERS_MAX {
             let (old, new) = (number_end(self.old, last.old_end())?, number_end(self.new, last.new_end())?);
             last = Common { old, new, length: common_length(&self.old[old..], &self.new[new..]) };
             match last.length {
-                0 => break,
-                RANGE_MIN.. => return Some(last),
-                _ => {}
+                1..RANGE_MIN => {}
+                RANGE_MIN..BLOCK => self.ranges.push(last),
+                length => return (length >= GUESS_MIN).then_some(last),
             }
         }
         None
     }
 
     /// Looks for a range that includes all of `guess`, and at least a block more.
-    fn longer_than(&mut self, guess: Common, last: Common) -> Option<Common> {
-        let (old, new) = (self.old, self.new);
+    fn longer_than(&mut self, guess: Common) -> Option<Common> {
+        let (old, new, last) = (self.old, self.new, self.last());
         let index = self.index.get_or_insert_with(|| Index::of(old));
         let starts = guess.new_end().saturating_sub(BLOCK / 2).max(guess.new)..guess.new_end() + BLOCK;
         let mut found = starts.filter_map(|at| Some((index.find(old, block_at(new, at)?)?, at)));
@@ -106,10 +121,10 @@ impl Matcher<'_> {
         found.find_map(|offsets| Some(around(old, new, offsets, last)).filter(is_longer))
     }
 
-    fn search(&mut self, last: Common) -> Option<Common> {
-        let (old, new) = (self.old, self.new);
+    fn search(&mut self) -> Option<Common> {
+        let (old, new, last) = (self.old, self.new, self.last());
         let (mut beside, mut at) = (last.old_end(), last.new_end());
-        block_at(new, at)?;
+        block_at(old, 0).and(block_at(new, at))?;
         let index = self.index.get_or_insert_with(|| Index::of(old));
         self.guesses = 0;
         loop {
@@ -258,6 +273,25 @@ mod tests {
             assert!(delta.len() < 1000 / usize::from(every) * 28 + 800, "{first}, {every}: {} bytes", delta.len());
             assert_eq!(apply(&old, &delta, new.len()), Some(new));
         }
+    }
+
+    #[test]
+    fn unchanged_fields_of_moving_things_are_not_sent_again_after_a_removal() {
+        let (old, new) = (things(0..1000, 1, 0.0), things((0..1000).filter(|id| id % 11 != 0), 1, 5.0));
+        let delta = between(&old, &new);
+        assert!(delta.len() < 909 * 28, "{} bytes", delta.len());
+        assert_eq!(apply(&old, &delta, new.len()), Some(new));
+    }
+
+    #[test]
+    fn swapped_positions_are_not_sent_again() {
+        let mut positions: Vec<_> = (0..1000).map(|id| f64::from(id).sin_cos()).collect();
+        let old = serde_json::to_vec(&positions).unwrap();
+        (0..50).for_each(|pair| positions.swap(pair * 20, pair * 20 + 1));
+        let new = serde_json::to_vec(&positions).unwrap();
+        let delta = between(&old, &new);
+        assert!(delta.len() < 50 * 24, "{} bytes", delta.len());
+        assert_eq!(apply(&old, &delta, new.len()), Some(new));
     }
 
     #[test]
