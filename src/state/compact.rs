@@ -105,8 +105,8 @@ struct Level {
 impl<'a> Encoder<'a> {
     fn new(both: Both<'a>) -> Self {
         // Preallocate roughly enough for a patch in which every value has changed.
-        let data = Vec::with_capacity(both.new.nodes.len() * 2);
-        Self { both, steps: Vec::new(), data, names: Vec::new(), finds_shifts: false }
+        let (steps, data) = (Vec::with_capacity(64), Vec::with_capacity(both.new.nodes.len() * 4));
+        Self { both, steps, data, names: Vec::new(), finds_shifts: false }
     }
 
     /// Writes the steps that turn one list or object into another. Writes nothing and returns `false` if they are

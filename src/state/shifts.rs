@@ -2,15 +2,19 @@
 //!
 //! Items have no ids, so they are recognised by their values. A wrong guess costs time, but never changes the result.
 
+use std::ops::Range;
+
 use super::{
     changes::{Both, Change, Children},
-    tape::Node,
+    tape::{Node, Tape},
 };
 
 /// A list's patch with fewer bytes than this is not worth a search.
 const BYTES_MIN: usize = 48;
 /// Positions are compared by at least two items and this many nodes, since single numbers are often equal by chance.
 const SAMPLE_NODES_MIN: usize = 16;
+/// The most values of an item that are looked for in other items before a search.
+const PROBES_MAX: usize = 32;
 /// All searches in a list together compare at most this many times its nodes, and `SPARE_NODES` more.
 const BUDGET_FACTOR: usize = 8;
 const SPARE_NODES: usize = 4096;
@@ -74,8 +78,40 @@ impl<'a> Shifts<'a> {
         let budget = children.new.len() * BUDGET_FACTOR + SPARE_NODES;
         // A larger patch is worth a longer search: 3 items for the smallest, 50 for 10 KB.
         let mut shifts = Self { both, children, reach: bytes.isqrt() / 2, budget };
+        if !shifts.has_shifted_value(position) {
+            return None;
+        }
         shifts.search(position, shifts.sample(position))?;
         Some(Self { budget, ..shifts })
+    }
+
+    /// Whether an item within reach has one of the values that changed at `position`. Items that change in place mostly
+    /// fail this test, which is much cheaper than a search.
+    fn has_shifted_value(&self, (before, now): Position) -> bool {
+        let Both { old, new, .. } = self.both;
+        let changed = (0..new.after(now) - now).filter(|place| !old.is_same_node(before + place, new, now + place));
+        changed.take(PROBES_MAX).any(|place| {
+            self.occurs_in(old, before..self.children.old.end, place, (new, now + place))
+                || self.occurs_in(new, now..self.children.new.end, place, (old, before + place))
+        })
+    }
+
+    /// Whether one of the `items` within reach of the first has the node `at` of `other` at this `place`.
+    #[inline]
+    fn occurs_in(&self, tape: &Tape, items: Range<usize>, place: usize, (other, at): (&Tape, usize)) -> bool {
+        let (wanted, nodes, mut item) = (other.node(at), &tape.nodes[..items.end], items.start);
+        for _ in 0..self.reach {
+            item += 1 + nodes.get(item).map_or(0, |node| node.descendants());
+            let is_same = match (wanted, nodes.get(item + place)) {
+                (_, None) => break,
+                (Node::Number(one), Some(node)) => matches!(node, Node::Number(another) if one == *another),
+                _ => other.is_same_node(at, tape, item + place),
+            };
+            if is_same {
+                return true;
+            }
+        }
+        false
     }
 
     /// Reports the changes of all items in order.

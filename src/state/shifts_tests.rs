@@ -70,6 +70,17 @@ fn list_whose_items_change_in_place_is_not_aligned() {
 }
 
 #[test]
+fn only_a_list_with_a_shifted_value_is_searched() {
+    let numbers = |first: u16| tape(&(first..first + 100).map(|id| f32::from(id).sin()).collect::<Vec<_>>());
+    for (first, is_searched) in [(97, true), (103, true), (100, false), (5000, false)] {
+        let (old, new) = (numbers(100), numbers(first));
+        let both = Both::new(&old, &new);
+        let shifts = Shifts { both, children: both.children(0, 0), reach: 3, budget: 0 };
+        assert_eq!(shifts.has_shifted_value((1, 1)), is_searched, "from {first}");
+    }
+}
+
+#[test]
 fn shuffled_list_takes_a_linear_number_of_comparisons() {
     let shuffled = |factor: u32| (0..10_000).map(move |at| u16::try_from(at * factor % 10_007).unwrap());
     let [old, new] = [1, 7919].map(|factor| tape(&shuffled(factor).map(|id| thing(id, 0, 1)).collect::<Vec<_>>()));
