@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use super::{
     changes::{Both, Change, Children},
+    pattern::{Edit, Pattern, Scalars},
     shifts::{CostliestPair, Shifts},
     tape::{DOUBLE, INT, LARGE, Node, Number, SINGLE, Tape},
 };
@@ -99,6 +100,8 @@ struct Level {
     counted: Option<(u8, usize)>,
     /// The byte range of the steps nested in the most recent `INTO` step.
     last: Option<Range<usize>>,
+    /// The pattern that the steps of `last` stand for, if it is known.
+    pattern: Option<Pattern>,
     costliest: CostliestPair,
 }
 
@@ -142,26 +145,49 @@ impl<'a> Encoder<'a> {
         true
     }
 
-    /// Fast path of [`changes`](Self::changes) for tuples, such as `[x, y]`. Returns `None` for other values.
+    /// Fast path for small structs and tuples of scalars, such as `[x, y]`. Writes the changed values, but no steps.
+    /// Writes nothing and returns `None` for other values.
     #[inline]
-    fn tuple_changes(&mut self, old_at: usize, new_at: usize) -> Option<bool> {
-        let (before, now) = (tuple(self.both.old, old_at)?, tuple(self.both.new, new_at)?);
-        if before.len() != now.len() {
+    fn changed_scalars(&mut self, old_at: usize, new_at: usize) -> Option<Pattern> {
+        let Both { old, new, .. } = self.both;
+        let (now, before) = (Scalars::at(new, new_at)?, Scalars::at(old, old_at)?);
+        if before.nodes.len() != now.nodes.len() {
             return None;
         }
-        let (start, mut level) = (self.steps.len(), Level::default());
-        for (place, pair) in (1..).zip(before.iter().zip(now)) {
+        let (start, mut pattern) = (self.data.len(), Pattern::UNCHANGED);
+        for (place, pair) in before.nodes.iter().zip(now.nodes).enumerate() {
             match pair {
-                (Node::Number(first), Node::Number(second)) if first == second => level.skipped += 1,
-                (_, Node::Number(number)) => self.set_number(&mut level, *number),
-                _ => self.child(&mut level, old_at + place, new_at + place),
+                (Node::Name(first), Node::Name(second)) if std::ptr::eq(*first, *second) => {}
+                (Node::Number(first), Node::Number(second)) if first == second => {}
+                (_, Node::Number(number)) => {
+                    let number = readable(*number);
+                    self.number(number);
+                    pattern.set(now.child(place), Edit::Number(number.kind));
+                }
+                _ if old.is_same_node(old_at + 1 + place, new, new_at + 1 + place) => {}
+                _ if now.is_key(place) || (self.finds_shifts && now.is_list_of_texts()) => {
+                    self.data.truncate(start);
+                    return None;
+                }
+                _ => {
+                    self.value(new_at + 1 + place);
+                    pattern.set(now.child(place), Edit::Other);
+                }
             }
         }
-        let is_changed = self.steps.len() > start;
-        if is_changed {
-            self.steps.push(END);
+        Some(pattern)
+    }
+
+    fn steps_of(&mut self, pattern: Pattern) {
+        let mut level = Level::default();
+        for edit in pattern.edits() {
+            match edit {
+                Edit::Unchanged => level.skipped += 1,
+                Edit::Number(kind) => self.count(&mut level, NUMBERS, kind),
+                Edit::Other => self.step(&mut level, SET),
+            }
         }
-        Some(is_changed)
+        self.steps.push(END);
     }
 
     /// Writes the list that began at `start` again with its shifts, and keeps the shorter of both.
@@ -269,14 +295,23 @@ impl<'a> Encoder<'a> {
     }
 
     fn inner(&mut self, level: &mut Level, old_at: usize, new_at: usize) {
+        let pattern = self.changed_scalars(old_at, new_at);
+        match pattern {
+            Some(Pattern::UNCHANGED) => return level.skipped += 1,
+            Some(_) if pattern == level.pattern => return self.count(level, AGAIN, 0),
+            _ => {}
+        }
         let start = self.steps.len();
         append(level.skipped << 3 | u64::from(INTO), &mut self.steps);
         let inner = self.steps.len();
-        if !self.tuple_changes(old_at, new_at).unwrap_or_else(|| self.changes(old_at, new_at)) {
+        if let Some(pattern) = pattern {
+            self.steps_of(pattern);
+        } else if !self.changes(old_at, new_at) {
             self.steps.truncate(start);
             level.skipped += 1;
             return;
         }
+        level.pattern = pattern;
         // Similar children, such as moving players, often repeat the previous child's steps.
         if level.last.clone().is_some_and(|last| self.steps.get(last) == self.steps.get(inner..)) {
             self.steps.truncate(start);
@@ -373,14 +408,6 @@ impl<'a> Encoder<'a> {
             _ => append(number.bits, &mut self.data),
         }
     }
-}
-
-/// The items of the value at `at`, if it is a list of at most four scalars. Without a number, it may be a short chat.
-#[inline]
-fn tuple(tape: &Tape, at: usize) -> Option<&[Node]> {
-    let [Node::List { items: items @ ..=4, nodes }, rest @ ..] = tape.nodes.get(at..)? else { return None };
-    let has_number = |items: &&[Node]| items.iter().any(|item| matches!(item, Node::Number(_)));
-    rest.get(..*items as usize).filter(|_| items == nodes).filter(has_number)
 }
 
 /// Converts an integer to `f64` if its encoding needs more than 53 bits, which JavaScript cannot decode exactly.

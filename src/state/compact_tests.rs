@@ -163,16 +163,19 @@ pub(in crate::state) fn whole(tape: &Tape) -> Copy {
     copy
 }
 
-pub(in crate::state) fn values() -> impl Strategy<Value = Value> {
-    let leaf = prop_oneof![
+fn scalars() -> impl Strategy<Value = Value> {
+    prop_oneof![
         Just(Value::Null),
         any::<bool>().prop_map(Value::from),
         (-3_i64..300).prop_map(Value::from),
         (-1_i64 << 53..1 << 53).prop_map(Value::from),
         any::<f64>().prop_map(Value::from),
         "[a-cß]{0,3}".prop_map(Value::from),
-    ];
-    leaf.prop_recursive(4, 60, 8, |inner| {
+    ]
+}
+
+pub(in crate::state) fn values() -> impl Strategy<Value = Value> {
+    scalars().prop_recursive(4, 60, 8, |inner| {
         prop_oneof![
             prop::collection::vec(inner.clone(), 0..8).prop_map(Value::from),
             prop::collection::btree_map("[a-e0-9]", inner, 0..8).prop_map(|pairs| pairs.into_iter().collect()),
@@ -192,6 +195,31 @@ proptest! {
             }
             prop_assert_eq!(&copy, &whole(new));
         }
+    }
+
+    #[test]
+    fn similar_structs_and_tuples_are_patched_whichever_of_their_fields_change(
+        fields in prop::collection::vec(scalars(), 1..20),
+        edits in prop::collection::vec(prop::collection::vec((0..20_usize, scalars()), 0..3), 3),
+        choices in prop::collection::vec(0..3_usize, 8),
+    ) {
+        let edited = |choice: &usize| {
+            let mut edited = fields.clone();
+            for (at, value) in &edits[*choice] {
+                edited[at % fields.len()] = value.clone();
+            }
+            edited
+        };
+        let as_both = |items: Vec<Vec<Value>>| {
+            let structs: Vec<BTreeMap<_, _>> = items.iter().map(|item| item.iter().enumerate().collect()).collect();
+            tape(&(&items, structs))
+        };
+        let (old, new) = (as_both(vec![fields.clone(); 8]), as_both(choices.iter().map(edited).collect()));
+        let mut copy = whole(&old);
+        if let Some(patch) = new.compact_changes(&old, false) {
+            copy.receive(&patch);
+        }
+        prop_assert_eq!(copy, whole(&new));
     }
 }
 

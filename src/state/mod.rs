@@ -19,6 +19,7 @@ mod compact;
 mod compact_reader;
 mod json;
 mod lossy;
+mod pattern;
 mod rounding;
 mod shifts;
 mod tape;

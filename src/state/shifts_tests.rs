@@ -61,6 +61,12 @@ fn shifting_list_takes_at_most_half_more_bytes_than_a_map() {
 }
 
 #[test]
+fn short_chat_in_a_state_sends_only_its_new_line() {
+    let chat = |first: u16| json!({ "chat": (first..first + 4).map(|id| format!("line {id:30}")).collect::<Vec<_>>() });
+    assert!(bytes(&chat(0), &chat(1)) < 60);
+}
+
+#[test]
 fn list_whose_items_change_in_place_is_not_aligned() {
     for every in [1, 2, 10] {
         let [old, new] = [0, 1].map(|tick| tape(&(0..100).map(|id| thing(id, tick, every)).collect::<Vec<_>>()));
