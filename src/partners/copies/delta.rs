@@ -10,6 +10,8 @@ const BLOCK: usize = 16;
 const RANGE_MIN: usize = 6;
 /// The minimum length of a guess. Different items of a list share their keys, but rarely this much.
 const GUESS_MIN: usize = 40;
+/// The minimum distance between two ranges that is worth a look for shorter ones.
+const GAP_MIN: usize = 32;
 /// A longer run of digits is no number, but a text such as a map of tiles.
 const DIGITS_MAX: usize = 32;
 /// The most numbers that are skipped before a guess, such as those of a position.
@@ -66,8 +68,12 @@ impl Matcher<'_> {
         while let Some(next) = is_in_order.then(|| self.guess()).flatten().or_else(|| self.search()) {
             let last = self.last();
             is_in_order = next.old.abs_diff(last.old_end() + next.new - last.new_end()) <= BLOCK;
+            if next.new - last.new_end() >= GAP_MIN {
+                self.fill_gap(next.new);
+            }
             self.ranges.push(next);
         }
+        self.fill_gap(self.new.len());
         self.ranges
     }
 
@@ -100,8 +106,7 @@ impl Matcher<'_> {
     fn after_numbers(&mut self) -> Option<Common> {
         let mut last = self.last();
         for _ in 0..NUMBERS_MAX {
-            let (old, new) = (number_end(self.old, last.old_end())?, number_end(self.new, last.new_end())?);
-            last = Common { old, new, length: common_length(&self.old[old..], &self.new[new..]) };
+            last = after_number(self.old, self.new, last)?;
             match last.length {
                 1..RANGE_MIN => {}
                 RANGE_MIN..BLOCK => self.ranges.push(last),
@@ -109,6 +114,17 @@ impl Matcher<'_> {
             }
         }
         None
+    }
+
+    /// Adds the ranges between changed numbers up to `end`, which are too short for a search.
+    fn fill_gap(&mut self, end: usize) {
+        let mut last = self.last();
+        while let Some(next) = after_number(self.old, &self.new[..end], last).filter(|next| next.length > 0) {
+            if next.length >= RANGE_MIN {
+                self.ranges.push(next);
+            }
+            last = next;
+        }
     }
 
     /// Looks for a range that includes all of `guess`, and at least a block more.
@@ -144,6 +160,13 @@ fn around(old: &[u8], new: &[u8], (start, at): (usize, usize), last: Common) -> 
     let earlier = old[..start].iter().rev().zip(new[last.new_end()..at].iter().rev());
     let before = earlier.take_while(|(a, b)| a == b).count();
     Common { old: start - before, new: at - before, length: before + common_length(&old[start..], &new[at..]) }
+}
+
+/// What both have in common after the numbers that follow `last`.
+#[inline]
+fn after_number(old: &[u8], new: &[u8], last: Common) -> Option<Common> {
+    let ends = (number_end(old, last.old_end())?, number_end(new, last.new_end())?);
+    Some(Common { old: ends.0, new: ends.1, length: common_length(&old[ends.0..], &new[ends.1..]) })
 }
 
 fn number_end(text: &[u8], start: usize) -> Option<usize> {
@@ -280,6 +303,15 @@ mod tests {
         let (old, new) = (things(0..1000, 1, 0.0), things((0..1000).filter(|id| id % 11 != 0), 1, 5.0));
         let delta = between(&old, &new);
         assert!(delta.len() < 909 * 28, "{} bytes", delta.len());
+        assert_eq!(apply(&old, &delta, new.len()), Some(new));
+    }
+
+    #[test]
+    fn keys_of_small_things_are_not_sent_again() {
+        let thing = |id: u32, moved: u32| format!(r#"{{"x":{},"y":{}}}"#, id * 7000 + moved, id * 3000 + moved);
+        let [old, new] = [11, 22].map(|moved| (0..1000).map(|id| thing(id, moved)).collect::<String>().into_bytes());
+        let delta = between(&old, &new);
+        assert!(delta.len() < 1000 * 15, "{} bytes", delta.len());
         assert_eq!(apply(&old, &delta, new.len()), Some(new));
     }
 
