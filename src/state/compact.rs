@@ -165,7 +165,7 @@ impl<'a> Encoder<'a> {
                     pattern.set(now.child(place), Edit::Number(number.kind));
                 }
                 _ if old.is_same_node(old_at + 1 + place, new, new_at + 1 + place) => {}
-                _ if now.is_key(place) || (self.finds_shifts && now.is_list_of_texts()) => {
+                _ if now.is_key(place) => {
                     self.data.truncate(start);
                     return None;
                 }
@@ -174,6 +174,15 @@ impl<'a> Encoder<'a> {
                     pattern.set(now.child(place), Edit::Other);
                 }
             }
+        }
+        // A short list may shift too.
+        let (lists, bytes) = ((old_at, new_at), self.data.len() - start);
+        if self.finds_shifts
+            && !now.is_object
+            && Shifts::suspected(self.both, lists, &CostliestPair::default(), bytes).is_some()
+        {
+            self.data.truncate(start);
+            return None;
         }
         Some(pattern)
     }

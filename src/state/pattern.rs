@@ -4,9 +4,7 @@
 
 use super::tape::{Node, Tape};
 
-const FIELDS_MAX: u32 = u64::BITS / CODE_BITS;
-/// A longer list may shift, so it does not count as a tuple.
-const TUPLE_MAX: u32 = 8;
+const CHILDREN_MAX: u32 = u64::BITS / CODE_BITS;
 const CODE_BITS: u32 = 4;
 
 /// What has happened to a child.
@@ -52,7 +50,7 @@ impl Pattern {
 #[derive(Clone, Copy)]
 pub(super) struct Scalars<'a> {
     pub(super) nodes: &'a [Node],
-    is_object: bool,
+    pub(super) is_object: bool,
 }
 
 impl<'a> Scalars<'a> {
@@ -60,8 +58,8 @@ impl<'a> Scalars<'a> {
     pub(super) fn at(tape: &'a Tape, at: usize) -> Option<Self> {
         let (first, rest) = tape.nodes.get(at..)?.split_first()?;
         let is_object = match *first {
-            Node::Object { pairs: pairs @ ..=FIELDS_MAX, nodes } if nodes == pairs * 2 => true,
-            Node::List { items: items @ ..=TUPLE_MAX, nodes } if nodes == items => false,
+            Node::Object { pairs: pairs @ ..=CHILDREN_MAX, nodes } if nodes == pairs * 2 => true,
+            Node::List { items: items @ ..=CHILDREN_MAX, nodes } if nodes == items => false,
             _ => return None,
         };
         Some(Self { nodes: rest.get(..first.descendants())?, is_object })
@@ -75,10 +73,5 @@ impl<'a> Scalars<'a> {
 
     pub(super) fn is_key(self, place: usize) -> bool {
         self.is_object && place.is_multiple_of(2)
-    }
-
-    /// Such a list may be a short chat, which shifts.
-    pub(super) fn is_list_of_texts(self) -> bool {
-        !self.is_object && self.nodes.iter().all(|item| matches!(item, Node::Text { .. }))
     }
 }

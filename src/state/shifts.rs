@@ -73,8 +73,12 @@ impl<'a> Shifts<'a> {
             return None;
         }
         let children = both.children(lists.0, lists.1);
-        // Numbers are not noted. A series of them shifts from its start.
-        let position = costliest.first.unwrap_or((children.old.start, children.new.start));
+        // Numbers are not noted. A series of them shifts from its start, where some may be equal by chance.
+        let position = costliest.first.or_else(|| {
+            let is_kept =
+                |&(old, new): &Position| both.new.after(new) == new + 1 && both.old.is_same_node(old, both.new, new);
+            children.old.clone().zip(children.new.clone()).take(SAMPLE_NODES_MIN).find(|position| !is_kept(position))
+        })?;
         let budget = children.new.len() * BUDGET_FACTOR + SPARE_NODES;
         // A larger patch is worth a longer search: 3 items for the smallest, 50 for 10 KB.
         let mut shifts = Self { both, children, reach: bytes.isqrt() / 2, budget };

@@ -61,9 +61,17 @@ fn shifting_list_takes_at_most_half_more_bytes_than_a_map() {
 }
 
 #[test]
-fn short_chat_in_a_state_sends_only_its_new_line() {
-    let chat = |first: u16| json!({ "chat": (first..first + 4).map(|id| format!("line {id:30}")).collect::<Vec<_>>() });
-    assert!(bytes(&chat(0), &chat(1)) < 60);
+fn shifted_scalars_send_only_the_new_one() {
+    let line = |id| json!(format!("line {id:30}"));
+    let line_or_null = |id| if id % 6 == 0 { Value::Null } else { line(id) };
+    let number = |id: u16| json!(f64::from(id).sin());
+    let first_is_repeated = |id: u16| number(id.max(3));
+    let lists: [(u16, &dyn Fn(u16) -> Value); 4] =
+        [(4, &line), (8, &line_or_null), (8, &number), (99, &first_is_repeated)];
+    for (length, item) in lists {
+        let state = |first: u16| json!({ "list": (first..first + length).map(item).collect::<Vec<_>>() });
+        assert!(bytes(&state(0), &state(1)) < 60, "{}", state(0));
+    }
 }
 
 #[test]
