@@ -82,7 +82,9 @@ impl<'a> Shifts<'a> {
         let budget = children.new.len() * BUDGET_FACTOR + SPARE_NODES;
         // A larger patch is worth a longer search: 3 items for the smallest, 50 for 10 KB.
         let mut shifts = Self { both, children, reach: bytes.isqrt() / 2, budget };
-        if !shifts.has_shifted_value(position) {
+        // The first of a pair may be a new item.
+        let second = costliest.first.map(|(old, new)| (both.old.after(old), both.new.after(new)));
+        if !shifts.has_shifted_value(position) && !second.is_some_and(|second| shifts.has_shifted_value(second)) {
             return None;
         }
         shifts.search(position, shifts.sample(position))?;
