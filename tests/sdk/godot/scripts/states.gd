@@ -6,9 +6,6 @@ const Compact := preload("res://addons/roomraft/internal/compact.gd")
 
 func test_each_state_is_the_servers_and_stays_so() -> void:
 	_replay("message")
-
-
-func test_each_state_is_the_servers_when_lists_shift() -> void:
 	_replay("shifted")
 
 
