@@ -141,4 +141,14 @@ proptest! {
         copy.receive(&patch);
         prop_assert_eq!(copy, whole(&new));
     }
+
+    #[test]
+    #[cfg(feature = "client")]
+    fn rust_client_applies_a_patch_with_shifts((old, new) in edited_lists()) {
+        use crate::state::{Compact, Tree};
+        let apply = |message: Vec<u8>, state| Compact::of(&message).unwrap().apply(state).unwrap();
+        let (old, new) = (tape(&(old, 0)), tape(&(new, 1)));
+        let [before, after] = [&old, &new].map(|tape| apply(tape.to_compact(false), Tree::Null));
+        prop_assert_eq!(apply(new.compact_changes_with_shifts(&old, false).unwrap(), before), after);
+    }
 }
