@@ -200,7 +200,7 @@ proptest! {
     #[test]
     fn similar_structs_and_tuples_are_patched_whichever_of_their_fields_change(
         fields in prop::collection::vec(scalars(), 1..20),
-        edits in prop::collection::vec(prop::collection::vec((0..20_usize, scalars()), 0..3), 3),
+        edits in prop::collection::vec(prop::collection::vec((0..20_usize, prop_oneof![scalars(), values()]), 0..3), 3),
         choices in prop::collection::vec(0..3_usize, 8),
     ) {
         let edited = |choice: &usize| {
