@@ -41,7 +41,7 @@ pub(crate) fn corpus() -> NamedTempFile {
     let mut messages = Vec::new();
     for turn in 0..2_000 {
         let mut state = states().new_tree(&mut runner).expect("a state").current();
-        if turn >= 1_900 {
+        if turn >= 1_850 {
             state = json!({ "board": { "size": 8 }, "players": [{ "x": turn }, { "x": -turn }], "rest": state });
             state["bullets"] = bullets(turn);
         }
