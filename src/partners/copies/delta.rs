@@ -12,6 +12,8 @@ const RANGE_MIN: usize = 6;
 const GUESS_MIN: usize = 40;
 /// The minimum distance between two ranges that is worth a look for shorter ones.
 const GAP_MIN: usize = 32;
+/// After this many numbers without a range between them, the rest of a gap counts as a list of plain numbers.
+const MISSES_MAX: usize = 16;
 /// A longer run of digits is no number, but a text such as a map of tiles.
 const DIGITS_MAX: usize = 32;
 /// The most numbers that are skipped before a guess, such as those of a position.
@@ -63,11 +65,13 @@ struct Matcher<'a> {
 
 impl Matcher<'_> {
     fn find_all(mut self) -> Vec<Common> {
-        let mut is_in_order = true;
-        // After a jump, the items may have another order. A guess would then pair different items.
-        while let Some(next) = is_in_order.then(|| self.guess()).flatten().or_else(|| self.search()) {
+        let mut is_worth_a_guess = true;
+        while let Some(next) = is_worth_a_guess.then(|| self.guess()).flatten().or_else(|| self.search()) {
             let last = self.last();
-            is_in_order = next.old.abs_diff(last.old_end() + next.new - last.new_end()) <= BLOCK;
+            // After a jump, the items may have another order. A guess would then pair different items.
+            let is_in_order = next.old.abs_diff(last.old_end() + next.new - last.new_end()) <= BLOCK;
+            // A short range is mostly followed by another.
+            is_worth_a_guess = is_in_order && next.length >= GUESS_MIN;
             if next.new - last.new_end() >= GAP_MIN {
                 self.fill_gap(next.new);
             }
@@ -118,10 +122,14 @@ impl Matcher<'_> {
 
     /// Adds the ranges between changed numbers up to `end`, which are too short for a search.
     fn fill_gap(&mut self, end: usize) {
-        let mut last = self.last();
-        while let Some(next) = after_number(self.old, &self.new[..end], last).filter(|next| next.length > 0) {
+        let (mut last, mut misses) = (self.last(), 0);
+        while misses < MISSES_MAX
+            && let Some(next) = after_number(self.old, &self.new[..end], last).filter(|next| next.length > 0)
+        {
+            misses += 1;
             if next.length >= RANGE_MIN {
                 self.ranges.push(next);
+                misses = 0;
             }
             last = next;
         }
@@ -139,19 +147,20 @@ impl Matcher<'_> {
 
     fn search(&mut self) -> Option<Common> {
         let (old, new, last) = (self.old, self.new, self.last());
-        let (mut beside, mut at) = (last.old_end(), last.new_end());
-        block_at(old, 0).and(block_at(new, at))?;
+        block_at(old, 0).and(block_at(new, last.new_end()))?;
         let index = self.index.get_or_insert_with(|| Index::of(old));
         self.guesses = 0;
-        loop {
-            let block = block_at(new, at)?;
+        let mut beside = old[last.old_end()..].array_windows::<BLOCK>();
+        for (skipped, block) in new[last.new_end()..].array_windows::<BLOCK>().enumerate() {
             // First look at the corresponding offset in `old`, because most edits do not change the length.
-            let found = if block_at(old, beside) == Some(block) { Some(beside) } else { index.find(old, block) };
+            let is_beside = beside.next() == Some(block);
+            let found =
+                if is_beside { Some(last.old_end() + skipped) } else { index.find(old, u128::from_le_bytes(*block)) };
             if let Some(start) = found {
-                return Some(around(old, new, (start, at), last));
+                return Some(around(old, new, (start, last.new_end() + skipped), last));
             }
-            (beside, at) = (beside + 1, at + 1);
         }
+        None
     }
 }
 
@@ -206,8 +215,8 @@ impl Index {
 
     /// Returns an offset of `block` in `old`.
     fn find(&self, old: &[u8], block: u128) -> Option<usize> {
-        let start = self.0[self.slot(block)] as usize * BLOCK;
-        (block_at(old, start)? == block).then_some(start)
+        let number = self.0[self.slot(block)] as usize;
+        (*old.as_chunks().0.get(number)? == block.to_le_bytes()).then_some(number * BLOCK)
     }
 
     fn slot(&self, block: u128) -> usize {
