@@ -168,11 +168,11 @@ async fn rooms_of_a_removed_member_fail_over_and_it_can_return() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the program of the last release"]
-async fn leader_of_the_last_release_removes_nobody() {
+#[ignore = "needs the programs of older releases"]
+async fn leader_of_an_older_release_removes_nobody() {
     let mut cluster = Cluster::new(3, &PATIENT);
     for node in &mut cluster.nodes {
-        node.program = Some(Release::Last.program());
+        node.program = Some(Release::BeforeLast.program());
     }
     cluster.start().await;
     add(&mut cluster, "n1").await;

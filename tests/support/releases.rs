@@ -23,8 +23,7 @@ impl Release {
     /// The newest data format that this release reads, for `ROOMRAFT_FORMAT_MAX`.
     pub fn format(self) -> &'static str {
         match self {
-            Self::Last => "9",
-            Self::BeforeLast => "8",
+            Self::Last | Self::BeforeLast => "9",
             Self::Oldest => "6",
         }
     }
