@@ -91,7 +91,7 @@ async fn players_behind_a_balancer_survive_any_crash() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn sender_learns_of_a_message_that_a_stalled_relay_dropped() {
-    // The stall outlasts the relay's idle timeout, but no lease. Waiting players answer no pings.
+    // The stall outlasts the relay's idle timeout, but no lease and no ping.
     let flags = ["--room", "arena=relay,max_players=9", "--lease-ms", "60000", "--ping-interval-ms", "60000"];
     let cluster = Cluster::started(3, &flags).await;
     let [owner, stalled, running] = &cluster.nodes[..] else { unreachable!() };
@@ -114,7 +114,6 @@ async fn sender_learns_of_a_message_that_a_stalled_relay_dropped() {
         told = at_stalled.message("$uncertain") => assert_eq!(told.expect("the message or a report"), uncertain("sell")),
     }
     at_running.say("again", json!(8)).await.expect("its socket stays open");
-    // The sender must keep reading: the gateway reconnects only players that answer a ping.
     tokio::select! {
         heard = listener.heard("again") => assert_eq!(heard.expect("the relay works again")["data"], 8),
         told = at_running.message("$uncertain") => panic!("{told:?}"),

@@ -153,8 +153,7 @@ async fn refused_saves_skip_the_log_and_survive_a_stop() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs user namespaces"]
 async fn stalled_backups_do_not_fill_a_small_disk_in_user_namespace() {
-    // Idle players answer no pings.
-    let arguments = ["--bootstrap-expect", "1", "--snapshot-log-bytes", "2000000", "--ping-interval-ms", "60000"];
+    let arguments = ["--bootstrap-expect", "1", "--snapshot-log-bytes", "2000000"];
     let mut cluster = Cluster::new(1, &arguments);
     let node = &mut cluster.nodes[0];
     node.failpoints = "backup::patient=return".to_owned();
@@ -198,8 +197,8 @@ async fn one_new_member_states_the_quota_for_all() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs user namespaces"]
 async fn one_small_disk_refuses_growth_only_before_it_fills_in_user_namespace() {
-    // A relay drops messages if the last burst of saves stalls a busy machine for a second. Idle players answer no pings.
-    let mut cluster = Cluster::new(3, &["--redirect", "always", "--ping-interval-ms", "60000"]);
+    // A relay drops messages if the last burst of saves stalls a busy machine for a second.
+    let mut cluster = Cluster::new(3, &["--redirect", "always"]);
     for (node, megabytes) in cluster.nodes.iter_mut().zip([2000, 2000, 100]) {
         node.serve_by("quota::serve");
         node.set_flags_as_variables();

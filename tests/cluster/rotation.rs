@@ -35,9 +35,7 @@ async fn registrations(cluster: &Cluster) -> Vec<Value> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn secret_rotation_keeps_players_connected() {
-    // Use a long ping interval, because the test players do not answer pings during the rotation.
-    let mut cluster =
-        Cluster::new(3, &["--lease-ms", "60000", "--ping-interval-ms", "60000", "--room", "arena=relay,max_players=1"]);
+    let mut cluster = Cluster::new(3, &["--lease-ms", "60000", "--room", "arena=relay,max_players=1"]);
     fs::write(cluster.folder.path().join("secret"), OLD).expect("written");
     cluster.start().await;
     let before = registrations(&cluster).await;

@@ -9,9 +9,7 @@ use test_support::{
     wait::until,
 };
 
-/// A player answers no pings while the test restarts nodes.
-const ROOMS: [&str; 6] =
-    ["--room", "world=relay,auto_dispose=false", "--redirect", "never", "--ping-interval-ms", "60000"];
+const ROOMS: [&str; 4] = ["--room", "world=relay,auto_dispose=false", "--redirect", "never"];
 
 struct Game {
     player: Player,

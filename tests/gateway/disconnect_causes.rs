@@ -55,7 +55,8 @@ async fn room_tells_the_causes_apart() {
             assert_eq!(cause(&player).await, expected);
         }
 
-        let (_client, player) = join(gateway, &room).await;
+        let (mut client, player) = join(gateway, &room).await;
+        client.stop_reading();
         let flood = async || {
             player.send_binary(vec![0; 500_000].into());
             player.disconnect_cause().ok_or("connected")
@@ -75,7 +76,11 @@ async fn room_tells_the_causes_apart() {
 #[tokio::test]
 async fn unanswered_pings_count_as_silence() {
     let ([owner, other], room) = start(Duration::from_secs(1)).await;
-    for (_client, player) in [join(&owner, &room).await, join(&other, &room).await] {
-        assert_eq!(cause(&player).await, DisconnectCause::Silent);
+    let mut joined = [join(&owner, &room).await, join(&other, &room).await];
+    for (client, _) in &mut joined {
+        client.stop_reading();
+    }
+    for (_, player) in &joined {
+        assert_eq!(cause(player).await, DisconnectCause::Silent);
     }
 }

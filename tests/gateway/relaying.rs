@@ -261,6 +261,7 @@ async fn old_gateway_does_not_reclaim_a_seat_after_its_player_reconnects_elsewhe
     let (mut former, place) = plain(&a, LEDGER).await;
     a.manager().rooms()[0].save().await.expect("saved");
 
+    former.stop_reading();
     a.manager().adapter().disconnect().await.expect("memory");
     let mut present = until("the player's seat on the other server", async || {
         // Simulate late packets on the old connection, which the player no longer reads.
@@ -273,15 +274,11 @@ async fn old_gateway_does_not_reclaim_a_seat_after_its_player_reconnects_elsewhe
     })
     .await;
     a.manager().adapter().connect().await.expect("memory");
-    let given_up = until("its former connection to be given up", async || match a.connections() {
+    until("its former connection to be given up", async || match a.connections() {
         0 => Ok(()),
         open => Err(open),
-    });
-    // Keep reading so that pings are answered.
-    tokio::select! {
-        () = given_up => {}
-        heard = present.heard("nothing") => panic!("{heard:?}"),
-    }
+    })
+    .await;
     assert_eq!(ledger(&mut present, Value::Null).await, json!([0, []]), "it still has its seat");
 }
 
@@ -323,7 +320,6 @@ async fn relaying_resumes_after_a_partition_heals() {
     .await;
     bob.say("waits", json!(1)).await.expect("its socket stays open");
     network.heal();
-    // Bob must keep reading to answer pings: the gateway reconnects only responsive players.
     tokio::select! {
         heard = ann.heard("waits") => assert_eq!(heard.expect("a message")["data"], 1),
         heard = bob.heard("nothing") => panic!("{heard:?}"),

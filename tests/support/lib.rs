@@ -20,6 +20,7 @@ pub mod player;
 pub mod ports;
 pub mod process;
 pub mod queues;
+mod read_socket;
 pub mod redis;
 pub mod releases;
 pub mod shop;

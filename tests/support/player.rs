@@ -6,7 +6,6 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{SinkExt, StreamExt};
 use serde_json::{Value, json};
 use tokio::{
     net::{TcpSocket, TcpStream},
@@ -17,7 +16,7 @@ use tokio_tungstenite::{
     tungstenite::{self, Message, protocol::WebSocketConfig},
 };
 
-use super::wait::DEADLINE;
+use super::{read_socket::ReadSocket, wait::DEADLINE};
 
 /// Why a call failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,9 +57,9 @@ async fn dial(url: &str, source: IpAddr) -> Result<TcpStream, tungstenite::Error
 /// A player's WebSocket.
 pub type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
 
-/// One connection of one player.
+/// One connection of one player. It reads, and so answers pings, also while nobody awaits it.
 pub struct Player {
-    socket: Socket,
+    socket: ReadSocket,
     /// TLS configuration that overrides the default trust roots.
     connector: Option<Connector>,
     /// Local address to bind, or `None` to let the OS choose.
@@ -98,7 +97,7 @@ impl Player {
         });
         match connected.await {
             Ok(Ok((socket, _))) => {
-                let gateway = address.to_owned();
+                let (socket, gateway) = (ReadSocket::new(socket), address.to_owned());
                 Ok(Self { socket, connector, source, next_id: 1, messages: VecDeque::new(), gateway, redirects: 0 })
             }
             Ok(Err(error)) => Err(CallError::Gone(error.to_string())),
@@ -205,9 +204,14 @@ impl Player {
         }
     }
 
-    /// Returns the underlying WebSocket.
+    /// Reads nothing and answers no pings, until the next call that waits for the server.
+    pub fn stop_reading(&mut self) {
+        self.socket.pause();
+    }
+
+    /// Returns the underlying WebSocket, without the messages that have arrived so far.
     pub fn into_socket(self) -> Socket {
-        self.socket
+        self.socket.into_inner()
     }
 
     /// Drops the connection without a close frame.

@@ -71,7 +71,7 @@ pub async fn start(role: &Value, adapter: Arc<dyn DistributedAdapter>, define: i
     let gateway = GatewayConfig {
         packets_per_second: 1_000_000,
         packets_burst: 1_000_000,
-        // Idle callers do not read, so they would not answer pings.
+        // Pings are no part of the measurement.
         ping_interval: Duration::from_hours(1),
         ..GatewayConfig::default()
     };

@@ -72,9 +72,8 @@ pub(super) fn memory() -> Adapters {
 }
 
 impl Fixture {
-    /// Starts the servers with a long ping interval, because test players answer pings only while they read.
     pub(super) async fn start(adapters: Adapters, queue: Queue) -> Self {
-        Self::pinging(adapters, queue, Duration::from_mins(10)).await
+        Self::pinging(adapters, queue, GatewayConfig::default().ping_interval).await
     }
 
     pub(super) async fn pinging([first, second]: Adapters, queue: Queue, ping_interval: Duration) -> Self {

@@ -50,8 +50,8 @@ async fn players_who_leave_are_not_matched(adapters: Adapters) {
 #[tokio::test]
 async fn ticket_is_suspended_while_its_player_is_silent() {
     let fixture = Fixture::pinging(memory(), Queue::new(ARENA).players(3), Duration::from_secs(8)).await;
-    // This socket is not read, so it answers no pings.
     let mut phone = fixture.guest(0, json!({})).await;
+    phone.player.stop_reading();
     let mut ada = fixture.guest(1, json!({})).await;
     ada.among(2).await;
     ada.among(1).await;
