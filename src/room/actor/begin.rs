@@ -5,7 +5,9 @@ use std::{pin::pin, sync::atomic::Ordering, time::Duration};
 use bytes::Bytes;
 use serde_json::Value;
 
-use super::{Countdown, FormerOwner, Hook, RoomActor, Stop, hook::BEGIN_LIMIT, is_loss, wait_for, wait_for_stop};
+use super::{
+    Countdown, FormerOwner, Hook, RoomActor, Stop, hook::BEGIN_LIMIT, is_loss, saving::Purpose, wait_for, wait_for_stop,
+};
 use crate::{
     adapter::{RawSnapshot, Sealed, SnapshotContent, retry_for},
     health::{HealthProblem, ProblemKind},
@@ -268,7 +270,7 @@ impl RoomActor {
         if self.transfer.is_restoring || !self.has_standby() || !self.timers.has_snapshots() {
             return Ok(());
         }
-        match self.save_now().await {
+        match self.save_now(Purpose::Plain).await {
             Err(error) if error.is_fatal() => self.check_started(Err(error)).await,
             // After a failure, the periodic save retries within a second and reports the error.
             _ => Ok(()),

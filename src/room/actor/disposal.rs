@@ -5,7 +5,7 @@
 
 use std::{pin::pin, sync::Arc};
 
-use super::{Hook, RoomActor, is_loss, wait_for_abandon};
+use super::{Hook, RoomActor, is_loss, saving::Purpose, wait_for_abandon};
 use crate::{
     adapter::{Pauses, retry},
     room::{
@@ -28,7 +28,7 @@ impl RoomActor {
         // Save the room, because a save succeeds only if this server is still the owner. Unregistering is no proof of
         // ownership: that call also succeeds if another server has taken over the room and ended it.
         while self.gate.is_holding() && self.core().has_started() {
-            match self.save_with_all_calls().await {
+            match self.save_now(Purpose::Handover).await {
                 Err(RoomError::Save(error)) if is_loss(&error) => return Err(Ended::Lost(error.to_string())),
                 Err(RoomError::Save(error)) if error.is_temporary() => {}
                 // Proceed even if the state cannot be saved: a removed room is never restored.

@@ -1,11 +1,9 @@
 //! Saves a room before its server stops, or before another node's stop takes the majority away.
 
-use std::sync::Arc;
-
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::{RoomActor, restored_seats::confirm_restored_seats, wait_for_stop};
+use super::{RoomActor, restored_seats::confirm_restored_seats, saving::Purpose, wait_for_stop};
 use crate::{
     adapter::{Pauses, Retryable, retry},
     room::RoomError,
@@ -15,11 +13,9 @@ use crate::{
 impl RoomActor {
     /// Saves the room, and retries temporary errors without a time limit.
     pub(super) async fn save_for_stop(&mut self) -> Result<u64, RoomError> {
-        // The pace is that of Raft's log. A stalled Redis shard would keep the turns from the others.
-        let (pacer, mut pauses) =
-            ((!self.shared.adapter.is_remote()).then(|| Arc::clone(&self.shared)), Pauses::default());
+        let mut pauses = Pauses::default();
         loop {
-            match self.save_paced_by(pacer.as_deref()).await {
+            match self.save_now(Purpose::Stop).await {
                 Err(error) if error.is_retryable() => pauses.wait().await,
                 outcome => return outcome,
             }

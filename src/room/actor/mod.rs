@@ -86,6 +86,7 @@ pub(crate) use mailbox::{Mailbox, WeakMailbox};
 pub(crate) use move_in::{FormerOwner, leave_to_others, park_failed};
 use record::Record;
 use running_work::{RunningWork, WorkOutput};
+use saving::Purpose;
 use timers::{Timer, Timers};
 
 use super::{
@@ -488,7 +489,7 @@ impl RoomActor {
                 self.call_hook(Hook::RemoteMessage(&message_type, data, player_id.as_ref())).await;
             }
             RoomCommand::Settle { done } => self.gate.settle(done),
-            RoomCommand::Save { reply } => _ = reply.send(Box::pin(self.save_now()).await),
+            RoomCommand::Save { reply } => _ = reply.send(Box::pin(self.save_now(Purpose::Plain)).await),
             RoomCommand::SaveAndPause { saved, over } => Box::pin(self.save_and_pause(saved, over)).await,
             RoomCommand::MoveOut(order) => Box::pin(self.move_out(*order)).await,
         }

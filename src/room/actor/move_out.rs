@@ -11,7 +11,7 @@ use tokio::{
     time::{Instant, timeout, timeout_at},
 };
 
-use super::{Leaver, RoomActor, RoomCommand, command::MoveOrder, is_loss, wait_for_abandon};
+use super::{Leaver, RoomActor, RoomCommand, command::MoveOrder, is_loss, saving::Purpose, wait_for_abandon};
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, retry_for},
     bounds::HOLD_MS_MAX,
@@ -103,7 +103,7 @@ impl RoomActor {
         let limit = if order.is_forced() { FROZEN_WHEN_FORCED_MAX } else { FROZEN_FOR_WORK_MAX };
         self.wait_until_idle(order.deadline.min(Instant::now() + limit)).await?;
         crash_point("migration::frozen").await;
-        let version = self.save_with_all_calls().await.map_err(|error| self.not_saved(error))?;
+        let version = self.save_now(Purpose::Handover).await.map_err(|error| self.not_saved(error))?;
         crash_point("migration::saved").await;
         self.offer_saved(order, version).await
     }

@@ -25,16 +25,28 @@ use crate::{
         core::{Ended, RoomCore},
         effect::{Effect, Problem},
         saves::{Awaited, Reason, Step, Unsaved, health::SaveFailure},
-        services::Risk,
+        services::{PendingCall, Risk},
         shared::Shared,
     },
     util::log_limit::log_limited,
 };
 
+type RefusedCalls = Vec<Arc<PendingCall>>;
+
 /// Timeout for the last snapshot writes and the last registry update after a hook has panicked.
 pub(super) const LAST_MAX: Duration = Duration::from_secs(5);
 /// Space in a snapshot for the count of its unlisted calls, and for the name of the logins' field.
 const SPARE_BYTES: usize = 128;
+
+/// Why a room waits for a save.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Plain,
+    /// A move or a disposal, which loses nothing by a failure. The save fails if it would miss a call of a service.
+    Handover,
+    /// The write takes its turn among this server's last saves.
+    Stop,
+}
 
 impl RoomActor {
     pub(super) async fn perform(&mut self, steps: Vec<Step>) {
@@ -97,34 +109,40 @@ impl RoomActor {
 
     /// Takes a snapshot. Refuses or leaves out calls of services, up to `risk_max`, if only they make it too large.
     fn take_snapshot(&mut self, risk_max: Risk) -> Result<RawSnapshot, RoomError> {
+        let (snapshot, refused) = self.fitting_snapshot(risk_max)?;
+        if let Some(refused) = refused {
+            self.context.with_calls(|calls| calls.accept_all_but(&refused));
+            if !refused.is_empty() {
+                // Replace this snapshot soon, so that a restore does not report these calls again.
+                self.timers.save_soon();
+            }
+        }
+        Ok(snapshot)
+    }
+
+    /// Returns the snapshot that `take_snapshot` would take, and the calls that it would refuse: `None` if refusing them
+    /// would not be enough. Changes nothing.
+    fn fitting_snapshot(&self, risk_max: Risk) -> Result<(RawSnapshot, Option<RefusedCalls>), RoomError> {
         let whole = self.next_snapshot()?;
         let has_calls = !self.context.with_calls(|calls| calls.is_empty());
         let limit = self.core().save_health.lock().bytes_max();
         let Some(limit) = limit.filter(|limit| has_calls && whole.encoded_bytes() > *limit) else {
-            self.context.with_calls(|calls| calls.accept_all_but(&[]));
-            return Ok(whole);
+            return Ok((whole, Some(Vec::new())));
         };
         // Logins get only the space that is left, and must not give way to calls.
         let logins = serde_json::to_vec(&Player::logins(&self.core().players()))?;
         let excess = whole.encoded_bytes() + logins.len() + SPARE_BYTES - limit;
         let fewer = self.context.with_calls(|calls| calls.shortened(excess, risk_max));
         let shorter = self.context.with_fewer_calls(fewer.listed, fewer.unlisted, || self.next_snapshot())?;
-        if shorter.encoded_bytes() > limit {
-            return Ok(whole);
-        }
-        self.context.with_calls(|calls| calls.accept_all_but(&fewer.refused));
-        if !fewer.refused.is_empty() {
-            // Replace this snapshot soon, so that a restore does not report these calls again.
-            self.timers.save_soon();
-        }
-        Ok(shorter)
+        Ok(if shorter.encoded_bytes() > limit { (whole, None) } else { (shorter, Some(fewer.refused)) })
     }
 
     /// Gives the calls of services their outcome here if the room's next owner could not learn of them all.
-    pub(super) fn end_waits_without_space(&mut self) {
+    pub(super) fn end_waits_without_space(&self) {
         let awaits_answers = self.context.with_calls(|calls| calls.0.iter().any(|pending| !pending.wants_no_answer));
         let Some(limit) = self.core().save_health.lock().bytes_max().filter(|_| awaits_answers) else { return };
-        let mut fits = |risk_max| self.take_snapshot(risk_max).is_ok_and(|snapshot| snapshot.encoded_bytes() <= limit);
+        let fits =
+            |risk_max| self.fitting_snapshot(risk_max).is_ok_and(|(snapshot, _)| snapshot.encoded_bytes() <= limit);
         if !fits(Risk::Write) && fits(Risk::Answer) {
             self.context.with_calls(|calls| calls.stop_waiting());
         }
@@ -167,23 +185,10 @@ impl RoomActor {
     }
 
     /// Writes a snapshot and waits until the backend has stored it.
-    pub(super) async fn save_now(&mut self) -> Result<u64, RoomError> {
-        self.save_paced_by(None).await
-    }
-
-    /// Like `save_now`. With a server, the write takes its turn among that server's last saves.
-    pub(super) async fn save_paced_by(&mut self, server: Option<&Shared>) -> Result<u64, RoomError> {
-        self.save_risking(Risk::Answer, server).await
-    }
-
-    /// Like [`save_now`](Self::save_now), but fails if a restored room would miss a call of a service. For callers
-    /// that lose nothing by a failure.
-    pub(super) async fn save_with_all_calls(&mut self) -> Result<u64, RoomError> {
-        self.save_risking(Risk::Nothing, None).await
-    }
-
-    async fn save_risking(&mut self, risk_max: Risk, paced_by: Option<&Shared>) -> Result<u64, RoomError> {
-        let snapshot = self.take_snapshot(risk_max);
+    pub(super) async fn save_now(&mut self, purpose: Purpose) -> Result<u64, RoomError> {
+        let snapshot = self.take_snapshot(if purpose == Purpose::Handover { Risk::Nothing } else { Risk::Answer });
+        // The pace is that of Raft's log. A stalled Redis shard would keep the turns from the others.
+        let paced_by = (purpose == Purpose::Stop && !self.shared.adapter.is_remote()).then_some(&*self.shared);
         let version = self.context.save_snapshot(snapshot, paced_by).await?;
         // A room that is not live yet would be created again after a crash.
         if self.core().has_started() {

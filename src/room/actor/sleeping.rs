@@ -11,7 +11,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::{RoomActor, is_loss, wait_for_abandon};
+use super::{RoomActor, is_loss, saving::Purpose, wait_for_abandon};
 use crate::{
     adapter::retry,
     clock::millis,
@@ -62,7 +62,7 @@ impl RoomActor {
         shared.seat_releases.flush().await;
         let turn = shared.turns.ending().await;
         let room_id = self.core().room_id.clone();
-        let saved = shared.in_turn(turn, &room_id, pin!(self.save_now())).await;
+        let saved = shared.in_turn(turn, &room_id, pin!(self.save_now(Purpose::Plain))).await;
         match saved {
             Ok(version) if self.is_at_rest() => self.fall_asleep(version).await,
             Ok(_) => {}
