@@ -96,6 +96,48 @@ async fn voter_that_restarts_during_growth_votes_again() {
     until_voters(&cluster.nodes[1], 5, &[]).await;
 }
 
+/// Stops the first of three voters, and lets a new node take its vote.
+async fn with_stand_in() -> Cluster {
+    let mut cluster = Cluster::started(3, &[&PATIENT[..], &["--voters-max", "3"]].concat()).await;
+    for node in &cluster.nodes {
+        until("contact with all members", async || {
+            let members = node.status().await?["members"].to_string();
+            if members.contains(r#""reachable":false"#) { Err(members) } else { Ok(()) }
+        })
+        .await;
+    }
+    stop(&mut cluster.nodes[0]).await;
+    add(&mut cluster, "n1").await;
+    until_voters(cluster.any(), 3, &cluster.nodes[..1]).await;
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+async fn voter_that_restarts_during_a_join_gets_its_vote_back() {
+    let mut cluster = with_stand_in().await;
+    cluster.start().await;
+    until_voters(cluster.any(), 3, &cluster.nodes[3..]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+async fn stand_in_that_leads_hands_over_and_gives_the_vote_back() {
+    let mut cluster = with_stand_in().await;
+    // A pause keeps a node's memory, which a restart would not.
+    while let leader @ 1..3 = cluster.leader().await {
+        cluster.nodes[leader].signal(Signal::SIGSTOP);
+        until("another leader", async || {
+            let name = cluster.nodes[3].status().await?["leader"].take();
+            if name.is_null() || name == cluster.nodes[leader].server_id { Err(name.to_string()) } else { Ok(()) }
+        })
+        .await;
+        cluster.nodes[leader].signal(Signal::SIGCONT);
+    }
+    cluster.start().await;
+    until_voters(cluster.any(), 3, &cluster.nodes[3..]).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
 async fn stops_move_no_vote_and_the_nodes_say_what_to_do() {
@@ -138,7 +180,7 @@ async fn only_a_silent_member_is_removed_and_it_rejoins_after_a_partition() {
     network.cut_off(&cut.listen);
     assert_removal(cut, "s1", 1, "needs a majority");
     let status = cut.status().await.expect("a status");
-    assert_removal(asked, status["node_id"].as_str().expect("an id"), 0, "is removed");
+    assert_removal(asked, status["node_id"].as_str().expect("an id"), 0, "tolerate no failure");
     until_voters(asked, 2, &cluster.nodes[2..]).await;
     network.heal();
     until_voters(asked, 3, &[]).await;

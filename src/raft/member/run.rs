@@ -259,7 +259,7 @@ impl Running {
         let mut tasks = std::mem::take(&mut self.tasks);
         tasks.spawn(boxed(self.leadership.clone().keep_near_majority()));
         tasks.spawn(boxed(self.admission().run(fatal.clone())));
-        tasks.spawn(boxed(self.membership.clone().maintain()));
+        tasks.spawn(boxed(self.membership.clone().maintain(self.leadership.clone(), Arc::clone(&self.answered))));
         tasks.spawn(boxed(self.monitor().watch()));
         tasks.spawn(boxed(self.elections().run()));
         tasks.spawn(boxed(self.snapshot_trigger(config).run()));

@@ -77,6 +77,7 @@ mod tests {
             silent: Duration::from_secs(*silent),
             has_stopped: false,
             is_replaceable: false,
+            stand_in: None,
         };
         (1..).zip(silent_secs).map(member).collect()
     }

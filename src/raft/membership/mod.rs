@@ -12,6 +12,7 @@ pub(in crate::raft) mod monitor;
 pub(in crate::raft) mod plan;
 mod polling;
 mod stops;
+mod swaps;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,9 +31,11 @@ use tokio::time::{Instant, timeout};
 use tracing::{debug, info, warn};
 
 use self::{
+    leadership::Leadership,
     missing::MissingVoters,
     plan::{Change, DEAD_AFTER, MemberView, VoterSettings, missing_without, next_change},
     stops::Stops,
+    swaps::{Observation, Swaps},
 };
 use super::{
     peers::{
@@ -82,30 +85,56 @@ impl Membership {
         *self.promotable.lock() = Some(nodes);
     }
 
-    /// Checks the membership while this node leads, and changes it where needed. Never returns.
-    pub(in crate::raft) async fn maintain(self) {
+    /// Checks the membership while this node leads, and changes it where needed. Never returns. `answered` has the
+    /// members that the monitor has reached.
+    pub(in crate::raft) async fn maintain(
+        self,
+        leadership: Leadership,
+        answered: Arc<Mutex<BTreeMap<NodeNumber, u64>>>,
+    ) {
+        let (own, mut news) = (*self.raft.node_id(), self.raft.server_metrics());
+        let mut swaps = Swaps::new(own, self.settings.replace_after.max(DEAD_AFTER), Instant::now());
         let mut checks = tokio::time::interval(CHECK_EVERY);
         checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut missing = MissingVoters::default();
         loop {
-            checks.tick().await;
+            tokio::select! {
+                _ = checks.tick() => {}
+                // A node that has just joined may get a vote before its next check.
+                Ok(()) = news.changed(), if !self.raft.is_leader() => {}
+            }
             if !self.raft.is_leader() {
                 missing = MissingVoters::default();
                 self.replaceable_voters();
+                let answered: Vec<_> = answered.lock().keys().copied().collect();
+                self.observe(&mut swaps, answered.into_iter().filter(|node| !self.links.has_stopped(*node)));
                 continue;
             }
             let _changing = self.changing.lock().await;
-            let (joint, members, last) = self.view();
+            let (joint, mut members, last) = self.view();
+            self.observe(&mut swaps, members.iter().filter(|member| member.is_present()).map(|member| member.node));
+            for member in &mut members {
+                member.stand_in = swaps.stand_in_of(member.node);
+            }
             match missing.news(&members) {
                 Some(news) if news.is_over() => info!("{news}"),
                 Some(news) => warn!("{news}"),
                 None => {}
             }
-            if let Some(change) = next_change(joint, &members, self.settings) {
-                info!(?change, "changing the membership");
-                if let Err(error) = self.carry_out(change, last).await {
-                    warn!(%error, "the membership could not be changed: the next check tries again");
+            match next_change(joint, &members, self.settings) {
+                Some(Change::Restore { voter, stand_in }) if stand_in == own => {
+                    info!("handing over leadership, so that node {voter:016x} can get its vote back from this one");
+                    // Only once, since the next leader may know nothing of the swap.
+                    swaps.forget(voter);
+                    leadership.hand_over().await;
                 }
+                Some(change) => {
+                    info!(?change, "changing the membership");
+                    if let Err(error) = self.carry_out(change, last).await {
+                        warn!(%error, "the membership could not be changed: the next check tries again");
+                    }
+                }
+                None => {}
             }
         }
     }
@@ -210,6 +239,14 @@ impl Membership {
         self.stops.lock().replaceable(&members, &stopped, self.settings.replace_after.max(DEAD_AFTER), Instant::now())
     }
 
+    fn observe(&self, swaps: &mut Swaps, running: impl Iterator<Item = NodeNumber>) {
+        let membership = Arc::clone(&self.raft.metrics().borrow_watched().membership_config);
+        if let [voters] = &membership.get_joint_config()[..] {
+            let members = membership.nodes().map(|(node, _)| *node).collect();
+            swaps.observe(&Observation { members, voters: voters.clone(), running: running.collect() }, Instant::now());
+        }
+    }
+
     /// Returns the target voters of a joint configuration (if any), the members, and the membership's log id.
     fn view(&self) -> (Option<BTreeSet<NodeNumber>>, Vec<MemberView>, Option<LogId>) {
         let replaceable = self.replaceable_voters();
@@ -236,6 +273,7 @@ impl Membership {
                 silent: if own { Duration::ZERO } else { silent },
                 has_stopped: !own && self.links.has_stopped(*node),
                 is_replaceable: !own && replaceable.contains(node),
+                stand_in: None,
             }
         };
         (joint, membership.nodes().map(member).collect(), *membership.log_id())
@@ -248,7 +286,9 @@ impl Membership {
             Change::Forget(node) => self.change(Changes::RemoveNodes(BTreeSet::from([node])), true, last).await,
             Change::Retire(nodes) => self.change(Changes::RemoveVoters(nodes), false, last).await,
             Change::Replace { dead, by } => self.change(replace_voter(dead, by), false, last).await,
-            Change::Relieve { dead, by } => self.change(replace_voter(dead, by), true, last).await,
+            Change::Relieve { dead: from, by: to } | Change::Restore { stand_in: from, voter: to } => {
+                self.change(replace_voter(from, to), true, last).await
+            }
         }
     }
 
@@ -291,9 +331,9 @@ pub(crate) fn no_quorum_without(silent: &str) -> String {
     )
 }
 
-fn replace_voter(dead: NodeNumber, by: NodeNumber) -> Changes {
+fn replace_voter(voter: NodeNumber, by: NodeNumber) -> Changes {
     let add = Changes::AddVoterIds(BTreeSet::from([by]));
-    let remove = Changes::RemoveVoters(BTreeSet::from([dead]));
+    let remove = Changes::RemoveVoters(BTreeSet::from([voter]));
     Changes::Batch(vec![add, remove])
 }
 

@@ -31,7 +31,7 @@ pub(super) struct Swaps {
     learner_since: Option<Instant>,
     voters: BTreeSet<NodeNumber>,
     last_seen: BTreeMap<NodeNumber, Instant>,
-    swaps: Vec<Swap>,
+    pending: Vec<Swap>,
 }
 
 #[derive(Debug)]
@@ -44,8 +44,8 @@ struct Swap {
 
 impl Swaps {
     pub(super) fn new(own: NodeNumber, patience: Duration, now: Instant) -> Self {
-        let (voters, last_seen, swaps) = Default::default();
-        Self { own, patience, learner_since: Some(now), voters, last_seen, swaps }
+        let (voters, last_seen, pending) = Default::default();
+        Self { own, patience, learner_since: Some(now), voters, last_seen, pending }
     }
 
     pub(super) fn observe(&mut self, Observation { members, voters, running }: &Observation, now: Instant) {
@@ -58,7 +58,7 @@ impl Swaps {
         self.learner_since.take_if(|_| voters.contains(&self.own));
         self.last_seen.retain(|node, _| members.contains(node));
         self.last_seen.extend(running.iter().map(|node| (*node, now)));
-        self.swaps.retain_mut(|Swap { voter, stand_in, deadline }| {
+        self.pending.retain_mut(|Swap { voter, stand_in, deadline }| {
             let is_in_time = deadline.is_none_or(|deadline| now < deadline);
             deadline.take_if(|_| running.contains(voter));
             is_in_time && members.contains(voter) && !voters.contains(voter) && voters.contains(stand_in)
@@ -67,21 +67,21 @@ impl Swaps {
 
     /// Returns who has the vote of `voter`, if `voter` came back in time.
     pub(super) fn stand_in_of(&self, voter: NodeNumber) -> Option<NodeNumber> {
-        self.swaps.iter().find(|swap| swap.voter == voter && swap.deadline.is_none()).map(|swap| swap.stand_in)
+        self.pending.iter().find(|swap| swap.voter == voter && swap.deadline.is_none()).map(|swap| swap.stand_in)
     }
 
     pub(super) fn forget(&mut self, voter: NodeNumber) {
-        self.swaps.retain(|swap| swap.voter != voter);
+        self.pending.retain(|swap| swap.voter != voter);
     }
 
     /// Records that the vote of `from` has gone to `to`. `deadline` is `None` unless `from` is known to be away.
     fn record(&mut self, from: NodeNumber, to: NodeNumber, deadline: Option<Instant>) {
         // A voter that gets another's vote passes its claim on to that one.
-        let stand_in = self.swaps.iter().find(|swap| swap.voter == to).map_or(to, |swap| swap.stand_in);
-        match self.swaps.iter_mut().find(|swap| swap.stand_in == from) {
+        let stand_in = self.pending.iter().find(|swap| swap.voter == to).map_or(to, |swap| swap.stand_in);
+        match self.pending.iter_mut().find(|swap| swap.stand_in == from) {
             // A stand-in has no claim to the vote.
             Some(swap) => swap.stand_in = stand_in,
-            None if deadline.is_some() => self.swaps.push(Swap { voter: from, stand_in, deadline }),
+            None if deadline.is_some() => self.pending.push(Swap { voter: from, stand_in, deadline }),
             None => {}
         }
     }
@@ -97,7 +97,10 @@ mod tests {
         let mut swaps = Swaps::new(own, Duration::from_secs(30), began);
         for (second, voters, running) in moments {
             let (members, running) = ((0..4).collect(), running.iter().copied().collect());
-            swaps.observe(&Observation { members, voters: (*voters).into(), running }, began + Duration::from_secs(*second));
+            swaps.observe(
+                &Observation { members, voters: (*voters).into(), running },
+                began + Duration::from_secs(*second),
+            );
         }
         swaps.stand_in_of(0)
     }
@@ -107,7 +110,8 @@ mod tests {
 
     #[test]
     fn the_time_counts_from_the_start_of_the_absence() {
-        let back_at = |second| stand_in_after(1, &[(0, [0, 1, 2], ALL), (20, [1, 2, 3], OTHERS), (second, [1, 2, 3], ALL)]);
+        let back_at =
+            |second| stand_in_after(1, &[(0, [0, 1, 2], ALL), (20, [1, 2, 3], OTHERS), (second, [1, 2, 3], ALL)]);
         assert_eq!([back_at(29), back_at(30)], [Some(3), None]);
     }
 

@@ -11,6 +11,9 @@
 //! voter when a new member joins. Otherwise replaced machines would keep their votes until they are the majority. If the
 //! voter returns, the growth follows then. A stop alone moves no vote, so that after a stop of all nodes the same ones
 //! are a majority.
+//!
+//! A voter that was only restarting gets its vote back from its stand-in. Otherwise the votes would drift to the nodes
+//! that come and go, and the fixed machines could be left without a majority.
 
 #[cfg(test)]
 mod sequences;
@@ -41,6 +44,8 @@ pub(in crate::raft) struct MemberView {
     pub(in crate::raft) has_stopped: bool,
     /// Whether it has stopped long ago, or before another member joined.
     pub(in crate::raft) is_replaceable: bool,
+    /// The voter that took this member's vote during a short absence, which is over.
+    pub(in crate::raft) stand_in: Option<NodeNumber>,
 }
 
 impl MemberView {
@@ -51,7 +56,7 @@ impl MemberView {
     }
 
     /// Whether the member has answered this leader, and nothing shows that it has gone since.
-    fn is_present(&self) -> bool {
+    pub(super) fn is_present(&self) -> bool {
         self.lives() && self.lag.is_some() && !self.has_stopped
     }
 
@@ -85,6 +90,8 @@ pub(in crate::raft) enum Change {
     Replace { dead: NodeNumber, by: NodeNumber },
     /// Promote the learner `by`, and demote the voter `dead` to a learner.
     Relieve { dead: NodeNumber, by: NodeNumber },
+    /// Promote the learner `voter` again, and demote the running `stand_in` that took its vote.
+    Restore { voter: NodeNumber, stand_in: NodeNumber },
     /// Remove a dead learner, either because a new node uses its server id or because it has been dead for too long.
     Forget(NodeNumber),
     /// Remove voters that were dead for too long, and that no learner can replace.
@@ -102,6 +109,7 @@ pub(in crate::raft) fn next_change(
     }
     replace_dead_node(members)
         .or_else(|| grow_or_swap(members, settings.voters_max))
+        .or_else(|| restore_vote(members))
         .or_else(|| relieve_dead_voter(members, settings))
         .or_else(|| remove_long_dead(members, settings))
 }
@@ -146,6 +154,13 @@ fn promote_learners(members: &[MemberView], voters_max: usize) -> Option<Change>
     let wanted = if wanted.is_multiple_of(2) { wanted.saturating_sub(1) } else { wanted };
     let more = wanted.saturating_sub(voters);
     (more > 0).then(|| Change::Promote(fit.iter().take(more).map(|member| member.node).collect()))
+}
+
+/// Waits for all voters, so that the change never lowers the number of failures that the cluster tolerates.
+fn restore_vote(members: &[MemberView]) -> Option<Change> {
+    let all_present = members.iter().all(|member| !member.voter || member.is_present());
+    let mut returned = members.iter().filter(|member| all_present && member.is_fit());
+    returned.find_map(|member| Some(Change::Restore { voter: member.node, stand_in: member.stand_in? }))
 }
 
 /// Replaces the voter that has been dead longest with the most up-to-date learner. Requires a quorum of live voters
@@ -213,6 +228,7 @@ mod tests {
             silent,
             has_stopped: false,
             is_replaceable: false,
+            stand_in: None,
         }
     }
 
@@ -317,6 +333,7 @@ mod tests {
             Change::Promote(nodes) => (nodes.clone(), None, nobody()),
             Change::Replace { dead, by } => ([*by].into(), None, [*dead].into()),
             Change::Relieve { dead, by } => ([*by].into(), Some(*dead), nobody()),
+            Change::Restore { voter, stand_in } => ([*voter].into(), Some(*stand_in), nobody()),
             Change::Forget(node) => (nobody(), None, [*node].into()),
             Change::Retire(nodes) => (nobody(), None, nodes.clone()),
             Change::FinishJoint(_) => (nobody(), None, nobody()),
