@@ -29,7 +29,9 @@ impl Parts {
             }
         }
         // Stop the server first, so that no player is routed here while the node tries to leave the cluster.
-        self.stop(true).await.map_err(|error| error.to_string())?;
+        let stopped = self.stop_rooms(true).await;
+        self.close_connections(true).await;
+        stopped.map_err(|error| error.to_string())?;
         leave(adapter).await?;
         self.left.cancel();
         Ok(report)

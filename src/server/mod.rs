@@ -219,15 +219,18 @@ impl Server {
 
     /// Like `stop`, but fails whenever the backend has not acknowledged it.
     pub(crate) async fn stop_and_unregister(&self, graceful: bool) -> AdapterResult<()> {
-        let stopped = self.parts.stop(graceful).await;
-        if let Some(operators) = &self.operators {
-            operators.stop().await;
+        let stopped = self.parts.stop_rooms(graceful).await;
+        let closing = async {
+            self.parts.close_connections(graceful).await;
+            if let Some(operators) = &self.operators {
+                operators.stop().await;
+            }
+        };
+        match stopped {
+            Ok(true) => self.parts.manager.have_others_save(closing).await,
+            Ok(false) | Err(_) => closing.await,
         }
-        // Last, since the others pause only briefly.
-        if stopped? {
-            self.parts.manager.have_others_save().await;
-        }
-        Ok(())
+        stopped.map(drop)
     }
 
     /// Waits until this server cannot go on. Call [`stop`](Self::stop) then, as after a signal. Returns `Ok` after
@@ -339,7 +342,7 @@ impl Parts {
     }
 
     /// Returns whether this server was running.
-    async fn stop(&self, graceful: bool) -> AdapterResult<bool> {
+    async fn stop_rooms(&self, graceful: bool) -> AdapterResult<bool> {
         self.stopping.cancel();
         if graceful {
             let moved = |room: &DrainedRoom| matches!(room.fate, RoomFate::Moved { .. });
@@ -350,7 +353,10 @@ impl Parts {
                 gateway.players_returned().await;
             }
         }
-        let outcome = self.manager.stop_alone(graceful).await;
+        self.manager.stop_alone(graceful).await
+    }
+
+    async fn close_connections(&self, graceful: bool) {
         let gateway = std::mem::replace(&mut *self.gateway.lock(), GatewayState::Closed);
         match gateway {
             GatewayState::Open(gateway) if graceful => gateway.stop_gracefully().await,
@@ -361,7 +367,6 @@ impl Parts {
         if let Some(relay) = &self.relay {
             relay.close().await;
         }
-        outcome
     }
 
     fn gateway(&self) -> Option<Arc<Gateway>> {

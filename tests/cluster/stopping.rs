@@ -1,5 +1,7 @@
 //! Graceful stops that take the majority away.
 
+use std::time::Duration;
+
 use nix::sys::signal::Signal;
 use serde_json::json;
 use test_support::{
@@ -85,6 +87,50 @@ async fn stop_of_all_at_once_loses_nothing() {
     for game in &games {
         game.assert_kept(cluster.any()).await;
     }
+}
+
+/// Stops the first node, and begins the stop of the second, which has a player that answers no ping. Returns that player
+/// once the third node has been asked to save.
+async fn stop_beside_a_silent_player(cluster: &mut Cluster) -> Player {
+    assert_eq!(stop(&mut cluster.nodes[0]).await, Some(0));
+    let mut silent = Player::connect(&cluster.nodes[1].gateway).await.expect("a connection");
+    silent.call("ListRooms", json!({ "roomType": "world" })).await.expect("a response");
+    silent.stop_reading();
+    cluster.nodes[1].signal(Signal::SIGTERM);
+    until("the request to save", async || {
+        cluster.nodes[2].log().contains("takes the majority away").then_some(()).ok_or("")
+    })
+    .await;
+    silent
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+async fn kill_during_the_wait_for_a_silent_player_loses_no_move_that_was_shown() {
+    let mut cluster = Cluster::started(3, &ROOMS).await;
+    let mut game = Game::on(&cluster, 2).await;
+    game.earn().await;
+    let _silent = stop_beside_a_silent_player(&mut cluster).await;
+    // One request pauses a room for only 2 s.
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    assert!(!cluster.nodes[1].has_exited(), "the others were asked only after the wait");
+    let shown = tokio::time::timeout(Duration::from_millis(500), game.earn()).await;
+    assert!(shown.is_err(), "the room goes on, although no further change is saved");
+    game.gold -= 1;
+    cluster.nodes[1..].iter_mut().for_each(Node::kill);
+    cluster.start().await;
+    game.assert_kept(cluster.any()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+async fn rooms_go_on_if_the_majority_returns_during_the_wait_for_a_silent_player() {
+    let mut cluster = Cluster::started(3, &ROOMS).await;
+    let mut game = Game::on(&cluster, 2).await;
+    let _silent = stop_beside_a_silent_player(&mut cluster).await;
+    cluster.nodes[0].start();
+    game.earn().await;
+    assert_eq!(cluster.nodes[1].exit().await.code(), Some(0));
 }
 
 /// The lease outlasts the test's patience.

@@ -4,7 +4,12 @@
 //! acknowledged after that pause: at once if the majority has stayed after all. A server whose own stop meets the
 //! pause does not wait for the majority, since it has nothing left to lose.
 
-use std::{collections::BTreeMap, ptr, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    ptr,
+    sync::{Arc, Once},
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -29,10 +34,18 @@ const REPEAT: Duration = Duration::from_millis(100);
 const PAUSE: Duration = Duration::from_secs(2);
 
 /// The stopping server's side. Call it after this server has unregistered.
-pub(super) async fn ask_others(local: &LocalServer) {
+///
+/// `closing` is the rest of the stop. It may wait for players for seconds, in which a supervisor may kill the process.
+pub(super) async fn ask_others(local: &LocalServer, closing: impl Future<Output = ()>) {
+    let warning = Once::new();
+    tokio::select! {
+        biased;
+        () = closing => {}
+        () = keep_asking(local, &warning) => {}
+    }
     let asked = tokio::select! {
         biased;
-        asked = ask_until_saved(local) => asked,
+        asked = ask_until_saved(local, &warning) => asked,
         // The last node of that majority has asked.
         () = local.majority_stopped() => return,
     };
@@ -51,23 +64,44 @@ enum Unanswered {
     Stalled(String),
 }
 
-async fn ask_until_saved(local: &LocalServer) -> Result<(), Unanswered> {
+/// Keeps the other servers paused for as long as they depend on this node: a restarting voter may return. Never returns.
+async fn keep_asking(local: &LocalServer, warning: &Once) {
+    let request = PeerMessage::SaveAndPause { request: rand::random() };
+    loop {
+        // The last request, which waits for the answers, reports errors.
+        let servers = local.adapter.dependent_servers().await.unwrap_or_default();
+        if !updated_servers(servers, warning).is_empty() {
+            let _ = local.shared.peers.send(None, &request).await;
+        }
+        sleep(REPEAT).await;
+    }
+}
+
+/// Returns those of the dependent servers that know the request, which earlier releases do not.
+fn updated_servers(servers: Vec<ServerRegistration>, warning: &Once) -> Vec<ServerRegistration> {
+    if servers.is_empty() {
+        return servers;
+    }
+    let (updated, older): (Vec<_>, Vec<_>) = servers.into_iter().partition(answers_starts);
+    warning.call_once(|| {
+        tracing::warn!(
+            "without this node the other servers have no majority. If it is to go for good, start it again with its data \
+             directory, and run `roomraft leave` on it"
+        );
+        for server in older.iter().filter(|server| server.room_count > 0).map(|server| &server.server_id) {
+            tracing::warn!(%server, "this stop takes the majority from a server that is not updated, and so does not save");
+        }
+    });
+    updated
+}
+
+async fn ask_until_saved(local: &LocalServer, warning: &Once) -> Result<(), Unanswered> {
     let patience = local.options.migration_timeout;
     // This server's event loop has ended.
     let prepare =
         async { AdapterResult::Ok((local.adapter.own_events().await?, local.adapter.dependent_servers().await?)) };
     let (events, servers) = timeout(patience, prepare).await.map_err(|_| Unanswered::Unlisted)??;
-    if !servers.is_empty() {
-        tracing::warn!(
-            "without this node the other servers have no majority. If it is to go for good, start it again with its data \
-             directory, and run `roomraft leave` on it"
-        );
-    }
-    // Earlier releases do not know the request.
-    let (updated, older): (Vec<_>, Vec<_>) = servers.into_iter().partition(answers_starts);
-    for server in older.iter().filter(|server| server.room_count > 0).map(|server| &server.server_id) {
-        tracing::warn!(%server, "this stop takes the majority from a server that is not updated, and so does not save");
-    }
+    let updated = updated_servers(servers, warning);
     let (peers, request) = (&local.shared.peers, rand::random());
     // The last server to stop takes the majority with it, so a request may still be under way.
     tokio::select! {

@@ -116,7 +116,7 @@ impl DistributedRoomManager {
     /// is only unavailable, as for the last Raft node to stop, is no error unless a room has lost changes.
     pub async fn stop(&self, graceful: bool) -> AdapterResult<()> {
         match self.stop_alone(graceful).await {
-            Ok(true) => self.have_others_save().await,
+            Ok(true) => self.have_others_save(async {}).await,
             Ok(false) => {}
             Err(error) => self.excuse_lossless_stop(error)?,
         }
@@ -132,8 +132,9 @@ impl DistributedRoomManager {
         Ok(())
     }
 
-    pub(crate) async fn have_others_save(&self) {
-        last_save::ask_others(&self.parts.local).await;
+    /// Runs `closing`, the rest of the stop, meanwhile.
+    pub(crate) async fn have_others_save(&self, closing: impl Future<Output = ()>) {
+        last_save::ask_others(&self.parts.local, closing).await;
     }
 
     /// How many rooms have lost their last changes in the stop, or would if the process ended now.
