@@ -5,7 +5,7 @@ use std::any::Any;
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::{Room, feed::Feed, import, input, other_release, room::AdmitAll, saved, stepping};
+use super::{Room, feed::Feed, import, input, key_order::KeyOrder, other_release, room::AdmitAll, saved, stepping};
 use crate::{
     adapter::Sealed,
     model::{Login, PlayerId, RoomKind, RoomType},
@@ -81,6 +81,11 @@ impl<R: Room> Hosted<R> {
             ctx.blame.set_input(HookInput::Tick { dt });
             self.room.on_tick(ctx, dt);
         }
+    }
+
+    fn restore_value(&mut self, ctx: &mut RoomContext, mut state: Value, order: &KeyOrder) -> Result<(), RoomError> {
+        let Some(room) = other_release::restore(ctx, &mut state, order)? else { return Ok(()) };
+        self.resume(ctx, room, state)
     }
 
     /// Continues as `room`, with the timers, steps and requests of its saved `state`.
@@ -210,18 +215,11 @@ impl<R: Room> RoomHooks for Hosted<R> {
     }
 
     fn try_save(&self, ctx: &RoomContext) -> Result<Option<Value>, RoomError> {
-        let saved = saved::with_pending(&self.room, ctx)?;
-        if let Some(warning) = saved.warning {
-            ctx.effects().report(Problem::NonFinite, || warning);
-        }
-        Ok(Some(saved.value))
+        Ok(Some(report_warning(ctx, saved::with_pending(&self.room, ctx)?)))
     }
 
     fn roomraft_save_text(&self, _: Sealed, ctx: &RoomContext) -> Result<Option<String>, RoomError> {
-        match saved::write_directly(&self.room, ctx) {
-            None => Ok(self.try_save(ctx)?.as_ref().map(Value::to_string)),
-            text => Ok(text),
-        }
+        Ok(Some(report_warning(ctx, saved::as_text(&self.room, ctx)?)))
     }
 
     fn write_copy(&self, ctx: &RoomContext, bytes: &mut Vec<u8>) -> Result<(), RoomError> {
@@ -232,17 +230,15 @@ impl<R: Room> RoomHooks for Hosted<R> {
         self.saving
     }
 
-    async fn restore(&mut self, ctx: &mut RoomContext, mut state: Value) -> Result<(), RoomError> {
-        let Some(room) = other_release::restore(ctx, &mut state)? else { return Ok(()) };
-        self.resume(ctx, room, state)
+    async fn restore(&mut self, ctx: &mut RoomContext, state: Value) -> Result<(), RoomError> {
+        self.restore_value(ctx, state, &KeyOrder::Unknown)
     }
 
     async fn roomraft_restore_text(&mut self, _: Sealed, ctx: &mut RoomContext, text: &str) -> Result<(), RoomError> {
         if let Some((room, rest)) = saved::read_directly(text) {
             return self.resume(ctx, room, rest);
         }
-        let state = serde_json::from_str(text)?;
-        self.restore(ctx, state).await
+        self.restore_value(ctx, serde_json::from_str(text)?, &KeyOrder::of(text.as_bytes()))
     }
 
     fn roomraft_can_defer_restore(&self, _: Sealed) -> bool {
@@ -300,4 +296,11 @@ impl<R: Room> RoomHooks for Hosted<R> {
         then(&mut self.room, ctx);
         Ok(())
     }
+}
+
+fn report_warning<T>(ctx: &RoomContext, saved: saved::Restorable<T>) -> T {
+    if let Some(warning) = saved.warning {
+        ctx.effects().report(Problem::NonFinite, || warning);
+    }
+    saved.value
 }

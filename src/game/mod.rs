@@ -41,7 +41,7 @@
 //! |---|---|
 //! | how state is sent to players | `feed` |
 //! | how a message becomes an `Input` | `input` |
-//! | versions of a saved state | `saved`, `saved_check`, `other_release`, `unknown_fields` |
+//! | versions of a saved state | `saved`, `saved_check`, `other_release`, `unknown_fields`, `key_order` |
 //! | rooms with a fixed step; rewind; visibility | `stepping`, `history`, `sight` |
 //! | how an imported state is checked | `import` |
 //! | the test kit | `testing` |
@@ -54,6 +54,7 @@ mod history;
 mod hosted;
 mod import;
 mod input;
+mod key_order;
 mod other_release;
 mod room;
 mod saved;

@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use super::{
     Room,
+    key_order::KeyOrder,
     saved::{self, Origin},
     unknown_fields::UnknownFields,
 };
@@ -24,20 +25,24 @@ use crate::{
 const LOGGED_MAX: usize = 8;
 
 /// Deserializes a room from its saved state. Returns `None` if the restore is deferred, and then copies `saved` to `ctx`.
-pub(super) fn restore<R: Room>(ctx: &mut RoomContext, saved: &mut Value) -> Result<Option<R>, RoomError> {
-    let Some(own) = ctx.release.own else { return saved::read(saved).map(Some) };
+pub(super) fn restore<R: Room>(
+    ctx: &mut RoomContext,
+    saved: &mut Value,
+    order: &KeyOrder,
+) -> Result<Option<R>, RoomError> {
+    let Some(own) = ctx.release.own else { return saved::read(saved, order).map(Some) };
     let origin = Origin::of(saved)?;
     let release = origin.release.unwrap_or(0).max(own);
     let may_defer = release > own && ctx.release.may_defer;
     let mut defer = |saved: &Value, needs_newer_code| {
         ctx.release.deferred =
-            Some(Box::new(NewerState { saved: saved.to_string().into(), release, needs_newer_code }));
+            Some(Box::new(NewerState { saved: order.write(saved)?.into(), release, needs_newer_code }));
         Ok(None)
     };
     if may_defer && R::CONFIG.state_version < origin.readable_by {
         return defer(saved, true);
     }
-    let room: R = saved::read(saved)?;
+    let room: R = saved::read(saved, order)?;
     let unknown = saved.get_mut("state").map(|state| UnknownFields::find(&room, state)).unwrap_or_default();
     if may_defer && !unknown.is_empty() {
         return defer(saved, !unknown.nested.is_empty());

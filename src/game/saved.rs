@@ -1,21 +1,21 @@
 //! The versioned format of a room's saved state.
 //!
 //! A room is normally written to JSON text and read from it directly. Upgrades, unknown fields, NaN and all errors take
-//! the slower way through a `Value`.
+//! the slower way through a `Value`, after which the keys get their order back.
 
 use std::fmt::Display;
 
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::{Map, Value};
 
-use super::{Room, unknown_fields::UnknownFields};
+use super::{Room, key_order::KeyOrder, unknown_fields::UnknownFields};
 use crate::{
     registry::Rejection,
     room::{RoomConfig, RoomContext, RoomError, SavedTimers, Steps, requests::Requests},
     state::Tape,
     util::{
         json_nesting::cut_after,
-        json_text::{sort_keys, write_json, write_short_json},
+        json_text::{write_json, write_short_json},
     },
 };
 
@@ -107,8 +107,8 @@ impl Pending<'_> {
 
 /// A serialized room state that has been checked to deserialize again.
 #[derive(Debug)]
-pub(super) struct Restorable {
-    pub(super) value: Value,
+pub(super) struct Restorable<T = Value> {
+    pub(super) value: T,
     /// A warning if the state contains NaN or infinity. The text names the field and the replacement value.
     pub(super) warning: Option<String>,
 }
@@ -127,15 +127,17 @@ pub(super) fn with_pending<R: Room>(room: &R, ctx: &RoomContext) -> Result<Resto
     Pending::of(ctx, |pending| restorable(room, pending))
 }
 
-/// Returns the result of [`with_pending`] as JSON text; `None` if that takes a `Value`.
-pub(super) fn write_directly<R: Room>(room: &R, ctx: &RoomContext) -> Option<String> {
+/// Returns the result of [`with_pending`] as JSON text, with the keys in the room's own order.
+pub(super) fn as_text<R: Room>(room: &R, ctx: &RoomContext) -> Result<Restorable<String>, RoomError> {
     let mut bytes = Vec::new();
-    let written = Pending::of(ctx, |pending| write_json(&versioned(room, pending), &mut bytes)).ok()?;
-    if written.differs_from_value || (written.has_null && !non_finite(room).is_empty()) {
-        return None;
+    let is_exact = Pending::of(ctx, |pending| write_json(&versioned(room, pending), &mut bytes))
+        .is_ok_and(|written| !written.differs_from_value && (!written.has_null || non_finite(room).is_empty()));
+    let text = String::from_utf8(bytes).unwrap_or_default();
+    if is_exact && serde_json::from_str::<Saved<'_, R>>(&text).is_ok() {
+        return Ok(Restorable { value: text, warning: None });
     }
-    sort_keys(&mut bytes);
-    String::from_utf8(bytes).ok().filter(|text| serde_json::from_str::<Saved<'_, R>>(text).is_ok())
+    let Restorable { value, warning } = with_pending(room, ctx)?;
+    Ok(Restorable { value: KeyOrder::of(text.as_bytes()).write(&value)?, warning })
 }
 
 /// Whether the room can be saved and restored with these additional fields.
@@ -173,8 +175,9 @@ fn write<R: Room>(room: &R, pending: Pending<'_>, bytes: &mut Vec<u8>) -> Result
     let start = bytes.len();
     let has_null = write_short_json(&versioned(room, pending), bytes)?.has_null;
     if has_null && !non_finite(room).is_empty() {
+        let order = KeyOrder::of(&bytes[start..]);
         bytes.truncate(start);
-        write_json(&restorable(room, pending)?.value, bytes)?;
+        bytes.extend(order.write(&restorable(room, pending)?.value)?.as_bytes());
     }
     Ok(())
 }
@@ -247,11 +250,11 @@ pub(super) fn read_directly<R: Room>(text: &str) -> Option<(R, Value)> {
 
 /// Deserializes a room from its saved state, upgrading older versions.
 pub(super) fn restored<R: Room>(mut saved: Value) -> Result<R, RoomError> {
-    read(&mut saved)
+    read(&mut saved, &KeyOrder::Unknown)
 }
 
-/// Like [`restored`], but leaves the upgraded state in `saved`.
-pub(super) fn read<R: Room>(saved: &mut Value) -> Result<R, RoomError> {
+/// Like [`restored`], but leaves the upgraded state in `saved`. `order` is that of the text which `saved` was read from.
+pub(super) fn read<R: Room>(saved: &mut Value, order: &KeyOrder) -> Result<R, RoomError> {
     let Origin { state_version, readable_by, .. } = Origin::of(saved)?;
     let own = R::CONFIG.state_version;
     if own < readable_by {
@@ -266,6 +269,11 @@ pub(super) fn read<R: Room>(saved: &mut Value) -> Result<R, RoomError> {
     {
         *state = R::upgrade(state_version, state.take())?;
         saved["stateVersion"] = own.into();
+    }
+    if let Some(order) = order.within("state")
+        && let Ok(room) = order.read(&saved["state"])
+    {
+        return Ok(room);
     }
     serde_path_to_error::deserialize(&saved["state"]).map_err(|error| RoomError::Malformed(error.to_string()))
 }
@@ -332,6 +340,13 @@ mod tests {
             let direct = read_directly::<Race>(str::from_utf8(&copy).unwrap());
             assert!(!best.is_finite() || saved(&direct.unwrap().0).unwrap().value == expected);
         }
+    }
+
+    #[test]
+    fn copy_with_infinity_keeps_the_order_of_its_keys() {
+        let (race, mut copy) = (Race { best: f32::INFINITY, leader: None, laps: vec![9.5] }, Vec::new());
+        write(&race, Pending::default(), &mut copy).unwrap();
+        assert!(String::from_utf8(copy).unwrap().contains(r#""leader":null,"laps":[9.5]"#));
     }
 
     #[test]

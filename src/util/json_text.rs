@@ -4,18 +4,10 @@ use std::{
     hash::{DefaultHasher, Hasher},
     io::{self, Write},
     ops::Range,
-    sync::LazyLock,
 };
 
 use serde::Serialize;
-use serde_json::{
-    json,
-    ser::{CompactFormatter, Formatter},
-};
-
-/// False if any crate in the program enables `preserve_order`.
-static VALUE_SORTS_KEYS: LazyLock<bool> =
-    LazyLock::new(|| json!({ "b": 0, "a": 0 }).to_string().starts_with(r#"{"a""#));
+use serde_json::ser::{CompactFormatter, Formatter};
 
 /// The only `f32`, with its negative, whose shortest text gives another number if it is read through an `f64`.
 const ROUNDED_TWICE: f32 = 7.038_531e-26;
@@ -90,54 +82,6 @@ impl Formatter for &mut Written {
     }
 }
 
-/// Orders the members of each object in compact JSON as a `Value` does, so that equal hash maps give equal text.
-/// Repeated keys keep their order.
-pub(crate) fn sort_keys(text: &mut [u8]) {
-    if !*VALUE_SORTS_KEYS {
-        return;
-    }
-    // The members of all open objects, and the index of each object's first member.
-    let (mut members, mut objects) = (Vec::new(), Vec::new());
-    let (mut at, mut scratch) = (0, Vec::new());
-    while let Some(token) = next_token(text, &mut at) {
-        match token {
-            Token::Open => objects.push(members.len()),
-            Token::Key(key) => members.push(Member { key, end: 0 }),
-            Token::Close => {
-                let first = objects.pop().unwrap_or(members.len());
-                sort_members(&mut text[..at - 1], &mut members[first..], &mut scratch);
-                members.truncate(first);
-            }
-        }
-    }
-}
-
-struct Member {
-    key: Range<usize>,
-    end: usize,
-}
-
-/// Sorts one object, whose last member ends where `text` ends.
-fn sort_members(text: &mut [u8], members: &mut [Member], scratch: &mut Vec<u8>) {
-    // Keys are short, so a loop is faster than a call of `memcmp`.
-    let order = |a: &Member, b: &Member| text[a.key.clone()].iter().cmp(&text[b.key.clone()]);
-    if members.is_sorted_by(|a, b| order(a, b).is_le()) {
-        return;
-    }
-    let mut separator = text.len();
-    for member in members.iter_mut().rev() {
-        // A comma or brace, and a quote, come before each key.
-        (member.end, separator) = (separator, member.key.start - 2);
-    }
-    members.sort_by(order);
-    scratch.clear();
-    for member in members {
-        scratch.push(b',');
-        scratch.extend_from_slice(&text[member.key.start - 1..member.end]);
-    }
-    text[separator + 1..].copy_from_slice(&scratch[1..]);
-}
-
 /// Whether two compact JSON texts have the same keys under the same parents, in any order and with any values.
 pub(crate) fn have_same_keys(one: &[u8], other: &[u8]) -> bool {
     one == other || key_checksum(one) == key_checksum(other)
@@ -203,7 +147,7 @@ fn closing_quote(text: &[u8], mut at: usize) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use proptest::{collection, prelude::*};
-    use serde_json::Value;
+    use serde_json::{Value, json};
 
     use super::*;
 
@@ -222,11 +166,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn sorted_text_equals_the_text_of_a_value(text in texts()) {
-            let mut sorted = text.clone().into_bytes();
-            sort_keys(&mut sorted);
-            prop_assert!(have_same_keys(&sorted, text.as_bytes()));
-            prop_assert_eq!(String::from_utf8(sorted)?, serde_json::from_str::<Value>(&text)?.to_string());
+        fn order_of_keys_does_not_matter_for_their_comparison(text in texts()) {
+            let sorted = serde_json::from_str::<Value>(&text)?.to_string();
+            prop_assert!(have_same_keys(sorted.as_bytes(), text.as_bytes()));
         }
 
         #[test]

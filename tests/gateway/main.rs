@@ -17,6 +17,7 @@ mod game_updates;
 mod greedy;
 mod handshakes;
 mod joining;
+mod key_order;
 mod limits;
 mod list_shifts;
 mod logins;

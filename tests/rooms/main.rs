@@ -37,6 +37,7 @@ mod relay;
 mod request_load;
 mod requests;
 mod restarts;
+mod restored_state;
 mod saved_output;
 mod service_bursts;
 mod service_isolation;

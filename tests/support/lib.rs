@@ -16,6 +16,7 @@ pub mod hosts;
 pub mod managers;
 pub mod manual;
 pub mod network;
+pub mod ordered_map;
 pub mod player;
 pub mod ports;
 pub mod process;

@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use super::{requests::TestRequests, seen::Seen, warnings::Warnings, work::TestWork};
 use crate::{
+    adapter::Sealed,
     clock::Clock,
     game::{Room, hosted::Hosted, saved},
     model::{KeptLogin, Login, Metadata, PlayerId, PlayerSnapshot, SavedLogins},
@@ -314,7 +315,8 @@ impl<R: Room> TestRoom<R> {
     /// # Panics
     /// If the state cannot be saved or restored.
     pub fn restart(&mut self) {
-        let saved = self.saved();
+        let saved = saved::as_text(&self.hosted.room, self.context());
+        let saved = saved.unwrap_or_else(|error| panic!("the state cannot be saved: {error}")).value;
         let mut next = Self::bare(self.context().key().as_deref(), Arc::clone(&self.shared), self.clock.clone());
         self.warnings.check_saving(&self.hosted.room);
         next.warnings = std::mem::take(&mut self.warnings);
@@ -326,7 +328,7 @@ impl<R: Room> TestRoom<R> {
         }
         next.logins = std::mem::take(&mut self.logins);
         let players = self.stage.context.players();
-        next.restore(saved, players.iter().map(Player::snapshot).collect(), &Player::logins(&players));
+        next.restore(&saved, players.iter().map(Player::snapshot).collect(), &Player::logins(&players));
         let Self { hosted, stage, work, predecessors, .. } = std::mem::replace(self, next);
         self.predecessors = predecessors;
         self.predecessors.push((hosted, stage, work));
@@ -334,7 +336,7 @@ impl<R: Room> TestRoom<R> {
     }
 
     /// Restores a saved state and reconnects the players.
-    pub(in crate::game) fn restore(&mut self, saved: Value, players: Vec<PlayerSnapshot>, logins: &SavedLogins) {
+    pub(in crate::game) fn restore(&mut self, saved: &str, players: Vec<PlayerSnapshot>, logins: &SavedLogins) {
         for PlayerSnapshot { id, seat_id, data } in players {
             let (player, queue) = self.stage.enter(id.clone(), data, seat_id.team());
             self.players.insert(id, Seen::new(queue));
@@ -343,7 +345,7 @@ impl<R: Room> TestRoom<R> {
             player.await_return();
         }
         let players = self.stage.context.players();
-        let restored = self.call(|hosted, ctx| now(hosted.restore(ctx, saved)));
+        let restored = self.call(|hosted, ctx| now(hosted.roomraft_restore_text(Sealed, ctx, saved)));
         restored.unwrap_or_else(|error| panic!("the saved state cannot be restored: {error}"));
         for player in &players {
             self.reconnect(player.id());

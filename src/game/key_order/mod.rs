@@ -1,0 +1,103 @@
+//! Gives a `Value`, which sorts the keys of its objects, the order of the JSON text that it came from.
+//!
+//! The order of a map such as `IndexMap` is part of a game's state.
+
+mod in_order;
+
+use std::{collections::BTreeMap, fmt, sync::LazyLock};
+
+use serde::{
+    Deserialize, Deserializer,
+    de::{DeserializeOwned, MapAccess, SeqAccess, Visitor},
+};
+use serde_json::{Value, json};
+
+use self::in_order::InOrder;
+
+/// False if any crate in the program enables `preserve_order`.
+static VALUE_SORTS_KEYS: LazyLock<bool> =
+    LazyLock::new(|| json!({ "b": 0, "a": 0 }).to_string().starts_with(r#"{"a""#));
+
+/// The order of the keys in each object of a JSON text.
+#[derive(Debug)]
+pub(super) enum KeyOrder {
+    Unknown,
+    List(Vec<Self>),
+    /// The position of each key, and the order within its value.
+    Object(BTreeMap<String, (usize, Self)>),
+}
+
+impl KeyOrder {
+    pub(super) fn of(text: &[u8]) -> Self {
+        VALUE_SORTS_KEYS.then(|| serde_json::from_slice(text).ok()).flatten().unwrap_or(Self::Unknown)
+    }
+
+    /// Returns the order within the value of `key`; `None` if there is none to keep.
+    pub(super) fn within(&self, key: &str) -> Option<&Self> {
+        self.member(key).map(|(_, order)| order).filter(|order| !matches!(order, Self::Unknown))
+    }
+
+    /// Writes `value` as JSON. Keys that the text did not have at the same path come last.
+    pub(super) fn write(&self, value: &Value) -> serde_json::Result<String> {
+        serde_json::to_string(&InOrder(value, self))
+    }
+
+    /// Deserializes `value`, with its keys in the same order as [`write`](Self::write) gives them.
+    pub(super) fn read<T: DeserializeOwned>(&self, value: &Value) -> serde_json::Result<T> {
+        InOrder(value, self).read()
+    }
+
+    fn member(&self, key: &str) -> Option<&(usize, Self)> {
+        if let Self::Object(members) = self { members.get(key) } else { None }
+    }
+}
+
+impl<'de> Deserialize<'de> for KeyOrder {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(OrderVisitor)
+    }
+}
+
+struct OrderVisitor;
+
+macro_rules! without_keys {
+    ($($method:ident($($kind:ty)?)),*) => { $(
+        fn $method<E>(self $(, _: $kind)?) -> Result<KeyOrder, E> {
+            Ok(KeyOrder::Unknown)
+        }
+    )* };
+}
+
+impl<'de> Visitor<'de> for OrderVisitor {
+    type Value = KeyOrder;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("JSON")
+    }
+
+    without_keys!(visit_unit(), visit_bool(bool), visit_i64(i64), visit_u64(u64), visit_f64(f64), visit_str(&str));
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<KeyOrder, A::Error> {
+        std::iter::from_fn(|| items.next_element().transpose()).collect::<Result<_, _>>().map(KeyOrder::List)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<KeyOrder, A::Error> {
+        let mut members = BTreeMap::new();
+        while let Some((key, order)) = map.next_entry()? {
+            members.insert(key, (members.len(), order));
+        }
+        Ok(KeyOrder::Object(members))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changed_value_keeps_the_order_of_the_keys_that_stay() {
+        let order = KeyOrder::of(br#"{"z":[{"y":1,"x":2}],"gone":0,"b":{"d":0,"c":0}}"#);
+        let value = json!({ "z": [{ "y": 1, "x": 2 }, { "y": 1, "x": 2 }], "b": 7, "a": null });
+        assert_eq!(order.write(&value).unwrap(), r#"{"z":[{"y":1,"x":2},{"x":2,"y":1}],"b":7,"a":null}"#);
+    }
+}
