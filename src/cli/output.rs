@@ -10,7 +10,11 @@ use comfy_table::{Table, presets};
 use serde_json::Value;
 
 use super::Failure;
-use crate::{clock::Clock, node::config::one_line, util::printable};
+use crate::{
+    clock::Clock,
+    node::{config::one_line, log_text_error},
+    util::printable,
+};
 
 /// The first write error on standard output. Reported at exit, so that no command stops halfway through a change.
 static WRITE_ERROR: OnceLock<io::Error> = OnceLock::new();
@@ -39,7 +43,7 @@ pub(crate) fn line(text: &str) {
 
 /// Prints one line on standard error.
 pub(crate) fn error(text: &str) {
-    let _ = writeln!(io::stderr(), "roomraft: {}", printable::line(&one_line(text)));
+    log_text_error(&format!("roomraft: {}", printable::line(&one_line(text))));
 }
 
 /// Prints each warning on standard error.
@@ -47,6 +51,11 @@ pub(crate) fn warnings(warnings: &[String]) {
     for warning in warnings {
         error(&format!("warning: {warning}"));
     }
+}
+
+/// Prints the warning in a node's answer, if it has one.
+pub(super) fn warning_in(answer: &Value) {
+    warnings(answer["warning"].as_str().map(str::to_owned).as_slice());
 }
 
 /// Prints a value as JSON, for scripts.

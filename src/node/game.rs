@@ -166,9 +166,14 @@ impl Game {
     ///
     /// # Errors
     /// Returns a [`GameError`], which is also logged if `--log-format` is `json`. Rust prints an error returned from
-    /// `main` as plain text, so return an [`ExitCode`](std::process::ExitCode) to keep the log pure JSON.
+    /// `main` as plain text, so return an [`ExitCode`](std::process::ExitCode) to keep the log pure JSON. If
+    /// nobody reads the log by then, the process exits with 1 instead, since printing the error would never end.
     pub fn run(self) -> Result<(), GameError> {
-        self.run_without_error_log().map_err(|(error, format)| error.logged(format))
+        let outcome = self.run_without_error_log().map_err(|(error, format)| error.logged(format));
+        if outcome.is_err() && !logs::flush() {
+            std::process::exit(1);
+        }
+        outcome
     }
 
     /// Like `run`, but leaves error logging to the caller and returns the log format to use.
@@ -191,6 +196,7 @@ impl Game {
         let outcome = runtime.block_on(self.load_and_run(loaded));
         // Do not wait for tasks: some are still running if a second stop signal cut the shutdown short.
         runtime.shutdown_background();
+        logs::flush();
         outcome
     }
 

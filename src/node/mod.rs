@@ -39,7 +39,7 @@ use delay::DelayingProxy;
 use fault::NodeFault;
 pub use game::{Game, GameError};
 use login::ReloadingLogin;
-pub(crate) use logs::log_json_error;
+pub(crate) use logs::{log_json_error, log_text_error};
 use renewal::SecretFile;
 pub(crate) use signal::StopSignals;
 
@@ -49,10 +49,10 @@ use crate::{
     health::ProblemKind,
     matchmaking::Queue,
     ops::{OpsToken, install_metrics},
-    platform::process::raise_open_files_limit,
+    platform::{files, process::raise_open_files_limit},
     room::InvalidRoomType,
     server::{OpsOptions, Server, ServerBuilder, ServerError},
-    util::{crash_point, task::spawn},
+    util::{crash_point, task::spawn, threads},
 };
 
 /// A game's customizations, applied on top of the configuration.
@@ -160,8 +160,10 @@ impl Node {
         if config.dev.is_some() {
             tracing::info!("look at the rooms on http://{ops}/");
         }
-        // Signal readiness to the parent process. A closed standard output is not an error.
-        let _ = writeln!(std::io::stdout(), "ready server={server_id} gateway={gateway} ops={ops}");
+        // Signal readiness to the parent process. A closed standard output is not an error. One that is not read must
+        // block neither this task nor, by the lock of `stdout`, the exit.
+        let line = format!("ready server={server_id} gateway={gateway} ops={ops}\n");
+        spawn(threads::blocking(move || files::duplicate(std::io::stdout())?.write_all(line.as_bytes())));
         self.server.ended().await.map_err(|error| NodeFault::Backend(error.to_string()))?;
         Ok(Duration::ZERO)
     }

@@ -76,6 +76,7 @@ impl StopSignals {
         AbortOnDropHandle::new(spawn(async move {
             let signal = self.second().await;
             tracing::error!("stopped at once by a second {signal}");
+            super::logs::flush();
             std::process::exit(1);
         }))
     }

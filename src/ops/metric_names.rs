@@ -1,7 +1,7 @@
 //! The metrics with their descriptions. The manual's reference is generated from these tables.
 
 /// Counters without labels. They are initialised to 0, or Prometheus would miss the first increment.
-pub(super) const COUNTERS: [(&str, &str); 26] = [
+pub(super) const COUNTERS: [(&str, &str); 27] = [
     ("roomraft_gateway_joins_total", "Joins and reconnects that gave a seat"),
     ("roomraft_gateway_redirects_total", "Players sent to another server"),
     ("roomraft_gateway_redirect_fallbacks_total", "Players relayed because they could not reach a public address"),
@@ -13,6 +13,7 @@ pub(super) const COUNTERS: [(&str, &str); 26] = [
     ),
     ("roomraft_rooms_failed_total", "Rooms that could not be restored"),
     ("roomraft_rooms_restored_from_copy_total", "Rooms that this server took over from a copy"),
+    ("roomraft_log_lines_dropped_total", "Log lines that were dropped, because standard error was not read"),
     (
         "roomraft_dropped_fields_total",
         "Saved fields that restored rooms dropped, because this release does not know them. A warning in the log names the room and the fields",

@@ -1,6 +1,10 @@
 //! Log output in text and JSON format.
 
-use std::{fs, net::TcpListener};
+use std::{
+    fs,
+    io::{BufRead, BufReader},
+    net::TcpListener,
+};
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
@@ -8,10 +12,12 @@ use test_support::{
     command::{ended, roomraft},
     player::Player,
     process::{Cluster, Node},
-    wait::until,
+    wait::{DEADLINE, until},
 };
 
 use crate::secrets::started;
+
+const TOKEN: &str = "a-token-of-this-test-alone";
 
 fn parsed(line: &str) -> Value {
     serde_json::from_str(line).unwrap_or_else(|_| panic!("not JSON: {line}"))
@@ -100,4 +106,48 @@ async fn stopping_a_whole_cluster_logs_no_error() {
         assert!(node.exit().await.success());
         assert!(!node.log().contains("ERROR"), "{}", node.log());
     }
+}
+
+/// Starts a node whose standard error is a pipe, and logs far more than that holds.
+async fn with_unread_log(folder: &std::path::Path) -> (Node, fs::File) {
+    let pipe = folder.join("log");
+    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().expect("mkfifo starts").success());
+    let reader = fs::File::options().read(true).write(true).open(&pipe).expect("a pipe");
+    let mut node = Node::new(folder, "s1").with(&["--adapter", "memory"]).with_variable("ROOMRAFT_OPS_TOKEN", TOKEN);
+    node.send_errors_to(&pipe);
+    let node = started(node).await;
+    // Each action leaves a line with its reason.
+    let url = format!("http://{}/admin/unban?id=ada&reason={}", node.ops, "x".repeat(8_000));
+    until("dropped lines", async || {
+        for _ in 0..50 {
+            let request = ureq::post(&url).config().timeout_global(Some(DEADLINE)).build();
+            request.header("Authorization", format!("Bearer {TOKEN}")).send_empty().expect("the node answers");
+        }
+        let metrics = node.http("/metrics").await?.to_string();
+        let (_, count) = metrics.split_once("\\nroomraft_log_lines_dropped_total ").expect("the counter");
+        if count.starts_with('0') { Err("none yet".to_owned()) } else { Ok(()) }
+    })
+    .await;
+    (node, reader)
+}
+
+#[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+async fn unread_log_stops_neither_players_nor_the_exit() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let (mut node, _reader) = with_unread_log(folder.path()).await;
+    Player::join(&node.gateway, "relay").await.expect("a seat");
+    node.signal(Signal::SIGTERM);
+    assert_eq!(node.exit().await.code(), Some(0));
+}
+
+#[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+async fn reader_that_returns_learns_how_many_lines_were_dropped() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let (_node, reader) = with_unread_log(folder.path()).await;
+    let (found, report) = std::sync::mpsc::channel();
+    let mut lines = BufReader::new(reader).lines().map_while(Result::ok);
+    std::thread::spawn(move || found.send(lines.find(|line| line.contains("log lines were dropped"))));
+    assert!(report.recv_timeout(DEADLINE).expect("a report").is_some_and(|line| line.contains(" lines=")));
 }

@@ -114,6 +114,11 @@ impl Node {
         self.wrapper = ["sh", "-c", r#"cd "$0" && exec "$@""#, &folder.display().to_string()].map(String::from).into();
     }
 
+    /// Sends the process's standard error to this file instead of its log.
+    pub fn send_errors_to(&mut self, file: &Path) {
+        self.wrapper = ["sh", "-c", r#"exec "$@" 2>"$0""#, &file.display().to_string()].map(String::from).into();
+    }
+
     /// Puts the data directory on a file system of this size, which ends with the process. Needs user namespaces.
     pub fn set_disk_size(&mut self, bytes: u64) {
         let script = format!(r#"mkdir -p "$0" && mount -t tmpfs -o size={bytes} tmpfs "$0" && exec "$@""#);

@@ -10,6 +10,7 @@ use tracing_subscriber::{
     },
 };
 
+use super::output::LogOutput;
 use crate::util::printable;
 
 /// Escapes the message and fields of a text log line, but not the surrounding colour codes.
@@ -28,11 +29,11 @@ pub(super) struct EscapedStderr;
 
 impl io::Write for EscapedStderr {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
-        io::stderr().write_all(printable::lines(&String::from_utf8_lossy(lines)).as_bytes())?;
+        LogOutput.write_all(printable::lines(&String::from_utf8_lossy(lines)).as_bytes())?;
         Ok(lines.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        io::stderr().flush()
+        LogOutput.flush()
     }
 }

@@ -12,11 +12,22 @@ use tracing_subscriber::fmt::{
     time::{FormatTime, SystemTime},
 };
 
-use super::escaping::EscapedStderr;
+use super::{escaping::EscapedStderr, output::flush};
 use crate::{node::config::LogFormat, util::printable};
 
-/// Writes an error in the same JSON schema as the other log lines.
+/// Writes an error after which the process may end, in the same JSON schema as the other log lines.
 pub(crate) fn log_json_error(message: &str) {
+    write_json(message);
+    flush();
+}
+
+/// Like [`log_json_error`], as a plain line.
+pub(crate) fn log_text_error(line: &str) {
+    write(line);
+    flush();
+}
+
+fn write_json(message: &str) {
     let mut timestamp = String::new();
     // Writing to a string cannot fail.
     let _ = SystemTime.format_time(&mut Writer::new(&mut timestamp));
@@ -44,7 +55,7 @@ fn log_panic(panic: &PanicHookInfo<'_>, format: LogFormat) {
     let text = format!("thread '{name}' panicked at {location}: {message}{trace}");
     match format {
         LogFormat::Text => write(&text),
-        LogFormat::Json => log_json_error(&text),
+        LogFormat::Json => write_json(&text),
     }
 }
 

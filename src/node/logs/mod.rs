@@ -2,6 +2,8 @@
 
 mod escaping;
 mod fatal;
+mod output;
+mod queue;
 
 use std::io::IsTerminal;
 
@@ -13,8 +15,14 @@ use tracing_subscriber::{
     util::SubscriberInitExt,
 };
 
-use self::escaping::{EscapedStderr, TextFields};
-pub(crate) use self::fatal::log_json_error;
+use self::{
+    escaping::{EscapedStderr, TextFields},
+    output::LogOutput,
+};
+pub(crate) use self::{
+    fatal::{log_json_error, log_text_error},
+    output::flush,
+};
 use super::config::{ConfigError, LogFormat, log_filter};
 
 /// Writes logs to standard error, unless the program has already installed a `tracing` subscriber.
@@ -33,12 +41,13 @@ pub(super) fn to_standard_error(format: LogFormat) -> Result<(), ConfigError> {
     let installed = match format {
         LogFormat::Text => {
             let lines = lines.fmt_fields(TextFields).with_ansi(std::io::stderr().is_terminal());
-            logs.with(lines.with_writer(std::io::stderr)).try_init()
+            logs.with(lines.with_writer(|| LogOutput)).try_init()
         }
         LogFormat::Json => logs.with(lines.json().with_writer(|| EscapedStderr)).try_init(),
     };
     // `try_init` fails only if a subscriber is already installed.
     if installed.is_ok() {
+        output::start_queue();
         fatal::log_panics(format);
     }
     if let Some(warning) = warning {
