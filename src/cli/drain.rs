@@ -19,6 +19,7 @@ pub(super) fn run(request: &ChangeRequest, path: &str) -> Result<(), Failure> {
         }
         output::line(&summary(&report));
     }
+    output::warning_in(&report);
     // Exit with an error if any room remains, so that scripts notice.
     match count(&report, "stayed") {
         0 => Ok(()),

@@ -123,5 +123,6 @@ pub(super) fn send(
     } else {
         output::line(&told(&answer));
     }
+    output::warning_in(&answer);
     Ok(())
 }

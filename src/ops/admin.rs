@@ -20,6 +20,7 @@ use super::{
     backlog, failure, room_files, rooms,
     route_names::{ACTIONS, names},
     token::authorize_operator,
+    tolerance::warning_without,
 };
 use crate::{
     adapter::{AdapterError, Consistency},
@@ -122,7 +123,7 @@ async fn act(state: &OpsState, action: &str, details: Details, body: Body) -> Re
     }
     match verb {
         "drain" => drain(state).await,
-        "leave" => state.control.leave().await.map(|report| drained(&report)).map_err(conflict),
+        "leave" => leave(state).await,
         "remove-member" => remove_member(state, name).await,
         "backup" => state.control.backup().await.map(Reply::Download).map_err(conflict),
         "partial-backup" => state.control.partial_backup().await.map(Reply::Download).map_err(conflict),
@@ -180,22 +181,32 @@ async fn act_on_backlog(state: &OpsState, verb: &str, service: &str, details: &D
 async fn drain(state: &OpsState) -> Result<Reply, Refused> {
     let report = state.control.drain().await;
     if report.stayed() > 0 {
-        return Ok(drained(&report));
+        return Ok(drained(&report, None));
     }
     // An empty list of remaining rooms does not prove success: a server that is cut off from the cluster has no rooms
     // either. Confirm that the registry has recorded the drain.
     let problem = match state.manager.adapter().server(&state.manager.options().server_id).await {
         Ok(Some(server)) if server.status == ServerStatus::Online => "it still lists this server as online".to_owned(),
-        Ok(_) => return Ok(drained(&report)),
+        Ok(_) => return Ok(drained(&report, None)),
         Err(error) => error.to_string(),
     };
     Err((StatusCode::SERVICE_UNAVAILABLE, format!("the cluster has not confirmed the drain ({problem}): drain again")))
 }
 
-fn drained(report: &DrainReport) -> Reply {
+async fn leave(state: &OpsState) -> Result<Reply, Refused> {
+    // A node that has left learns nothing more of the members.
+    let cluster = state.node.cluster().await;
+    let report = state.control.leave().await.map_err(conflict)?;
+    Ok(drained(&report, cluster.node_id.and_then(|own| warning_without(&cluster.members, &own))))
+}
+
+fn drained(report: &DrainReport, warning: Option<String>) -> Reply {
     let (moved, parked, disposed, stayed) = (report.moved(), report.parked(), report.disposed(), report.stayed());
     let result = format!("{moved} rooms moved, {parked} parked, {disposed} disposed of, {stayed} stayed");
-    Reply::Json(json!(report), if stayed == 0 { Outcome::Done(Some(result)) } else { Outcome::Failed(result) })
+    Reply::Json(
+        with_warning(json!(report), warning),
+        if stayed == 0 { Outcome::Done(Some(result)) } else { Outcome::Failed(result) },
+    )
 }
 
 async fn remove_member(state: &OpsState, name: &str) -> Result<Reply, Refused> {
@@ -203,7 +214,16 @@ async fn remove_member(state: &OpsState, name: &str) -> Result<Reply, Refused> {
         return Err(bad("give the member as ?id=SERVER"));
     }
     let was_member = state.control.remove_member(name).await.map_err(conflict)?;
-    Ok(done(json!({ "member": name, "wasMember": was_member }), (!was_member).then_some("was no member")))
+    let warning = warning_without(&state.node.cluster().await.members, name).filter(|_| was_member);
+    let answer = with_warning(json!({ "member": name, "wasMember": was_member }), warning);
+    Ok(done(answer, (!was_member).then_some("was no member")))
+}
+
+fn with_warning(mut answer: Value, warning: Option<String>) -> Value {
+    if let Some(warning) = warning {
+        answer["warning"] = warning.into();
+    }
+    answer
 }
 
 async fn retry(state: &OpsState, room_id: &RoomId) -> Result<Reply, AdapterError> {

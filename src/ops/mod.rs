@@ -25,6 +25,7 @@ mod rooms;
 mod route_names;
 mod status;
 mod token;
+mod tolerance;
 
 use std::{io, sync::Arc, time::Duration};
 

@@ -41,8 +41,14 @@ pub(super) const ROUTES: [(&str, &str); 15] = [
 
 pub(super) const ACTIONS: [(&str, &str); 20] = [
     ("/admin/drain", "Moves all rooms off this server; 503 if the cluster does not confirm it"),
-    ("/admin/leave", "Drains this node and removes it from the cluster"),
-    ("/admin/remove-member?id=SERVER", "Removes a Raft member that is gone, and returns `wasMember`; 409 if refused"),
+    (
+        "/admin/leave",
+        "Drains this node and removes it from the cluster; `warning` says if the rest tolerate no failure",
+    ),
+    (
+        "/admin/remove-member?id=SERVER",
+        "Removes a Raft member that is gone, and returns `wasMember` and that `warning`; 409 if refused",
+    ),
     ("/admin/backup", "Streams a backup"),
     ("/admin/partial-backup", "Streams a backup without the rooms that are damaged on all nodes"),
     ("/admin/lock?id=ROOM", "Refuses new players"),

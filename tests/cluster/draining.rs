@@ -86,6 +86,7 @@ async fn leave_command_migrates_rooms_and_removes_the_member() {
     let player = played(&cluster.nodes[place], 7).await;
     let summary = operate(&cluster, "leave", &cluster.nodes[place]).await.expect("left");
     assert_eq!(summary["rooms"][0]["fate"], "moved", "{summary}");
+    assert!(summary["warning"].as_str().is_some_and(|text| text.contains("tolerate no failure: 2 of 2")), "{summary}");
     assert_eq!(moved(player, &cluster.nodes[place]).await["number"], 7);
     assert!(cluster.nodes[place].exit().await.success());
     until("a cluster of two", || async {
