@@ -6,7 +6,8 @@
 //! Starting --> Dialing --> LoggingIn --> Asking --> found, or refused for good
 //!                 ^------- redirect ------+
 //! ```
-//! If the target of a redirect fails, the search accepts the server's offer to relay, if there is one.
+//! If the target of a redirect fails, the search accepts the server's offer to relay, if there is one. The seat's
+//! next search accepts the same offer at once.
 //!
 //! A search always ends: redirects in a row are limited, and a pause follows each round.
 
@@ -90,6 +91,14 @@ struct Offer {
     input: Value,
 }
 
+/// A redirect with an offer to relay. The offer changes when its server restarts, whose address may have failed only
+/// because it was dead.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::client) struct Offered {
+    address: String,
+    offer: String,
+}
+
 #[derive(Debug)]
 pub(in crate::client) struct Search {
     goal: Call,
@@ -100,6 +109,12 @@ pub(in crate::client) struct Search {
     round: u32,
     hops: u32,
     offer: Option<Offer>,
+    /// The address and the offer of the last redirect that had an offer.
+    offered: Option<Offered>,
+    /// Whether the last call has accepted an offer.
+    has_accepted: bool,
+    /// The redirect that the seat could not follow in its previous search.
+    failed_before: Option<Offered>,
     /// Whether the target of the last redirect has got only a short wait.
     is_brief: bool,
     stage: Stage,
@@ -125,6 +140,9 @@ impl Search {
             round: 0,
             hops: 0,
             offer: None,
+            offered: None,
+            has_accepted: false,
+            failed_before: None,
             is_brief: false,
             stage: Stage::Starting,
             link: None,
@@ -157,6 +175,16 @@ impl Search {
     pub(in crate::client) fn note_silent(&mut self, url: String) {
         self.note_unreachable(&url);
         self.silent = Some(url);
+    }
+
+    /// Takes the result of [`relayed_past`](Self::relayed_past) in the seat's previous search.
+    pub(in crate::client) fn note_relayed_past(&mut self, redirect: Option<Offered>) {
+        self.failed_before = redirect;
+    }
+
+    /// After [`News::Found`], the redirect whose offer the player has accepted.
+    pub(in crate::client) fn relayed_past(&self) -> Option<Offered> {
+        self.offered.clone().filter(|_| self.has_accepted)
     }
 
     fn note_unreachable(&mut self, url: &str) {
@@ -307,6 +335,7 @@ impl Search {
 
     fn ask(&mut self, input: Value, turn: &Turn<'_>) -> Option<News> {
         let Some(name) = self.goal.name else { return self.found(Value::Null) };
+        self.has_accepted = !input[RELAY_OFFER].is_null();
         let answer = self.link.as_mut()?.call(name, input);
         self.stage = Stage::Asking(answer, Countdown::new(turn.context.config.call_timeout));
         None
@@ -317,7 +346,11 @@ impl Search {
         let from = self.link.as_ref().map_or("", Link::url);
         let target = turn.context.redirect_target(&address, from);
         let hops_max = turn.context.config.hops_max;
-        let is_useless = target.as_ref().ok().is_none_or(|url| url == from);
+        let offered =
+            output[RELAY_OFFER].as_str().map(|offer| Offered { address: address.clone(), offer: offer.into() });
+        let has_failed_before = offered.is_some() && offered == self.failed_before;
+        let is_useless = has_failed_before || target.as_ref().ok().is_none_or(|url| url == from);
+        self.offered = offered.or(self.offered.take());
         let offer = self.offer_after(&output);
         match (target, offer) {
             _ if hops_max == 0 => return self.on_error(ClientError::TooManyRedirects { hops_max }),

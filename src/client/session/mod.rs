@@ -17,7 +17,7 @@ use super::{
     ClientError, Joined, RequestError,
     connection::{
         link::{Heard, Link},
-        search::{Call, Login, News, Search},
+        search::{Call, Login, News, Offered, Search},
     },
     context::{Context, Handle, Turn},
     error::bad_answer,
@@ -95,6 +95,7 @@ pub(super) struct Session {
     has_unsaved: bool,
     /// Spectators can be told of one restore several times.
     restored_epoch: Option<u64>,
+    relayed_past: Option<Offered>,
 }
 
 impl Session {
@@ -111,6 +112,7 @@ impl Session {
             patience: 0,
             has_unsaved: false,
             restored_epoch: None,
+            relayed_past: None,
         }
     }
 
@@ -173,6 +175,7 @@ impl Session {
     pub(super) fn reconnect(&mut self, cause: ClientError, target: Option<&str>, turn: &Turn<'_>) {
         let config = &turn.context.config;
         let mut search = Search::new(self.return_call(turn.context), config.reconnect_deadline, turn);
+        search.note_relayed_past(self.relayed_past.clone());
         let has_failed = |url: &str| turn.context.memory.lock().addresses.has_failed(url, turn.now);
         let former = self.link().map(|link| link.url()).filter(|url| !has_failed(url));
         former.into_iter().chain(target).for_each(|url| search.prefer(url));
@@ -218,7 +221,10 @@ impl Session {
         let (link, outcome) = match news {
             News::Redirected(address) => return self.reports.push_back(Report::Redirected(address)),
             News::Heard(heard) => return self.hear(heard, turn),
-            News::Found(link, output) => (Some(link), name.map_or(Ok(false), |name| self.take_seat(name, &output))),
+            News::Found(link, output) => {
+                self.relayed_past = self.search().and_then(|search| search.relayed_past());
+                (Some(link), name.map_or(Ok(false), |name| self.take_seat(name, &output)))
+            }
             News::Failed(link, error) => (link, Err(error)),
         };
         self.connection = link.map_or(Connection::None, Connection::Open);

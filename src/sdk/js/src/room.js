@@ -46,6 +46,8 @@ export class Room {
   /** @type {Search | undefined} Runs while there is no connection. */
   #search
   #connectedAt = 0
+  /** @type {string | undefined} */
+  #relayedPast
   /** How many connections in a row were short-lived. */
   #shortLivedCount = 0
   /** Grows after each heartbeat timeout: older servers do not announce a large state. */
@@ -291,7 +293,8 @@ export class Room {
   /** @param {Search} search @param {Call} call @param {string[]} urls @param {number} timeoutMs */
   async #takeSeat(search, call, urls, timeoutMs) {
     this.#search = search
-    const { link, response } = await search.run(call, urls, timeoutMs)
+    const { link, response, relayedPast } = await search.run(call, urls, timeoutMs)
+    this.#relayedPast = relayedPast
     this.#search = undefined
     if (this.#status === "left") {
       giveUpSeat(link)
@@ -333,7 +336,7 @@ export class Room {
     this.#setStatus("reconnecting", error, this.#disconnect())
     // A handler may have called leave().
     if (this.status !== "reconnecting") return
-    const search = (this.#search = new Search(this.#config, isSilent ? [url] : []))
+    const search = (this.#search = new Search(this.#config, isSilent ? [url] : [], this.#relayedPast))
     // Spectators have no seat, and so no token.
     const call = this.token
       ? { name: "ReconnectRoom", input: { sessionToken: this.token, ...capabilities } }

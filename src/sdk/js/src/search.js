@@ -6,7 +6,7 @@ import { BlockedAddressError, isTemporary, RoomraftError } from "./error.js"
 /** @typedef {import("./client.js").Config} Config */
 /** @typedef {import("./link.js").Link} Link */
 /** @typedef {{ name: string, input: any, mayBeReserved?: boolean }} Call */
-/** @typedef {{ link: Link, response: any }} Found */
+/** @typedef {{ link: Link, response: any, relayedPast?: string }} Found `relayedPast` names the redirect that the player is relayed past. */
 /** @typedef {{ url: string, call: Call }} Offer The first server that has offered to relay, and the request that accepts. */
 
 const BACKOFF_MIN_MS = 100
@@ -33,9 +33,19 @@ export class Search {
   /** Whether the current attempt has sent its request. */
   #hasAsked = false
   #isAbandoned = false
+  #relayedPast
+  /** The last redirect with an offer to relay. */
+  #offered = ""
+  /** Whether the last request has accepted an offer. */
+  #hasAccepted = false
 
-  /** @param {Config} config @param {string[]} [silent] The server that has just stopped responding, if one has. */
-  constructor(config, silent = []) {
+  /**
+   * @param {Config} config
+   * @param {string[]} [silent] The server that has just stopped responding, if one has.
+   * @param {string} [relayedPast] From the seat's previous search. That redirect is not followed again.
+   */
+  constructor(config, silent = [], relayedPast = undefined) {
+    this.#relayedPast = relayedPast
     this.#config = config
     this.#connector = new Connector(config)
     this.#unreachable = new Set(silent)
@@ -132,7 +142,7 @@ export class Search {
       let response
       try {
         response = await this.#request(link, call)
-        if (!response.redirect) return { link, response }
+        if (!response.redirect) return { link, response, relayedPast: this.#hasAccepted ? this.#offered : undefined }
         if (response.relay && response.relay !== call.input.relay) offer = { url: offer?.url ?? link.url, call: relayed(goal, response) }
         const next = await this.#follow(link, call, response.redirect, offer)
         if (next) [link, call] = [next, redirected(call.input.relay ? goal : call, response)]
@@ -195,14 +205,24 @@ export class Search {
     if (call.name !== "ReconnectRoom") await this.#logIn(link)
     else if (call.mayBeReserved) await this.#tryToLogIn(link)
     this.#hasAsked = true
-    const response = await link.request(call.name, call.input)
+    const response = await this.#ask(link, call)
+    if (response.relay && !call.input.relay && this.#offered === this.#relayedPast) return this.#ask(link, relayed(call, response))
     const target = call.name === "ReconnectRoom" && response.redirect
     if (!target || target === call.input.unreachable) return response
     const url = resolveRedirect(target, link.url)
     if (!this.#unreachable.delete(url)) return response
     // After a silent connection or a round of failures, it may have been the client's network that failed.
     const relay = this.#isFirstRound && !this.#silent.includes(url) ? response.relay : undefined
-    return link.request(call.name, { ...avoiding(call, target).input, relay })
+    return this.#ask(link, { ...call, input: { ...avoiding(call, target).input, relay } })
+  }
+
+  /** @param {Link} link @param {Call} call */
+  async #ask(link, { name, input }) {
+    this.#hasAccepted = Boolean(input.relay)
+    const response = await link.request(name, input)
+    // The offer changes when its server restarts, whose address may have failed only because it was dead.
+    if (response.relay) this.#offered = `${response.redirect} ${response.relay}`
+    return response
   }
 
   /**

@@ -18,6 +18,7 @@ namespace Roomraft.Internal
         /// <summary>The connection before this one.</summary>
         Link _previous;
         bool _wasLost;
+        string _relayedPast;
         double _connectedAt;
         /// <summary>How many connections in a row were short-lived.</summary>
         int _shortLivedCount;
@@ -45,7 +46,7 @@ namespace Roomraft.Internal
         public async Task<JsonValue> Connect(Call call, double timeoutMs, string target = null)
         {
             var previous = _previous?.Url;
-            var search = _search = new Search(_context, _previous?.IsSilent == true ? previous : null);
+            var search = _search = new Search(_context, _previous?.IsSilent == true ? previous : null, _relayedPast);
             if (IsClosed) throw new RoomraftException(ErrorCodes.ConnectionClosed, "the player has left");
             // A server that has lost the connection may be dead. If it is not, the others redirect the player back to it.
             var urls = new[] { target, _wasLost ? null : previous }.Concat(_context.Addresses.Ordered())
@@ -58,6 +59,7 @@ namespace Roomraft.Internal
             _search = null;
             if (IsClosed) throw search.Link.Error;
             Link = search.Link;
+            _relayedPast = search.RelayedPast;
             Link.Heartbeat.Tolerance = _tolerance;
             _connectedAt = _context.Loop.Now;
             _context.Woken += Link.Check;

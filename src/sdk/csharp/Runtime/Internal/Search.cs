@@ -79,9 +79,16 @@ namespace Roomraft.Internal
         RoomraftException _stopReason;
         Promise<bool> _backoff;
         bool _isFirstRound = true;
+        /// <summary>The redirect that the seat could not follow in its previous search.</summary>
+        readonly string _failedBefore;
+        /// <summary>The last redirect with an offer to relay.</summary>
+        string _offered;
+        /// <summary>Whether the last request has accepted an offer.</summary>
+        bool _hasAccepted;
 
-        public Search(Context context, string silent = null)
+        public Search(Context context, string silent = null, string relayedPast = null)
         {
+            _failedBefore = relayedPast;
             _context = context;
             _connector = new Connector(context);
             _response = new Promise<JsonValue>(context.Loop);
@@ -93,6 +100,9 @@ namespace Roomraft.Internal
         /// The connection in use. After <see cref="Run"/>, the one that has answered, which the caller must close.
         /// </summary>
         public Link Link { get; private set; }
+
+        /// <summary>After <see cref="Run"/>, the redirect whose offer the player has accepted, if any.</summary>
+        public string RelayedPast => _hasAccepted ? _offered : null;
 
         public async Task<JsonValue> Run(Call call, List<string> urls, double timeoutMs)
         {
@@ -261,14 +271,26 @@ namespace Roomraft.Internal
         {
             if (!call.IsReconnect) await LogIn();
             else if (call.MayBeReserved) await TryToLogIn();
-            var response = await Link.Request(call.Name, call.Input);
+            var response = await Ask(call.Name, call.Input);
+            if (response["relay"].StringOrNull != null && !_hasAccepted && _offered == _failedBefore)
+                return await Ask(call.Name, call.Relayed(response).Input);
             var target = call.IsReconnect ? response["redirect"].StringOrNull : null;
             if (target == null || target == call.Input["unreachable"].StringOrNull) return response;
             var url = Urls.ResolveRedirect(target, Link.Url);
             if (!_unreachable.Remove(url)) return response;
             // After a silent connection or a round of failures, it may have been the client's network that failed.
             var relay = _isFirstRound && url != _silent ? response["relay"].StringOrNull : null;
-            return await Link.Request(call.Name, call.Avoiding(target).Input.With("relay", relay));
+            return await Ask(call.Name, call.Avoiding(target).Input.With("relay", relay));
+        }
+
+        async Task<JsonValue> Ask(string name, JsonValue input)
+        {
+            _hasAccepted = input["relay"].StringOrNull != null;
+            var response = await Link.Request(name, input);
+            // The offer changes when its server restarts, whose address may have failed only because it was dead.
+            var offer = response["relay"].StringOrNull;
+            if (offer != null) _offered = $"{response["redirect"].StringOrNull} {offer}";
+            return response;
         }
 
         /// <summary>A reserved seat gets its login from this connection. A session token is also valid without one.</summary>

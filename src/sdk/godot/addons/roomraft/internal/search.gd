@@ -16,6 +16,10 @@ var link: _Link
 var urls: Array[String] = []
 # The server that has just stopped responding, if one has.
 var silent_url := ""
+# From the seat's previous search. That redirect is not followed again.
+var failed_before := ""
+# The redirect whose offer to relay the last call has accepted, if any.
+var relayed_past := ""
 # The wait before the first attempt.
 var delay_ms := 0.0
 # A session token is valid without a login. Only a seat that a backend has reserved takes one.
@@ -36,6 +40,8 @@ var _is_first_round := true
 var _unreachable: Array[String] = []
 # What to report if time runs out.
 var _failure: RoomraftError
+# The last redirect with an offer to relay.
+var _offered := ""
 # These belong to the current attempt.
 var _input: Dictionary
 var _call: _Task
@@ -201,9 +207,14 @@ func _on_redirect(response: Dictionary) -> void:
 	_redirect = response
 	_redirect_count += 1
 	var target := _Address.resolve_redirect(response.redirect, link.url)
+	# The offer changes when its server restarts, whose address may have failed only by its death.
+	if response.get("relay"):
+		_offered = "%s %s" % [response.redirect, response.relay]
 	if _redirect_count > REDIRECTS_MAX:
 		var message := "the servers redirected the player more than %d times" % REDIRECTS_MAX
 		_fail(RoomraftError.new("UNAVAILABLE", message))
+	elif response.get("relay") and not relayed_past and _offered == failed_before:
+		_follow("")
 	elif _name == "ReconnectRoom" and target in _unreachable and not _is_avoided(response.redirect):
 		_unreachable.erase(target)
 		var extra := {"unreachable": response.redirect}
@@ -215,6 +226,7 @@ func _on_redirect(response: Dictionary) -> void:
 		_follow(target)
 
 
+# An empty `target` cannot be reached.
 func _follow(target: String) -> void:
 	if _redirect.get("relay") and _redirect.relay != _input.get("relay"):
 		_offer_url = _offer_url if _offer_url else link.url
@@ -246,7 +258,9 @@ func _accept_offer() -> void:
 
 
 func _ask(extra := {}) -> void:
-	_call = link.request(_name, _input.merged(extra, true))
+	var input := _input.merged(extra, true)
+	relayed_past = _offered if "relay" in input else ""
+	_call = link.request(_name, input)
 	_stage = _await_response
 
 

@@ -56,6 +56,7 @@ var _connected_at := 0.0
 var _short_lived_count := 0
 # Grows after each heartbeat timeout: older servers do not announce a large state.
 var _tolerance := 1
+var _relayed_past := ""
 
 
 func _init(context: _Context, call_name := "", input := {}) -> void:
@@ -145,6 +146,7 @@ func _poll_search() -> void:
 		finish(search.error)
 	elif search.is_finished:
 		_search = null
+		_relayed_past = search.relayed_past
 		_on_seated(search.link, search.value)
 		if link:
 			_poll_link(link)
@@ -235,6 +237,7 @@ func _reconnect(cause: RoomraftError, target := "") -> void:
 	var input := {"sessionToken": token} if token else {"roomId": room_id, "watch": true}
 	_search = _Search.new(_context, call_name, input.merged(CAPABILITIES), RECONNECT_TIMEOUT_MS)
 	_search.logs_in = token.is_empty()
+	_search.failed_before = _relayed_past
 	_search.urls = _urls_after_loss(target)
 	if link.heartbeat.is_silent:
 		_tolerance = mini(_tolerance * 2, 4)
