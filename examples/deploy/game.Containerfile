@@ -3,8 +3,12 @@
 #
 #   docker build -t arena -f game.Containerfile --build-arg GAME=arena --build-context roomraft=../roomraft .
 FROM docker.io/library/rust:1.95-slim-trixie AS build
+# All of the checkout that Cargo.toml names, and not its `target`. For a game with a [workspace], Cargo loads it all.
 COPY --from=roomraft Cargo.toml /source/roomraft/Cargo.toml
+COPY --from=roomraft bench /source/roomraft/bench
+COPY --from=roomraft examples /source/roomraft/examples
 COPY --from=roomraft src /source/roomraft/src
+COPY --from=roomraft tests /source/roomraft/tests
 COPY . /source/game
 WORKDIR /source/game
 ARG GAME

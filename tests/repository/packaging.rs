@@ -31,16 +31,22 @@ fn cargo_resolves_a_game_from_the_files_that_its_image_copies() {
     let (folder, recipe) = (tempfile::tempdir().expect("a folder"), read(RECIPE));
     let copies = between(&recipe, "COPY --from=roomraft ", "\n").map(|line| line.split_once(" /").expect("two paths"));
     for (from, to) in copies {
-        shell(folder.path(), &format!(r#"mkdir -p "$(dirname {to})"; cp -R "$0/{from}" {to}"#));
+        shell(folder.path(), &format!(r#"mkdir -p "$(dirname {to})"; ln -s "$0/{from}" {to}"#));
     }
     let game = folder.path().join(between(&recipe, "WORKDIR /", "\n").next().expect("a working directory"));
     fs::create_dir_all(game.join("src")).expect("a new folder");
     let package = "[package]\nname = 'arena'\nedition = '2024'\n".to_owned();
     let manifest = package + &snippet("src/guide/first_game.md", "Your first game", "toml");
-    for (name, text) in [("Cargo.toml", manifest), ("Cargo.lock", read("Cargo.lock")), ("src/main.rs", String::new())] {
-        fs::write(game.join(name), text).expect("written");
+    for manifest in [manifest.clone(), manifest + "[workspace]\n"] {
+        for (name, text) in
+            [("Cargo.toml", manifest), ("Cargo.lock", read("Cargo.lock")), ("src/main.rs", String::new())]
+        {
+            fs::write(game.join(name), text).expect("written");
+        }
+        // Unlike `cargo tree`, `cargo fetch` checks the manifests as a build does.
+        let script = "cargo fetch --offline --target $(rustc --print host-tuple); cargo tree --offline --depth 1";
+        assert!(shell(&game, script).contains("/source/roomraft)"));
     }
-    assert!(shell(&game, "cargo tree --offline --depth 1").contains("/source/roomraft)"));
 }
 
 #[test]
