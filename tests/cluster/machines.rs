@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use serde_json::json;
+use serde_json::{Value, json};
 use test_support::{command::binary, manual::snippet, player::Player, wait::until};
 
 const PAGE: &str = "src/guide/three_machines.md";
@@ -57,7 +57,7 @@ const SCP: &str = r#"cp "$1" "$2" "${3%:}""#;
 #[ignore = "needs redis-server, ip and user namespaces"]
 async fn room_keeps_its_state_from_first_start_to_redis_in_user_namespace() {
     if is_inside("room_keeps_its_state_from_first_start_to_redis_in_user_namespace") {
-        follow_the_page(&format!(r#"exec "{}" "$@""#, binary().display())).await;
+        follow_the_page(&format!(r#"exec "{}" "$@""#, binary().display()), Kind::Sync).await;
     }
 }
 
@@ -67,7 +67,8 @@ async fn embedded_server_keeps_a_room_from_first_start_to_redis_in_user_namespac
     if is_inside("embedded_server_keeps_a_room_from_first_start_to_redis_in_user_namespace") {
         let embedded = binary().with_file_name("examples/embedded_server");
         let (embedded, binary) = (embedded.display(), binary().display().to_string());
-        follow_the_page(&format!(r#"[ "$1" != node ] || exec "{embedded}" "$3"; exec "{binary}" "$@""#)).await;
+        follow_the_page(&format!(r#"[ "$1" != node ] || exec "{embedded}" "$3"; exec "{binary}" "$@""#), Kind::Relay)
+            .await;
     }
 }
 
@@ -77,7 +78,7 @@ async fn nodes_that_start_before_redis_has_a_name_get_standbys_in_user_namespace
     if is_inside("nodes_that_start_before_redis_has_a_name_get_standbys_in_user_namespace") {
         let folder = machines(&format!(r#"exec "{}" "$@""#, binary().display()));
         shell(folder.path(), LATE_NAME);
-        until_copied(&mut World { room_id: None, turn: 0 }.play().await).await;
+        until_copied(&mut World::new(Kind::Relay).play().await, Kind::Relay).await;
         let witnesses = || [1, 2, 3].map(|n| metric(n, "roomraft_witnesses "));
         until("two witnesses each", async || (witnesses() == [Some(2); 3]).then_some(()).ok_or_else(witnesses)).await;
     }
@@ -95,18 +96,18 @@ fn machines(roomraft: &str) -> tempfile::TempDir {
     folder
 }
 
-async fn follow_the_page(roomraft: &str) {
+async fn follow_the_page(roomraft: &str, kind: Kind) {
     let folder = machines(roomraft);
     let step = |heading| shell(folder.path(), &snippet(PAGE, heading, "sh"));
     step("Configure");
     step("Start");
-    let mut world = World { room_id: None, turn: 0 };
+    let mut world = World::new(kind);
     // Nobody leaves, because that would save the room.
     let mut players = vec![world.play().await];
     step("Play");
     for heading in ["Kill a server", "Update", "Back up", "Stop", "Move to Redis", "Kill a server", "Update"] {
         if heading == "Kill a server" {
-            until_copied(players.last_mut().expect("a player")).await;
+            until_copied(players.last_mut().expect("a player"), kind).await;
         }
         if heading == "Move to Redis" {
             move_to_redis(folder.path());
@@ -143,11 +144,11 @@ fn move_to_redis(folder: &Path) {
 }
 
 /// A kill may lose the last 0.1 s, so the player goes on until a standby has a later change.
-async fn until_copied(player: &mut Player) {
+async fn until_copied(player: &mut Player, kind: Kind) {
     let (drawing, mut moves) = ("x".repeat(10_000), tokio::time::interval(Duration::from_millis(200)));
     let has_copy = |n| metric(n, "roomraft_standby_bytes ") > Some(drawing.len());
     until("a copy on a standby", async || {
-        player.say("$set", json!({ "key": "drawing", "value": drawing })).await.expect("a connection");
+        kind.write(player, "drawing", json!(drawing)).await;
         moves.tick().await;
         (1..=3).any(has_copy).then_some(()).ok_or("none")
     })
@@ -163,24 +164,54 @@ fn metric(n: u8, prefix: &str) -> Option<usize> {
     metrics.lines().find_map(|line| line.strip_prefix(prefix)?.parse().ok())
 }
 
+/// The page's room is a `sync`, and that of the embedded server a `relay`.
+#[derive(Clone, Copy)]
+enum Kind {
+    Sync,
+    Relay,
+}
+
+impl Kind {
+    async fn write(self, player: &mut Player, key: &str, value: Value) {
+        let (call, data) = match self {
+            Self::Sync => ("set", json!({ "shared": { key: value } })),
+            Self::Relay => ("$set", json!({ "key": key, "value": value })),
+        };
+        player.say(call, data).await.expect("a connection");
+    }
+
+    async fn next_turn(self, player: &mut Player) -> Value {
+        let mut state = player.heard("$state").await.expect("a state");
+        match self {
+            Self::Sync => state["shared"]["turn"].take(),
+            Self::Relay => state["turn"].take(),
+        }
+    }
+}
+
 struct World {
+    kind: Kind,
     room_id: Option<String>,
     turn: u32,
 }
 
 impl World {
+    fn new(kind: Kind) -> Self {
+        Self { kind, room_id: None, turn: 0 }
+    }
+
     /// Joins through the first machine, checks that the room has the last turn, and makes the next.
     async fn play(&mut self) -> Player {
         let input = self.room_id.as_ref().map_or(json!({ "roomType": "world" }), |id| json!({ "roomId": id }));
         let join = async || Player::connect("10.0.0.1:3000").await?.join_with(input.clone()).await;
         let (mut player, place) = Box::pin(until("a seat", join)).await;
         if self.room_id.replace(place.room_id).is_some() {
-            assert_eq!(player.heard("$state").await.expect("the state")["turn"], self.turn);
+            assert_eq!(self.kind.next_turn(&mut player).await, self.turn);
         }
         self.turn += 1;
-        player.say("$set", json!({ "key": "drawing", "value": null })).await.expect("a connection");
-        player.say("$set", json!({ "key": "turn", "value": self.turn })).await.expect("a connection");
-        while player.heard("$state").await.expect("the change")["turn"] != self.turn {}
+        self.kind.write(&mut player, "drawing", Value::Null).await;
+        self.kind.write(&mut player, "turn", json!(self.turn)).await;
+        while self.kind.next_turn(&mut player).await != self.turn {}
         player
     }
 }
