@@ -58,6 +58,7 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
     let info = ConnectionInfo { id: connection.id(), remote: visitor.remote };
     connection.set_direct(socket.get_ref().direct());
     let (state, room_lost) = (Arc::new(ConnectionState::new()), Arc::new(AtomicBool::new(false)));
+    connection.set_pinger(Arc::<ConnectionState>::downgrade(&state));
     shared.connected(info, OpenConnection { connection: connection.clone(), state: Arc::clone(&state) });
 
     let mut caller = Caller {

@@ -26,6 +26,7 @@ pub(super) fn define(server: &Server, specs: &Specs, mut queues: Vec<(String, Qu
         server.manager().set_clients_may_create(room_type.clone(), spec.clients_may_create);
         define_type(server, room_type.as_str(), spec).map_err(|error| ConfigError::new(&format!("--room: {error}")))?;
     }
+    server.manager().let_creators_choose_seats(syncs().map(|(room_type, _)| room_type.clone()).collect());
     let sync_queues: Vec<_> = syncs().filter_map(|(room_type, sync)| sync_queue(room_type.as_str(), sync)).collect();
     // A server can register `ROOM_TYPES_MAX` type names. Each room type uses two, and each queue one more.
     if queues.is_empty() && 2 * specs.len() + sync_queues.len() < ROOM_TYPES_MAX {

@@ -15,8 +15,8 @@ use crate::{
 
 /// The newest frame version that this server supports. Each server publishes its version, and a stream uses the lower
 /// version of its two ends. Version 2 added `ReadsCompact`, `Watch` and [`JoinError::Refused`]; version 3 added
-/// `EnterAs`; version 4 added `Disconnected`; version 5 added `ReadsListShifts`.
-pub(super) const VERSION: u32 = 5;
+/// `EnterAs`; version 4 added `Disconnected`; version 5 added `ReadsListShifts`; version 6 added `Ping` and `Pong`.
+pub(super) const VERSION: u32 = 6;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -90,6 +90,8 @@ pub(super) enum ToHost {
     Disconnected { player: u32, cause: DisconnectCause },
     /// The player's client has asked for patches with shifted lists. Sent right after `Enter`.
     ReadsListShifts { player: u32 },
+    /// The player has answered a `Ping`.
+    Pong { player: u32 },
 }
 
 /// A frame from a room's server to a gateway.
@@ -111,6 +113,8 @@ pub(super) enum ToGateway {
     RoomMoved { player: u32, handled: u64 },
     /// Another connection has the player's seat.
     Replaced { player: u32 },
+    /// The room wants to know whether the player still answers.
+    Ping { player: u32 },
 }
 
 /// Appends a frame to `buffer`. If the frame is too large, returns `false` and leaves the buffer unchanged.

@@ -9,12 +9,13 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use quinn::SendStream;
 use tokio::{sync::Notify, time::timeout};
 
 use super::frame::{ToGateway, append};
-use crate::room::{Outgoing, SharedQueue};
+use crate::room::{Outgoing, Pinger, SharedQueue};
 
 /// Size limit of a gateway's send queue, unless the player count raises it. Gateways never stop reading, so an overflow
 /// means a network failure.
@@ -115,6 +116,15 @@ pub(super) struct PlayerQueue {
     pub(super) player: u32,
     /// How many of the player's messages the room has handled.
     pub(super) handled: AtomicU64,
+    pub(super) pong: Notify,
+}
+
+impl Pinger for PlayerQueue {
+    fn ping(&self) -> BoxFuture<'_, ()> {
+        let pong = self.pong.notified();
+        self.queue.add(ToGateway::Ping { player: self.player });
+        Box::pin(pong)
+    }
 }
 
 impl SharedQueue for PlayerQueue {

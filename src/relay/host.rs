@@ -114,6 +114,11 @@ impl RemotePlayers<'_> {
                         remote.connection.set_close_cause(cause);
                     }
                 }
+                ToHost::Pong { player } => {
+                    if let Some(remote) = self.remote(player) {
+                        remote.queue.pong.notify_waiters();
+                    }
+                }
                 ToHost::Gone { player } => {
                     if let Some(remote) = self.present.lock().remove(&player) {
                         remote.connection.close();
@@ -130,9 +135,17 @@ impl RemotePlayers<'_> {
 
     /// Spawns the task that joins a player and runs its session. `version` is the stream's frame version.
     fn let_in(&self, player: u32, entry: Entry, call: Option<String>, login: KeptLogin, version: u32) {
-        let queue = Arc::new(PlayerQueue { queue: Arc::clone(&self.queue), player, handled: AtomicU64::new(0) });
+        let queue = Arc::new(PlayerQueue {
+            queue: Arc::clone(&self.queue),
+            player,
+            handled: AtomicU64::new(0),
+            pong: Notify::new(),
+        });
         let connection = Connection::shared(Arc::clone(&queue) as Arc<dyn SharedQueue>);
         connection.set_login(login);
+        if version >= 6 {
+            connection.set_pinger(Arc::<PlayerQueue>::downgrade(&queue));
+        }
         let remote =
             Arc::new(RemotePlayer { connection, queue, session: SetOnce::new(), wants_to_leave: Notify::new() });
         {

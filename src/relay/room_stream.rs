@@ -10,6 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures_util::future::OptionFuture;
 use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream};
 use tokio::{
@@ -28,6 +29,7 @@ use crate::{
     protocol::message::{LEFT, REQUEST, ROOM_MESSAGE, STEP, UNCERTAIN},
     quic::{Peer, read_message},
     room::{Connection, JoinError, JoinOutcome, Outgoing, SeatEnd},
+    util::task::spawn,
 };
 
 /// Roughly how many bytes are written at once.
@@ -210,12 +212,31 @@ impl RoomStream {
                 }
                 self.end(player, SeatEnd::RoomMoved);
             }
+            ToGateway::Ping { player } => self.ping(player),
             ToGateway::Left { player } => self.end(player, SeatEnd::Left),
             ToGateway::Replaced { player } => self.end(player, SeatEnd::Replaced),
             ToGateway::Entered { player, joined } => self.answer(player, Ok(JoinOutcome::Joined(joined))),
             ToGateway::Elsewhere { player, redirect } => self.answer(player, Ok(JoinOutcome::Redirect(redirect))),
             ToGateway::Refused { player, error } => self.answer(player, Err(error)),
         }
+    }
+
+    /// Pings a player, and tells the room's server of the answer.
+    fn ping(&self, player: u32) {
+        // A strong sender would keep the stream open.
+        let frames = self.state.lock().frames.as_ref().map(mpsc::UnboundedSender::downgrade);
+        let Some((relayed, frames)) = self.relayed(player).zip(frames) else { return };
+        spawn(async move {
+            tokio::select! {
+                () = relayed.connection.closed() => {}
+                _ = OptionFuture::from(relayed.connection.ping()) => {
+                    if let Some(frames) = frames.upgrade() {
+                        // The stream may have ended.
+                        let _ = frames.send(ToHost::Pong { player });
+                    }
+                }
+            }
+        });
     }
 
     fn answer(&self, player: u32, answer: Answer) {

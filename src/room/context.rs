@@ -25,6 +25,7 @@ use super::{
     saved_timers::{Kind, Now, SavedTimers},
     saves::Saves,
     services::HookWrites,
+    silence_timers::SilenceTimers,
     steps::Steps,
     waker::Waker,
     work::{HookWork, Progress},
@@ -54,6 +55,7 @@ pub struct RoomContext {
     pub(super) saves: Saves,
     pub(super) requests: Mutex<Option<Box<Requests>>>,
     pub(crate) timers: SavedTimers,
+    pub(super) silence_timers: SilenceTimers,
     pub(crate) release: GameRelease,
     /// The state of the room's [fixed steps](crate::guide::steps); `None` if the room does not use them.
     pub(crate) steps: Option<Box<Steps>>,
@@ -81,6 +83,7 @@ impl RoomContext {
             saves,
             requests: Mutex::default(),
             timers,
+            silence_timers: SilenceTimers::default(),
             release: GameRelease::default(),
             steps: None,
             disposal: OnceLock::new(),
@@ -254,9 +257,19 @@ impl RoomContext {
         self.add_timer(name, Kind::At(wall_ms), serde_json::to_string(data));
     }
 
-    /// Cancels a timer; `false` if there is none of this name.
+    /// Calls `on_timer` once with `name` and the player's id when `player` has not answered for `after`, as when a phone
+    /// loses its signal. Until then the player is pinged every 4 s, and any packet counts as an answer. The connection
+    /// itself stays open. Replaces a silence timer of the same name. Only for a [`game::Room`](crate::game::Room).
+    ///
+    /// This timer is not saved: set it again in `on_reconnect`. It ends when the player leaves, and never fires in a
+    /// `TestRoom`. Behind a gateway of an earlier release, it counts only from the end of the connection.
+    pub fn set_silence_timer(&mut self, name: &str, player: &Player, after: Duration) {
+        self.silence_timers.set(name, player.clone(), after);
+    }
+
+    /// Cancels a timer, also a silence timer; `false` if there is none of this name.
     pub fn cancel_timer(&mut self, name: &str) -> bool {
-        self.timers.cancel(name)
+        self.timers.cancel(name) | self.silence_timers.cancel(name)
     }
 
     /// The time until a timer fires; `None` if there is none of this name.

@@ -56,6 +56,7 @@ mod saves;
 mod seat_contention;
 pub(crate) mod services;
 pub(crate) mod shared;
+mod silence_timers;
 mod single;
 mod stage;
 mod steps;
@@ -96,6 +97,8 @@ pub use manager::{DistributedRoomManager, ManagerOptions, OrderError, RoomOrder}
 pub(crate) use manager::{ServerChange, ServerChanges};
 pub(crate) use migration::Forwarded;
 pub use migration::{DrainReport, DrainedRoom, MigrationError, RoomFate, RoomMoved};
+#[cfg(feature = "gateway")]
+pub(crate) use output::connection::Pinger;
 #[cfg(feature = "gateway")]
 pub(crate) use output::connection::{Buffered, DirectSocket, Queued, SharedQueue};
 pub use output::connection::{Connection, ConnectionId, Outgoing, SEND_QUEUE_BYTES, SendQueue};

@@ -1,6 +1,13 @@
 //! The settings of the kind `sync`, on real nodes.
 
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+use futures_util::future::{join5, try_join_all};
 use jsonwebtoken::{EncodingKey, Header, encode, get_current_timestamp};
+use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use test_support::{
@@ -8,6 +15,7 @@ use test_support::{
     player::{CallError, Place, Player},
     process::{Cluster, Node},
     queues::Seeker,
+    redis::RedisServer,
     releases::Release,
     wait::until,
 };
@@ -117,6 +125,89 @@ async fn each_type_has_its_own_rules_and_ticks() {
             assert_eq!(bob.line.message("$tick").await.expect("a tick")[1], 30);
         }
     }
+}
+
+#[tokio::test]
+async fn a_creator_chooses_fewer_seats_also_while_others_join() {
+    choose_fewer_seats(Cluster::started(3, &["--room", "quiz=sync"]).await).await;
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn a_creator_chooses_fewer_seats_on_redis() {
+    let redis = RedisServer::start(&[]);
+    choose_fewer_seats(Cluster::started(3, &["--room", "quiz=sync", "--redis-url", &redis.url()]).await).await;
+}
+
+async fn choose_fewer_seats(mut cluster: Cluster) {
+    let input = |seats: Value| json!({ "roomType": "quiz", "options": { "maxPlayers": seats } });
+    for seats in [json!(0), json!(9), json!(2.5), json!("2")] {
+        let refusal = Guest::join(&cluster.nodes[0], input(seats)).await.map(drop).expect_err("no such number");
+        assert!(refusal.code() == "INVALID_REQUEST" && format!("{refusal:?}").contains("from 1 to 8"), "{refusal:?}");
+    }
+    let joins = (0..24).map(|number| Guest::join(&cluster.nodes[number % 3], input(json!(2.0))));
+    let guests = try_join_all(joins).await.expect("a seat for each");
+    let mut rooms = BTreeMap::<_, usize>::new();
+    for guest in &guests {
+        *rooms.entry(guest.place.room_id.clone()).or_default() += 1;
+    }
+    // Each server may have created a room at the same moment.
+    let alone = rooms.values().filter(|players| **players == 1).count();
+    assert!(alone <= 3 && rooms.values().all(|players| *players <= 2), "{rooms:?}");
+
+    let mut moved = None;
+    for (room_id, _) in rooms.iter().filter(|(_, players)| **players == 2) {
+        moved = moved.or((cluster.nodes[1].runs(room_id).await == Ok(true)).then_some(room_id));
+    }
+    let full = moved.expect("a full room on that server");
+    let mut other = Guest::join(&cluster.nodes[0], json!({ "roomType": "quiz" })).await.expect("another room");
+    assert_ne!(other.place.room_id, *full);
+    let private = json!({ "roomType": "quiz", "private": true, "options": { "maxPlayers": 1 } });
+    let single = Guest::join(&cluster.nodes[0], private).await.expect("a private room");
+    cluster.nodes[1].signal(Signal::SIGTERM);
+    cluster.nodes[1].exit().await;
+    for (room_id, seats) in [(full, 2), (&single.place.room_id, 1)] {
+        let info = other.line.call("GetRoomInfo", json!({ "roomId": room_id })).await.expect("the room");
+        let refusal = Guest::join(&cluster.nodes[0], json!({ "roomId": room_id })).await.map(drop).expect_err("full");
+        assert_eq!((&info["maxPlayers"], refusal.code()), (&json!(seats), "NOT_FOUND"));
+    }
+}
+
+/// All cases run at once, since each waits for the real times.
+#[tokio::test]
+async fn only_a_host_that_stays_silent_is_replaced_and_it_keeps_its_seat() {
+    let cluster = Cluster::started(2, &["--room", "quiz=sync"]).await;
+    let table = async |gateway: usize, players: usize| {
+        let mut others =
+            vec![Guest::join(&cluster.nodes[0], json!({ "roomType": "quiz", "private": true })).await.expect("a room")];
+        let input = json!({ "roomId": others[0].place.room_id });
+        let mut host = Guest::join(&cluster.nodes[gateway], input).await.expect("a seat");
+        others[0].does("handOver", json!({ "player": host.place.player_id })).await;
+        for other in others.drain(players - 1..) {
+            other.leave().await;
+        }
+        host.does("set", json!({ "expect": { "host": host.place.player_id } })).await;
+        host.line.stop_reading();
+        (host, others)
+    };
+    let silent = async |gateway| {
+        let (mut host, mut others) = table(gateway, 2).await;
+        let (began, next) = (Instant::now(), others[0].place.player_id.clone());
+        others[0].until(|client| client.state["host"] == next).await;
+        assert!((9..15).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
+        assert_eq!(host.ask("set", json!({ "expect": { "host": host.place.player_id } })).await, Ok(json!(false)));
+    };
+    let stalling = async |gateway, players, pauses: &[u64]| {
+        let (mut host, _others) = table(gateway, players).await;
+        for seconds in pauses {
+            host.line.stop_reading();
+            tokio::time::sleep(Duration::from_secs(*seconds)).await;
+            host.does("set", json!({ "expect": { "host": host.place.player_id } })).await;
+        }
+    };
+    // The second node relays. A host that is alone keeps its role.
+    let cases = (silent(0), silent(1), stalling(0, 2, &[7, 7]), stalling(1, 2, &[7, 7]), stalling(0, 1, &[15]));
+    Box::pin(join5(cases.0, cases.1, cases.2, cases.3, cases.4)).await;
 }
 
 #[tokio::test]

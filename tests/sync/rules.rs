@@ -95,6 +95,14 @@ async fn a_refused_call_changes_nothing_and_only_its_sender_learns_why() {
         ("zoe", "setMetadata", json!({ "a": long(2048) }), "limit is 2048"),
         ("zoe", "setTimer", json!({ "ms": -1 }), "30 days"),
         ("zoe", "setTimer", json!({ "ms": 1e30 }), "30 days"),
+        ("max", "set", beside(json!({ "setTimer": { "ms": 1 } })), "only the host"),
+        ("max", "set", beside(json!({ "cancelTimer": true })), "only the host"),
+        ("max", "set", beside(json!({ "clear": ["mine"] })), "only the host"),
+        ("max", "set", beside(json!({ "host": "max" })), "unknown field `host`"),
+        ("zoe", "set", beside(json!({ "setTimer": { "ms": -1 } })), "30 days"),
+        ("zoe", "set", beside(json!({ "setTimer": { "ms": 1 }, "cancelTimer": true })), "either"),
+        ("zoe", "set", beside(json!({ "clear": ["players"] })), "`mine`"),
+        ("zoe", "kick", json!({ "player": "ada", "reason": long(257) }), "256 bytes"),
         ("max", "wave", Value::Null, "only set, emit, handOver"),
     ];
     for (sender, call, data, cause) in refused {
@@ -150,6 +158,9 @@ async fn what_engines_write_for_unset_fields_is_understood() {
     let mut table = table().await;
     let write = json!({ "mine": { "x": 1 }, "shared": null, "hidden": [], "secret": {}, "expect": null, "save": null });
     assert_eq!(table.ask("max", "set", write).await, YES);
+    let write =
+        json!({ "expect": { "host": null, "mine": { "x": 1 } }, "clear": [], "setTimer": null, "cancelTimer": false });
+    assert_eq!(table.ask("max", "set", write).await, YES);
     assert_eq!(table.ask("zoe", "handOver", json!({ "player": null })).await, YES);
 }
 
@@ -158,6 +169,7 @@ async fn events_reach_their_receivers_once_and_name_their_sender() {
     let mut table = table().await;
     let cases = [
         (json!("others"), YES, [1, 0, 1]),
+        (json!("all"), YES, [1, 1, 1]),
         (json!("host"), YES, [1, 0, 0]),
         (json!(["ada", "ada", "max"]), YES, [0, 1, 1]),
         (json!(["aaa", "zoe"]), NO, [1, 0, 0]),
@@ -215,6 +227,47 @@ async fn the_timer_ends_for_everybody_whatever_happens_to_its_host_and_server() 
     assert_eq!(table.of("ada").state["timer"], "running");
     table.wait(ms(300)).await;
     assert_eq!((&table.of("ada").state["timer"], &table.of("ada").timers), (&json!("ended"), &json!({})));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_and_its_timer_happen_together_or_not_at_all() {
+    let mut table = table().await;
+    let next = |round: Value| json!({ "expect": { "shared": { "round": round } }, "shared": { "round": 1 }, "setTimer": { "ms": 500 } });
+    assert_eq!(table.ask("zoe", "set", next(json!(7))).await, NO);
+    assert_eq!(table.of("zoe").state["timer"], Value::Null);
+    assert_eq!(table.ask("zoe", "set", next(Value::Null)).await, YES);
+    let shown = |table: &Table| json!([table.of("zoe").state["shared"]["round"], table.of("zoe").state["timer"]]);
+    assert_eq!(shown(&table), json!([1, "running"]));
+
+    table.crash().await;
+    assert!(table.come_back("zoe").await);
+    table.wait(ms(600)).await;
+    assert_eq!(shown(&table), json!([1, "ended"]), "it was saved without `save`");
+    assert_eq!(table.ask("zoe", "set", json!({ "shared": { "round": 2 }, "cancelTimer": true })).await, YES);
+    assert_eq!(shown(&table), json!([2, null]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_host_clears_spaces_before_it_writes() {
+    let mut table = table().await;
+    let full = json!({ "mine": { "a": "x".repeat(12_000) }, "hidden": { "max": { "a": "x".repeat(12_000) } }, "shared": { "a": 1 } });
+    assert_eq!(table.ask("max", "set", full).await, YES);
+    let hand = json!({ "max": { "b": "y".repeat(12_000) } });
+    let rematch = |a: u8| json!({ "expect": { "shared": { "a": a } }, "clear": ["mine", "hidden"], "hidden": hand });
+    assert_eq!(table.ask("zoe", "set", rematch(2)).await, NO);
+    assert!(table.of("zoe").own["hidden"]["max"]["a"].is_string());
+    assert_eq!(table.ask("zoe", "set", rematch(1)).await, YES);
+    let (state, own) = (&table.of("zoe").state, &table.of("zoe").own);
+    assert_eq!((&state["players"]["max"]["keys"], &state["shared"]), (&json!({}), &json!({ "a": 1 })));
+    assert_eq!(own["hidden"]["max"], hand["max"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kicked_player_gets_the_reason() {
+    let mut table = table().await;
+    assert_eq!(table.ask("zoe", "kick", json!({ "player": "max", "reason": "too slow" })).await, YES);
+    let (name, data) = table.seat("max").client.heard.pop().expect("a message");
+    assert_eq!((&*name, &data["reason"]), ("$left", &json!("too slow")));
 }
 
 #[tokio::test(start_paused = true)]

@@ -37,6 +37,8 @@ enum Action {
     Write(Space),
     /// Makes a write depend on a key.
     Probe(Space),
+    /// Writes a secret key, if the sender is still the host.
+    WriteAsHost,
     Whisper(Index),
     HandOver(Option<Index>),
     Kick(Index),
@@ -93,6 +95,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         4 => index().prop_map(Action::Return),
         8 => space().prop_map(Action::Write),
         2 => space().prop_map(Action::Probe),
+        2 => Just(Action::WriteAsHost),
         1 => index().prop_map(Action::Whisper),
         3 => prop::option::of(index()).prop_map(Action::HandOver),
         1 => index().prop_map(Action::Kick),
@@ -173,6 +176,11 @@ impl Run {
                 let (expect, audience) = self.selection(space, &json!("a guess"));
                 let answer = self.table.ask(actor, "set", json!({ "expect": expect })).await;
                 assert_eq!(answer.ok(), audience.includes(actor, is_host).then_some(json!(false)), "{expect}");
+            }
+            Action::WriteAsHost => {
+                let value = self.value_for(if is_host { Audience::Host } else { Audience::Nobody });
+                let write = json!({ "expect": { "host": actor }, "secret": { "key": value } });
+                assert_eq!(self.table.ask(actor, "set", write).await, Ok(json!(is_host)));
             }
             Action::Whisper(to) => {
                 let to = to.get(&self.order).clone();

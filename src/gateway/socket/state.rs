@@ -10,6 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use metrics::counter;
 use parking_lot::Mutex;
 use tokio::{
@@ -21,7 +22,7 @@ use super::packets::Call;
 use crate::{
     gateway::calls::seat::Seat,
     protocol::{Packet, RefusalReason, RoomMessage, encode_refusal},
-    room::{Connection, Outgoing, PlayerMessage, Session},
+    room::{Connection, Outgoing, Pinger, PlayerMessage, Session},
 };
 
 /// A player counts as alive, even without a pong, once data has arrived in this many check intervals.
@@ -138,6 +139,18 @@ impl ConnectionState {
         let mut to_room = self.to_room.lock();
         *to_room = None;
         place.send(waiting);
+    }
+}
+
+impl Pinger for ConnectionState {
+    fn ping(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            let asked_at = Instant::now();
+            self.ask();
+            while self.heard().is_some_and(|heard| heard < asked_at) {
+                sleep(TRAFFIC_CHECK_INTERVAL).await;
+            }
+        })
     }
 }
 

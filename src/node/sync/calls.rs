@@ -2,7 +2,10 @@
 //!
 //! Unknown fields are refused: a misspelled `expect` must not turn a conditional write into a plain one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -10,9 +13,11 @@ use serde_json::Value;
 use super::keys::Entries;
 use crate::model::PlayerId;
 
+const TIMER_MAX: Duration = Duration::from_hours(30 * 24);
+
 #[derive(Debug, Deserialize)]
 pub(crate) enum Call {
-    Set(Set),
+    Set(Box<Set>),
     Emit(Event),
     HandOver(Option<HandOver>),
     Kick(Kick),
@@ -25,16 +30,45 @@ pub(crate) enum Call {
 
 /// A write of several keys, all or none.
 #[derive(Debug, Default, Deserialize)]
-#[serde(default, expecting = "an object with mine, shared, hidden or secret")]
+#[serde(default, rename_all = "camelCase", expecting = "an object with mine, shared, hidden or secret")]
 pub(crate) struct Set {
     mine: Entries,
     shared: Entries,
     hidden: BTreeMap<PlayerId, Entries>,
     secret: Entries,
     expect: Option<Selection>,
-    pub(super) save: bool,
+    save: bool,
+    clear: Option<Vec<SpaceName>>,
+    #[serde(rename = "setTimer")]
+    timer: Option<SetTimer>,
+    cancel_timer: Option<bool>,
     #[serde(flatten)]
     unknown: UnknownFields,
+}
+
+/// A [`Set`] without unknown fields.
+pub(super) struct Write {
+    pub(super) changes: Selection,
+    pub(super) expected: Option<Selection>,
+    pub(super) saves: bool,
+    /// These spaces are emptied first, for all players.
+    pub(super) cleared: Vec<SpaceName>,
+    pub(super) timer: Option<TimerChange>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum SpaceName {
+    Mine,
+    Shared,
+    Hidden,
+    Secret,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum TimerChange {
+    Set(Duration),
+    Cancel,
 }
 
 /// Keys with values, by space.
@@ -45,6 +79,8 @@ pub(super) struct Selection {
     pub(super) shared: Entries,
     pub(super) hidden: BTreeMap<PlayerId, Entries>,
     pub(super) secret: Entries,
+    /// Only in `expect`.
+    pub(super) host: Option<PlayerId>,
     #[serde(flatten)]
     unknown: UnknownFields,
 }
@@ -65,7 +101,7 @@ pub(crate) struct Event {
 }
 
 #[derive(Debug, Deserialize)]
-#[serde(untagged, expecting = r#"give "others", "host" or a list of player ids"#)]
+#[serde(untagged, expecting = r#"give "all", "others", "host" or a list of player ids"#)]
 pub(super) enum Receivers {
     Group(Group),
     Players(BTreeSet<PlayerId>),
@@ -74,6 +110,7 @@ pub(super) enum Receivers {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Group {
+    All,
     Others,
     Host,
 }
@@ -88,22 +125,37 @@ pub(crate) struct HandOver {
 #[serde(deny_unknown_fields, expecting = "an object with player")]
 pub(crate) struct Kick {
     pub(super) player: PlayerId,
+    pub(super) reason: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with ms")]
 pub(crate) struct SetTimer {
-    pub(super) ms: f64,
+    ms: f64,
 }
 
 impl Set {
-    /// Returns what is written, and what is expected.
-    pub(super) fn into_parts(self) -> Result<(Selection, Option<Selection>), String> {
-        let Self { mine, shared, hidden, secret, expect, unknown, .. } = self;
+    pub(super) fn into_write(self) -> Result<Write, String> {
+        let Self { mine, shared, hidden, secret, expect, save, clear, timer, cancel_timer, unknown } = self;
         if let Some(field) = unknown.keys().chain(expect.iter().flat_map(|expect| expect.unknown.keys())).next() {
             let shown: String = field.chars().take(64).collect();
             return Err(format!("unknown field `{shown}`: keys belong into mine, shared, hidden or secret"));
         }
-        Ok((Selection { mine, shared, hidden, secret, unknown }, expect))
+        let timer = match (timer, cancel_timer.unwrap_or_default()) {
+            (Some(_), true) => return Err("give either setTimer or cancelTimer".to_owned()),
+            (Some(timer), false) => Some(timer.change()?),
+            (None, cancels) => cancels.then_some(TimerChange::Cancel),
+        };
+        let changes = Selection { mine, shared, hidden, secret, host: None, unknown };
+        Ok(Write { changes, expected: expect, saves: save, cleared: clear.unwrap_or_default(), timer })
+    }
+}
+
+impl SetTimer {
+    pub(super) fn change(&self) -> Result<TimerChange, String> {
+        let duration = Duration::try_from_secs_f64(self.ms / 1000.0).ok().filter(|duration| *duration <= TIMER_MAX);
+        duration
+            .map(TimerChange::Set)
+            .ok_or_else(|| format!("ms must be from 0 to {}, which is 30 days", TIMER_MAX.as_millis()))
     }
 }

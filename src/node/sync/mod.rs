@@ -1,6 +1,7 @@
 //! The built-in room of the kind `sync`: players, keys, a host and a timer, for games without Rust code of their own.
 //!
 //! It uses only the public API, so a game that outgrows it can copy this folder. `src/guide/sync.md` states its rules.
+//! Only `options.maxPlayers` is read elsewhere, before the room exists.
 //!
 //! | file | has |
 //! |---|---|

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{
-    calls::{Call, Event, Group, Receivers, Set},
+    calls::{Call, Event, Group, Kick, Receivers, TimerChange, Write},
     keys::{Entries, Keys, check_name, check_value},
     roster::Roster,
     rules::{Rules, RulesByType},
@@ -20,13 +20,18 @@ use crate::{
 
 /// The timer that the host sets.
 const TIMER: &str = "timer";
-const TIMER_MAX: Duration = Duration::from_hours(30 * 24);
 /// The timer that runs while the host is away.
 const HOST_AWAY: &str = "hostAway";
+/// The timer that fires when the host's connection has stayed open, but silent.
+const HOST_SILENT: &str = "hostSilent";
+/// How long a ping may stay unanswered before the host counts as away. A lossy line repeats a packet five times by then.
+const SILENCE_MAX: Duration = Duration::from_secs(7);
 /// The host's least time to return after a restore, when its client may have to find the room first.
 const RESTORED_HOST_WAIT: Duration = Duration::from_secs(15);
 const PLAYER_DATA_BYTES_MAX: usize = 1024;
 const EVENT_BYTES_MAX: usize = 16 * 1024;
+const REASON_BYTES_MAX: usize = 256;
+const ONLY_THE_HOST: &str = "only the host may do this";
 const METADATA_BYTES_MAX: usize = 2048;
 
 /// With `STEPS`, clients learn the tick of each state, and can interpolate.
@@ -116,7 +121,7 @@ impl<const STEPS: bool> Room for SyncRoom<STEPS> {
     fn on_reconnect(&mut self, ctx: &mut RoomContext, player: &Player) {
         self.roster.note(player);
         if self.roster.is_host(player.id()) {
-            ctx.cancel_timer(HOST_AWAY);
+            self.watch_host(ctx);
         }
         self.fill_vacancy(ctx);
     }
@@ -133,10 +138,10 @@ impl<const STEPS: bool> Room for SyncRoom<STEPS> {
     }
 
     fn on_timer(&mut self, ctx: &mut RoomContext, name: &str, _: Value) {
-        if name == TIMER {
-            self.timer = Some(Timer::Ended);
-        } else {
-            self.set_host(ctx, self.roster.successor());
+        match name {
+            TIMER => self.timer = Some(Timer::Ended),
+            HOST_SILENT => self.replace_silent_host(ctx),
+            _ => self.set_host(ctx, self.roster.successor()),
         }
     }
 
@@ -165,9 +170,10 @@ impl<const STEPS: bool> Room for SyncRoom<STEPS> {
 impl<const STEPS: bool> SyncRoom<STEPS> {
     /// Returns `false` if a valid call finds an expected value changed, or a player gone or away.
     fn handle(&mut self, ctx: &mut RoomContext, sender: &PlayerId, call: Call) -> Result<bool, String> {
+        self.roster.set_silent(sender, false);
         if !matches!(call, Call::Set(_) | Call::Emit(_)) {
             if !self.roster.is_host(sender) {
-                return Err("only the host may do this".to_owned());
+                return Err(ONLY_THE_HOST.to_owned());
             }
             // A host may kick a whole room at once. Each kick takes a join first.
             if !matches!(call, Call::Kick(_)) {
@@ -175,36 +181,47 @@ impl<const STEPS: bool> SyncRoom<STEPS> {
             }
         }
         match call {
-            Call::Set(set) => return self.set(ctx, sender, set),
+            Call::Set(set) => return self.set(ctx, sender, set.into_write()?),
             Call::Emit(event) => return self.emit(ctx, sender, event),
-            Call::Kick(kick) => return kick_player(ctx, sender, &kick.player),
+            Call::Kick(kick) => return kick_player(ctx, sender, kick),
             Call::HandOver(named) => return Ok(self.hand_over(ctx, named.and_then(|named| named.player))),
             Call::Lock => self.lock(ctx),
             Call::Unlock => self.unlock(ctx),
             Call::SetMetadata(changes) => set_metadata(ctx, changes)?,
-            Call::SetTimer(timer) => self.set_timer(ctx, Some(duration(timer.ms)?)),
-            Call::CancelTimer => self.set_timer(ctx, None),
+            Call::SetTimer(timer) => self.change_timer(ctx, timer.change()?),
+            Call::CancelTimer => self.change_timer(ctx, TimerChange::Cancel),
         }
         Ok(true)
     }
 
-    fn set(&mut self, ctx: &RoomContext, sender: &PlayerId, set: Set) -> Result<bool, String> {
-        let is_host = self.roster.is_host(sender);
+    fn set(&mut self, ctx: &mut RoomContext, sender: &PlayerId, write: Write) -> Result<bool, String> {
+        let Write { changes, expected, saves, cleared, timer } = write;
+        // First, because a former host has lost the rights that its write may need.
+        if expected.as_ref().and_then(|expected| expected.host.as_ref()).is_some_and(|host| !self.roster.is_host(host))
+        {
+            return Ok(false);
+        }
+        let (is_host, needs_host) = (self.roster.is_host(sender), timer.is_some() || !cleared.is_empty());
+        if needs_host && !is_host {
+            return Err(format!("clear, setTimer and cancelTimer: {ONLY_THE_HOST}"));
+        }
         let may_write_shared = is_host || !self.rules.only_host_writes_shared;
         let writer = Writer { id: sender, is_host, may_write_shared, seats: ctx.max_players() };
-        let (saves, (changes, expected)) = (set.save, set.into_parts()?);
-        let write = self.spaces.check(&writer, changes)?;
+        let write = self.spaces.check(&writer, cleared, changes)?;
         if let Some(expected) = expected
             && !self.spaces.has(&writer, expected)?
         {
             return Ok(false);
         }
         self.roster.charge_bytes(sender, write.bytes(), ctx.clock().boot())?;
-        if saves {
+        if saves || timer.is_some() {
             self.roster.charge(sender, ctx.clock().boot())?;
             ctx.save();
         }
         self.spaces.write(write);
+        if let Some(change) = timer {
+            self.change_timer(ctx, change);
+        }
         Ok(true)
     }
 
@@ -216,8 +233,8 @@ impl<const STEPS: bool> SyncRoom<STEPS> {
         // `send` serializes first, also for each of thousands of invented ids.
         let send = |id: &PlayerId| ctx.player(id).is_some() && ctx.send(id, &name, &message);
         Ok(match to {
-            Receivers::Group(Group::Others) => {
-                ctx.broadcast(&name, &message, Some(sender));
+            Receivers::Group(group @ (Group::All | Group::Others)) => {
+                ctx.broadcast(&name, &message, matches!(group, Group::Others).then_some(sender));
                 true
             }
             Receivers::Group(Group::Host) => self.roster.host.as_ref().is_some_and(send),
@@ -237,12 +254,31 @@ impl<const STEPS: bool> SyncRoom<STEPS> {
     }
 
     fn set_host(&mut self, ctx: &mut RoomContext, host: Option<PlayerId>) {
-        ctx.cancel_timer(HOST_AWAY);
         // Nobody acts as the host, or sees its keys, before a crash can no longer undo the choice.
         if host.is_some() {
             ctx.save();
         }
         self.roster.host = host;
+        self.watch_host(ctx);
+    }
+
+    /// Starts the waits for the host anew.
+    fn watch_host(&self, ctx: &mut RoomContext) {
+        ctx.cancel_timer(HOST_AWAY);
+        match self.roster.host.as_ref().and_then(|id| ctx.player(id)) {
+            Some(host) => ctx.set_silence_timer(HOST_SILENT, &host, SILENCE_MAX.saturating_add(self.rules.host_wait)),
+            None => _ = ctx.cancel_timer(HOST_SILENT),
+        }
+    }
+
+    fn replace_silent_host(&mut self, ctx: &mut RoomContext) {
+        let (Some(host), successor) = (self.roster.host.clone(), self.roster.successor()) else { return };
+        // No hook tells of its next packet, so a connected host stays unless somebody can follow.
+        if successor.is_none() && self.roster.is_connected(&host) {
+            return self.watch_host(ctx);
+        }
+        self.roster.set_silent(&host, true);
+        self.set_host(ctx, successor);
     }
 
     // The lock itself is in the room's record, which is written after a save. So `lock` saves and `unlock` does not:
@@ -258,12 +294,17 @@ impl<const STEPS: bool> SyncRoom<STEPS> {
         ctx.unlock();
     }
 
-    fn set_timer(&mut self, ctx: &mut RoomContext, after: Option<Duration>) {
-        match after {
-            Some(after) => ctx.set_timer(TIMER, after, &()),
-            None => _ = ctx.cancel_timer(TIMER),
-        }
-        self.timer = after.map(|_| Timer::Running);
+    fn change_timer(&mut self, ctx: &mut RoomContext, change: TimerChange) {
+        self.timer = match change {
+            TimerChange::Set(after) => {
+                ctx.set_timer(TIMER, after, &());
+                Some(Timer::Running)
+            }
+            TimerChange::Cancel => {
+                ctx.cancel_timer(TIMER);
+                None
+            }
+        };
         ctx.save();
     }
 
@@ -282,13 +323,17 @@ fn rules(ctx: &RoomContext) -> Rules {
     ctx.shared::<RulesByType>().get(ctx.room_type()).copied().unwrap_or_default()
 }
 
-fn kick_player(ctx: &RoomContext, host: &PlayerId, player: &PlayerId) -> Result<bool, String> {
-    if player == host {
+fn kick_player(ctx: &RoomContext, host: &PlayerId, Kick { player, reason }: Kick) -> Result<bool, String> {
+    if player == *host {
         return Err("the host cannot kick itself: leave instead".to_owned());
     }
-    let is_present = ctx.player(player).is_some();
+    let reason = reason.filter(|reason| !reason.is_empty()).unwrap_or_else(|| "kicked by the host".to_owned());
+    if reason.len() > REASON_BYTES_MAX {
+        return Err(format!("reason: it may have {REASON_BYTES_MAX} bytes"));
+    }
+    let is_present = ctx.player(&player).is_some();
     if is_present {
-        ctx.kick(player, "kicked by the host");
+        ctx.kick(&player, &reason);
         ctx.save();
     }
     Ok(is_present)
@@ -302,9 +347,4 @@ fn set_metadata(ctx: &RoomContext, changes: Entries) -> Result<(), String> {
     keys.write(keys.check(changes, METADATA_BYTES_MAX).map_err(|problem| format!("metadata: {problem}"))?);
     ctx.set_metadata(keys.into_entries().into_iter().collect());
     Ok(())
-}
-
-fn duration(ms: f64) -> Result<Duration, String> {
-    let duration = Duration::try_from_secs_f64(ms / 1000.0).ok().filter(|duration| *duration <= TIMER_MAX);
-    duration.ok_or_else(|| format!("ms must be from 0 to {}, which is 30 days", TIMER_MAX.as_millis()))
 }

@@ -33,6 +33,9 @@ pub(super) struct Member {
     pub(super) team: Option<usize>,
     #[serde(skip)]
     pub(super) is_connected: bool,
+    /// Whether it has fallen silent as the host, and has neither reconnected nor made a call since.
+    #[serde(skip)]
+    is_silent: bool,
     #[serde(skip)]
     stored_calls: Budget,
     #[serde(skip)]
@@ -51,6 +54,13 @@ impl Roster {
             Member { order: self.joins, ..Member::default() }
         });
         (member.data, member.team, member.is_connected) = (player.data(), player.team(), player.connected());
+        member.is_silent = false;
+    }
+
+    pub(super) fn set_silent(&mut self, id: &PlayerId, is_silent: bool) {
+        if let Some(member) = self.members.get_mut(id) {
+            member.is_silent = is_silent;
+        }
     }
 
     pub(super) fn retain(&mut self, stays: impl Fn(&PlayerId) -> bool) {
@@ -66,10 +76,10 @@ impl Roster {
         self.members.get(id).is_some_and(|member| member.is_connected)
     }
 
-    /// The connected player who has been in the room longest, except for the host.
+    /// The connected player who has been in the room longest, except for the host. One that is silent comes last.
     pub(super) fn successor(&self) -> Option<PlayerId> {
         let candidates = self.members.iter().filter(|(id, member)| member.is_connected && !self.is_host(id));
-        candidates.min_by_key(|(_, member)| member.order).map(|(id, _)| id.clone())
+        candidates.min_by_key(|(_, member)| (member.is_silent, member.order)).map(|(id, _)| id.clone())
     }
 
     /// Counts a call that writes to the backend, unless the player has made too many.

@@ -12,7 +12,7 @@ use std::{collections::BTreeMap, fmt};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    calls::Selection,
+    calls::{Selection, SpaceName},
     keys::{Checked, Entries, Keys},
 };
 use crate::model::PlayerId;
@@ -42,7 +42,10 @@ pub(super) struct Writer<'a> {
 }
 
 /// A write that is allowed and fits.
-pub(super) struct CheckedWrite(Vec<(Space, Checked)>);
+pub(super) struct CheckedWrite {
+    cleared: Vec<SpaceName>,
+    parts: Vec<(Space, Checked)>,
+}
 
 /// A player's `room.own`.
 #[derive(Serialize)]
@@ -69,21 +72,31 @@ impl Spaces {
         self.hidden.retain(|id, _| stays(id));
     }
 
-    pub(super) fn check(&self, writer: &Writer, changes: Selection) -> Result<CheckedWrite, String> {
+    pub(super) fn check(
+        &self,
+        writer: &Writer,
+        cleared: Vec<SpaceName>,
+        changes: Selection,
+    ) -> Result<CheckedWrite, String> {
+        let empty = Keys::default();
         let check = |(space, changes): (Space, Entries)| {
             if matches!(space, Space::Shared) && !writer.may_write_shared {
                 return Err("only the host writes shared keys in rooms of this type".to_owned());
             }
-            let checked = self.visible(writer, &space)?.check(changes, space.bytes_max(writer.seats));
+            let keys = self.visible(writer, &space)?;
+            let keys = if cleared.contains(&space.name()) { &empty } else { keys };
+            let checked = keys.check(changes, space.bytes_max(writer.seats));
             let checked = checked.map_err(|problem| format!("{space}: {problem}"))?;
             Ok((space, checked))
         };
-        by_space(writer.id, changes).map(check).collect::<Result<_, _>>().map(CheckedWrite)
+        let parts = by_space(writer.id, changes).map(check).collect::<Result<_, _>>()?;
+        Ok(CheckedWrite { cleared, parts })
     }
 
     /// Whether all keys have the expected values. The writer must see them, or it could guess a secret.
     pub(super) fn has(&self, writer: &Writer, expected: Selection) -> Result<bool, String> {
-        let mut has_all = None;
+        // The caller has compared the host.
+        let mut has_all = expected.host.is_some().then_some(true);
         for (space, entries) in by_space(writer.id, expected) {
             let has = self.visible(writer, &space)?.has(&entries);
             has_all = Some(has && has_all.unwrap_or(true));
@@ -92,7 +105,15 @@ impl Spaces {
         has_all.ok_or_else(|| "expect names no key: write null, not undefined, for one that must be missing".to_owned())
     }
 
-    pub(super) fn write(&mut self, CheckedWrite(parts): CheckedWrite) {
+    pub(super) fn write(&mut self, CheckedWrite { cleared, parts }: CheckedWrite) {
+        for name in cleared {
+            match name {
+                SpaceName::Mine => self.mine.values_mut().for_each(|keys| *keys = Keys::default()),
+                SpaceName::Shared => self.shared = Keys::default(),
+                SpaceName::Hidden => self.hidden.values_mut().for_each(|keys| *keys = Keys::default()),
+                SpaceName::Secret => self.secret = Keys::default(),
+            }
+        }
         for (space, checked) in parts {
             let keys = match space {
                 Space::Mine(id) => self.mine.entry(id).or_default(),
@@ -126,7 +147,7 @@ impl Spaces {
 
 impl CheckedWrite {
     pub(super) fn bytes(&self) -> usize {
-        self.0.iter().map(|(_, checked)| checked.bytes).sum()
+        self.parts.iter().map(|(_, checked)| checked.bytes).sum()
     }
 }
 
@@ -140,6 +161,15 @@ fn by_space(sender: &PlayerId, selection: Selection) -> impl Iterator<Item = (Sp
 }
 
 impl Space {
+    fn name(&self) -> SpaceName {
+        match self {
+            Self::Mine(_) => SpaceName::Mine,
+            Self::Shared => SpaceName::Shared,
+            Self::Hidden(_) => SpaceName::Hidden,
+            Self::Secret => SpaceName::Secret,
+        }
+    }
+
     fn bytes_max(&self, seats: u32) -> usize {
         match self {
             Self::Mine(_) | Self::Hidden(_) => PLAYER_BYTES_MAX.min(SEATS_BYTES_MAX / seats.max(1) as usize),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Hook, RoomActor};
-use crate::room::saved_timers::Now;
+use crate::{model::PlayerId, room::saved_timers::Now};
 
 /// Maximum interval between reads of the wall clock, which may be adjusted.
 const CLOCK_CHECK_MAX: Duration = Duration::from_mins(1);
@@ -35,5 +35,11 @@ impl RoomActor {
             self.call_hook(Hook::Timer(&name, data)).await;
         }
         self.plan_game_timer();
+    }
+
+    pub(super) async fn fire_silence_timer(&mut self, name: &str, player_id: PlayerId) {
+        if self.core().player(&player_id).is_some() {
+            self.call_hook(Hook::Timer(name, player_id.as_str().into())).await;
+        }
     }
 }

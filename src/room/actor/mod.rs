@@ -190,6 +190,8 @@ enum Item {
     Effect(Effect),
     Done(Done),
     Timer(Timer),
+    /// The name and the player of a silence timer.
+    Silence(String, PlayerId),
     Command(RoomCommand),
 }
 
@@ -326,6 +328,7 @@ impl RoomActor {
                     Some(effect) = effects.recv() => Item::Effect(effect),
                     Some(done) = self.work.next(), if !self.work.is_empty() => Item::Done(done),
                     timer = self.timers.next(), if may_go_on => Item::Timer(timer),
+                    (name, player) = self.context.silence_timers.next(), if may_go_on => Item::Silence(name, player),
                     Some(command) = mailbox.recv(), if may_go_on => Item::Command(command),
                 }
             } => item,
@@ -413,6 +416,7 @@ impl RoomActor {
             Item::Timer(Timer::Vacancy) => self.ask_vacancy(),
             // These timers only wake the loop, which sends due patches and messages after every item.
             Item::Timer(Timer::Patch | Timer::Flush) => {}
+            Item::Silence(name, player_id) => Box::pin(self.fire_silence_timer(&name, player_id)).await,
             Item::Command(command) => self.handle_command(command).await,
         }
     }

@@ -37,6 +37,12 @@ impl DistributedRoomManager {
         }
     }
 
+    /// In a new room of these types, the option `maxPlayers` lowers the number of seats.
+    #[cfg(feature = "cli")]
+    pub(crate) fn let_creators_choose_seats(&self, room_types: std::collections::BTreeSet<RoomType>) {
+        *self.parts.local.types.with_seat_choice.write() = room_types;
+    }
+
     /// Removes a player from its room, and returns when `on_leave` has run. Also waits up to 2 s for the work that
     /// this hook has started. Does nothing if the player is in no local room.
     ///

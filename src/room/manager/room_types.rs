@@ -10,6 +10,7 @@ use std::{
 };
 
 use parking_lot::RwLock;
+use serde_json::Value;
 use tokio::sync::Notify;
 
 use crate::{
@@ -63,6 +64,8 @@ pub(super) struct RoomTypes {
     pub(super) queue_types: RwLock<BTreeSet<RoomType>>,
     /// The room types whose rooms no join may create.
     pub(super) closed_types: RwLock<BTreeSet<RoomType>>,
+    /// The room types whose creator may choose fewer seats.
+    pub(super) with_seat_choice: RwLock<BTreeSet<RoomType>>,
 }
 
 impl RoomTypes {
@@ -135,6 +138,19 @@ impl RoomTypes {
             )));
         }
         Ok(())
+    }
+
+    /// Returns the number of seats that `options` choose for a new room, if they do.
+    pub(super) fn chosen_seats(&self, room_type: &RoomType, options: &Value) -> Result<Option<u32>, JoinError> {
+        let chosen = &options["maxPlayers"];
+        if chosen.is_null() || !self.with_seat_choice.read().contains(&room_type.defined()) {
+            return Ok(None);
+        }
+        let seats_max = self.definition(room_type).map_or(1, |definition| definition.config.max_players);
+        // Godot writes every number of a parsed JSON text with a fraction.
+        let seats = (1..=seats_max).find(|seats| chosen.as_f64() == Some((*seats).into()));
+        let problem = || format!("options.maxPlayers must be a whole number from 1 to {seats_max}");
+        seats.map(Some).ok_or_else(|| JoinError::Invalid(problem()))
     }
 
     /// Returns the registry settings of every room type that this server runs, including the types of private rooms.

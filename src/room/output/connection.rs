@@ -9,6 +9,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -77,6 +78,14 @@ struct Inner {
     reads_compact: AtomicBool,
     reads_list_shifts: AtomicBool,
     login: Mutex<KeptLogin>,
+    /// Empty if the player cannot be pinged.
+    pinger: OnceLock<Weak<dyn Pinger>>,
+}
+
+/// Finds out whether a connection still carries data from its player.
+pub(crate) trait Pinger: Send + Sync {
+    /// Sends a ping, and returns once anything arrives.
+    fn ping(&self) -> BoxFuture<'_, ()>;
 }
 
 /// The queue for messages to a player.
@@ -209,6 +218,7 @@ impl Connection {
             reads_compact,
             reads_list_shifts: AtomicBool::new(false),
             login: Mutex::default(),
+            pinger: OnceLock::new(),
         }))
     }
 
@@ -313,6 +323,22 @@ impl Connection {
 
     pub(crate) fn login(&self) -> KeptLogin {
         self.0.login.lock().clone()
+    }
+
+    #[cfg(feature = "gateway")]
+    pub(crate) fn set_pinger(&self, pinger: Weak<dyn Pinger>) {
+        self.0.pinger.get_or_init(|| pinger);
+    }
+
+    /// Returns a future that pings the player and ends with the answer; `None` if this connection has no pings.
+    pub(crate) fn ping(&self) -> Option<impl Future<Output = ()> + use<>> {
+        let pinger = self.0.pinger.get()?.upgrade();
+        Some(async move {
+            match pinger {
+                Some(pinger) => pinger.ping().await,
+                None => std::future::pending().await,
+            }
+        })
     }
 
     fn load(&self) -> Option<&Load> {

@@ -4,6 +4,7 @@
 //! and waiting are delegated to the player's gateway.
 
 mod attempt;
+mod fewer_seats;
 mod named;
 mod reconnect;
 mod seats;
@@ -13,7 +14,7 @@ use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
 use tokio::{
-    sync::oneshot,
+    sync::{Mutex, oneshot},
     time::{Instant, timeout},
 };
 
@@ -52,6 +53,8 @@ pub(super) struct Joins {
     placement: Arc<Placement>,
     handovers: Arc<Handovers>,
     shortcut_pause: ShortcutPause,
+    /// Held while a join creates a room with fewer seats.
+    creating: Mutex<()>,
 }
 
 /// State shared by a player's consecutive join attempts on this server. Only the first attempt checks that the server
@@ -134,7 +137,15 @@ impl Joins {
     pub(super) fn new(hosting: Arc<Hosting>, placement: Arc<Placement>, handovers: Arc<Handovers>) -> Self {
         let local = Arc::clone(&hosting.local);
         let seats = Seats { local: Arc::clone(&local) };
-        Self { local, seats, hosting, placement, handovers, shortcut_pause: ShortcutPause::default() }
+        Self {
+            local,
+            seats,
+            hosting,
+            placement,
+            handovers,
+            shortcut_pause: ShortcutPause::default(),
+            creating: Mutex::default(),
+        }
     }
 
     async fn enter(&self, mut request: EntryRequest, gateway: &mut dyn PlayerGateway) -> Result<Entered, JoinError> {

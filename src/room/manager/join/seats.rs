@@ -77,6 +77,9 @@ impl Joins {
         if let SeatTarget::Type { metadata, .. } = &seat.target {
             self.hosting.claim_open_if_sharing(&room_type, metadata).await;
         }
+        if let Some(found) = Box::pin(self.reserve_with_fewer_seats(seat, join)).await? {
+            return Ok(found);
+        }
         let grant = if let Err(forbidden) = self.local.types.check_creation(&room_type).and(join.budget.check()) {
             // Without candidate servers the registry finds an open room, but creates none.
             self.seats.reserve(seat.clone()).await.map_err(|error| match error {

@@ -109,6 +109,7 @@ impl Placement {
         if metadata.queue().is_none() {
             self.local.types.check_open(room_type)?;
         }
+        let seats = self.local.types.chosen_seats(room_type, options)?;
         let too_long = || JoinError::Invalid(format!("room type {room_type} has too long a name for private rooms"));
         let registered = if is_private { room_type.private().ok_or_else(too_long)? } else { room_type.clone() };
         let request = RoutingRequest {
@@ -119,20 +120,21 @@ impl Placement {
         };
         let room = NewRoom { options: options_text(options), ..NewRoom::new(registered, RoomTypeSpec::default()) };
         let register = |plan, servers| async {
-            let placed = self.register_on_first(plan, servers, &room, wanted).await?;
+            let placed = self.register_on_first(plan, servers, &room, wanted, seats).await?;
             placed.ok_or_else(|| Rejection::NoCapacity(room_type.clone()).into())
         };
         self.place(&request, register).await
     }
 
-    /// Registers a room on the first candidate server that accepts it. Uses that server's room settings and the given
-    /// metadata.
+    /// Registers a room on the first candidate server that accepts it. Uses that server's room settings, with the
+    /// given metadata and `seats`.
     async fn register_on_first(
         &self,
         plan: Plan,
         servers: ServerList,
         room: &NewRoom,
         wanted: &Wanted<'_>,
+        seats: Option<u32>,
     ) -> AdapterResult<Option<RoomRegistration>> {
         let candidates: Vec<ServerId> = match plan {
             Plan::Anywhere(candidates) => candidates,
@@ -142,6 +144,7 @@ impl Placement {
         for server in candidates {
             let mut spec = server.room_types.get(&room.room_type).cloned().unwrap_or_default();
             spec.metadata = spec.metadata.merged(wanted.metadata);
+            spec.max_players = spec.max_players.min(seats.unwrap_or(u32::MAX));
             // Generate a new room code for each attempt: on Redis, a failed attempt keeps its room id reserved for a
             // while.
             let code = room.room_type.kind().is_unlisted().then(|| private_id(&room.room_type)).transpose()?;
