@@ -27,37 +27,48 @@ jobs:
           # The check builds earlier releases from the history.
           fetch-depth: 0
           persist-credentials: false
-      # Debian 12 has Node 18.
-      - uses: actions/setup-node@v6
-        with:
-          node-version: 20
-      - name: Let git read the checkout, which belongs to another user
-        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # The version of tests/check/tools.sh.
-      - uses: actions/setup-dotnet@v5
-        with:
-          dotnet-version: 10.0.401
-      - name: Install Godot
-        env:
-          VERSION: 4.6.3-stable
-          SHA512: a035258da32b77f966a5376f9fa29c30a6adde826a85ba918e1605bd1fc9823eba7d85f1dd5e748956bd2ba72827c0025ffa11bb82aec91128c407a2e723c99c
-        run: |
-          cd "$RUNNER_TEMP"
-          name="Godot_v${VERSION}_linux.x86_64"
-          curl -fsSLO "https://github.com/godotengine/godot-builds/releases/download/$VERSION/$name.zip"
-          echo "$SHA512  $name.zip" | sha512sum --check
-          unzip -q "$name.zip"
-          install "$name" /usr/local/bin/godot
-          godot --version
-      - name: Cache the tools and the binaries of earlier releases
-        uses: actions/cache@v5
+      - uses: ./.github/actions/tools
+      - name: Restore the tools and the binaries of earlier releases
+        id: cache
+        uses: actions/cache/restore@v5
         with:
           path: ~/.cache/roomraft
-          key: tools-${{ hashFiles('tests/last_release', 'tests/public_api', 'tests/check/*', '.config/*', 'Cargo.toml') }}
+          key: tools-${{ hashFiles('tests/last_release', 'tests/check/*', '.config/*', 'Cargo.toml') }}
           restore-keys: tools-
       - run: .ci/run
+      - name: Save them, also after a failure
+        if: ${{ !cancelled() && steps.cache.outputs.cache-hit != 'true' }}
+        uses: actions/cache/save@v5
+        with:
+          path: ~/.cache/roomraft
+          key: ${{ steps.cache.outputs.cache-primary-key }}
+
+  public_api:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    container: rust:1.95-bookworm
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          # The last release comes from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Let git read the checkout, which belongs to another user
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Restore cargo-semver-checks
+        id: cache
+        uses: actions/cache/restore@v5
+        with:
+          path: ~/.cache/roomraft
+          key: api-${{ hashFiles('tests/public_api') }}
+          restore-keys: api-
       - run: tests/public_api
-        if: ${{ !cancelled() }}
+      - name: Save it, also after a failure
+        if: ${{ !cancelled() && steps.cache.outputs.cache-hit != 'true' }}
+        uses: actions/cache/save@v5
+        with:
+          path: ~/.cache/roomraft
+          key: ${{ steps.cache.outputs.cache-primary-key }}
 
   macos:
     runs-on: macos-15

@@ -49,15 +49,15 @@ slow_lint_clippy() { cargo clippy --locked --workspace --all-features --all-targ
 
 slow_lint_rustdoc() { RUSTDOCFLAGS="-D warnings" cargo doc --locked --no-deps --features contract; }
 
-slow_lint_released_examples() { with history tests/last_release examples; }
+slow_lint_released_examples() { with history tests/last_release examples last; }
 
-slow_lint_few_features() { each check_feature "" gateway; }
+release_check_older_examples() { with history tests/last_release examples older; }
 
 # Cargo locks its target directory, and each feature needs other builds of the dependencies anyway.
 check_feature() { cargo check --target-dir "$target/features" --locked --lib --no-default-features --features "$1"; }
 
 # This also checks the feature `client` alone.
-slow_lint_window() {
+release_check_window() {
   cargo clippy --target-dir "$target/features" --locked --manifest-path examples/window/Cargo.toml -- -D warnings
 }
 

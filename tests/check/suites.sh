@@ -101,10 +101,17 @@ due_tests() {
   # Neither `*` nor a test that was renamed since its failure is in the list. Then the whole suite runs.
   if ! grep -qvxFf <(cut -d ' ' -f 1 <<<"$tests") <<<"$wanted"; then
     tests=$(awk 'NR == FNR { wanted[$1]; next } $1 in wanted' <(echo "$wanted") - <<<"$tests")
+  elif [ "${selected[$1]}" != whole ]; then
+    tests=$(without_repetitions "$1" <<<"$tests")
   fi
   while read -r name reason; do
     [[ -z $name || $reason =~ $not_tests ]] || { [ -z "$reason" ] && ran_in_cargo_test "$1"; } || echo "$name $reason"
   done <<<"$tests"
+}
+
+# without_repetitions SUITE: filters those lines.
+without_repetitions() {
+  sed "s/^/$1 /" | grep -vEf <(sed -n 's/^[^#]/^&/p' tests/check/repetitions) | cut -d ' ' -f 2-
 }
 
 tools_of_suite() { due_tests "$1" | cut -d ' ' -f 2- | tools_in_reasons; }
@@ -120,10 +127,19 @@ run_suite() {
   [ ! -e "$work/failures/$1" ]
 }
 
+# The tests that need an earlier release come last, since it is built meanwhile.
 run_due_tests() {
-  local tests tool names status=0
+  local tests needs_release='^\S+ needs .*\breleases?\b' status=0
   tests=$(due_tests "$1") || { echo "$1 was not built, or cannot list its tests"; note_skip; return 1; }
-  for tool in $(tools_of_suite "$1"); do
+  run_with_tools "$1" "$(grep -vE "$needs_release" <<<"$tests")" || status=1
+  run_with_tools "$1" "$(grep -E "$needs_release" <<<"$tests")" || status=1
+  return "$status"
+}
+
+# run_with_tools SUITE LINES
+run_with_tools() {
+  local tests=$2 tool names status=0
+  for tool in $(cut -d ' ' -f 2- <<<"$tests" | tools_in_reasons); do
     if ! provide "$tool"; then
       may_be_missing "$tool" || status=1
       tests=$(grep -viE "^\S+ needs .*\b$tool\b" <<<"$tests")

@@ -26,9 +26,11 @@ declare -A remedies=(
   [nginx]="install nginx"
   [node]="install Debian's nodejs and node-ws"
   [npm]="install npm, or see why npm ci has failed"
+  [older]="use a full git clone (git fetch --unshallow)"
   [prometheus]="install prometheus"
   [redis-server]="install redis-server and redis-cli"
   [release]="use a full git clone (git fetch --unshallow)"
+  [rsync]="install rsync"
   [shellcheck]="install shellcheck"
   [standardwebhooks]="install npm"
   [strace]="install strace"
@@ -100,6 +102,7 @@ provide_curl() { has curl || install curl; }
 provide_mono() { { has mcs && has mono; } || install mono-mcs mono-runtime; }
 provide_node() { { has node && [ -d /usr/share/nodejs/ws ]; } || install nodejs node-ws; }
 provide_redis-server() { { has redis-server && has redis-cli; } || install redis-server; }
+provide_rsync() { has rsync || install rsync; }
 provide_shellcheck() { has shellcheck || install shellcheck; }
 provide_strace() { has strace || install strace; }
 provide_zip() { { has zip && has unzip; } || install zip unzip; }
@@ -117,9 +120,14 @@ provide_history() { tests/last_release commit >/dev/null; }
 provide_release() {
   provide_history || return
   LAST_RELEASE=$(tests/last_release)
+  export LAST_RELEASE
+}
+
+provide_older() {
+  provide_history || return
   RELEASE_BEFORE_LAST=$(tests/last_release before)
   OLDEST_RELEASE=$(tests/last_release oldest)
-  export LAST_RELEASE RELEASE_BEFORE_LAST OLDEST_RELEASE
+  export RELEASE_BEFORE_LAST OLDEST_RELEASE
 }
 
 provide_npm() {

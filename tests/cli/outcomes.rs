@@ -85,7 +85,7 @@ async fn commands_work_on_a_node_of_the_last_release() {
 }
 
 #[tokio::test]
-#[ignore = "needs the release before the last"]
+#[ignore = "needs the programs of older releases"]
 async fn commands_work_on_a_node_from_before_the_last_release() {
     commands_work_on(Release::BeforeLast).await;
 }

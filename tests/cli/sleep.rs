@@ -116,7 +116,7 @@ async fn room_list_finds_named_rooms_by_type_and_key() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the program of the oldest tested release"]
+#[ignore = "needs the programs of older releases"]
 async fn node_older_than_last_release_disables_sleep_and_named_rooms() {
     let mut cluster = Cluster::new(3, &["--lease-ms", "60000"]);
     cluster.nodes[0].program = Some(Release::Oldest.program());

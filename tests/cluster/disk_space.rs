@@ -69,7 +69,7 @@ async fn packs_and_raft_snapshot_shrink_after_rooms_end() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the program of the oldest tested release"]
+#[ignore = "needs the programs of older releases"]
 async fn store_written_before_the_last_release_shrinks_after_an_upgrade() {
     let mut cluster = alone("reconnect_grace_ms=600000,snapshot_interval_ms=300", &[]);
     cluster.nodes[0].program = Some(Release::Oldest.program());
@@ -107,14 +107,14 @@ async fn purged_directory_of_the_last_release_migrates_and_rolls_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the program of the release before the last"]
+#[ignore = "needs the programs of older releases"]
 async fn purged_directory_of_the_second_last_release_migrates_and_rolls_back() {
     Box::pin(purged_directory_migrates_and_rolls_back(Release::BeforeLast)).await;
 }
 
 /// The oldest release has no packs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the program of the oldest tested release"]
+#[ignore = "needs the programs of older releases"]
 async fn purged_directory_of_the_oldest_release_migrates_and_rolls_back() {
     Box::pin(purged_directory_migrates_and_rolls_back(Release::Oldest)).await;
 }

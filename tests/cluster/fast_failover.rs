@@ -164,7 +164,7 @@ async fn fast_failover_is_compatible_with_last_release() {
 
 /// One voter runs an older release, without fast failover.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the program of the oldest tested release"]
+#[ignore = "needs the programs of older releases"]
 async fn fast_failover_tolerates_a_voter_older_than_last_release() {
     let mut cluster = Cluster::new(3, &ARGUMENTS[..8]);
     let mut older = cluster.another("older");

@@ -115,7 +115,7 @@ async fn cluster_on_last_release_can_upgrade_and_roll_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the program of the release before the last"]
+#[ignore = "needs the programs of older releases"]
 async fn cluster_older_than_last_release_can_upgrade_and_roll_back() {
     updated_twice(Release::BeforeLast).await;
 }

@@ -21,7 +21,7 @@ async fn messages_reach_rooms_beside_the_last_release_and_after_its_update() {
 
 /// The oldest release knows no conditional messages, which came with format 9.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the program of the oldest tested release"]
+#[ignore = "needs the programs of older releases"]
 async fn messages_reach_rooms_beside_the_oldest_release_and_after_its_update() {
     messages_reach_rooms_beside(Release::Oldest).await;
 }

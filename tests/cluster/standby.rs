@@ -36,7 +36,7 @@ async fn standby_copies_are_compatible_with_the_last_release() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the program of the oldest tested release"]
+#[ignore = "needs the programs of older releases"]
 async fn standby_copies_work_when_one_node_predates_the_last_release() {
     let mut cluster = Cluster::new(3, &ARENA);
     // The older node relays the player but never takes over a room.

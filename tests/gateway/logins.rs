@@ -179,7 +179,7 @@ async fn standby_copy_preserves_logins_across_a_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the oldest tested release"]
+#[ignore = "needs redis-server and the programs of older releases"]
 async fn login_is_unknown_if_relayed_by_a_redis_node_older_than_last_release() {
     use roomraft::redis::{RedisAdapter, RedisOptions};
 

@@ -382,7 +382,7 @@ async fn sleeping_rooms_fire_timers_once_despite_a_crash_and_later_expire() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the oldest tested release"]
+#[ignore = "needs redis-server and the programs of older releases"]
 async fn new_features_stay_off_on_redis_while_a_node_predates_the_last_release() {
     use test_support::{process::Node, redis::RedisServer, releases::Release};
 

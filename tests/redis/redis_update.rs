@@ -143,7 +143,7 @@ async fn last_release_interoperates_on_redis_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the oldest tested release"]
+#[ignore = "needs redis-server and the programs of older releases"]
 async fn joining_by_metadata_finds_rooms_older_than_last_release() {
     Box::pin(joins_by_metadata_meet(Release::Oldest)).await;
 }
@@ -155,14 +155,14 @@ async fn rooms_saved_by_last_release_are_restored() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the release before the last"]
+#[ignore = "needs redis-server and the programs of older releases"]
 async fn second_last_release_works_in_a_mixed_fleet() {
     let redis = RedisServer::start(&[]);
     Box::pin(both_releases_work_together(&[redis.url()], Release::BeforeLast)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the release before the last"]
+#[ignore = "needs redis-server and the programs of older releases"]
 async fn second_last_release_interoperates_on_redis_cluster() {
     let redis = RedisCluster::start();
     redis.never_fails_over();
@@ -170,7 +170,7 @@ async fn second_last_release_interoperates_on_redis_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the release before the last"]
+#[ignore = "needs redis-server and the programs of older releases"]
 async fn rooms_saved_by_second_last_release_are_restored() {
     Box::pin(saved_rooms_go_on(Release::BeforeLast)).await;
 }
@@ -198,7 +198,7 @@ async fn play_tables(node: &Node, tables: &mut Vec<(Player, Place)>) {
 
 /// The oldest release cannot follow a raise of shards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the oldest tested release"]
+#[ignore = "needs redis-server and the programs of older releases"]
 async fn redis_cluster_is_updated_from_oldest_release_and_then_gets_more_shards() {
     let redis = RedisCluster::start();
     redis.never_fails_over();

@@ -119,6 +119,29 @@ fn missing_tool_fails_only_in_ci_and_before_a_release() {
 
 #[test]
 #[ignore = "needs Linux and jq"]
+fn repetition_runs_only_before_a_release_with_its_suite_or_after_its_failure() {
+    let project = Project::new();
+    project.write("tests/check/repetitions", "# A comment.\n\nrooms slow\\b\n");
+    project.passes("tests/run", "assertions clippy doctest format plain traced unit");
+    project.passes("tests/run rooms", "plain slow traced");
+    project
+        .fails("FAILING=slow tests/run release", "assertions clippy doctest format plain platforms slow traced unit");
+    project.passes("tests/run failed", "slow");
+}
+
+#[test]
+#[ignore = "needs Linux and jq"]
+fn only_the_tests_that_need_a_release_wait_for_its_build() {
+    let project = Project::new();
+    let update = r#"#[test] #[ignore = "needs the last release"] fn an_update() { roomraft::ran("update") }"#;
+    project.write("tests/rooms.rs", &format!("{ROOMS}{update}"));
+    let build = "provide_release() { timeout 60 sh -c 'until grep -q slow ran; do sleep 0.1; done'; }";
+    project.write("tests/check/lints.sh", &format!("{LINTS}{build}"));
+    project.passes("CI=true tests/run rooms", "plain slow traced update");
+}
+
+#[test]
+#[ignore = "needs Linux and jq"]
 fn two_runs_at_once_each_run_all_their_tests() {
     Project::new().passes("tests/run rooms & tests/run rooms; wait $!", "plain plain slow slow traced traced");
 }

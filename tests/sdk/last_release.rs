@@ -26,13 +26,13 @@ async fn new_client_in_chromium_plays_on_old_servers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs chromium and the program of the oldest tested release"]
+#[ignore = "needs chromium and the programs of older releases"]
 async fn oldest_client_in_chromium_plays_on_new_servers() {
     Box::pin(play_through_a_kill(Some(Release::Oldest.program()), None)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs chromium and the program of the oldest tested release"]
+#[ignore = "needs chromium and the programs of older releases"]
 async fn new_client_in_chromium_plays_on_oldest_servers() {
     Box::pin(play_through_a_kill(None, Some(Release::Oldest.program()))).await;
 }

@@ -113,7 +113,7 @@ async fn files_of_earlier_processes_are_a_problem_until_they_are_removed_or_old(
 
 /// The oldest release leaves no end marks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the oldest tested release"]
+#[ignore = "needs redis-server and the programs of older releases"]
 async fn room_that_the_oldest_release_has_ended_stays_ended() {
     return_to_an_ended_room(|cluster| cluster.nodes[1].program = Some(Release::Oldest.program())).await;
 }
