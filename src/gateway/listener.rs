@@ -19,7 +19,10 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{
     Authenticator, DuplicateJoinPolicy, GatewayConfig, Hooks, RedirectPolicy,
-    accept::{accept_all, address_limit::AddressLimit, certificate::Certificate, foreign_origins::ForeignOrigins},
+    accept::{
+        accept_all, address_limit::AddressLimit, certificate::Certificate, downloads::Downloads,
+        foreign_origins::ForeignOrigins,
+    },
     calls::{budget::CallBudget, room_quota::RoomQuota},
     error::GatewayError,
     other_servers::OtherServers,
@@ -56,6 +59,7 @@ pub struct BoundGateway {
     config: GatewayConfig,
     relay: Option<Relay>,
     routes: Option<Router>,
+    files: Option<Router>,
     rooms_per_address: Option<usize>,
     queues: Queues,
 }
@@ -92,6 +96,11 @@ impl BoundGateway {
         Self { routes, ..self }
     }
 
+    /// Sets what serves the `GET` and `HEAD` requests that no route takes. Their connections do not count as players'.
+    pub(crate) fn with_files(self, files: Option<Router>) -> Self {
+        Self { files, ..self }
+    }
+
     /// Replaces the default limit of rooms that one address may create.
     pub(crate) fn with_rooms_per_address(self, rooms_per_address: Option<usize>) -> Self {
         Self { rooms_per_address, ..self }
@@ -104,13 +113,15 @@ impl BoundGateway {
         authenticator: Arc<dyn Authenticator>,
         hooks: Hooks,
     ) -> Gateway {
-        let Self { listener, certificate, address, config, relay, routes, rooms_per_address, queues } = self;
+        let Self { listener, certificate, address, config, relay, routes, files, rooms_per_address, queues } = self;
         // Default to two rooms per connection: the current room, and a previous one that is still shutting down.
         let rooms_per_address = rooms_per_address.unwrap_or(config.connections_per_address.saturating_mul(2));
         let room_quota = Arc::new(RoomQuota::new(rooms_per_address, manager.clone()));
         let charged = Arc::clone(&room_quota);
         queues.charge_matches(move |account, room_id| charged.charge(account, room_id));
-        let permits = Arc::new(Semaphore::new(connections_within_limit(config.connections_max)));
+        let downloads = files.map(|files| Downloads::new(files, Shares::of_this_process().players));
+        let reserved = downloads.as_ref().map_or(0, Downloads::descriptors);
+        let permits = Arc::new(Semaphore::new(connections_within_limit(config.connections_max, reserved)));
         let address_limit = Arc::new(AddressLimit::new(config.connections_per_address));
         let call_budget = CallBudget::new(config.connections_per_address);
         let room_lists = RoomLists::new(config.connections_per_address);
@@ -146,6 +157,7 @@ impl BoundGateway {
             foreign_origins: ForeignOrigins::default(),
             messages: counter!("roomraft_gateway_messages_total"),
             routes,
+            downloads,
         });
         spawn(accept_all(listener, certificate, Arc::clone(&shared), stopping.clone()));
         Gateway { shared, stopping, address }
@@ -186,6 +198,7 @@ impl Gateway {
             config,
             relay: None,
             routes: None,
+            files: None,
             rooms_per_address: None,
             queues: Queues::new(),
         })
@@ -262,9 +275,10 @@ async fn close_once_reading(OpenConnection { connection, state }: &OpenConnectio
     connection.close_for(DisconnectCause::GatewayStopped);
 }
 
-/// Caps `wanted` to fit the open-file limit, and logs a warning if that lowers it.
-fn connections_within_limit(wanted: usize) -> usize {
+/// Caps `wanted` to fit the open-file limit, and logs a warning if that lowers it. Downloads take `reserved` files.
+fn connections_within_limit(wanted: usize, reserved: usize) -> usize {
     let Shares { limit, players, .. } = Shares::of_this_process();
+    let players = players.saturating_sub(reserved);
     if players < wanted {
         tracing::warn!(
             "this process may open {limit} files and sockets, so that only {players} players can be connected instead \

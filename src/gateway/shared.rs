@@ -17,7 +17,7 @@ use tokio::{
 use tokio_util::task::TaskTracker;
 
 use super::{
-    accept::{address_limit::AddressLimit, foreign_origins::ForeignOrigins},
+    accept::{address_limit::AddressLimit, downloads::Downloads, foreign_origins::ForeignOrigins},
     calls::{budget::CallBudget, room_quota::RoomQuota},
     config::GatewayConfig,
     login::{AuthError, Authenticator, User},
@@ -120,6 +120,8 @@ pub(super) struct Shared {
     pub(super) messages: Counter,
     /// The game's routes for plain HTTP requests.
     pub(super) routes: Option<Router>,
+    /// The files for the plain HTTP requests that no route takes.
+    pub(super) downloads: Option<Downloads>,
 }
 
 impl Shared {

@@ -17,6 +17,7 @@ mod built_in;
 pub(crate) mod config;
 mod delay;
 mod fault;
+mod folder;
 mod game;
 mod key_download;
 mod key_proxy;
@@ -197,6 +198,7 @@ async fn server(
         .gateway(config.gateway.clone())
         .adapter(Arc::clone(&adapter))
         .fast_failover(config.fast_failover)
+        .files(config.served_folder.clone().map(folder::router))
         .ops(ops)
         .wait_for_cluster(true)
         .distributed(manager);

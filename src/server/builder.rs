@@ -38,6 +38,7 @@ pub struct ServerBuilder {
     relay_towards: Vec<(String, u16)>,
     fast_failover: bool,
     rooms_per_address: Option<usize>,
+    files: Option<axum::Router>,
     ops: Option<OpsOptions>,
     waits_for_cluster: bool,
 }
@@ -58,6 +59,7 @@ impl Default for ServerBuilder {
             relay_towards: Vec::new(),
             fast_failover: false,
             rooms_per_address: None,
+            files: None,
             ops: None,
             waits_for_cluster: false,
         }
@@ -146,6 +148,12 @@ impl ServerBuilder {
         self
     }
 
+    /// Serves files for the requests that no route takes.
+    #[cfg(feature = "cli")]
+    pub(crate) fn files(self, files: Option<axum::Router>) -> Self {
+        Self { files, ..self }
+    }
+
     /// Lets two other servers monitor this process, so that its rooms fail over as soon as it exits, without waiting
     /// for the lease to expire. The risk is that a firewall that resets connections can make a live process look dead.
     /// Requires the [`relay`](Self::relay), and either Raft or Redis. The monitoring servers connect to the relay's
@@ -212,7 +220,7 @@ impl ServerBuilder {
         let policy = self.duplicate_join_policy;
         let config = GatewayConfig { listen, duplicate_join_policy: policy, ..self.gateway };
         let has_tls = config.tls.is_some();
-        let bound = Gateway::bind(config).await?.with_rooms_per_address(self.rooms_per_address);
+        let bound = Gateway::bind(config).await?.with_rooms_per_address(self.rooms_per_address).with_files(self.files);
         let address = bound.address();
         let adapter = self.adapter.unwrap_or_else(|| Arc::new(MemoryAdapter::default()));
         let mut options = self.options;

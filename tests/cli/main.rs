@@ -26,6 +26,7 @@ mod raft_node;
 mod reserve_body;
 mod room_files;
 mod secrets;
+mod served_folder;
 mod signals;
 mod sleep;
 mod variables;

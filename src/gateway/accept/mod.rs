@@ -3,8 +3,11 @@
 pub(super) mod address;
 pub(super) mod address_limit;
 pub(super) mod certificate;
+pub(super) mod downloads;
 pub(super) mod foreign_origins;
 mod handshake;
+mod pages;
+mod place;
 pub(super) mod proxy_header;
 pub(super) mod web_origin;
 
@@ -12,22 +15,19 @@ use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use axum::{
     Extension, Router,
-    body::Body,
     extract::{Query, Request, State},
     http::{StatusCode, header},
     response::Response,
 };
 use futures_util::future::join;
-use hyper::{server::conn::http1, service::Service, upgrade::OnUpgrade};
+use hyper::{server::conn::http1, upgrade::OnUpgrade};
 use hyper_util::{
     rt::{TokioIo, TokioTimer},
     service::TowerToHyperService,
 };
-use metrics::counter;
-use parking_lot::Mutex;
 use tokio::{
     net::{TcpListener, TcpStream},
-    sync::{OwnedSemaphorePermit, Semaphore},
+    sync::Semaphore,
     time::timeout,
 };
 use tokio_tungstenite::{
@@ -37,13 +37,13 @@ use tokio_tungstenite::{
 use tokio_util::{either::Either, sync::CancellationToken};
 
 use self::{
-    address::{Sender, address_hash, client_hash, sender},
-    address_limit::Counted,
+    address::{address_hash, client_hash, sender},
     certificate::Certificate,
     handshake::Handshake,
+    place::{Accepted, count_refused},
 };
 use super::{
-    AuthError, AuthRequest, GatewayConfig, User, connection, sdk_files,
+    AuthError, AuthRequest, GatewayConfig, User, connection,
     shared::{Shared, Visitor},
     socket::{
         PlayerSocket,
@@ -61,25 +61,6 @@ use crate::util::{
 const READ_BYTES: usize = 1024;
 /// Size of each connection's write buffer. A WebSocket never frees this memory once it is allocated.
 const WRITE_BYTES: usize = 8 * 1024;
-
-/// Connection details for the request handler.
-#[derive(Clone)]
-struct Accepted {
-    remote: SocketAddr,
-    /// The connection's permit, which moves to the WebSocket on upgrade.
-    place: Arc<Mutex<Place>>,
-}
-
-/// A connection's permit, or the HTTP status and message to reject it with.
-type Place = Result<Permit, (StatusCode, String)>;
-
-/// Counts a connection against the gateway's total and per-address limits.
-struct Permit {
-    _of_all: OwnedSemaphorePermit,
-    /// Counts this connection against the per-address limit. `None` for a loopback connection. For a connection from a
-    /// trusted proxy, `None` until the player's address is known.
-    of_address: Option<Counted>,
-}
 
 /// Accepts connections until `stopping` is cancelled.
 pub(super) async fn accept_all(
@@ -99,37 +80,18 @@ pub(super) async fn accept_all(
                     continue;
                 }
             };
-            let place = place(&shared, remote);
-            let Ok(refusal) = place.is_err().then(|| Arc::clone(&refusals).try_acquire_owned()).transpose() else {
+            let Some(accepted) = Accepted::new(&shared, remote, &refusals) else {
                 count_refused();
                 continue;
             };
-            let accepted = Accepted { remote, place: Arc::new(Mutex::new(place)) };
             let (router, certificate, shared) = (router.clone(), certificate.clone(), Arc::clone(&shared));
             spawn(async move {
                 // An error before the upgrade affects only this connection.
                 let _ = answer(stream, certificate, router, accepted, &shared).await;
-                drop(refusal);
             });
         }
     };
     stopping.run_until_cancelled(join(accept, shared.room_quota.clean_up())).await;
-}
-
-fn place(shared: &Shared, remote: SocketAddr) -> Place {
-    let Ok(of_all) = Arc::clone(&shared.permits).try_acquire_owned() else {
-        let text = "this gateway is full or stopping: try another one";
-        return Err((StatusCode::SERVICE_UNAVAILABLE, text.to_owned()));
-    };
-    Ok(Permit { _of_all: of_all, of_address: count_address(shared, remote)? })
-}
-
-/// Counts a connection against the per-address limit. Trusted proxies are exempt.
-fn count_address(shared: &Shared, address: SocketAddr) -> Result<Option<Counted>, (StatusCode, String)> {
-    if shared.is_proxy(address) {
-        return Ok(None);
-    }
-    shared.address_limit.enter(address.ip()).map_err(|problem| (StatusCode::TOO_MANY_REQUESTS, problem))
 }
 
 async fn answer(
@@ -151,7 +113,11 @@ async fn answer(
         None => Either::Left(stream),
         Some(certificate) => Either::Right(Box::new(timeout(limit, certificate.acceptor().accept(stream)).await??)),
     };
-    serve_request(stream, router.layer(Extension(accepted)), limit).await;
+    let progress = accepted.progress.clone();
+    tokio::select! {
+        () = serve_request(stream, router.layer(Extension(accepted)), limit) => {}
+        () = progress.stalled() => {}
+    }
     Ok(())
 }
 
@@ -169,16 +135,17 @@ async fn serve_request(stream: HttpStream, service: Router, limit: Duration) {
 
 async fn upgrade(
     State(shared): State<Arc<Shared>>,
-    Extension(Accepted { remote, place }): Extension<Accepted>,
+    Extension(accepted): Extension<Accepted>,
     mut request: Request,
 ) -> Response {
+    accepted.progress.reset();
     let response = match Handshake::of(&request) {
         Handshake::Valid(response) => response,
         Handshake::Invalid(status, problem) => return refuse(status, problem),
-        Handshake::PlainHttp => return answer_page(&shared, request).await,
+        Handshake::PlainHttp => return pages::answer(&shared, &accepted, request).await,
     };
-    let sender = sender(remote, request.headers(), &shared.config.trusted_proxies);
-    let permit = match take_place(&shared, &place, sender) {
+    let sender = sender(accepted.remote, request.headers(), &shared.config.trusted_proxies);
+    let permit = match accepted.take_permit(&shared, sender) {
         Ok(permit) => permit,
         Err((status, problem)) => return refuse(status, &problem),
     };
@@ -227,35 +194,6 @@ async fn upgrade(
     response
 }
 
-/// Handles a plain HTTP request.
-async fn answer_page(shared: &Shared, request: Request) -> Response {
-    if let Some(file) = sdk_files::file(&request) {
-        return file;
-    }
-    let prefixed = web_file_under_prefix(&request);
-    let Some(routes) = shared.routes.clone() else {
-        let text = "this is a roomraft gateway: connect with a WebSocket, from a page with the client at /roomraft.js. \
-                    A proxy must use HTTP/1.1 and forward the headers Upgrade and Connection";
-        // Count a refused connection only if the request has a WebSocket key. Such a request comes from a player whose
-        // proxy dropped the `Upgrade` header; others may be health checks.
-        if request.headers().contains_key(header::SEC_WEBSOCKET_KEY) {
-            count_refused();
-        }
-        return prefixed.unwrap_or_else(|| handshake::refusal(StatusCode::UPGRADE_REQUIRED, text));
-    };
-    let response = TowerToHyperService::new(routes).call(request).await.unwrap_or_else(|never| match never {});
-    prefixed.filter(|_| response.status() == StatusCode::NOT_FOUND).unwrap_or(response)
-}
-
-/// Serves the browser client at a path such as `/game/roomraft.js`, for proxies that do not strip their prefix.
-fn web_file_under_prefix(request: &Request) -> Option<Response> {
-    let path = request.uri().path();
-    let name = &path[path.rfind("/roomraft")?..];
-    let mut stripped = Request::builder().method(request.method()).uri(name).body(Body::empty()).ok()?;
-    stripped.headers_mut().clone_from(request.headers());
-    sdk_files::file(&stripped)
-}
-
 /// Waits for the upgrade to complete, and returns the WebSocket.
 async fn upgraded(upgrade: OnUpgrade, config: &GatewayConfig) -> Option<Box<PlayerSocket>> {
     let (stream, read) = Socket::of(upgrade.await.ok()?, Arc::new(Transfers::new(config.ping_interval)))?;
@@ -269,23 +207,9 @@ async fn upgraded(upgrade: OnUpgrade, config: &GatewayConfig) -> Option<Box<Play
     Some(Box::new(WebSocketStream::from_partially_read(stream, read.to_vec(), Role::Server, Some(config)).await))
 }
 
-/// Takes the connection's permit. Behind a trusted proxy, also applies the per-address limit to the player.
-fn take_place(shared: &Shared, place: &Mutex<Place>, sender: Sender) -> Place {
-    let taken = Err((StatusCode::BAD_REQUEST, "one connection carries one WebSocket".to_owned()));
-    let mut permit = std::mem::replace(&mut *place.lock(), taken)?;
-    if permit.of_address.is_none() {
-        permit.of_address = count_address(shared, sender.address)?;
-    }
-    Ok(permit)
-}
-
 fn refuse(status: StatusCode, text: &str) -> Response {
     count_refused();
     handshake::refusal(status, text)
-}
-
-fn count_refused() {
-    counter!("roomraft_gateway_connections_refused_total").increment(1);
 }
 
 fn url_token(request: &Request) -> Option<String> {

@@ -50,6 +50,9 @@ pub(crate) struct NodeArguments {
     /// WebSocket address for players [default: 127.0.0.1:3000]
     #[arg(long, help_heading = "Node", env = "ROOMRAFT_GATEWAY", value_name = "IP:PORT")]
     pub(crate) gateway: Option<String>,
+    /// Folder whose files the --gateway address serves, such as the game's page [default: none]
+    #[arg(long, help_heading = "Node", env = "ROOMRAFT_SERVE", value_name = "DIR")]
+    pub(crate) serve: Option<PathBuf>,
     /// Host at which players reach this server directly; a `ws://` or `wss://` prefix is kept [default: none; clients
     /// do not learn this server's address, and are relayed to it]
     #[arg(long, help_heading = "Node", env = "ROOMRAFT_PUBLIC_ADDRESS", value_name = "HOST")]

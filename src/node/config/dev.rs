@@ -100,7 +100,7 @@ pub(super) fn check_loopback(flag: &str, address: SocketAddr) -> Result<(), Conf
 fn adjust_flag(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
         "data_dir" => flag.env(None).help("Keep the data in this directory's roomraft-dev/PROGRAM [default: target]"),
-        "latency_ms" | "jitter_ms" | "gateway" | "ops" | "room" => flag,
+        "latency_ms" | "jitter_ms" | "gateway" | "ops" | "room" | "serve" => flag,
         _ => flag.hide(true),
     }
 }

@@ -1,7 +1,7 @@
 //! Node configuration. In order of precedence: flags, environment variables, the TOML file, defaults.
 //!
 //! Each error is a [`ConfigError`]: one line that names the flag or key and how to fix it. This module
-//! reads the TOML file, secrets, keys and Redis's PEM files; it opens no other files and no sockets.
+//! reads the TOML file, secrets, keys and Redis's PEM files, and looks at the folder of `--serve`. It opens no other files and no sockets.
 
 mod arguments;
 mod dev;
@@ -17,6 +17,7 @@ mod redis;
 mod redis_arguments;
 mod rooms;
 mod secret;
+mod served_folder;
 mod setting_flaw;
 mod unused;
 mod values;
@@ -46,6 +47,7 @@ pub(crate) use self::{
 use self::{
     findings::Findings,
     rooms::rooms,
+    served_folder::served_folder,
     values::{RedisUrl, choice, number, parsed, parsed_or_default, player_data_share, socket, time},
 };
 use crate::{
@@ -71,6 +73,7 @@ pub(crate) struct NodeConfig {
     /// The server's name, address, capacity, intervals and timeouts.
     pub(crate) manager: ManagerOptions,
     pub(crate) gateway: GatewayConfig,
+    pub(crate) served_folder: Option<PathBuf>,
     /// Maximum number of rooms that one IP address may create; `None` uses the gateway's default.
     pub(crate) rooms_per_address: Option<usize>,
     /// Options for relaying players between servers; `None` if players are always redirected.
@@ -144,15 +147,16 @@ impl NodeConfig {
     /// Merges the flags with the `--config` file, if any, and validates the result. `seats` is the capacity of the
     /// game's largest room type, or 0 if the program defines no room types.
     pub(crate) fn load(flags: NodeArguments, seats: u32) -> Result<Self, ConfigError> {
-        let mut findings = Findings::new(&flags);
+        let (mut findings, file) = (Findings::new(&flags), flags.config.clone());
         let given = if flags.dev.is_some() { dev::settings(flags, &mut findings.warnings) } else { merged(flags) };
         let config = given.and_then(|given| {
             findings.check_merged(&given);
-            if seats == 0 {
-                Self::checked(&given, 1, findings.clone())
+            let config = if seats == 0 {
+                Self::checked(&given, 1, findings.clone())?
             } else {
-                Self::for_game(given, seats, findings.clone())
-            }
+                Self::for_game(given.clone(), seats, findings.clone())?
+            };
+            Ok(Self { served_folder: served_folder(&given, file.as_deref(), &config.backend)?, ..config })
         });
         config.map_err(|error| findings.explain(&error))
     }
@@ -234,6 +238,7 @@ impl NodeConfig {
             fast_failover,
             manager: given.manager_options(server_id, &gateway)?,
             gateway,
+            served_folder: None,
             log_format: choice(
                 "log-format",
                 given.log_format.as_deref(),

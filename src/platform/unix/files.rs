@@ -8,6 +8,7 @@ use std::{
         unix::fs::{DirBuilderExt, FileExt, FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt},
     },
     path::Path,
+    time::{Duration, SystemTime},
 };
 
 /// Returns a builder for directories that only their owner can access.
@@ -39,6 +40,15 @@ pub(crate) fn write_at(file: &File, bytes: &[u8], offset: u64) -> io::Result<()>
 /// Duplicates a standard stream's descriptor as an unbuffered `File`.
 pub(crate) fn duplicate(stream: impl AsFd) -> io::Result<File> {
     stream.as_fd().try_clone_to_owned().map(File::from)
+}
+
+/// When the file or its attributes last changed. Unlike the modification time, no program can set it.
+pub(crate) fn changed_at(metadata: &fs::Metadata) -> io::Result<SystemTime> {
+    let since_1970 = u64::try_from(metadata.ctime()).ok().zip(u32::try_from(metadata.ctime_nsec()).ok());
+    since_1970.map_or_else(
+        || metadata.modified(),
+        |(seconds, nanos)| Ok(SystemTime::UNIX_EPOCH + Duration::new(seconds, nanos)),
+    )
 }
 
 /// Whether the path names a stream, even if its metadata describes a regular file.

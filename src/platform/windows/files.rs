@@ -28,6 +28,11 @@ pub(crate) fn duplicate(stream: impl AsHandle) -> io::Result<File> {
     stream.as_handle().try_clone_to_owned().map(File::from)
 }
 
+/// When the file was last written.
+pub(crate) fn changed_at(metadata: &std::fs::Metadata) -> io::Result<std::time::SystemTime> {
+    metadata.modified()
+}
+
 /// Whether the path is in the device namespace, as `NUL` and named pipes are.
 pub(crate) fn is_stream_name(path: &Path) -> bool {
     path::absolute(path).is_ok_and(|path| path.to_string_lossy().starts_with(r"\\.\"))

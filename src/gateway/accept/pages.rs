@@ -1,0 +1,88 @@
+//! Answers plain HTTP requests: with the clients' files, the game's routes, or the served folder, in that order.
+
+use axum::{
+    Router,
+    body::Body,
+    extract::Request,
+    http::{Method, StatusCode, header},
+    response::Response,
+};
+use hyper::service::Service;
+use hyper_util::service::TowerToHyperService;
+
+use super::{
+    address::sender,
+    downloads::Downloads,
+    handshake,
+    place::{Accepted, count_refused},
+};
+use crate::{
+    gateway::{sdk_files, shared::Shared},
+    util::log_limit::log_limited,
+};
+
+pub(super) async fn answer(shared: &Shared, accepted: &Accepted, request: Request) -> Response {
+    if let Some(file) = sdk_files::file(&request) {
+        return file;
+    }
+    // Such a request comes from a player whose proxy dropped the `Upgrade` header; others may be health checks.
+    let is_player = request.headers().contains_key(header::SEC_WEBSOCKET_KEY);
+    let prefixed = web_file_under_prefix(&request);
+    let for_folder =
+        shared.downloads.as_ref().filter(|_| !is_player).zip(copy_of_read(&request, request.uri().clone()));
+    let unrouted = match shared.routes.clone() {
+        Some(routes) => match call(routes, request).await {
+            response if response.status() == StatusCode::NOT_FOUND => response,
+            response => return response,
+        },
+        None if for_folder.is_some() => {
+            handshake::refusal(StatusCode::NOT_FOUND, "the folder of --serve has no such file")
+        }
+        None => not_a_websocket(is_player),
+    };
+    match (prefixed, for_folder) {
+        (Some(file), _) => file,
+        (None, Some((downloads, request))) => download(shared, downloads, accepted, request).await.unwrap_or(unrouted),
+        (None, None) => unrouted,
+    }
+}
+
+fn not_a_websocket(is_player: bool) -> Response {
+    if is_player {
+        count_refused();
+    }
+    let text = "this is a roomraft gateway: connect with a WebSocket, from a page with the client at /roomraft.js. \
+                A proxy must use HTTP/1.1 and forward the headers Upgrade and Connection";
+    handshake::refusal(StatusCode::UPGRADE_REQUIRED, text)
+}
+
+/// Returns `None` if the folder has no such file.
+async fn download(shared: &Shared, downloads: &Downloads, accepted: &Accepted, request: Request) -> Option<Response> {
+    let sender = sender(accepted.remote, request.headers(), &shared.config.trusted_proxies);
+    let address = sender.address.ip();
+    let Some(permit) = accepted.begin_download(shared, downloads, sender).await else {
+        log_limited!(warn, %address, "a download was refused: too many are running, from this address or in all");
+        return Some(handshake::refusal(StatusCode::SERVICE_UNAVAILABLE, "too many downloads are running: try again"));
+    };
+    let mut response = call(downloads.files.clone(), request).await;
+    downloads.close_if_scarce(&permit, &mut response);
+    (response.status() != StatusCode::NOT_FOUND).then(|| accepted.progress.follow(response))
+}
+
+async fn call(router: Router, request: Request) -> Response {
+    TowerToHyperService::new(router).call(request).await.unwrap_or_else(|never| match never {})
+}
+
+/// Serves the browser client at a path such as `/game/roomraft.js`, for proxies that do not strip their prefix.
+fn web_file_under_prefix(request: &Request) -> Option<Response> {
+    let path = request.uri().path();
+    sdk_files::file(&copy_of_read(request, path[path.rfind("/roomraft")?..].parse().ok()?)?)
+}
+
+/// Returns the same request for `uri`, if its method is `GET` or `HEAD`.
+fn copy_of_read(request: &Request, uri: axum::http::Uri) -> Option<Request> {
+    let method = Some(request.method()).filter(|method| matches!(**method, Method::GET | Method::HEAD))?;
+    let mut copy = Request::builder().method(method).uri(uri).body(Body::empty()).ok()?;
+    copy.headers_mut().clone_from(request.headers());
+    Some(copy)
+}
