@@ -33,7 +33,7 @@ module.exports = [
       ],
     },
   },
-  { files: ["examples/*/*.js"], languageOptions: { globals: globals.browser } },
+  { files: ["examples/*/*.js", "tests/sdk/frameworks/*.js"], languageOptions: { globals: globals.browser } },
   { files: ["examples/database/*.js"], languageOptions: { sourceType: "commonjs", globals: globals.node } },
   { files: ["**/*.mjs"], languageOptions: { globals: globals.nodeBuiltin } },
 ]

@@ -21,6 +21,8 @@ async fn npm_package_from_its_archive_plays_in_node() {
     assert!(
         installed("roomraft.d.ts").contains("class Client") && installed("roomraft-steps.d.ts").contains("predict")
     );
+    assert!(installed("roomraft-react.d.ts").contains("useRoom") && installed("roomraft-react.js").contains("useRoom"));
+    assert!(!game.join("node_modules/react").exists(), "React is optional");
 
     // Outside the repository, the script cannot fall back on the path that this replaces.
     let script = include_str!("in_node.mjs").replace("../../src/gateway/web/roomraft.js", "roomraft");

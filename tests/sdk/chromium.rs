@@ -113,6 +113,13 @@ impl Page {
         self.until(&format!("(found => (found?.click(), Boolean(found)))({button})"), "document.body.innerText").await;
     }
 
+    /// Reloads the page, and waits until the new one has loaded.
+    pub(crate) async fn reload(&mut self) {
+        self.run("globalThis.isBeforeReload = true").await.expect("a page");
+        self.call("Page.reload", json!({})).await.expect("an open page");
+        self.until("!globalThis.isBeforeReload && document.readyState === 'complete'", "document.readyState").await;
+    }
+
     /// Closes the tab.
     pub(crate) async fn close(mut self) {
         self.call("Page.close", json!({})).await.expect("an open page");

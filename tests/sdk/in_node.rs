@@ -86,6 +86,12 @@ fn seats_are_kept_across_a_reload() {
 }
 
 #[test]
+#[ignore = "needs node and npm"]
+fn public_objects_work_in_frameworks_and_stores() {
+    run(&["client/stores.mjs"]);
+}
+
+#[test]
 #[ignore = "needs node"]
 fn prediction_and_interpolation_survive_failover() {
     run(&["steps/main.mjs"]);

@@ -11,6 +11,7 @@ mod csharp;
 mod demo_page;
 mod dev;
 mod first_game;
+mod frameworks;
 mod godot;
 mod in_chromium;
 mod in_node;

@@ -3,7 +3,7 @@
 import assert from "node:assert"
 import { readFileSync } from "node:fs"
 import { pathToFileURL } from "node:url"
-import { Client } from "../../src/gateway/web/roomraft.js"
+import { Client, createClient } from "../../src/gateway/web/roomraft.js"
 
 /** A server that lets everybody in. */
 class Socket {
@@ -44,9 +44,9 @@ function applied(previous, changes, state) {
  * Returns `room.state` after each update, and copies of all that `onState` got.
  * @param {"message" | "shifted"} field @param {object} [options]
  */
-async function replay(field, options, Class = Client) {
-  const room = await new Class("server", { WebSocket: Socket, ...options }).joinOrCreate("any")
-  assert.strictEqual(Socket.last.input.listShifts, options?.listShifts || undefined, "only the option asks for list shifts")
+async function replay(field, options, make = (...parts) => new Client(...parts)) {
+  const room = await make("server", { WebSocket: Socket, ...options }).joinOrCreate("any")
+  assert.strictEqual(Socket.last.input.listShifts, field === "shifted" || undefined, "only the option asks for list shifts")
   let changes
   room.onState((_, latest) => (changes = latest))
   const reports = []
@@ -71,23 +71,37 @@ for (const [field, listShifts] of [["message", false], ["shifted", true]]) {
   assert.strictEqual(immutable.at(-1).board, immutable.at(-2).board, "unchanged parts are shared")
 }
 
+const isDeeplyFrozen = (value) => Object.isFrozen(value) && (!isObject(value) || Object.values(value).every(isDeeplyFrozen))
+
+const { states: frozen } = await replay("shifted", {}, createClient)
+updates.forEach(({ state }, index) => assert.deepEqual(frozen[index], state))
+assert.ok(frozen.every(isDeeplyFrozen), "createClient freezes each state")
+assert.strictEqual(frozen.at(-1).board, frozen.at(-2).board, "unchanged parts are shared")
+for (const [option, isInPlace] of [["freezeState", false], ["immutableState", true]]) {
+  const { states } = await replay("message", { [option]: false, listShifts: false }, createClient)
+  assert.deepEqual([Object.isFrozen(states.at(-1)), states.at(-1) === states.at(-2)], [false, isInPlace], `without ${option}`)
+}
+
 if (process.argv[3]) {
   const released = await import(pathToFileURL(process.argv[3]))
   for (const options of [{}, { immutableState: true }]) {
-    const [before, now] = [await replay("message", options, released.Client), await replay("message", options)]
+    const [before, now] = [await replay("message", options, (...parts) => new released.Client(...parts)), await replay("message", options)]
     now.reports.forEach((report, index) => assert.deepStrictEqual(report, before.reports[index]))
   }
 }
 
-const room = await new Client("server", { WebSocket: Socket }).joinOrCreate("any")
-for (const update of [
-  { data: { ada: { target: 1, shield: 2 } }, whole: true },
-  { data: { ada: { target: null, shield: null } }, patch: true, nulls: [["ada", "target"]] },
-]) {
-  Socket.last.onmessage({ data: JSON.stringify([3, "RoomMessage", { type: "$state", ...update }]) })
+for (const freezeState of [false, true]) {
+  const room = await new Client("server", { WebSocket: Socket, freezeState }).joinOrCreate("any")
+  for (const update of [
+    { data: { ada: { target: 1, shield: 2 }, list: [{}] }, whole: true },
+    { data: { ada: { target: null, shield: null }, list: [[]] }, patch: true, nulls: [["ada", "target"]] },
+  ]) {
+    Socket.last.onmessage({ data: JSON.stringify([3, "RoomMessage", { type: "$state", ...update }]) })
+    assert.equal(isDeeplyFrozen(room.state), freezeState)
+  }
+  assert.deepStrictEqual(room.state, { ada: { target: null }, list: [[]] }, "a JSON patch can set a field to null")
+  await room.leave()
 }
-assert.deepStrictEqual(room.state, { ada: { target: null } }, "a JSON patch can set a field to null")
-await room.leave()
 
 /** The room lets the player in, and removes it before it has shown its state: at once, or a little later. */
 class Brief extends Socket {

@@ -14,7 +14,9 @@ export type StepOf<R> = R extends { readonly types?: { step: infer Input } } ? (
  */
 export function predict<R extends SteppedRoom, T, Input extends StepOf<R> = StepOf<R>>(
   room: R,
-  options: PredictOptions<R, T, Input>,
+  options: Omit<PredictOptions<R, T, Input>, "step"> & {
+    step: (value: NonNullable<T> & Writable<NonNullable<T>>, input: Input) => NonNullable<T>
+  },
 ): Prediction<T>
 
 /** Shows a part of the state a moment late, and moves its positions smoothly from one state to the next. */
@@ -62,7 +64,10 @@ export interface Smoothing {
 export interface PredictOptions<R, T, Input> extends Smoothing {
   /** What the player's inputs change, as of the room's last state. While it is `null` or `undefined`, nothing is predicted. */
   read: (room: R) => T
-  /** The value after one input, as `on_step` computes it. It is called many times for each input, so it must do nothing else. */
+  /**
+   * The value after one input, as `on_step` computes it. It is called many times for each input, so it must do nothing else.
+   * It gets a copy, which it may change.
+   */
   step: (value: NonNullable<T>, input: Input) => NonNullable<T>
   /**
    * The input of the next step: up to 256 bytes of JSON, or `null` for none. It is called once for each step, with the
@@ -119,3 +124,9 @@ export interface ServerClock {
   /** The round trip to the room's server in milliseconds, measured with each step. Without a prediction, `room.ping`. */
   roundTripMs(): number | undefined
 }
+
+type Writable<T> = T extends readonly (infer Item)[] ? (Item[] extends T ? Writable<Item>[] : WritableFields<T>) : WritableFields<T>
+type WritableFields<T> = T extends object ? { -readonly [Key in keyof T]: Writable<T[Key]> } : T
+
+// Without this, the helper types above would be exported too.
+export {}

@@ -1,6 +1,17 @@
 /** The roomraft client for browsers, workers, Node 20 or later, and other runtimes with a WebSocket class and timers. */
 
 /**
+ * Makes a {@link Client} with the recommended options: `immutableState`, `freezeState`, `listShifts` and `keepMessages`. It
+ * also has `keepSeat` where there is a `sessionStorage`, unless `token` or an address gives a login: a kept seat would keep
+ * that login. Set an option to `false` to turn it off.
+ * @throws TypeError as the constructor does.
+ */
+export function createClient<Rooms = any>(addresses: string | readonly string[], options?: ClientOptions): Client<ReadonlyRooms<Rooms>>
+
+/** A description of rooms with read-only states. A room of {@link createClient} is a `RoomOf<ReadonlyRooms<Rooms>, Type>`. */
+export type ReadonlyRooms<Rooms> = unknown extends Rooms ? any : { [Type in keyof Rooms]: WithReadonlyStates<Rooms[Type]> }
+
+/**
  * Finds and joins rooms in one cluster. Each room has its own connection.
  *
  * All methods retry temporary failures at every address until {@link ClientOptions.timeoutMs} has passed, and reject with a
@@ -66,6 +77,7 @@ export class Client<Rooms = any> {
   info(roomId: string): Promise<RoomInfo>
 }
 
+/** The defaults are those of `new Client`. {@link createClient} has others. */
 export interface ClientOptions {
   /** The WebSocket class, such as that of the package `ws` in Node 20. Default: the global one. */
   WebSocket?: new (url: string) => any
@@ -77,9 +89,14 @@ export interface ClientOptions {
    */
   immutableState?: boolean
   /**
+   * Also freezes the states deeply, so that a change such as `deck.shift()` throws instead of corrupting later states. It
+   * implies `immutableState`, and costs only what an update changes. Default: `false`.
+   */
+  freezeState?: boolean
+  /**
    * Asks for much smaller updates of arrays whose items shift, such as a chat or bullets. An object in an array then follows
    * its item to the new index, and the `changes` of {@link Room.onState} have the whole array if anything was inserted or
-   * removed, even at the same length. The server recognises items by their values, so give them an id if identity matters.
+   * removed, even at the same length. The server recognises items by their values, so key them by an id, never by their object.
    * Older servers ignore it. Default: `false`, with which objects keep their index in an array of unchanged length.
    */
   listShifts?: boolean
@@ -95,8 +112,9 @@ export interface ClientOptions {
    */
   singleSearch?: boolean
   /**
-   * Keeps seats across a reload of the page, in `sessionStorage`. After it, the same `joinOrCreate`, `findMatch` of the same
-   * queue, or `join` of the room's id resumes the seat, and takes a new one only if that is gone. Default: `false`.
+   * Keeps seats in `sessionStorage` while the page is reloaded or its tab is discarded. After that, the same `joinOrCreate`,
+   * `findMatch` of the same queue, or `join` of the room's id or code resumes the seat, and takes a new one only if that is
+   * gone. Default: `false`.
    */
   keepSeat?: boolean
   /**
@@ -282,6 +300,11 @@ export interface TypedRoom<Types> extends Omit<Room, "state" | "own" | "send" | 
   readonly types?: Types
   readonly state: Part<Types, "state">
   readonly own: Part<Types, "own"> | undefined
+  // No call matches the next four. They make it assignable to a Room.
+  send<Name extends Names<Part<Types, "inputs">>>(type: never, data?: unknown): boolean
+  request<Name extends Names<Part<Types, "requests">>>(type: never, data?: unknown, options?: RequestOptions): Promise<any>
+  onState(handler: never): () => void
+  onOwn(handler: never): () => void
   send<Name extends Names<Part<Types, "inputs">>>(type: Name, ...data: DataArgument<Types, Name>): boolean
   request<Name extends Names<Part<Types, "requests">>>(
     type: Name,
@@ -297,6 +320,22 @@ export interface TypedRoom<Types> extends Omit<Room, "state" | "own" | "send" | 
   onOwn(handler: (own: Part<Types, "own"> | undefined) => void): () => void
 }
 
+/** The data of each type of message that a room sends. */
+export type MessagesOf<R> = "types" extends keyof R
+  ? MessagesIn<Part<NonNullable<R["types"]>, "messages">>
+  : Record<string, any>
+
+type MessagesIn<Union> = { [Name in Names<Union>]: Data<Union, Name> } & { $error: { message: string } }
+// An array is not mapped, or a recursive type such as JSON would be expanded for ever.
+type DeepReadonly<T> = unknown extends T
+  ? T
+  : T extends string | number
+    ? T
+    : T extends readonly (infer Item)[]
+      ? Item[] extends T ? readonly DeepReadonly<Item>[] : ReadonlyFields<T>
+      : ReadonlyFields<T>
+type ReadonlyFields<T> = { readonly [Key in keyof T]: DeepReadonly<T[Key]> }
+type WithReadonlyStates<Types> = { [Key in keyof Types]: Key extends "state" | "own" ? DeepReadonly<Types[Key]> : Types[Key] }
 type Part<Types, Key> = Key extends keyof Types ? Types[Key] : any
 /** A variant of a Rust enum is also known by its name with a small first letter. */
 type Spellings<Name> = Name extends string ? Name | Uncapitalize<Name> : never
@@ -306,7 +345,9 @@ type Data<Union, Name> = unknown extends Union
   : Union extends string
     ? Name extends Spellings<Union> ? undefined : never
     : { [Key in keyof Union]: Name extends Spellings<Key> ? Union[Key] : never }[keyof Union]
-type DataArgument<Types, Name, Given = Data<Part<Types, "inputs">, Name>> = undefined extends Given ? [Given?] : [Given]
+type DataArgument<Types, Name, Given = Data<Part<Types, "inputs">, Name>> = undefined extends Given
+  ? [(Given | DeepReadonly<Given>)?]
+  : [Given | DeepReadonly<Given>]
 
 export interface RequestOptions {
   /** How long the request is repeated, in milliseconds. Default: {@link ClientOptions.timeoutMs}. */
@@ -315,7 +356,8 @@ export interface RequestOptions {
 
 /**
  * - `playing`: the player has its seat and a connection.
- * - `reconnecting`: the connection was lost, or the room has moved. The client tries all addresses for a minute.
+ * - `reconnecting`: the connection was lost, or the room has moved. The client tries all addresses for a minute, and for up
+ *   to three more while the page is hidden.
  * - `left`: the player left, was removed, or could not reconnect. This is final.
  */
 export type Status = "playing" | "reconnecting" | "left"

@@ -9,6 +9,7 @@ const { buildSync, transformSync } = createRequire(new URL("../../../.config/pac
 const SCRIPTS = [
   { name: "roomraft", entry: "client.js", title: "The roomraft client for browsers and Node" },
   { name: "roomraft-steps", entry: "steps/index.js", title: "Prediction and interpolation for the roomraft client" },
+  { name: "roomraft-react", entry: "react.js", title: "React hooks for the roomraft client" },
 ]
 const TARGET = "es2022"
 /** Stands for the `#` of private members while names are shortened. */
@@ -16,14 +17,14 @@ const PRIVATE = "$private$"
 
 /**
  * Shortens only the names of parameters and local variables: the others stay, and lines are short, for users' stack traces.
- * esbuild has no setting for that, but it renames neither the top level of a script without exports nor public members.
+ * esbuild has no setting for that, but it renames neither the top level of a script without imports and exports nor public members.
  * @param {string} bundle
  */
 function minify(bundle) {
-  const [, body, exported] = /^(.*\n)(export \{[^}]*\};\n)$/s.exec(bundle)
+  const [, imported, body, exported] = /^((?:\/\/[^\n]*\nimport [^\n]*\n)?)(.*\n)(export \{[^}]*\};\n)$/s.exec(bundle)
   const script = body.replace(/(?<=[\s.])#(?=[a-z])/gi, () => PRIVATE)
   const { code } = transformSync(script, { target: TARGET, minify: true, lineLimit: 200 })
-  return `${code.replaceAll(PRIVATE, "#")}${exported.replace(/\s+/g, " ").trim()}\n`
+  return `${imported.replace(/^.*\n/, "")}${code.replaceAll(PRIVATE, "#")}${exported.replace(/\s+/g, " ").trim()}\n`
 }
 
 for (const { name, entry, title } of SCRIPTS) {
@@ -31,6 +32,7 @@ for (const { name, entry, title } of SCRIPTS) {
   const [{ text: bundle }] = buildSync({
     entryPoints: [fileURLToPath(new URL(`src/${entry}`, import.meta.url))],
     bundle: true,
+    external: ["react"],
     format: "esm",
     target: TARGET,
     minifySyntax: true,

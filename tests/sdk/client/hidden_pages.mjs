@@ -63,3 +63,22 @@ for (const [pause, document, pauseMs] of [
     assert.equal(network.sockets.length, 1)
   })
 }
+
+test("a hidden page that is cut off for two minutes gets its seat back", async () => {
+  const { network, room, socket } = await hiddenPlayer()
+  network.servers.a.isDown = true
+  socket.onerror({})
+  await network.advance(2 * MINUTE)
+  network.servers.a.isDown = false
+  await network.until(() => room.status !== "reconnecting")
+  assert.equal(room.status, "playing")
+})
+
+test("a hidden page gives up within four minutes", async () => {
+  const network = new Network({ a: {} }, { document: { hidden: true } })
+  const room = await network.join()
+  network.servers.a.isDown = true
+  network.last.onerror({})
+  await network.until(() => room.status === "left")
+  assert.ok(network.now <= 4 * MINUTE)
+})

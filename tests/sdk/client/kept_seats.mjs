@@ -9,6 +9,7 @@ class Tab {
   stored = new Map()
   /** The players whose seats the server has. */
   seated = new Set()
+  roomId = "room"
   #players = 0
   #listeners = []
 
@@ -24,10 +25,21 @@ class Tab {
   }
 
   /** Loads the page anew. */
-  async load() {
-    for (const { name, listener } of this.#listeners.splice(0)) if (name === "pagehide") listener()
+  async load(event = "pagehide", document = undefined) {
+    this.fire(event)
+    this.#listeners = []
+    Object.defineProperty(globalThis, "document", { value: document, writable: true })
     this.module = await import(`../../../src/gateway/web/roomraft.js?load=${++loads}`)
     return this
+  }
+
+  fire(event) {
+    for (const { name, listener } of this.#listeners) if (name === event) listener()
+  }
+
+  setHidden(hidden) {
+    globalThis.document = { hidden }
+    this.fire("visibilitychange")
   }
 
   /** @param {(client: any) => Promise<any>} call */
@@ -39,7 +51,8 @@ class Tab {
     return (await this.enter(...parts)).playerId
   }
 
-  #respond(id, { queue, sessionToken }, socket) {
+  #respond(id, { queue, sessionToken, token }, socket) {
+    if (token) return socket.receive(1, id, { success: true })
     if (socket.sent.some((packet) => packet[1] === id && packet[2].startsWith("Leave"))) return socket.receive(1, id, {})
     if (queue) {
       socket.receive(1, id, {})
@@ -48,7 +61,7 @@ class Tab {
     if (sessionToken && !this.seated.has(sessionToken)) return socket.receive(2, id, "NOT_FOUND", "the session is over")
     const playerId = sessionToken ?? `p${++this.#players}`
     this.seated.add(playerId)
-    socket.receive(1, id, { roomId: "room", playerId, sessionToken: playerId })
+    socket.receive(1, id, { roomId: this.roomId, playerId, sessionToken: playerId })
   }
 }
 
@@ -136,6 +149,82 @@ test("a signal ends a join that resumes a seat, and not a room that has been joi
   leaving.abort("back")
   assert.equal(room.status, "playing")
   await tab.load()
-  await assert.rejects(tab.enter(join), (reason) => reason === "back")
+  const late = new AbortController()
+  setTimeout(() => late.abort("back"))
+  await assert.rejects(tab.enter((client) => client.joinOrCreate("arena", { signal: late.signal })), (reason) => reason === "back")
   assert.deepEqual([tab.network.last.sent.at(-1)[2], tab.network.last.isClosed], ["LeaveRoom", true])
+})
+
+test("a call that is aborted at once, as in StrictMode, leaves the seat for the next", async () => {
+  const tab = await new Tab().load()
+  await tab.enter()
+  await tab.load()
+  const twice = (client) => {
+    const [first, second] = [new AbortController(), new AbortController()]
+    assert.rejects(client.joinOrCreate("arena", { signal: first.signal }), { name: "AbortError" })
+    first.abort()
+    return client.joinOrCreate("arena", { signal: second.signal })
+  }
+  assert.equal(await tab.player(twice), "p1")
+})
+
+for (const [roomId, typed, player] of [
+  ["my-game-ABCD2345", "ABCD2345", "p1"],
+  ["my-game-ABCD2345", " abcd\u20132345 ", "p1"],
+  ["my-game-ABCD2345", "My-Game-abcd 2345", "p1"],
+  ["my-game-ABCD2345", "other-ABCD2345", "p2"],
+  ["my-game-ABCD2345", "ABCD2346", "p2"],
+  ["guild:red-ABCD2345", "guild:red-abcd2345", "p2"],
+]) {
+  test(`after a reload in ${roomId}, a join of "${typed}" is ${player}`, async () => {
+    const tab = Object.assign(await new Tab().load(), { roomId })
+    await tab.enter()
+    await tab.load()
+    assert.equal(await tab.player((client) => client.join(typed)), player)
+  })
+}
+
+for (const [next, wasDiscarded, player] of [["discarded", true, "p1"], ["duplicated", false, "p2"]]) {
+  for (const joinsHidden of [false, true]) {
+    test(`a tab that has joined ${joinsHidden ? "hidden" : "visible"} is ${player} once it is hidden and ${next}`, async () => {
+      const tab = await new Tab().load("no event", { hidden: joinsHidden })
+      await tab.enter()
+      if (!joinsHidden) tab.setHidden(true)
+      await tab.load("no event", { wasDiscarded })
+      assert.equal(await tab.player(), player)
+    })
+  }
+}
+
+test("a hidden tab stores no seat that it has left, and a visible one stores none", async () => {
+  const tab = await new Tab().load()
+  const [room] = [await tab.enter(), await tab.enter()]
+  tab.setHidden(true)
+  await tab.network.run(room.leave())
+  assert.deepEqual([...tab.stored.values()].flatMap(JSON.parse).map(({ token }) => token), ["p2"])
+  tab.setHidden(false)
+  assert.equal(tab.stored.size, 0)
+})
+
+for (const [address, options, player] of [
+  ["a", undefined, "p1"],
+  ["a", { keepSeat: undefined }, "p1"],
+  ["a", { keepSeat: false }, "p2"],
+  ["a?token=login", {}, "p2"],
+  ["a", { token: () => "login" }, "p2"],
+  ["a", { token: "login", keepSeat: true }, "p1"],
+]) {
+  test(`createClient of ${address} with ${Object.entries(options ?? {}).join(" ")} is ${player} after a reload`, async () => {
+    const tab = new Tab()
+    const join = async () => tab.network.run((await tab.load()).module.createClient(address, options).joinOrCreate("arena"))
+    await join()
+    assert.equal((await join()).playerId, player)
+  })
+}
+
+test("createClient does not warn where sessionStorage is blocked", async () => {
+  const tab = await new Tab().load()
+  Object.defineProperty(globalThis, "sessionStorage", { get: assert.fail })
+  await tab.network.run(tab.module.createClient("a").joinOrCreate("arena"))
+  assert.deepEqual(tab.network.warnings, [])
 })

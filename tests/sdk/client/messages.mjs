@@ -1,5 +1,6 @@
 import assert from "node:assert/strict"
 import { test } from "node:test"
+import { createClient } from "../../../src/gateway/web/roomraft.js"
 import { accept, Network } from "./network.mjs"
 
 /** A player, and a function that sends it a message of the room. */
@@ -87,4 +88,27 @@ test("without keepMessages, a later handler gets nothing from the time without o
   say("turn", 2)
   await network.advance(0)
   assert.deepEqual(heard, [2])
+})
+
+test("own states push no waiting message out, and only the latest of them waits", async () => {
+  const [{ network, room, say }, heard] = [await player(), []]
+  for (let count = 0; count < 1_000; count++) {
+    say("$own", count)
+    say("level", count)
+    say("$own", count)
+  }
+  room.onMessage("*", (data, type) => heard.push(`${type} ${data}`))
+  await network.advance(1)
+  assert.deepEqual(heard, Array.from({ length: 1_000 }, (_, count) => `level ${count}`).concat("$own 999"))
+})
+
+test("createClient keeps messages between two handlers", async () => {
+  const [network, heard] = [new Network({ a: {} }), []]
+  const room = await network.run(createClient("a").join("room"))
+  room.onMessage("turn", () => {})()
+  await network.advance(0)
+  network.last.receive(3, "RoomMessage", { type: "turn", data: 1 })
+  room.onMessage("turn", (turn) => heard.push(turn))
+  await network.advance(0)
+  assert.deepEqual(heard, [1])
 })

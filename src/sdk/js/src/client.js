@@ -9,7 +9,7 @@
 //              └ Reader: decodes the room's state
 import { resolveAddress, withoutQuery } from "./address.js"
 import { AddressBook } from "./address_book.js"
-import { keepSeat } from "./kept_seats.js"
+import { canKeepSeats, keptSeats } from "./kept_seats.js"
 import { PastMatches } from "./past_matches.js"
 import { Probe } from "./probe.js"
 import { Room } from "./room.js"
@@ -28,7 +28,8 @@ export { RoomraftError } from "./error.js"
  * @property {new (url: string) => any} Socket
  * @property {ClientOptions["token"]} token
  * @property {AddressBook} addresses
- * @property {boolean} immutableState
+ * @property {boolean} [immutableState]
+ * @property {boolean} [freezeState]
  * @property {boolean} [keepMessages]
  * @property {object} capabilities Part of each request for a seat.
  * @property {number} timeoutMs For a call of the API, including retries.
@@ -43,18 +44,29 @@ export { RoomraftError } from "./error.js"
 const CAPABILITIES = { reservations: true, compactState: true, addresses: true, reasons: true }
 const DEFAULT_TIMEOUT_MS = 10_000
 
+/** @param {string | readonly string[]} addresses @param {ClientOptions} options */
+export function createClient(addresses, options = {}) {
+  // A kept seat keeps its login, also if the page has another one by then.
+  const hasLogin = options.token !== undefined || /[?&]token=/.test(`${addresses}`)
+  const { immutableState = true, freezeState = immutableState, listShifts = true, keepMessages = true } = options
+  const { keepSeat = !hasLogin && canKeepSeats() } = options
+  return new Client(addresses, { ...options, immutableState, freezeState, listShifts, keepMessages, keepSeat })
+}
+
 /** @implements {PublicClient} */
 export class Client {
   /** @type {Config} */
   #config
   /** @type {Set<string>} */
   #warnedFilters = new Set()
-  /** @type {string[] | undefined} The given addresses, with the option `keepSeat`. */
-  #keepsSeatsAt
+  /** @type {import("./kept_seats.js").KeptSeats | undefined} With the option `keepSeat`. */
+  #keptSeats
+  /** The given addresses, without logins. */
+  #urls
 
   /** @param {string | readonly string[]} addresses @param {ClientOptions} options */
   constructor(addresses, options = {}) {
-    const { WebSocket: Socket = globalThis.WebSocket, token, immutableState = false, timeoutMs = DEFAULT_TIMEOUT_MS } = options
+    const { WebSocket: Socket = globalThis.WebSocket, token, timeoutMs = DEFAULT_TIMEOUT_MS } = options
     const urls = [addresses ?? []].flat().map(resolveAddress)
     if (!urls.length) throw new TypeError("a Client needs the address of a server, such as wss://play.example.com")
     if (!Socket) throw new TypeError("there is no WebSocket here: pass a class, as in new Client(address, { WebSocket })")
@@ -62,12 +74,18 @@ export class Client {
     const attemptMs = Math.max(timeoutMs, DEFAULT_TIMEOUT_MS)
     const isFirefox = Socket === globalThis.WebSocket && /Firefox\//.test(globalThis.navigator?.userAgent)
     const probe = isFirefox ? new Probe() : undefined
-    if (options.keepSeat) this.#keepsSeatsAt = urls.map(withoutQuery)
+    if (options.keepSeat) this.#keptSeats = keptSeats()
+    this.#urls = urls.map(withoutQuery)
     const book = new AddressBook(urls)
     const queues = { pastMatches: new PastMatches(), singleSearches: options.singleSearch ? new Set() : undefined }
-    const { keepMessages, listShifts } = options
-    const states = { immutableState, keepMessages, capabilities: { ...CAPABILITIES, listShifts: listShifts ? true : undefined } }
+    const { freezeState, keepMessages } = options
+    const capabilities = { ...CAPABILITIES, listShifts: options.listShifts ? true : undefined }
+    const states = { immutableState: options.immutableState || freezeState, freezeState, keepMessages, capabilities }
     this.#config = { Socket, token, addresses: book, ...states, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe, ...queues }
+  }
+
+  get [Symbol.toStringTag]() {
+    return "Client"
   }
 
   /** @type {PublicClient["joinOrCreate"]} */
@@ -155,7 +173,7 @@ export class Client {
       // `enter` then rejects as the signal asks.
       throw signal.reason
     }
-    return this.#keepsSeatsAt ? keepSeat(this.#keepsSeatsAt, addresses, call, resume, enter) : enter()
+    return this.#keptSeats?.take({ urls: this.#urls, book: addresses, call, signal, resume, enter }) ?? enter()
   }
 
   /** @param {string} name @param {object} input */

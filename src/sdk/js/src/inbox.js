@@ -4,6 +4,7 @@ import { defer, warn } from "./runtime.js"
 /** How many messages are kept until the first handler is added. */
 const EARLY_MAX = 1_000
 const ANY_TYPE = "*"
+const OWN = "$own"
 
 /** Delivers a room's messages to the page's handlers. */
 export class Inbox {
@@ -53,8 +54,10 @@ export class Inbox {
   /** @param {string | symbol} type @param {any} data */
   #pass(type, data) {
     if (!this.#early) return this.#notify(type, data)
-    if (this.#early.push([type, data]) <= EARLY_MAX) return
-    this.#early.shift()
+    // Only the latest own state waits, and it takes no message's place.
+    if (type === OWN) this.#early = this.#early.filter(isMessage)
+    if (this.#early.push([type, data]) <= EARLY_MAX || this.#early.filter(isMessage).length <= EARLY_MAX) return
+    this.#early.splice(this.#early.findIndex(isMessage), 1)
     this.#droppedCount++
   }
 
@@ -74,4 +77,9 @@ export class Inbox {
     this.reportLimit(`dropped the oldest ${this.#droppedCount} messages: only ${EARLY_MAX} are kept until a handler is added`)
     this.#droppedCount = 0
   }
+}
+
+/** @param {[string | symbol, any]} waiting */
+function isMessage([type]) {
+  return type !== OWN
 }

@@ -1,87 +1,148 @@
 // The option `keepSeat`: hands the seats of a page to the page that a reload makes of it.
 //
-// They are in sessionStorage only between the two. A duplicated tab copies that storage, and would take the seats away.
+// A duplicated tab copies sessionStorage, and would take the seats away. So they are stored for any next page only between
+// the two. A hidden tab may be discarded without an event, so it stores them too, but only for a page that was discarded.
 import { isTemporary } from "./error.js"
 import { warn } from "./runtime.js"
 
 /** @typedef {import("roomraft").Room & { team?: number }} KeptRoom */
 /**
  * @typedef {object} KeptSeat
- * @property {string[]} keys The calls that resume it: the one that took it, and a join by the room's id.
+ * @property {string[]} keys The calls that resume it: the one that took it, and a join by the room's id or code.
  * @property {string} token
  * @property {number} [team]
  * @property {string[]} [addresses] Where it was played last, and other servers of that cluster.
  */
+/**
+ * @template R
+ * @typedef {object} Taking
+ * @property {string[]} urls The client's addresses.
+ * @property {import("./address_book.js").AddressBook} book
+ * @property {{ roomId?: unknown }} call What tells this call from others.
+ * @property {AbortSignal} [signal]
+ * @property {(seat: KeptSeat) => Promise<KeptRoom>} resume
+ * @property {() => Promise<R>} enter
+ */
 
-const STORAGE_KEY = "roomraft seats"
+const RELOAD_KEY = "roomraft seats"
+const DISCARD_KEY = "roomraft seats of a hidden page"
 const KEPT_MAX = 16
+/** The id of a private room is its type and its code. */
+const PRIVATE_ID = /^[^:]+-([A-Z2-9]{8})$/
 
-/** @type {Set<KeptSeat> | undefined} Of all clients of this page. */
-let keptSeats
-/** @type {WeakSet<KeptSeat>} Those that a call of this page has taken. */
-const seatsInUse = new WeakSet()
+/** @type {KeptSeats | undefined} */
+let ofPage
 
-/**
- * Resumes the seat that the same call had before the reload, or else takes a new one.
- * @template {KeptRoom} R
- * @param {string[]} urls The client's addresses.
- * @param {import("./address_book.js").AddressBook} book
- * @param {object} call What tells this call from others.
- * @param {(seat: KeptSeat) => Promise<KeptRoom>} resume
- * @param {() => Promise<R>} enter
- * @returns {Promise<R>}
- */
-export async function keepSeat(urls, book, call, resume, enter) {
-  const seats = (keptSeats ??= loadSeats())
-  const keyOf = (/** @type {object} */ named) => JSON.stringify([urls, named])
-  const former = Array.from(seats).find((seat) => !seatsInUse.has(seat) && seat.keys.includes(keyOf(call)))
-  const room = /** @type {R} */ ((former && (await resumeSeat(seats, former, resume))) ?? (await enter()))
-  const seat = {
-    keys: [keyOf(call), keyOf({ roomId: room.id })],
-    token: room.token,
-    team: room.team,
-    get addresses() {
-      return book.remember(room.address)
-    },
-  }
-  seats.add(seat)
-  seatsInUse.add(seat)
-  // After an outage that was too long for the client, the server may still have the seat.
-  room.onStatus((status, { error }) => status === "left" && (isTemporary(error) ? seatsInUse : seats).delete(seat))
-  return room
+/** Those of all clients of this page. */
+export function keptSeats() {
+  return (ofPage ??= new KeptSeats())
 }
 
-/**
- * Returns nothing if the seat is gone.
- * @param {Set<KeptSeat>} seats @param {KeptSeat} seat @param {(seat: KeptSeat) => Promise<KeptRoom>} resume
- */
-async function resumeSeat(seats, seat, resume) {
-  let room
-  seatsInUse.add(seat)
+export function canKeepSeats() {
   try {
-    room = Object.assign(await resume(seat), { team: seat.team })
-  } catch (error) {
-    seatsInUse.delete(seat)
-    if (isTemporary(error)) throw error
-  }
-  seats.delete(seat)
-  return room
-}
-
-function loadSeats() {
-  /** @type {Set<KeptSeat>} */
-  const seats = new Set()
-  try {
-    const storage = globalThis.sessionStorage
-    const stored = storage.getItem(STORAGE_KEY)
-    const clear = () => storage.removeItem(STORAGE_KEY)
-    clear()
-    // The browser may show this very page again, from its cache.
-    globalThis.addEventListener("pageshow", clear)
-    globalThis.addEventListener("pagehide", () => storage.setItem(STORAGE_KEY, JSON.stringify(Array.from(seats).slice(-KEPT_MAX))))
-    for (const seat of JSON.parse(stored ?? "[]")) seats.add(seat)
+    return Boolean(globalThis.sessionStorage && globalThis.addEventListener)
   } catch {
-    warn("keepSeat needs sessionStorage")
+    // A browser that blocks cookies throws.
+    return false
   }
-  return seats
+}
+
+export class KeptSeats {
+  /** @type {Set<KeptSeat>} */
+  #seats = new Set()
+  /** @type {WeakSet<KeptSeat>} Those that a call of this page has taken. */
+  #inUse = new WeakSet()
+
+  constructor() {
+    try {
+      const storage = globalThis.sessionStorage
+      const wasDiscarded = /** @type {any} */ (globalThis.document)?.wasDiscarded
+      const stored = storage.getItem(RELOAD_KEY) ?? (wasDiscarded ? storage.getItem(DISCARD_KEY) : null)
+      this.#store(RELOAD_KEY, false)
+      // The browser may show this very page again, from its cache.
+      globalThis.addEventListener("pageshow", () => this.#store(RELOAD_KEY, false))
+      globalThis.addEventListener("pagehide", () => this.#store(RELOAD_KEY, true))
+      globalThis.addEventListener("visibilitychange", () => this.#storeIfHidden())
+      this.#seats = new Set(JSON.parse(stored ?? "[]"))
+      this.#storeIfHidden()
+    } catch {
+      warn("keepSeat needs sessionStorage")
+    }
+  }
+
+  /**
+   * Resumes the seat that the same call had before the reload, or else takes a new one.
+   * @template {KeptRoom} R
+   * @param {Taking<R>} taking
+   * @returns {Promise<R>}
+   */
+  async take({ urls, book, call, signal, resume, enter }) {
+    // React's StrictMode aborts a call at once and repeats it. The seat is for the second call.
+    if (signal && (await signal).aborted) return enter()
+    const keyOf = (/** @type {object} */ named) => JSON.stringify([urls, named])
+    const wanted = [call, { code: normalized(call.roomId ?? "") }].map(keyOf)
+    const former = Array.from(this.#seats).find((seat) => !this.#inUse.has(seat) && wanted.some((key) => seat.keys.includes(key)))
+    const room = /** @type {R} */ ((former && (await this.#resume(former, resume))) ?? (await enter()))
+    const codes = Array.from(PRIVATE_ID.exec(room.id) ?? [], (code) => keyOf({ code: normalized(code) }))
+    this.#add(room, {
+      keys: codes.concat(keyOf(call), keyOf({ roomId: room.id })),
+      token: room.token,
+      team: room.team,
+      get addresses() {
+        return book.remember(room.address)
+      },
+    })
+    return room
+  }
+
+  /** @param {KeptRoom} room @param {KeptSeat} seat */
+  #add(room, seat) {
+    this.#seats.add(seat)
+    this.#inUse.add(seat)
+    this.#storeIfHidden()
+    room.onStatus((status, { error }) => {
+      // After an outage that was too long for the client, the server may still have the seat.
+      if (status === "left") (isTemporary(error) ? this.#inUse : this.#seats).delete(seat)
+      this.#storeIfHidden()
+    })
+  }
+
+  /**
+   * Returns nothing if the seat is gone.
+   * @param {KeptSeat} seat @param {(seat: KeptSeat) => Promise<KeptRoom>} resume
+   */
+  async #resume(seat, resume) {
+    let room
+    this.#inUse.add(seat)
+    try {
+      room = Object.assign(await resume(seat), { team: seat.team })
+    } catch (error) {
+      this.#inUse.delete(seat)
+      if (isTemporary(error)) throw error
+    }
+    this.#seats.delete(seat)
+    return room
+  }
+
+  #storeIfHidden() {
+    this.#store(DISCARD_KEY, globalThis.document?.hidden)
+  }
+
+  /** @param {string} key @param {boolean} isWanted Otherwise the key is removed. */
+  #store(key, isWanted) {
+    try {
+      globalThis.sessionStorage.removeItem(key)
+      if (isWanted) globalThis.sessionStorage.setItem(key, JSON.stringify(Array.from(this.#seats).slice(-KEPT_MAX)))
+    } catch {
+      // A storage that is missing or full must not fail a join.
+    }
+  }
+}
+
+/**
+ * The server ignores case, spaces and dashes in a code.
+ * @param {unknown} code
+ */
+function normalized(code) {
+  return String(code).replace(/[\s\u2010-\u2015-]/g, "").toUpperCase()
 }

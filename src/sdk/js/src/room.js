@@ -10,6 +10,7 @@ import { Rollbacks } from "./rollbacks.js"
 import { defer } from "./runtime.js"
 import { Search } from "./search.js"
 import { Reader, updated } from "./state.js"
+import { keepWritable } from "./stores.js"
 
 /** @typedef {import("roomraft").Room} PublicRoom */
 /** @typedef {import("roomraft").Status} Status */
@@ -20,6 +21,8 @@ import { Reader, updated } from "./state.js"
 /** @typedef {(roomId: string, error?: RoomraftError) => void} OnEnd */
 
 const RECONNECT_TIMEOUT_MS = 60_000
+/** The first part of an outage does not count while the page is hidden: a phone cuts the connections of such a page. */
+const HIDDEN_OUTAGE_MS = 180_000
 const LEAVE_TIMEOUT_MS = 3_000
 const LEAVE_RETRY_MS = 250
 const SHORT_LIVED_MS = 2_000
@@ -80,6 +83,8 @@ export class Room {
   constructor(config) {
     this.#config = config
     this.#inbox = new Inbox(config.keepMessages)
+    keepWritable(this, ["id", "playerId", "token"])
+    keepWritable(this, ["state", "own"], !config.freezeState)
   }
 
   /**
@@ -108,6 +113,10 @@ export class Room {
       signal?.removeEventListener("abort", abandon)
     }
     return /** @type {PublicRoom} */ (room)
+  }
+
+  get [Symbol.toStringTag]() {
+    return "Room"
   }
 
   get status() {
@@ -232,7 +241,7 @@ export class Room {
 
   /** @param {ArrayBuffer} buffer */
   #receiveBinary(buffer) {
-    const reader = new Reader(buffer, this.#config.immutableState)
+    const reader = new Reader(buffer, this.#config)
     if (!reader.isState) return this.#inbox.deliver(BINARY, buffer)
     this.#moments.receive(reader.isOwn, () => {
       if (reader.isOwn) return this.#setOwn(reader.read(this.own).value)
@@ -245,7 +254,7 @@ export class Room {
   #receiveMessage(message) {
     const { type, data } = message
     if (type === "$response") return this.#requests.receive(data)
-    if (type === "$own") return this.#moments.receive(true, () => this.#setOwn(updated(this.own, message)))
+    if (type === "$own") return this.#moments.receive(true, () => this.#setOwn(updated(this.own, message, this.#config)))
     if (type === "$state") return this.#moments.receive(false, () => this.#setJsonState(message))
     this.#inbox.deliver(type, data)
     if (type !== "$left") return
@@ -256,7 +265,7 @@ export class Room {
 
   /** @param {{ data: any, whole: boolean }} message */
   #setJsonState(message) {
-    const tell = this.#setState(updated(this.state, message), message.data, message.whole)
+    const tell = this.#setState(updated(this.state, message, this.#config), message.data, message.whole)
     return () => {
       tell()
       this.#inbox.deliver("$state", message.data)
@@ -290,10 +299,10 @@ export class Room {
     }
   }
 
-  /** @param {Search} search @param {Call} call @param {string[]} urls @param {number} timeoutMs */
-  async #takeSeat(search, call, urls, timeoutMs) {
+  /** @param {Search} search @param {Call} call @param {string[]} urls @param {number} timeoutMs @param {() => boolean} [isPaused] */
+  async #takeSeat(search, call, urls, timeoutMs, isPaused) {
     this.#search = search
-    const { link, response, relayedPast } = await search.run(call, urls, timeoutMs)
+    const { link, response, relayedPast } = await search.run(call, urls, timeoutMs, isPaused)
     this.#relayedPast = relayedPast
     this.#search = undefined
     if (this.#status === "left") {
@@ -341,10 +350,12 @@ export class Room {
     const call = this.token
       ? { name: "ReconnectRoom", input: { sessionToken: this.token, ...capabilities } }
       : { name: "JoinRoom", input: { roomId: this.id, watch: true, ...capabilities } }
+    const lostAt = Date.now()
+    const isPaused = () => globalThis.document?.hidden && Date.now() - lostAt < HIDDEN_OUTAGE_MS
     try {
       // Avoids a tight loop if something closes every connection.
       if (this.#shortLivedCount > 1) await search.backOff(this.#shortLivedCount * 1_000)
-      await this.#takeSeat(search, call, urls, RECONNECT_TIMEOUT_MS)
+      await this.#takeSeat(search, call, urls, RECONNECT_TIMEOUT_MS, isPaused)
     } catch (final) {
       this.#finish(/** @type {RoomraftError} */ (final))
     }

@@ -52,13 +52,13 @@ export class Search {
     this.#silent = silent
   }
 
-  /** @param {Call} call @param {string[]} urls @param {number} timeoutMs @returns {Promise<Found>} */
-  run(call, urls, timeoutMs) {
+  /** @param {Call} call @param {string[]} urls @param {number} timeoutMs @param {() => boolean} [isPaused] @returns {Promise<Found>} */
+  run(call, urls, timeoutMs, isPaused) {
     const expire = () => {
       const message = `${urls.map(withoutQuery).join(", ")} did not answer ${call.name} within ${timeoutMs / 1000} s`
       this.stop(this.#failure ?? new RoomraftError("TIMEOUT", message))
     }
-    const cancel = countdown(timeoutMs, expire, () => !this.#link?.error && this.#link?.heartbeat.isTransferring)
+    const cancel = countdown(timeoutMs, expire, () => isPaused?.() || (!this.#link?.error && this.#link?.heartbeat.isTransferring))
     return new Promise((resolve, reject) => {
       this.#reject = reject
       this.#retry(call, urls).then(resolve, reject)

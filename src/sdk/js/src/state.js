@@ -1,6 +1,8 @@
 // Applies the server's state messages: the compact binary form, and JSON patches.
 import { decodeUtf8 } from "./utf8.js"
 
+/** @typedef {Pick<import("roomraft").ClientOptions, "immutableState" | "freezeState">} StateOptions */
+
 const STEP = { descend: 2, numbers: 3, remove: 4, insert: 5, repeat: 6 }
 /** @type {WeakMap<object, string[]>} The keys of each object in a state, in the order of the server. */
 const KEYS = new WeakMap()
@@ -12,11 +14,11 @@ export class Reader {
   #at = 4
   #bytes
   #view
-  #isImmutable
+  #options
 
-  /** @param {ArrayBuffer} buffer @param {boolean} [isImmutable] Whether to copy what changes and share the rest. */
-  constructor(buffer, isImmutable) {
-    this.#isImmutable = isImmutable
+  /** @param {ArrayBuffer} buffer @param {StateOptions} [options] */
+  constructor(buffer, options = {}) {
+    this.#options = options
     this.#bytes = new Uint8Array(buffer)
     this.#view = new DataView(buffer)
     this.isState = String.fromCharCode(...this.#bytes.subarray(0, 3)) === "$rf"
@@ -61,8 +63,11 @@ export class Reader {
       const step = steps.#number(0, false)
       const action = step % 8
       at += (step - action) / 8
-      // Indexes mean nothing once the items of an array have moved.
-      if (!action) return hasShifted && !keys ? target.slice() : changes
+      if (!action) {
+        this.#seal(target)
+        // Indexes mean nothing once the items of an array have moved.
+        return hasShifted && !keys ? Array.from(target) : changes
+      }
       if (action === STEP.insert || action === STEP.remove) hasShifted = true
       const packed = [STEP.numbers, STEP.remove, STEP.repeat].includes(action) ? steps.#bytes[steps.#at++] : 8
       for (let count = packed >> 3; count--; ) {
@@ -90,12 +95,19 @@ export class Reader {
 
   /** @param {any} value An array or object that is about to change. */
   #writable(value) {
-    if (!this.#isImmutable) return value
+    // A store of the page may have frozen it.
+    if (!this.#options.immutableState && Object.isExtensible(value)) return value
     const keys = KEYS.get(value)
-    if (!keys) return value.slice()
+    // In V8, `slice` is a hundred times slower on a frozen array.
+    if (!keys) return Array.from(value)
     const copy = { ...value }
     KEYS.set(copy, keys)
     return copy
+  }
+
+  /** @param {object} value An array or object that is complete. */
+  #seal(value) {
+    return this.#options.freezeState ? Object.freeze(value) : value
   }
 
   /** @returns {any} */
@@ -105,13 +117,13 @@ export class Reader {
     if (kind < 8) return [null, false, true][kind - 5]
     const count = this.#number(0, false)
     if (kind === 8) return this.#text(count)
-    if (kind === 9) return Array.from({ length: count }, () => this.#value())
+    if (kind === 9) return this.#seal(Array.from({ length: count }, () => this.#value()))
     const keys = Array.from({ length: count }, () => "")
     /** @type {any} */
     const value = {}
     keys.forEach((_, place) => (value[own(value, (keys[place] = this.#key()))] = this.#value()))
     KEYS.set(value, keys)
-    return value
+    return this.#seal(value)
   }
 
   #key() {
@@ -150,9 +162,22 @@ function own(target, key) {
  * Returns the value after a JSON state message, and leaves the previous one unchanged.
  * @param {any} value
  * @param {{ data: any, whole?: boolean, patch?: boolean, nulls?: string[][] }} message
+ * @param {StateOptions} options
  */
-export function updated(value, { data, whole, patch = false, nulls = [] }) {
-  return whole ? data : nulls.reduce(withNull, merged(value, data, patch))
+export function updated(value, { data, whole, patch = false, nulls = [] }, { freezeState }) {
+  const next = whole ? data : nulls.reduce(withNull, merged(value, data, patch))
+  return freezeState ? frozen(next, value) : next
+}
+
+/**
+ * Freezes all parts of a value that it does not share with the previous one.
+ * @param {any} value
+ * @param {any} previous
+ */
+function frozen(value, previous) {
+  if (value === previous || Object(value) !== value) return value
+  for (const key of Object.keys(value)) frozen(value[key], previous?.[key])
+  return Object.freeze(value)
 }
 
 /**

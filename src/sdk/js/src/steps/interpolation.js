@@ -44,6 +44,10 @@ export class Interpolation {
     this.#stop = room.onTick((tick) => this.#add(tick, this.#read()))
   }
 
+  get [Symbol.toStringTag]() {
+    return "Interpolation"
+  }
+
   value() {
     const [{ clock }, now] = [this.#timeline, preciseNow()]
     clock.onFrame(now)

@@ -3,6 +3,7 @@ import { Pace } from "./pace.js"
 import { Timeline } from "./timeline.js"
 import { Unsmoothed } from "./unsmoothed.js"
 import { preciseNow } from "../runtime.js"
+import { keepWritable } from "../stores.js"
 
 /** @typedef {import("roomraft").Room} Room */
 /** @typedef {import("roomraft/steps").PredictOptions<Room, any, any>} Options */
@@ -41,6 +42,7 @@ export class Prediction {
 
   /** @param {Room} room @param {Options} options */
   constructor(room, options) {
+    keepWritable(this, ["correctedBy"])
     this.#room = room
     this.#options = options
     this.#timeline = Timeline.of(room)
@@ -52,6 +54,10 @@ export class Prediction {
       room.onTick((_tick, _rate, applied = 0, waiting = 0, heldMs) => this.#reconcile(applied, waiting, heldMs)),
       () => (this.#timeline.hasPrediction = false),
     ]
+  }
+
+  get [Symbol.toStringTag]() {
+    return "Prediction"
   }
 
   get isStalled() {
