@@ -1,5 +1,5 @@
 // The page: `?name=Ada`, `?bots=0`, `?ping=0`, `?servers=a:3000,b:3000`, and `?watch=ROOM` for a spectator.
-import { Client } from "/roomraft.js"
+import { createClient } from "/roomraft.js"
 import { interpolate, predict, serverClock } from "/roomraft-steps.js"
 import { HEIGHT, reach, step, WIDTH } from "./rules.js"
 import { Scene } from "./scene.js"
@@ -20,8 +20,8 @@ const query = new URLSearchParams(location.search)
 element("ping").value = query.get("ping") ?? "120"
 const WebSocket = slowSocket(() => element("ping").valueAsNumber)
 
-/** @type {Client<{ shooter: Shooter }>} */
-const client = new Client(query.get("servers")?.split(",") ?? location.host, { WebSocket, keepSeat: true })
+/** @type {import("/roomraft.js").Client<import("/roomraft.js").ReadonlyRooms<{ shooter: Shooter }>>} */
+const client = createClient(query.get("servers")?.split(",") ?? location.host, { WebSocket })
 const [watched, bots] = [query.get("watch"), query.get("bots")]
 const options = { playerData: { name: query.get("name") }, options: { bots: bots && Number(bots) } }
 const room = await (watched ? client.watch(watched) : client.joinOrCreate("shooter", options)).catch((error) => {
@@ -68,8 +68,8 @@ room.onMessage("shot", (shot) => {
 function frame() {
   requestAnimationFrame(frame)
   const [body, own] = [me?.value(), room.own?.fighters[room.playerId]]
-  fighters = { ...others.value() }
-  if (body && own) fighters[room.playerId] = { ...own, x: body.x, y: body.y, aim: controls.aim() }
+  fighters = others.value()
+  if (body && own) fighters = { ...fighters, [room.playerId]: { ...own, x: body.x, y: body.y, aim: controls.aim() } }
   scene.draw(fighters, room.playerId, body ?? { x: WIDTH / 2, y: HEIGHT / 2 }, body ? 760 : HEIGHT + 100)
 }
 frame()

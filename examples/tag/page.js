@@ -1,5 +1,5 @@
 // The lobby, the queue and the chat, and a match on a canvas.
-import { Client, RoomraftError } from "/roomraft.js"
+import { createClient, RoomraftError } from "/roomraft.js"
 
 /** @typedef {import("/roomraft.js").Room} Room */
 /** @typedef {{ name: string, x: number, y: number, seconds_it: number }} Runner */
@@ -9,7 +9,7 @@ const KEYS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDo
 /** @type {Record<string, string>} */
 const REFUSALS = { full: "That room is full.", locked: "That room is locked.", unknown: "That room does not exist any more." }
 
-const client = new Client(location.host, { singleSearch: true, listShifts: true })
+const client = createClient(location.host, { singleSearch: true })
 const canvas = /** @type {HTMLCanvasElement} */ (document.querySelector("canvas"))
 const pen = /** @type {CanvasRenderingContext2D} */ (canvas.getContext("2d"))
 /** @type {Set<string>} */

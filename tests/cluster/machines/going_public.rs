@@ -99,7 +99,7 @@ const PLAYERS: &str = "
 ";
 
 #[tokio::test]
-#[ignore = "needs caddy, chromium, curl, redis-server, ip and user namespaces"]
+#[ignore = "needs caddy, chromium, curl, rsync, redis-server, ip and user namespaces"]
 async fn players_behind_caddy_keep_their_addresses_and_seats() {
     if is_inside("going_public::players_behind_caddy_keep_their_addresses_and_seats") {
         play_behind(CADDY, &arena_machines()).await;
@@ -107,7 +107,7 @@ async fn players_behind_caddy_keep_their_addresses_and_seats() {
 }
 
 #[tokio::test]
-#[ignore = "needs nginx, chromium, curl, redis-server, ip and user namespaces"]
+#[ignore = "needs nginx, chromium, curl, rsync, redis-server, ip and user namespaces"]
 async fn players_behind_nginx_keep_their_addresses_and_seats() {
     if is_inside("going_public::players_behind_nginx_keep_their_addresses_and_seats") {
         let folder = arena_machines();
@@ -120,20 +120,35 @@ async fn players_behind_nginx_keep_their_addresses_and_seats() {
 
 #[tokio::test]
 #[ignore = "needs chromium, curl, redis-server, ip and user namespaces"]
-async fn page_on_another_machine_plays_with_the_flag_for_a_phone() {
-    if is_inside("going_public::page_on_another_machine_plays_with_the_flag_for_a_phone") {
-        let (folder, command) = (arena_machines(), snippet(PAGE, "A phone in the same Wi-Fi", "sh"));
-        let gateway = command.trim().strip_prefix("cargo run --example arena -- --gateway ").expect("one flag");
-        shell(
-            folder.path(),
-            &format!("ssh 10.0.0.1 ROOMRAFT_GATEWAY={gateway} roomraft node > 10.0.0.1/node.log 2>&1 &"),
-        );
+async fn friends_on_phones_play_the_tutorial_through_a_reload_and_a_rematch() {
+    if is_inside("going_public::friends_on_phones_play_the_tutorial_through_a_reload_and_a_rematch") {
+        let folder = machines(&format!(r#"exec "{}" "$@""#, binary().display()));
+        let command = snippet("src/guide/html_game.md", "Play on phones", "sh");
+        let page = format!("mkdir 10.0.0.1/web; cp '{FILES}/../coins.html' 10.0.0.1/web/index.html");
+        shell(folder.path(), &format!("{page}; ssh 10.0.0.1 '{command}' > 10.0.0.1/node.log 2>&1 &"));
         until("the game", async || curl(folder.path(), &["--fail", "http://10.0.0.1:3000/"])).await;
-        let browser = Browser::start();
-        let mut page = browser.open("http://10.0.0.1:3000/").await;
-        page.until("Boolean(globalThis.room)", "document.body.innerText").await;
-        page.run("onkeydown({ code: 'ArrowRight' })").await.expect("it steers");
-        page.until("room.state.fighters[room.playerId].dx === 1", "room.state").await;
+        let (browser, shown) = (Browser::start(), "document.body.innerText");
+        let mut link = "http://10.0.0.1:3000/".to_owned();
+        let mut enter = async |name: &str| {
+            let mut page = browser.open(&link).await;
+            page.run(&format!("nick.value = '{name}'")).await.expect("a field");
+            page.click("Play").await;
+            page.until(&format!("{shown}.includes('{name}: 0, host')"), shown).await;
+            link = page.run("location.href").await.expect("a link").as_str().expect("text").to_owned();
+            page
+        };
+        // Bob's tab hides Ada's, which hands over.
+        let (mut ada, mut bob) = (enter("Ada").await, enter("Bob").await);
+        bob.click("Start").await;
+        bob.until("!field.hidden", shown).await;
+        bob.run("coin.click()").await.expect("a coin");
+        ada.until(&format!("{shown}.includes('Bob: 1')"), shown).await;
+        bob.reload().await;
+        bob.until(&format!("{shown}.includes('Bob: 1, host') && room.state.locked"), shown).await;
+        bob.run("room.request('setTimer', { ms: 1 })").await.expect("an early end");
+        bob.until(&format!("{shown}.includes('Bob won') && !start.hidden"), shown).await;
+        bob.click("Start").await;
+        ada.until(&format!("{shown}.includes('Bob: 0') && !field.hidden && !room.state.shared.result"), shown).await;
     }
 }
 
@@ -196,6 +211,11 @@ fn arena_machines() -> TempDir {
 async fn play_behind(proxy: &str, folder: &TempDir) {
     let folder = folder.path();
     follow(folder, &["Configure"]);
+    let publish = |release: &str| {
+        let files = format!("mkdir -p web; echo {release} > web/{release}.js; echo {release} > web/page.html");
+        shell(folder, &format!("{files}\n{}", snippet(PAGE, "The page", "sh")));
+    };
+    publish("one");
     // The nodes get the settings before their first start, which saves a second rolling update.
     shell(folder, &format!("{NOT_YET_STARTED}{}", snippet(PAGE, "Three nodes behind one name", "sh")));
     follow(folder, &["Start"]);
@@ -206,6 +226,10 @@ async fn play_behind(proxy: &str, folder: &TempDir) {
     until("the page over TLS", async || curl(folder, &page).map_err(|error| (error, log()))).await;
     for _ in 1..=3 {
         assert_eq!(address_seen(folder, "https://play.example.com", &[]), PLAYER);
+    }
+    publish("two");
+    for (file, text) in [("page.html", "two\n"), ("one.js", "one\n"), ("two.js", "two\n")].repeat(3) {
+        assert_eq!(curl(folder, &["--fail", &format!("https://play.example.com/{file}")]).as_deref(), Ok(text));
     }
     let foreign = address_seen(folder, "https://play.example.com", &["-H", "Origin: https://other.example.com"]);
     assert!(foreign.contains("--origins"), "{foreign}");

@@ -1,11 +1,9 @@
 //! The game of `src/guide/html_game.md`, played by two pages in Chromium and by the Godot page's script.
 
-use std::fs;
-
 use serde_json::json;
 use test_support::{process::Cluster, redis::RedisServer};
 
-use super::project::{Project, ROOT};
+use super::project::Project;
 use crate::chromium::{Browser, Page};
 
 const ADDRESS: &str = "127.0.0.1:3000";
@@ -14,29 +12,28 @@ const BOB: &str = "<img src=x onerror=f()>";
 const SCORE: &str = "(room.state.players[room.playerId].keys.score ?? 0)";
 /// The seats outlast the wait for the host.
 const ROOM: [&str; 2] = ["--room", "sync=sync,reconnect_grace_ms=120000"];
+const SERVE: [&str; 2] = ["--serve", concat!(env!("CARGO_MANIFEST_DIR"), "/examples")];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium and godot"]
 async fn coins_on_raft_outlive_their_host_and_their_server() {
-    Box::pin(play(Cluster::new(3, &ROOM))).await;
+    Box::pin(play(Cluster::new(3, &[ROOM, SERVE].concat()))).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium, godot and redis-server"]
 async fn coins_on_redis_outlive_their_host_and_their_server() {
     let redis = RedisServer::start(&[]);
-    let cluster = Cluster::new(3, &[ROOM, ["--redis-url", &redis.url()], ["--server-ttl-ms", "2000"]].concat());
+    let cluster = Cluster::new(3, &[ROOM, SERVE, ["--redis-url", &redis.url()], ["--server-ttl-ms", "2000"]].concat());
     Box::pin(play(cluster)).await;
 }
 
 async fn play(mut cluster: Cluster) {
     let project = Project::new().await;
     cluster.start().await;
-    let (gateway, file) = (cluster.any().gateway.clone(), cluster.folder.path().join("coins.html"));
-    let html = fs::read_to_string(format!("{ROOT}/examples/coins.html")).expect("the game");
-    fs::write(&file, html.replace(ADDRESS, &gateway)).expect("written");
+    let gateway = cluster.any().gateway.clone();
     project.write("guide/2.gd", &project.read("guide/2.gd").replace(ADDRESS, &gateway));
-    let (browser, url) = (Browser::start(), format!("file://{}", file.display()));
+    let (browser, url) = (Browser::start(), format!("http://{gateway}/coins.html"));
 
     let mut ada = browser.open(&url).await;
     enter(&mut ada, "Ada", "").await;
