@@ -133,6 +133,7 @@ async fn slow_reader_gets_messages_intact_and_in_order() {
     let (mut bob, _) = Player::join(&address(&server), RELAY).await.expect("a seat");
     for round in 0..3 {
         let sizes: Vec<usize> = (0..20).map(|number| if number % 4 == 3 { 3 } else { LARGE - number }).collect();
+        bob.stop_reading();
         for size in &sizes {
             ann.say("text", json!("x".repeat(*size))).await.expect("connected");
         }

@@ -220,7 +220,8 @@ async fn slow_relayed_player_does_not_affect_others() {
     let a = run(builder(memory.sibling(), "a").gateway(small.clone()).relay(relay())).await;
     let b = run(builder(memory, "b").gateway(small).relay(relay())).await;
     let (mut ann, _) = plain(&a, FLEETING).await;
-    let (idle, _) = plain(&b, FLEETING).await;
+    let (mut idle, _) = plain(&b, FLEETING).await;
+    idle.stop_reading();
     let (mut bob, _) = plain(&b, FLEETING).await;
     let room = a.manager().rooms().remove(0);
     let content = "x".repeat(64 * 1024);
