@@ -1,13 +1,15 @@
-// Lints the browser client, its tests, the examples `tag`, `shooter` and `database`, and two benchmarks. Run from the repository's root; see .github/CONTRIBUTING.md.
+// Lints the JavaScript and TypeScript that tests/check/lints.sh names. Run from the repository's root; see .github/CONTRIBUTING.md.
 
-// Both come with ESLint 9, which is installed outside the source tree.
+// These are installed with ESLint, outside the source tree.
 const requireFromEslint = require("node:module").createRequire(require.main.filename)
 const { recommended } = requireFromEslint("@eslint/js").configs
 const globals = requireFromEslint("globals")
+const typescriptParser = requireFromEslint("@typescript-eslint/parser")
 
 const ARRAYS_ONLY = "Cocos builds with Babel's loose mode, where this works only for arrays. Use Array.from."
 
 module.exports = [
+  { ignores: ["examples/typescript/dist"] },
   recommended,
   {
     languageOptions: { ecmaVersion: 2022 },
@@ -35,5 +37,16 @@ module.exports = [
   },
   { files: ["examples/*/*.js", "tests/sdk/frameworks/*.js"], languageOptions: { globals: globals.browser } },
   { files: ["examples/database/*.js"], languageOptions: { sourceType: "commonjs", globals: globals.node } },
+  {
+    // These run in QuickJS.
+    files: ["src/node/script/**/*.js", "tests/scripts/**/*.js"],
+    languageOptions: { ecmaVersion: 2023, globals: { console: false, structuredClone: false } },
+  },
+  {
+    files: ["examples/typescript/**/*.{ts,tsx}", "tests/sdk/types/*.ts"],
+    languageOptions: { parser: typescriptParser },
+    // These rules do not understand types, so they are left to tsc.
+    rules: { "no-undef": "off", "no-unused-vars": "off" },
+  },
   { files: ["**/*.mjs"], languageOptions: { globals: globals.nodeBuiltin } },
 ]

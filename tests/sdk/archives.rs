@@ -22,6 +22,7 @@ async fn npm_package_from_its_archive_plays_in_node() {
         installed("roomraft.d.ts").contains("class Client") && installed("roomraft-steps.d.ts").contains("predict")
     );
     assert!(installed("roomraft-react.d.ts").contains("useRoom") && installed("roomraft-react.js").contains("useRoom"));
+    assert!(installed("roomraft-room.d.ts").contains("checked") && installed("roomraft-room.js").contains("checked"));
     assert!(!game.join("node_modules/react").exists(), "React is optional");
 
     // Outside the repository, the script cannot fall back on the path that this replaces.

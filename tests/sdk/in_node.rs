@@ -87,6 +87,12 @@ fn seats_are_kept_across_a_reload() {
 
 #[test]
 #[ignore = "needs node and npm"]
+fn checked_refuses_what_its_schema_rejects() {
+    run(&["client/checked.mjs"]);
+}
+
+#[test]
+#[ignore = "needs node and npm"]
 fn public_objects_work_in_frameworks_and_stores() {
     run(&["client/stores.mjs"]);
 }

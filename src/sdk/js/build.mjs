@@ -10,6 +10,7 @@ const SCRIPTS = [
   { name: "roomraft", entry: "client.js", title: "The roomraft client for browsers and Node" },
   { name: "roomraft-steps", entry: "steps/index.js", title: "Prediction and interpolation for the roomraft client" },
   { name: "roomraft-react", entry: "react.js", title: "React hooks for the roomraft client" },
+  { name: "roomraft-room", entry: "rules.js", title: "Helpers for the script of a roomraft room" },
 ]
 const TARGET = "es2022"
 /** Stands for the `#` of private members while names are shortened. */
