@@ -3,7 +3,7 @@
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use super::{Room, key_order::KeyOrder, saved, unknown_fields::UnknownFields};
+use super::{Room, definition::Definition, key_order::KeyOrder, saved, unknown_fields::UnknownFields};
 use crate::room::{SavedTimers, Steps, requests::Requests};
 
 /// The fields that a restore reads beside the room's own.
@@ -12,10 +12,14 @@ const FIELDS: [&str; 8] =
 
 /// Checks that `R` can be restored from `saved`, and adapts the timers and requests. Returns the paths of the fields that
 /// a restore ignores.
-pub(super) fn prepare<R: Room>(saved: &mut Value, is_copy: bool) -> Result<Vec<String>, String> {
+pub(super) fn prepare<R: Room>(
+    definition: &dyn Definition<R>,
+    saved: &mut Value,
+    is_copy: bool,
+) -> Result<Vec<String>, String> {
     let mut unknown = prepare_context(saved, is_copy)?;
     let mut upgraded = saved.clone();
-    let room: R = saved::read(&mut upgraded, &KeyOrder::Unknown).map_err(|error| error.to_string())?;
+    let room: R = saved::read(definition, &mut upgraded, &KeyOrder::Unknown).map_err(|error| error.to_string())?;
     let pointers = UnknownFields::find(&room, &mut upgraded["state"]).into_pointers();
     unknown.extend(pointers.iter().map(|pointer| path_in_file(pointer)));
     Ok(unknown)

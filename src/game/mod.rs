@@ -48,6 +48,7 @@
 //!
 #![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
+pub(crate) mod definition;
 mod exact;
 mod feed;
 mod history;
@@ -67,9 +68,9 @@ mod unknown_fields;
 
 pub use exact::Exact;
 pub use history::History;
-#[cfg(feature = "cli")]
-pub(crate) use hosted::built_in;
 pub(crate) use hosted::define;
+#[cfg(feature = "cli")]
+pub(crate) use hosted::define_as;
 pub use hosted::hosted;
 pub use room::Room;
 #[cfg(feature = "gateway")]

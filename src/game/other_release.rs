@@ -8,10 +8,11 @@
 //!
 //! Nested fields cannot be carried: once a list has changed, a field would return to the wrong item.
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::{
     Room,
+    definition::{Definition, Versions},
     key_order::KeyOrder,
     saved::{self, Origin},
     unknown_fields::UnknownFields,
@@ -26,12 +27,13 @@ const LOGGED_MAX: usize = 8;
 
 /// Deserializes a room from its saved state. Returns `None` if the restore is deferred, and then copies `saved` to `ctx`.
 pub(super) fn restore<R: Room>(
+    definition: &dyn Definition<R>,
     ctx: &mut RoomContext,
     saved: &mut Value,
     order: &KeyOrder,
 ) -> Result<Option<R>, RoomError> {
-    let Some(own) = ctx.release.own else { return saved::read(saved, order).map(Some) };
-    let origin = Origin::of(saved)?;
+    let Some(own) = ctx.release.own else { return saved::read(definition, saved, order).map(Some) };
+    let (origin, versions) = (Origin::of(saved)?, definition.settings().versions);
     let release = origin.release.unwrap_or(0).max(own);
     let may_defer = release > own && ctx.release.may_defer;
     let mut defer = |saved: &Value, needs_newer_code| {
@@ -39,18 +41,20 @@ pub(super) fn restore<R: Room>(
             Some(Box::new(NewerState { saved: order.write(saved)?.into(), release, needs_newer_code }));
         Ok(None)
     };
-    if may_defer && R::CONFIG.state_version < origin.readable_by {
+    if may_defer && versions.state_version < origin.readable_by {
         return defer(saved, true);
     }
-    let room: R = saved::read(saved, order)?;
+    let room: R = saved::read(definition, saved, order)?;
     let unknown = saved.get_mut("state").map(|state| UnknownFields::find(&room, state)).unwrap_or_default();
-    if may_defer && !unknown.is_empty() {
+    let keeps_unknown = definition.keeps_unknown_fields(&room);
+    if may_defer && (keeps_unknown || !unknown.is_empty()) {
         return defer(saved, !unknown.nested.is_empty());
     }
-    let dropped = if is_older(origin, own, R::CONFIG.state_version) {
+    let dropped = if is_older(origin, own, versions.state_version) {
         unknown.into_pointers()
     } else {
-        carry(ctx, &room, unknown, release)
+        ctx.release.carried = keeps_unknown.then(|| Box::new(CarriedFields { fields: Map::new(), release }));
+        carry(ctx, &room, versions, unknown, release)
     };
     report_dropped(ctx, &dropped, origin);
     Ok(Some(room))
@@ -62,8 +66,14 @@ fn is_older(origin: Origin, own_release: u64, own_version: u32) -> bool {
 }
 
 /// Keeps the top-level fields for the room's saves. Returns the pointers of the fields that it cannot keep.
-fn carry<R: Room>(ctx: &mut RoomContext, room: &R, unknown: UnknownFields, release: u64) -> Vec<String> {
-    if unknown.top_level.is_empty() || !saved::can_carry(room, &unknown.top_level) {
+fn carry<R: Room>(
+    ctx: &mut RoomContext,
+    room: &R,
+    versions: Versions,
+    unknown: UnknownFields,
+    release: u64,
+) -> Vec<String> {
+    if unknown.top_level.is_empty() || !saved::can_carry(room, versions, &unknown.top_level) {
         return unknown.into_pointers();
     }
     let fields: Vec<&String> = unknown.top_level.keys().take(LOGGED_MAX).collect();

@@ -2,12 +2,13 @@
 
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
     time::Duration,
 };
 
 use serde_json::Value;
 
-use super::{Room, saved};
+use super::{Room, definition::Definition, saved};
 use crate::{
     adapter::{AdapterResult, Consistency, DistributedAdapter},
     model::{RoomId, RoomQuery, RoomSnapshot, RoomType},
@@ -20,15 +21,14 @@ const ROOMS_MAX: usize = 32;
 const SKIPPED_FOR: Duration = Duration::from_hours(24);
 
 /// Startup check that the saved rooms of one room type are still readable.
-#[derive(Debug)]
 pub(crate) struct SavedCheck {
     name: String,
-    read: fn(Value) -> Result<(), RoomError>,
+    read: Box<dyn Fn(Value) -> Result<(), RoomError> + Send + Sync>,
 }
 
 impl SavedCheck {
-    pub(crate) fn of<R: Room>(name: &str) -> Self {
-        Self { name: name.to_owned(), read: |state| saved::restored::<R>(state).map(drop) }
+    pub(crate) fn of<R: Room>(name: &str, definition: Arc<dyn Definition<R>>) -> Self {
+        Self { name: name.to_owned(), read: Box::new(move |state| saved::restored(&*definition, state).map(drop)) }
     }
 
     /// Logs an error if the oldest saved room cannot be read. Startup continues, because the cluster may need this

@@ -1,18 +1,18 @@
 //! Defines the room types of `--room`, and the queues.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::{
-    config::{ConfigError, RoomSpec, SyncSpec},
+    config::{BuiltIn, ConfigError, RoomSpec},
     fault::NodeFault,
     sync::{RulesByType, SyncRoom},
 };
 use crate::{
-    game::{Room, built_in},
+    game::{Room, define_as, definition::Settings},
     matchmaking::{Queue, SEATS_MAX, SkillMatcher},
-    model::RoomType,
+    model::{RoomKind, RoomType},
     registry::limits::ROOM_TYPES_MAX,
-    room::{InvalidRoomType, RelayRoom, RoomConfig, SaveConfig},
+    room::{InvalidRoomType, RelayRoom, RoomConfig},
     server::Server,
 };
 
@@ -20,29 +20,29 @@ type Specs = BTreeMap<RoomType, RoomSpec>;
 
 /// Defines the built-in types with their queues, and the game's own `queues`.
 pub(super) fn define(server: &Server, specs: &Specs, mut queues: Vec<(String, Queue)>) -> Result<(), NodeFault> {
-    let syncs = || specs.iter().filter_map(|(room_type, spec)| Some((room_type, spec.sync.as_ref()?)));
-    server.manager().share(syncs().map(|(room_type, sync)| (room_type.clone(), sync.rules)).collect::<RulesByType>());
+    let rules = |spec: &RoomSpec| if let BuiltIn::Sync(rules) = spec.kind { Some(rules) } else { None };
+    let rules: RulesByType = specs.iter().filter_map(|(name, spec)| Some((name.clone(), rules(spec)?))).collect();
+    server.manager().let_creators_choose_seats(rules.keys().cloned().collect());
+    server.manager().share(rules);
     for (room_type, spec) in specs {
-        server.manager().set_clients_may_create(room_type.clone(), spec.clients_may_create);
-        define_type(server, room_type.as_str(), spec).map_err(|error| ConfigError::new(&format!("--room: {error}")))?;
+        define_type(server, room_type, spec).map_err(|error| ConfigError::new(&format!("--room: {error}")))?;
     }
-    server.manager().let_creators_choose_seats(syncs().map(|(room_type, _)| room_type.clone()).collect());
-    let sync_queues: Vec<_> = syncs().filter_map(|(room_type, sync)| sync_queue(room_type.as_str(), sync)).collect();
+    let own_queues: Vec<_> = specs.iter().filter_map(|(room_type, spec)| own_queue(room_type.as_str(), spec)).collect();
     // A server can register `ROOM_TYPES_MAX` type names. Each room type uses two, and each queue one more.
-    if queues.is_empty() && 2 * specs.len() + sync_queues.len() < ROOM_TYPES_MAX {
+    if queues.is_empty() && 2 * specs.len() + own_queues.len() < ROOM_TYPES_MAX {
         queues.extend(relay_queue(specs));
     }
     let define = |(name, queue): (String, Queue)| server.queue(&name, queue);
-    queues.into_iter().chain(sync_queues).try_for_each(define).map_err(|error| NodeFault::Other(error.to_string()))
+    queues.into_iter().chain(own_queues).try_for_each(define).map_err(|error| NodeFault::Other(error.to_string()))
 }
 
-fn define_type(server: &Server, name: &str, spec: &RoomSpec) -> Result<(), InvalidRoomType> {
-    let RoomSpec { max_players, tick_rate, auto_dispose, reconnect_grace, saving, .. } = *spec;
-    let config = RoomConfig { max_players, tick_rate, auto_dispose, reconnect_grace, ..RoomConfig::default() };
-    match &spec.sync {
-        None => server.define(name, config, move || RelayRoom::new(saving)),
-        Some(sync) if tick_rate == 0 => define_sync::<SyncRoom<false>>(server, name, config, saving, sync),
-        Some(sync) => define_sync::<SyncRoom<true>>(server, name, config.patch_rate(tick_rate), saving, sync),
+fn define_type(server: &Server, room_type: &RoomType, spec: &RoomSpec) -> Result<(), InvalidRoomType> {
+    let (name, config, saving) = (room_type.as_str(), spec.config.clone(), spec.saving);
+    server.manager().set_clients_may_create(room_type.clone(), spec.clients_may_create);
+    match (&spec.kind, config.tick_rate) {
+        (BuiltIn::Relay, _) => server.define(name, config, move || RelayRoom::new(saving)),
+        (BuiltIn::Sync(_), 0) => define_sync::<SyncRoom<false>>(server, name, config, spec),
+        (BuiltIn::Sync(_), rate) => define_sync::<SyncRoom<true>>(server, name, config.patch_rate(rate), spec),
     }
 }
 
@@ -50,15 +50,20 @@ fn define_sync<R: Room>(
     server: &Server,
     name: &str,
     config: RoomConfig,
-    saving: SaveConfig,
-    sync: &SyncSpec,
+    spec: &RoomSpec,
 ) -> Result<(), InvalidRoomType> {
-    let (manager, config, room) = (server.manager(), config.spectators(sync.spectators), move || built_in::<R>(saving));
-    if sync.is_named { manager.define_named(name, config, room) } else { manager.define(name, config, room) }
+    // Steps of players would wait in its snapshot.
+    let settings = Arc::new(Settings { saving: spec.saving, takes_steps: false, ..Settings::of::<R>() });
+    define_as::<R>(server.manager(), name, room_kind(spec), config, settings)
 }
 
-fn sync_queue(name: &str, sync: &SyncSpec) -> Option<(String, Queue)> {
-    let (size, teams) = (sync.match_size.as_ref()?, sync.teams.unwrap_or(1) as usize);
+fn room_kind(spec: &RoomSpec) -> RoomKind {
+    if spec.is_named { RoomKind::Named } else { RoomKind::Ordinary }
+}
+
+/// The queue that `match_size` adds.
+fn own_queue(name: &str, spec: &RoomSpec) -> Option<(String, Queue)> {
+    let (size, teams) = (spec.match_size.as_ref()?, spec.teams.unwrap_or(1) as usize);
     let team_size = *size.start() as usize / teams..=*size.end() as usize / teams;
     Some((name.to_owned(), Queue::new(name).teams(teams, team_size).team_difference_max(1)))
 }
@@ -66,8 +71,9 @@ fn sync_queue(name: &str, sync: &SyncSpec) -> Option<(String, Queue)> {
 /// The queue `relay`, if a type of that kind has this name.
 fn relay_queue(specs: &Specs) -> Option<(String, Queue)> {
     let (_, spec) = specs.iter().find(|(room_type, _)| room_type.as_str() == "relay")?;
-    (spec.max_players > 1 && spec.sync.is_none()).then(|| {
+    let seats = spec.config.max_players as usize;
+    (seats > 1 && matches!(spec.kind, BuiltIn::Relay)).then(|| {
         let matcher = SkillMatcher::new().fill_wait(Duration::from_secs(1));
-        ("relay".to_owned(), Queue::new("relay").players(2..=SEATS_MAX.min(spec.max_players as usize)).matcher(matcher))
+        ("relay".to_owned(), Queue::new("relay").players(2..=SEATS_MAX.min(seats)).matcher(matcher))
     })
 }

@@ -39,7 +39,10 @@ pub use runtime::players_runtime;
 
 use crate::{
     adapter::AdapterResult,
-    game::{self, Room, SavedCheck},
+    game::{
+        self, Room, SavedCheck,
+        definition::{Definition, Settings},
+    },
     gateway::{Authenticator, BoundGateway, Gateway, Hooks},
     health::ProblemKind,
     matchmaking::{InvalidQueue, Queue, Queues},
@@ -124,9 +127,7 @@ impl Server {
     /// # Errors
     /// [`InvalidRoomType`] if the name is not valid, or an option of the room's `CONFIG` is out of its range.
     pub fn room<R: Room>(&self, room_type: &str) -> Result<(), InvalidRoomType> {
-        game::define::<R>(&self.parts.manager, room_type, RoomKind::Ordinary)?;
-        self.parts.saved_checks.lock().push(SavedCheck::of::<R>(room_type));
-        Ok(())
+        self.define_room::<R>(room_type, RoomKind::Ordinary)
     }
 
     /// Defines a [single room](crate::guide::lasting_rooms#single-rooms) from a [`Room`].
@@ -134,9 +135,7 @@ impl Server {
     /// # Errors
     /// As [`room`](Self::room).
     pub fn single<R: Room>(&self, name: &str) -> Result<(), InvalidRoomType> {
-        game::define::<R>(&self.parts.manager, name, RoomKind::Single)?;
-        self.parts.saved_checks.lock().push(SavedCheck::of::<R>(name));
-        Ok(())
+        self.define_room::<R>(name, RoomKind::Single)
     }
 
     /// Defines a type of [named rooms](crate::guide::lasting_rooms#named-rooms) from a [`Room`].
@@ -144,9 +143,20 @@ impl Server {
     /// # Errors
     /// As [`room`](Self::room).
     pub fn named<R: Room>(&self, room_type: &str) -> Result<(), InvalidRoomType> {
-        game::define::<R>(&self.parts.manager, room_type, RoomKind::Named)?;
-        self.parts.saved_checks.lock().push(SavedCheck::of::<R>(room_type));
+        self.define_room::<R>(room_type, RoomKind::Named)
+    }
+
+    fn define_room<R: Room>(&self, name: &str, kind: RoomKind) -> Result<(), InvalidRoomType> {
+        game::define::<R>(&self.parts.manager, name, kind)?;
+        self.check_saved_at_start::<R>(name, Arc::new(Settings::of::<R>()));
         Ok(())
+    }
+
+    pub(crate) fn check_saved_at_start<R: Room>(&self, name: &str, definition: Arc<dyn Definition<R>>) {
+        // Development mode reports each unreadable room when dropping it.
+        if !self.parts.manager.is_dev() {
+            self.parts.saved_checks.lock().push(SavedCheck::of(name, definition));
+        }
     }
 
     /// Defines a [service](crate::guide::databases).
@@ -193,11 +203,8 @@ impl Server {
             self.parts.register().await?;
         }
         let checks = std::mem::take(&mut *self.parts.saved_checks.lock());
-        // Development mode skips the checks, because it reports each unreadable room when dropping it.
-        if !self.parts.manager.is_dev() {
-            let (adapter, release) = (self.parts.manager.adapter().as_ref(), self.parts.manager.options().release);
-            join_all(checks.iter().map(|check| check.run(adapter, release))).await;
-        }
+        let (adapter, release) = (self.parts.manager.adapter().as_ref(), self.parts.manager.options().release);
+        join_all(checks.iter().map(|check| check.run(adapter, release))).await;
         Ok(())
     }
 

@@ -15,7 +15,7 @@ use super::{requests::TestRequests, seen::Seen, warnings::Warnings, work::TestWo
 use crate::{
     adapter::Sealed,
     clock::Clock,
-    game::{Room, hosted::Hosted, saved},
+    game::{Room, definition::Settings, hosted::Hosted, saved},
     model::{KeptLogin, Login, Metadata, PlayerId, PlayerSnapshot, SavedLogins},
     room::{
         DisconnectCause, Effect, Player, Problem, RoomContext, RoomError, RoomHooks, SharedValues, Stage, connect,
@@ -315,7 +315,7 @@ impl<R: Room> TestRoom<R> {
     /// # Panics
     /// If the state cannot be saved or restored.
     pub fn restart(&mut self) {
-        let saved = saved::as_text(&self.hosted.room, self.context());
+        let saved = saved::as_text(&self.hosted.room, self.hosted.versions(), self.context());
         let saved = saved.unwrap_or_else(|error| panic!("the state cannot be saved: {error}")).value;
         let mut next = Self::bare(self.context().key().as_deref(), Arc::clone(&self.shared), self.clock.clone());
         self.warnings.check_saving(&self.hosted.room);
@@ -454,8 +454,8 @@ impl<R: Room> TestRoom<R> {
                     return;
                 }
                 Effect::Save => {
-                    let saved = saved::saved(&self.hosted.room).map(|saved| saved.value);
-                    let restored = saved.and_then(saved::restored::<R>).map(drop);
+                    let saved = saved::saved(&self.hosted.room, self.hosted.versions()).map(|saved| saved.value);
+                    let restored = saved.and_then(|saved| saved::restored::<R>(&Settings::of::<R>(), saved)).map(drop);
                     assert!(restored.is_ok(), "the state cannot be saved and restored: {restored:?}");
                 }
                 Effect::Work(work) => self.work.push(work),

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::room::START_MS;
 use crate::{
     clock::Clock,
-    game::{Room, TestRoom, saved},
+    game::{Room, TestRoom, definition::Versions, saved},
     model::{RoomSnapshot, SavedLogins},
     protocol::lenient,
     room::SharedValues,
@@ -51,7 +51,7 @@ impl<R: Room> TestRoom<R> {
     /// # Panics
     /// If the state cannot be saved.
     pub fn saved(&self) -> Value {
-        let saved = saved::with_pending(&**self, self.context());
+        let saved = saved::with_pending(&**self, Versions::of(&R::CONFIG), self.context());
         saved.unwrap_or_else(|error| panic!("the state cannot be saved: {error}")).value
     }
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::{
     adapter::SnapshotTerms,
-    game::{Room, saved},
+    game::{Room, definition::Versions, saved},
     protocol::check_readable,
     room::Problem,
 };
@@ -35,8 +35,8 @@ impl Warnings {
     }
 
     /// Warns if saving the room would fail now, or if the snapshot would differ from the room's state.
-    pub(super) fn check_saving(&mut self, room: &impl Room) {
-        match saved::saved(room) {
+    pub(super) fn check_saving<R: Room>(&mut self, room: &R) {
+        match saved::saved(room, Versions::of(&R::CONFIG)) {
             Ok(saved) => {
                 self.add_first(Problem::NonFinite, saved.warning);
                 self.add_first(Problem::Snapshot, exceeded_limit(&saved.value));

@@ -15,6 +15,7 @@ mod manager;
 mod names;
 mod redis;
 mod redis_arguments;
+mod room_setting;
 mod rooms;
 mod secret;
 mod served_folder;
@@ -38,7 +39,7 @@ pub(crate) use self::{
     error::{ConfigError, clap_line, one_line},
     login::{KeySource, Login},
     redis_arguments::RedisArguments,
-    rooms::{RoomSpec, SyncSpec},
+    rooms::{BuiltIn, RoomSpec},
     secret::{is_from_command_line, ops_token, secret},
     setting_flaw::SettingFlaw,
     values::host_port,
@@ -222,7 +223,7 @@ impl NodeConfig {
                 Backend::Raft(config, _) => config.snapshots.room_bytes_max,
                 Backend::Memory(_) | Backend::Redis(..) => SnapshotLimits::default().room_bytes_max,
             };
-            let seats = rooms.values().map(|spec| spec.max_players).fold(seats, u32::max);
+            let seats = rooms.values().map(|spec| spec.config.max_players).fold(seats, u32::max);
             gateway.player_data_bytes_max = player_data_share(gateway.player_data_bytes_max, snapshot, seats);
         }
         let room_limit = |limit| number("rooms-per-address", Some(limit), 0, 0..=1_000_000);

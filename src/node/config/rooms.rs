@@ -1,41 +1,34 @@
 //! Parses `--room`: the types that run a built-in room.
 
-use std::{collections::BTreeMap, fmt::Display, ops::RangeInclusive, str::FromStr, time::Duration};
+use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
 
-use super::ConfigError;
+use super::{
+    ConfigError,
+    room_setting::{Flaw, Setting, flaw},
+};
 use crate::{
     model::RoomType,
     node::sync::{PLAYERS_MAX, Rules},
-    room::SaveConfig,
+    room::{RoomConfig, SaveConfig},
 };
 
 const ROOM_FORM: &str = "write NAME=relay or NAME=sync, and then any settings, such as arena=relay,max_players=8";
-const KEYS: &str =
+const RELAY_KEYS: &str =
     "max_players, tick_rate, reconnect_grace_ms, auto_dispose, clients_may_create, copy_rate, snapshot_interval_ms";
-const SYNC_KEYS: &str =
-    "host_wait_ms, shared_writers, spectators, named, sleep_after_ms, expire_after_ms, match_size, teams";
+/// The further keys of all other kinds.
+const GAME_KEYS: &str = "spectators, named, sleep_after_ms, expire_after_ms, match_size, teams";
+const SYNC_KEYS: &str = "host_wait_ms, shared_writers";
 const DAY_MS: u64 = 86_400_000;
 /// The default for named rooms. Otherwise each key that was ever used would keep a place on a server.
 const NAMED_SLEEP_AFTER: Duration = Duration::from_mins(1);
 
 /// The settings of one `--room` type.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(crate) struct RoomSpec {
-    pub(crate) max_players: u32,
-    pub(crate) tick_rate: u32,
-    pub(crate) reconnect_grace: Duration,
-    pub(crate) auto_dispose: bool,
+    pub(crate) kind: BuiltIn,
+    pub(crate) config: RoomConfig,
     pub(crate) clients_may_create: bool,
     pub(crate) saving: SaveConfig,
-    /// `None` for the kind `relay`.
-    pub(crate) sync: Option<SyncSpec>,
-}
-
-/// The settings that only the kind `sync` has.
-#[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(crate) struct SyncSpec {
-    pub(crate) rules: Rules,
-    pub(crate) spectators: u32,
     pub(crate) is_named: bool,
     /// The players of a match in all teams; `None` without a queue.
     pub(crate) match_size: Option<RangeInclusive<u32>>,
@@ -44,13 +37,11 @@ pub(crate) struct SyncSpec {
     expire_after: Option<Duration>,
 }
 
-/// What is wrong with a setting, and how to fix it.
-type Flaw = (String, String);
-
-/// One `key=value`.
-struct Setting<'a> {
-    key: &'a str,
-    value: &'a str,
+/// A kind of room, with the settings that only it has.
+#[derive(Debug, Clone)]
+pub(crate) enum BuiltIn {
+    Relay,
+    Sync(Rules),
 }
 
 /// Parses all `--room` values into room types.
@@ -74,8 +65,8 @@ fn room(text: &str) -> Result<(RoomType, RoomSpec), Flaw> {
     let (name, kind) = parts.next().unwrap_or_default().split_once('=').ok_or_else(|| flaw("no kind", ROOM_FORM))?;
     let name = RoomType::new(name.trim()).map_err(|error| flaw(error.to_string(), ROOM_FORM))?;
     let mut spec = match kind.trim() {
-        "relay" => RoomSpec::default(),
-        "sync" => RoomSpec { max_players: 8, sync: Some(SyncSpec::default()), ..RoomSpec::default() },
+        "relay" => RoomSpec::new(BuiltIn::Relay),
+        "sync" => RoomSpec::new(BuiltIn::Sync(Rules::default())),
         _ => return Err(flaw(format!("unknown room kind {kind:?}"), "the kinds are relay and sync")),
     };
     for part in parts {
@@ -86,48 +77,78 @@ fn room(text: &str) -> Result<(RoomType, RoomSpec), Flaw> {
     Ok((name, spec))
 }
 
-fn flaw(problem: impl Into<String>, fix: impl Into<String>) -> Flaw {
-    (problem.into(), fix.into())
-}
-
-impl Default for RoomSpec {
-    fn default() -> Self {
-        Self {
-            max_players: 4,
-            tick_rate: 0,
-            reconnect_grace: Duration::from_secs(10),
-            auto_dispose: true,
-            clients_may_create: true,
-            saving: SaveConfig::new(),
-            sync: None,
+impl BuiltIn {
+    /// Returns the kind's name, and its keys with commas between them.
+    fn keys(&self) -> (&'static str, String) {
+        match self {
+            Self::Relay => ("relay", RELAY_KEYS.to_owned()),
+            Self::Sync(_) => ("sync", [RELAY_KEYS, SYNC_KEYS, GAME_KEYS].join(", ")),
         }
+    }
+
+    fn unknown_key(&self, key: &str) -> Flaw {
+        let (kind, keys) = self.keys();
+        flaw(format!("unknown key {key:?}"), format!("the keys of {kind} are {keys}"))
     }
 }
 
 impl RoomSpec {
+    fn new(kind: BuiltIn) -> Self {
+        let (max_players, grace_seconds) = match kind {
+            BuiltIn::Relay => (4, 10),
+            BuiltIn::Sync(_) => (8, 10),
+        };
+        Self {
+            kind,
+            config: RoomConfig::new().max_players(max_players).reconnect_grace(Duration::from_secs(grace_seconds)),
+            clients_may_create: true,
+            saving: SaveConfig::new(),
+            is_named: false,
+            match_size: None,
+            teams: None,
+            sleep_after: None,
+            expire_after: None,
+        }
+    }
+
     fn set(&mut self, setting: &Setting) -> Result<(), Flaw> {
-        match (setting.key, &mut self.sync) {
-            ("max_players", None) => self.max_players = setting.whole(1..=100_000)?,
-            ("max_players", Some(_)) => self.max_players = setting.whole(1..=PLAYERS_MAX)?,
-            ("tick_rate", _) => self.tick_rate = setting.whole(0..=1000)?,
-            ("reconnect_grace_ms", _) => self.reconnect_grace = setting.time(DAY_MS)?,
+        let config = &mut self.config;
+        match (setting.key, &mut self.kind) {
+            ("max_players", BuiltIn::Sync(_)) => config.max_players = setting.whole(1..=PLAYERS_MAX)?,
+            ("max_players", _) => config.max_players = setting.whole(1..=100_000)?,
+            ("tick_rate", _) => config.tick_rate = setting.whole(0..=1000)?,
+            ("reconnect_grace_ms", _) => config.reconnect_grace = setting.time(DAY_MS)?,
             ("copy_rate", _) => self.saving = self.saving.copy_rate(setting.whole(0..=100)?),
             ("snapshot_interval_ms", _) => self.saving = self.saving.snapshot_interval(setting.time(DAY_MS)?),
-            ("auto_dispose", _) => self.auto_dispose = setting.either("true", "false")?,
+            ("auto_dispose", _) => config.auto_dispose = setting.either("true", "false")?,
             ("clients_may_create", _) => self.clients_may_create = setting.either("true", "false")?,
-            (_, Some(sync)) => sync.set(setting)?,
-            (key, None) => return Err(flaw(format!("unknown key {key:?}"), format!("the keys of relay are {KEYS}"))),
+            (key, BuiltIn::Relay) => return Err(BuiltIn::Relay.unknown_key(key)),
+            ("spectators", _) => config.spectators = setting.whole(0..=100_000)?,
+            ("named", _) => self.is_named = setting.either("true", "false")?,
+            ("sleep_after_ms", _) => self.sleep_after = Some(setting.time(DAY_MS)?),
+            // Zero is refused: it could be meant as "never", and would delete each room at once.
+            ("expire_after_ms", _) => {
+                self.expire_after = Some(Duration::from_millis(setting.whole(1..=3650 * DAY_MS)?))
+            }
+            ("match_size", _) => self.match_size = Some(setting.range(1..=PLAYERS_MAX)?),
+            ("teams", _) => self.teams = Some(setting.whole(1..=PLAYERS_MAX)?),
+            ("host_wait_ms", BuiltIn::Sync(rules)) => rules.host_wait = setting.time(DAY_MS)?,
+            ("shared_writers", BuiltIn::Sync(rules)) => {
+                rules.only_host_writes_shared = setting.either("host", "all")?
+            }
+            (key, kind) => return Err(kind.unknown_key(key)),
         }
         Ok(())
     }
 
     /// Checks and derives what depends on several settings.
     fn complete(&mut self) -> Result<(), Flaw> {
-        let Some(sync) = &mut self.sync else { return Ok(()) };
-        sync.check_queue(self.max_players)?;
-        let sleep_after = sync.sleep_after.or(sync.is_named.then_some(NAMED_SLEEP_AFTER));
-        sync.rules.outlives_players = sleep_after.is_some() || !self.auto_dispose;
-        self.saving = match (sleep_after, sync.expire_after) {
+        self.check_queue()?;
+        let sleep_after = self.sleep_after.or(self.is_named.then_some(NAMED_SLEEP_AFTER));
+        if let BuiltIn::Sync(rules) = &mut self.kind {
+            rules.outlives_players = sleep_after.is_some() || !self.config.auto_dispose;
+        }
+        self.saving = match (sleep_after, self.expire_after) {
             (None, None) => self.saving,
             (None, Some(_)) => return Err(flaw("only rooms that sleep expire", "give sleep_after_ms too")),
             (Some(empty_for), None) => self.saving.sleep_after(empty_for),
@@ -135,32 +156,12 @@ impl RoomSpec {
         };
         Ok(())
     }
-}
 
-impl SyncSpec {
-    fn set(&mut self, setting: &Setting) -> Result<(), Flaw> {
-        match setting.key {
-            "host_wait_ms" => self.rules.host_wait = setting.time(DAY_MS)?,
-            "shared_writers" => self.rules.only_host_writes_shared = setting.either("host", "all")?,
-            "spectators" => self.spectators = setting.whole(0..=100_000)?,
-            "named" => self.is_named = setting.either("true", "false")?,
-            "sleep_after_ms" => self.sleep_after = Some(setting.time(DAY_MS)?),
-            // Zero is refused: it could be meant as "never", and would delete each room at once.
-            "expire_after_ms" => self.expire_after = Some(Duration::from_millis(setting.whole(1..=3650 * DAY_MS)?)),
-            "match_size" => self.match_size = Some(setting.range(1..=PLAYERS_MAX)?),
-            "teams" => self.teams = Some(setting.whole(1..=PLAYERS_MAX)?),
-            key => {
-                return Err(flaw(format!("unknown key {key:?}"), format!("the keys of sync are {KEYS}, {SYNC_KEYS}")));
-            }
-        }
-        Ok(())
-    }
-
-    fn check_queue(&self, max_players: u32) -> Result<(), Flaw> {
+    fn check_queue(&self) -> Result<(), Flaw> {
         let Some(size) = &self.match_size else {
             return self.teams.map_or(Ok(()), |_| Err(flaw("only a queue makes teams", "give match_size too")));
         };
-        let teams = self.teams.unwrap_or(1);
+        let (teams, max_players) = (self.teams.unwrap_or(1), self.config.max_players);
         if self.is_named {
             Err(flaw("a queue makes no named rooms", "leave out match_size or named"))
         } else if *size.end() > max_players {
@@ -170,36 +171,6 @@ impl SyncSpec {
         } else {
             Ok(())
         }
-    }
-}
-
-impl Setting<'_> {
-    fn whole<T: FromStr + PartialOrd + Display>(&self, range: RangeInclusive<T>) -> Result<T, Flaw> {
-        let number = self.value.parse().ok().filter(|number| range.contains(number));
-        number.ok_or_else(|| self.refuse(format!("give a whole number from {} to {}", range.start(), range.end())))
-    }
-
-    fn time(&self, ms_max: u64) -> Result<Duration, Flaw> {
-        self.whole(0..=ms_max).map(Duration::from_millis)
-    }
-
-    /// Returns whether the value is `yes`.
-    fn either(&self, yes: &str, no: &str) -> Result<bool, Flaw> {
-        let is_known = self.value == yes || self.value == no;
-        if is_known { Ok(self.value == yes) } else { Err(self.refuse(format!("give {yes} or {no}"))) }
-    }
-
-    /// Reads `4` or `2-8`.
-    fn range(&self, allowed: RangeInclusive<u32>) -> Result<RangeInclusive<u32>, Flaw> {
-        let (least, most) = self.value.split_once('-').unwrap_or((self.value, self.value));
-        let read = |text: &str| text.trim().parse().ok().filter(|number| allowed.contains(number));
-        let range = read(least).zip(read(most)).map(|(least, most)| least..=most).filter(|range| !range.is_empty());
-        let (least, most) = allowed.clone().into_inner();
-        range.ok_or_else(|| self.refuse(format!("give a number from {least} to {most}, or a range such as 2-8")))
-    }
-
-    fn refuse(&self, fix: String) -> Flaw {
-        (format!("{} cannot be {:?}", self.key, self.value), fix)
     }
 }
 
@@ -213,8 +184,10 @@ mod tests {
             rooms(&["arena=relay,max_players=8,auto_dispose=false,copy_rate=0,snapshot_interval_ms=500".to_owned()])
                 .unwrap();
         let saving = SaveConfig::new().copy_rate(0).snapshot_interval(Duration::from_millis(500));
-        let expected = RoomSpec { max_players: 8, auto_dispose: false, saving, ..RoomSpec::default() };
-        assert_eq!(rooms[&RoomType::new("arena").unwrap()], expected);
+        let config = RoomConfig::new().max_players(8).auto_dispose(false).reconnect_grace(Duration::from_secs(10));
+        let spec = &rooms[&RoomType::new("arena").unwrap()];
+        assert_eq!((&spec.config, spec.saving), (&config, saving));
+        assert!(matches!(spec.kind, BuiltIn::Relay) && spec.clients_may_create);
     }
 
     #[test]

@@ -1,0 +1,70 @@
+//! What all rooms of a type have in common. A game's room has it in the constants and functions of its `Room`; a
+//! built-in room gets it at run time.
+
+use std::fmt::Debug;
+
+use serde_json::Value;
+
+use super::Room;
+use crate::{
+    model::{Login, PlayerId},
+    room::{RoomConfig, RoomError, SaveConfig},
+};
+
+/// Replaces the items of `R` that have no `self`.
+pub(crate) trait Definition<R: Room>: Debug + Send + Sync {
+    fn settings(&self) -> &Settings;
+
+    fn check_create(&self, key: &str, player_id: &PlayerId, login: &Login) -> Result<(), RoomError> {
+        R::check_create(key, player_id, login)
+    }
+
+    fn upgrade(&self, version: u32, state: Value) -> Result<Value, RoomError> {
+        R::upgrade(version, state)
+    }
+
+    /// Called before `on_create` and `on_restore`.
+    fn attach(&self, _: &mut R) {}
+
+    /// Whether a room that was just read has top-level fields that this release does not know, and keeps them itself.
+    fn keeps_unknown_fields(&self, _: &R) -> bool {
+        false
+    }
+}
+
+/// The constants of a `Room` that its hooks depend on.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Settings {
+    pub(crate) saving: SaveConfig,
+    pub(crate) has_steps: bool,
+    /// Whether players may send steps.
+    pub(crate) takes_steps: bool,
+    pub(crate) shown_timers: &'static [&'static str],
+    pub(crate) versions: Versions,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Versions {
+    pub(super) state_version: u32,
+    /// The oldest `state_version` that can read what this one saves.
+    pub(super) readable_by: u32,
+}
+
+impl Settings {
+    pub(crate) fn of<R: Room>() -> Self {
+        let versions = Versions::of(&R::CONFIG);
+        Self { saving: R::SAVING, has_steps: R::STEPS, takes_steps: R::STEPS, shown_timers: R::SHOWN_TIMERS, versions }
+    }
+}
+
+impl<R: Room> Definition<R> for Settings {
+    fn settings(&self) -> &Settings {
+        self
+    }
+}
+
+impl Versions {
+    pub(crate) fn of(config: &RoomConfig) -> Self {
+        Self { state_version: config.state_version, readable_by: config.readable_by.unwrap_or(config.state_version) }
+    }
+}
