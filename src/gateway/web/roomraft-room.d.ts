@@ -136,11 +136,11 @@ export interface RoomDefinition<State, Types, Inputs, View, Own, Answer> extends
 
 interface Hooks<State, Types, Answer> {
   /** May refuse a player who would create the named room with this key. It needs `named`. */
-  checkCreate?: (room: { readonly key: string; refuse(text: string): never }, player: Pick<Player, "id" | "login">) => NoPromise
+  checkCreate?: (room: { readonly key: string; refuse(text: string): never }, player: Pick<Player, "id" | "login">) => Nothing
   /** Not called for a restored room. `options` are the creator's, or `{}`. A refusal or an exception removes the room. */
   onCreate?: (room: RoomContext<State, Types>, options: Declared<Types, "options", Fields>) => NoPromise
   /** May refuse a player before `onJoin`. It must change nothing. */
-  checkJoin?: (room: ReadonlyContext<State, Types>, player: Player<Types>) => NoPromise
+  checkJoin?: (room: ReadonlyContext<State, Types>, player: Player<Types>) => Nothing
   /** A refusal or an exception refuses the player. Changes of the state then stay, and `onLeave` is not called. */
   onJoin?: (room: RoomContext<State, Types>, player: Player<Types>) => NoPromise
   /** A player has left, was kicked, or has not reconnected in time. */
@@ -252,6 +252,8 @@ type Handler<State, Types> = { handle(room: RoomContext<State, Types>, player: P
 type DataOf<F> = F extends (...all: infer All) => unknown ? All[2] : never
 type ResultOf<F> = F extends (...all: any) => infer Result ? Result : never
 type AsAnswer<Result> = Result extends void ? null : Result
+// A plain `void` would accept any result.
+type Nothing = void | undefined
 type NoPromise = void | null | boolean | number | string | (object & { then?: never })
 type Sync<T> = T extends PromiseLike<unknown> ? never : T
 type SyncInputs<Inputs> = {

@@ -91,7 +91,9 @@ defineRoom({ settings: { maxPlayers: 2, tickrate: 1 } })
 // @ts-expect-error
 defineRoom({ state, onTick: (room) => room.state.cuont++ })
 // @ts-expect-error
-defineRoom({ state, checkJoin: (room) => room.state.count++ })
+defineRoom({ state, checkJoin: (room) => void room.state.count++ })
+// @ts-expect-error
+defineRoom({ state, checkJoin: (room) => room.state.count < 2 })
 // @ts-expect-error
 defineRoom({ state, checkJoin: (room) => room.lock() })
 // @ts-expect-error
