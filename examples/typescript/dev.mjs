@@ -1,0 +1,24 @@
+// Runs the server and the page, and updates both after each edit. `--host` opens the page to your network.
+// Other arguments go to `roomraft dev`: npm run dev -- --latency-ms 120
+import { spawn } from "node:child_process"
+import { context } from "esbuild"
+import { createServer } from "vite"
+import { options } from "./bundle.mjs"
+
+const flags = process.argv.slice(2).filter((flag) => flag !== "--host")
+const room = `cards=${options.outfile}`
+const server = spawn("roomraft", ["dev", "--data-dir", ".", "--room", room, ...flags], { stdio: "inherit" })
+server.on("error", (error) => {
+  console.error(`Cannot start roomraft. Is it installed, and in the PATH? ${error.message}`)
+  process.exit(1)
+})
+server.on("exit", (code) => process.exit(code ?? 1))
+process.on("exit", () => server.kill())
+// Ctrl-C also reaches the server. Wait until it has saved its rooms.
+process.on("SIGINT", () => {})
+
+const rules = await context(options)
+await rules.watch()
+const page = await createServer({ server: { host: process.argv.includes("--host") } })
+await page.listen()
+page.printUrls()
