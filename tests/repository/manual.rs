@@ -145,6 +145,29 @@ fn blocks_of_the_tutorial_make_its_file() {
     );
 }
 
+/// The suite `sdk` plays the starter, and makes the tutorial's changes.
+#[test]
+fn excerpts_of_the_tutorial_are_in_the_starter() {
+    let unindented = |code: &str| code.lines().map(str::trim).collect::<Vec<_>>().join("\n");
+    let sources: String = files("examples/typescript/src", "ts").iter().map(read).collect();
+    let page = read("src/guide/typescript.md");
+    let (tour, _) = page.split_once("## Change it").expect("the heading");
+    for excerpt in between(tour, "```ts\n", "```") {
+        assert!(unindented(&sources).contains(&unindented(excerpt)), "{excerpt}");
+    }
+}
+
+#[test]
+fn every_member_of_a_script_is_described() {
+    let (types, page) = (read("src/gateway/web/roomraft-room.d.ts"), read("src/guide/scripts.md"));
+    let described: BTreeSet<_> = page.split('`').skip(1).step_by(2).flat_map(words).collect();
+    let members = between(&types, "interface ", "\n}").flat_map(str::lines).filter_map(|line| line.strip_prefix("  "));
+    let members = members.map(|line| line.trim_start_matches("readonly "));
+    let names = members.filter(|line| line.starts_with(char::is_lowercase)).filter_map(|line| words(line).next());
+    let missing: Vec<_> = names.filter(|name| !described.contains(name)).collect();
+    assert!(missing.is_empty(), "{missing:#?}");
+}
+
 #[test]
 fn samples_have_no_hidden_lines() {
     for page in pages() {
