@@ -69,9 +69,9 @@ mod unknown_fields;
 pub use exact::Exact;
 pub use history::History;
 pub(crate) use hosted::define;
-#[cfg(feature = "cli")]
-pub(crate) use hosted::define_as;
 pub use hosted::hosted;
+#[cfg(feature = "cli")]
+pub(crate) use hosted::{define_as, hosted_as};
 pub use room::Room;
 #[cfg(feature = "gateway")]
 pub(crate) use saved_check::SavedCheck;

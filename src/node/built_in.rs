@@ -3,12 +3,16 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::{
-    config::{BuiltIn, ConfigError, RoomSpec},
+    config::{BuiltIn, ConfigError, RoomSpec, ScriptSpec},
     fault::NodeFault,
+    script::ScriptRoom,
     sync::{RulesByType, SyncRoom},
 };
 use crate::{
-    game::{Room, define_as, definition::Settings},
+    game::{
+        Room, define_as,
+        definition::{Definition, Settings, Versions},
+    },
     matchmaking::{Queue, SEATS_MAX, SkillMatcher},
     model::{RoomKind, RoomType},
     registry::limits::ROOM_TYPES_MAX,
@@ -36,14 +40,32 @@ pub(super) fn define(server: &Server, specs: &Specs, mut queues: Vec<(String, Qu
     queues.into_iter().chain(own_queues).try_for_each(define).map_err(|error| NodeFault::Other(error.to_string()))
 }
 
-fn define_type(server: &Server, room_type: &RoomType, spec: &RoomSpec) -> Result<(), InvalidRoomType> {
+pub(super) fn define_type(server: &Server, room_type: &RoomType, spec: &RoomSpec) -> Result<(), InvalidRoomType> {
     let (name, config, saving) = (room_type.as_str(), spec.config.clone(), spec.saving);
     server.manager().set_clients_may_create(room_type.clone(), spec.clients_may_create);
     match (&spec.kind, config.tick_rate) {
         (BuiltIn::Relay, _) => server.define(name, config, move || RelayRoom::new(saving)),
         (BuiltIn::Sync(_), 0) => define_sync::<SyncRoom<false>>(server, name, config, spec),
         (BuiltIn::Sync(_), rate) => define_sync::<SyncRoom<true>>(server, name, config.patch_rate(rate), spec),
+        (BuiltIn::Script(script), _) => {
+            let definition = script_definition(spec, script);
+            server.manager().set_beside_other_seats(room_type.clone(), script.is_beside_other_seats);
+            server.check_saved_at_start(name, Arc::clone(&definition));
+            define_as(server.manager(), name, room_kind(spec), config, definition)
+        }
     }
+}
+
+pub(super) fn script_definition(spec: &RoomSpec, script: &ScriptSpec) -> Arc<dyn Definition<ScriptRoom>> {
+    let settings = Settings {
+        saving: spec.saving,
+        has_steps: script.has_steps,
+        takes_steps: script.has_steps,
+        // Like the script's bytecode, they stay until the process ends.
+        shown_timers: script.shown_timers.iter().map(|name| &*name.clone().leak()).collect::<Vec<_>>().leak(),
+        versions: Versions::of(&spec.config),
+    };
+    script.script.definition(settings, script.decimals)
 }
 
 fn define_sync<R: Room>(

@@ -24,7 +24,24 @@ mod key_proxy;
 mod key_refresh;
 mod login;
 mod logs;
+mod reload;
 mod renewal;
+// The targets are those of rquickjs in Cargo.toml.
+#[cfg_attr(
+    not(all(
+        feature = "scripts",
+        any(target_arch = "x86_64", target_arch = "aarch64"),
+        target_endian = "little",
+        target_abi = "",
+        any(
+            target_os = "macos",
+            all(windows, target_vendor = "pc"),
+            all(target_os = "linux", target_vendor = "unknown", any(target_env = "gnu", target_env = "musl"))
+        )
+    )),
+    path = "without_scripts.rs"
+)]
+mod script;
 mod secret_check;
 mod settings_check;
 mod shutdown;
@@ -165,7 +182,10 @@ impl Node {
         // block neither this task nor, by the lock of `stdout`, the exit.
         let line = format!("ready server={server_id} gateway={gateway} ops={ops}\n");
         spawn(threads::blocking(move || files::duplicate(std::io::stdout())?.write_all(line.as_bytes())));
-        self.server.ended().await.map_err(|error| NodeFault::Backend(error.to_string()))?;
+        tokio::select! {
+            ended = self.server.ended() => ended.map_err(|error| NodeFault::Backend(error.to_string()))?,
+            never = reload::follow_scripts(&self.server, &config.rooms) => match never {},
+        }
         Ok(Duration::ZERO)
     }
 

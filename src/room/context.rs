@@ -330,6 +330,13 @@ impl RoomContext {
         self.core.shared.required()
     }
 
+    /// Moves the context out for the time of a hook, and leaves a blank one of the same room.
+    #[allow(dead_code, reason = "only for scripts, which some builds lack")]
+    pub(crate) fn take(&mut self) -> Self {
+        let blank = Self::new(Arc::clone(&self.core), Arc::clone(&self.adapter), Arc::clone(&self.waker));
+        std::mem::replace(self, blank)
+    }
+
     /// Sends the same message to several connections.
     pub(crate) fn send_to(&self, connections: Vec<Connection>, message: &Outgoing) {
         if !connections.is_empty() {

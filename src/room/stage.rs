@@ -42,6 +42,28 @@ impl Stage {
             Some(key) => (RoomType::of_named("test")?, RoomId::named("test", key)?),
             None => (RoomType::new("test")?, RoomId::new("test-1")?),
         };
+        Self::of_room(room_type, room_id, config, clock, shared)
+    }
+
+    /// Creates a context with the id, metadata and players of a running room.
+    #[cfg(feature = "cli")]
+    pub(crate) fn like(room: &super::RoomHandle, config: RoomConfig) -> Result<Self, InvalidId> {
+        let RoomCore { saved_type, room_id, clock, .. } = room.core();
+        let mut stage = Self::of_room(saved_type.clone(), room_id.clone(), config, clock.clone(), Arc::default())?;
+        stage.set_metadata(room.metadata());
+        for player in room.players() {
+            stage.enter(player.id().clone(), player.data(), player.team()).0.set_login(player.kept_login());
+        }
+        Ok(stage)
+    }
+
+    fn of_room(
+        room_type: RoomType,
+        room_id: RoomId,
+        config: RoomConfig,
+        clock: Clock,
+        shared: Arc<SharedValues>,
+    ) -> Result<Self, InvalidId> {
         let room = NewRoom::new(room_type, config.spec());
         let owner = ServerRegistration::new(&NewServer::new(ServerId::new("test")?, "", 0), Epoch(1), 0);
         let record = RoomRegistration::new(room_id, &room, &owner, Epoch(1), 0);

@@ -1,4 +1,4 @@
-//! Polls files for changes, so that secrets and certificates can be reloaded at runtime.
+//! Polls files for changes, so that secrets, certificates and scripts can be reloaded at runtime.
 
 use std::{
     fmt,
@@ -24,24 +24,29 @@ type Contents = Vec<Option<Vec<u8>>>;
 #[derive(Clone)]
 pub(crate) struct ChangingFiles {
     paths: Arc<[PathBuf]>,
+    interval: Duration,
+    bytes_max: u64,
     known: Contents,
 }
 
 impl ChangingFiles {
     /// Records the current contents. Call this before loading the files, so that no change is missed.
     pub(crate) fn new(paths: impl IntoIterator<Item = PathBuf>) -> Self {
-        let paths: Arc<[PathBuf]> = paths.into_iter().collect();
-        Self { known: contents(&paths), paths }
+        Self::with_limits(paths.into_iter().collect(), POLL_INTERVAL, BYTES_MAX)
+    }
+
+    pub(crate) fn with_limits(paths: Arc<[PathBuf]>, interval: Duration, bytes_max: u64) -> Self {
+        Self { known: contents(&paths, bytes_max), paths, interval, bytes_max }
     }
 
     /// Waits for a change. The new contents must be equal in two consecutive polls, to skip partial writes.
     pub(crate) async fn changed(&mut self) {
         let mut last = None;
         loop {
-            sleep(POLL_INTERVAL).await;
-            let paths = Arc::clone(&self.paths);
+            sleep(self.interval).await;
+            let (paths, bytes_max) = (Arc::clone(&self.paths), self.bytes_max);
             // This only fails while the runtime shuts down.
-            let Ok(found) = threads::blocking(move || contents(&paths)).await else { continue };
+            let Ok(found) = threads::blocking(move || contents(&paths, bytes_max)).await else { continue };
             if found != self.known && last.as_ref() == Some(&found) {
                 self.known = found;
                 return;
@@ -58,10 +63,10 @@ impl fmt::Debug for ChangingFiles {
     }
 }
 
-fn contents(paths: &[PathBuf]) -> Contents {
+fn contents(paths: &[PathBuf], bytes_max: u64) -> Contents {
     let read = |path: &PathBuf| -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
-        File::open(path)?.take(BYTES_MAX).read_to_end(&mut bytes)?;
+        File::open(path)?.take(bytes_max).read_to_end(&mut bytes)?;
         Ok(bytes)
     };
     // Skip pipes: reading one here would consume its data.

@@ -104,8 +104,8 @@ pub(crate) struct NodeArguments {
     #[arg(long, help_heading = "Cluster security", env = "ROOMRAFT_KEY", value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
     /// A room type to serve: `NAME=relay[,max_players=4,tick_rate=0,reconnect_grace_ms=10000,auto_dispose=true,copy_rate=10,snapshot_interval_ms=30000,clients_may_create=true]`;
-    /// or `NAME=sync` with these and the settings in src/guide/sync.md; repeatable, or separated by `;`. Without it, `dev`
-    /// also serves `sync=sync` [default: relay=relay]
+    /// or `NAME=sync` with these and the settings in src/guide/sync.md; or `NAME=FILE.js` for the rules in a script, with
+    /// those in src/guide/scripts.md; repeatable, or separated by `;`. Without it, `dev` also serves `sync=sync` [default: relay=relay]
     #[arg(long, help_heading = "Server", env = "ROOMRAFT_ROOM", value_name = "NAME=KIND", value_delimiter = ';')]
     #[serde(deserialize_with = "one_or_many")]
     pub(crate) room: Option<Vec<String>>,
@@ -124,8 +124,8 @@ pub(crate) struct NodeArguments {
     /// Maximum rooms on this server [default: 100]
     #[arg(long, help_heading = "Server", env = "ROOMRAFT_CAPACITY", value_name = "N", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) capacity: Option<i64>,
-    /// The game's release number, which grows with each release, such as the time of its commit [default: the binary's
-    /// modification time, in seconds since 1970]
+    /// The game's release number, which grows with each release, such as the time of its commit [default: the latest
+    /// modification time of the binary and its scripts, in seconds since 1970]
     #[arg(long, help_heading = "Server", env = "ROOMRAFT_GAME_RELEASE", value_name = "N", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) game_release: Option<i64>,
     /// The backend: raft, memory or redis [default: redis with --redis-url, otherwise raft; memory for a game without

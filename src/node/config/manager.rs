@@ -21,6 +21,7 @@ impl NodeArguments {
         &self,
         server_id: ServerId,
         gateway: &GatewayConfig,
+        script_release: u64,
     ) -> Result<ManagerOptions, ConfigError> {
         let default = ManagerOptions::default();
         Ok(ManagerOptions {
@@ -53,7 +54,12 @@ impl NodeArguments {
             )?,
             enable_failover: self.enable_failover.unwrap_or(default.enable_failover),
             capacity: number("capacity", self.capacity, default.capacity, 1..=1_000_000)?,
-            release: number("game-release", self.game_release, default.release, 0..=crate::model::SAFE_INTEGER_MAX)?,
+            release: number(
+                "game-release",
+                self.game_release,
+                default.release.max(script_release),
+                0..=crate::model::SAFE_INTEGER_MAX,
+            )?,
             place: place(self)?,
             router: Arc::new(router(self)?),
             ..default

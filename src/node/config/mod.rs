@@ -1,7 +1,7 @@
 //! Node configuration. In order of precedence: flags, environment variables, the TOML file, defaults.
 //!
 //! Each error is a [`ConfigError`]: one line that names the flag or key and how to fix it. This module
-//! reads the TOML file, secrets, keys and Redis's PEM files, and looks at the folder of `--serve`. It opens no other files and no sockets.
+//! reads the TOML file, scripts, secrets, keys and Redis's PEM files, and looks at the folder of `--serve`. It opens no other files and no sockets.
 
 mod arguments;
 mod dev;
@@ -17,6 +17,8 @@ mod redis;
 mod redis_arguments;
 mod room_setting;
 mod rooms;
+mod script_outline;
+mod script_spec;
 mod secret;
 mod served_folder;
 mod setting_flaw;
@@ -39,7 +41,8 @@ pub(crate) use self::{
     error::{ConfigError, clap_line, one_line},
     login::{KeySource, Login},
     redis_arguments::RedisArguments,
-    rooms::{BuiltIn, RoomSpec},
+    rooms::{BuiltIn, RoomSpec, room},
+    script_spec::ScriptSpec,
     secret::{is_from_command_line, ops_token, secret},
     setting_flaw::SettingFlaw,
     values::host_port,
@@ -157,7 +160,7 @@ impl NodeConfig {
             } else {
                 Self::for_game(given.clone(), seats, findings.clone())?
             };
-            Ok(Self { served_folder: served_folder(&given, file.as_deref(), &config.backend)?, ..config })
+            Ok(Self { served_folder: served_folder(&given, file.as_deref(), &config)?, ..config })
         });
         config.map_err(|error| findings.explain(&error))
     }
@@ -207,7 +210,7 @@ impl NodeConfig {
         let server_id = server_id(given.server_id.as_deref())?;
         let usual: &[&str] = if given.dev.is_some() { &["relay=relay", "sync=sync"] } else { &["relay=relay"] };
         let usual = || usual.iter().map(ToString::to_string).collect();
-        let rooms = rooms(&split(given.room.as_deref(), ';').unwrap_or_else(usual))?;
+        let rooms = rooms(&split(given.room.as_deref(), ';').unwrap_or_else(usual), given.dev.is_some())?;
         let mut gateway = gateway(given)?;
         let ops = socket("ops", given.ops.as_deref(), loopback(9400))?;
         if given.dev.is_some() {
@@ -226,6 +229,7 @@ impl NodeConfig {
             let seats = rooms.values().map(|spec| spec.config.max_players).fold(seats, u32::max);
             gateway.player_data_bytes_max = player_data_share(gateway.player_data_bytes_max, snapshot, seats);
         }
+        let script_release = rooms.values().filter_map(|spec| Some(spec.script()?.release)).max().unwrap_or(0);
         let room_limit = |limit| number("rooms-per-address", Some(limit), 0, 0..=1_000_000);
         Ok(Self {
             rooms_per_address: given.rooms_per_address.map(room_limit).transpose()?,
@@ -237,7 +241,7 @@ impl NodeConfig {
             relay,
             states_own_address: given.listen.is_some() || given.advertise.is_some() || given.relay.is_some(),
             fast_failover,
-            manager: given.manager_options(server_id, &gateway)?,
+            manager: given.manager_options(server_id, &gateway, script_release)?,
             gateway,
             served_folder: None,
             log_format: choice(

@@ -40,6 +40,11 @@ impl Setting<'_> {
         range.ok_or_else(|| self.refuse(format!("give a number from {least} to {most}, or a range such as 2-8")))
     }
 
+    /// Reads `turn+round`.
+    pub(super) fn names(&self) -> Vec<String> {
+        self.value.split_terminator('+').map(str::to_owned).collect()
+    }
+
     fn refuse(&self, fix: String) -> Flaw {
         (format!("{} cannot be {:?}", self.key, self.value), fix)
     }

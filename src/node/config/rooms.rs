@@ -1,10 +1,12 @@
-//! Parses `--room`: the types that run a built-in room.
+//! Parses `--room`: the types that run a built-in room or a script.
 
 use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
 
 use super::{
     ConfigError,
     room_setting::{Flaw, Setting, flaw},
+    script_outline::camel_case,
+    script_spec::ScriptSpec,
 };
 use crate::{
     model::RoomType,
@@ -12,12 +14,14 @@ use crate::{
     room::{RoomConfig, SaveConfig},
 };
 
-const ROOM_FORM: &str = "write NAME=relay or NAME=sync, and then any settings, such as arena=relay,max_players=8";
+const ROOM_FORM: &str =
+    "write NAME=relay, NAME=sync or NAME=FILE.js, and then any settings, such as arena=relay,max_players=8";
 const RELAY_KEYS: &str =
     "max_players, tick_rate, reconnect_grace_ms, auto_dispose, clients_may_create, copy_rate, snapshot_interval_ms";
 /// The further keys of all other kinds.
 const GAME_KEYS: &str = "spectators, named, sleep_after_ms, expire_after_ms, match_size, teams";
 const SYNC_KEYS: &str = "host_wait_ms, shared_writers";
+const SCRIPT_KEYS: &str = "patch_rate, steps, shown_timers, state_version, readable_by, beside_other_seats, decimals";
 const DAY_MS: u64 = 86_400_000;
 /// The default for named rooms. Otherwise each key that was ever used would keep a place on a server.
 const NAMED_SLEEP_AFTER: Duration = Duration::from_mins(1);
@@ -42,14 +46,14 @@ pub(crate) struct RoomSpec {
 pub(crate) enum BuiltIn {
     Relay,
     Sync(Rules),
+    Script(ScriptSpec),
 }
 
 /// Parses all `--room` values into room types.
-pub(crate) fn rooms(texts: &[String]) -> Result<BTreeMap<RoomType, RoomSpec>, ConfigError> {
+pub(crate) fn rooms(texts: &[String], is_dev: bool) -> Result<BTreeMap<RoomType, RoomSpec>, ConfigError> {
     let mut rooms = BTreeMap::new();
     for text in texts {
-        let (name, spec) =
-            room(text).map_err(|(problem, fix)| ConfigError::flag("room", format!("{text:?}: {problem}"), fix))?;
+        let (name, spec) = room(text, is_dev).map_err(|problem| ConfigError::new(&format!("--room: {problem}")))?;
         if rooms.insert(name, spec).is_some() {
             return Err(ConfigError::flag("room", format!("{text:?} names a room type twice"), "name each once"));
         }
@@ -60,21 +64,30 @@ pub(crate) fn rooms(texts: &[String]) -> Result<BTreeMap<RoomType, RoomSpec>, Co
     Ok(rooms)
 }
 
-fn room(text: &str) -> Result<(RoomType, RoomSpec), Flaw> {
+/// Parses one value, and loads its script.
+pub(crate) fn room(text: &str, is_dev: bool) -> Result<(RoomType, RoomSpec), String> {
+    let line = |(problem, fix): Flaw| format!("{text:?}: {problem}: {fix}");
+    let malformed = |problem: &str| line(flaw(problem, ROOM_FORM));
     let mut parts = text.split(',').map(str::trim);
-    let (name, kind) = parts.next().unwrap_or_default().split_once('=').ok_or_else(|| flaw("no kind", ROOM_FORM))?;
-    let name = RoomType::new(name.trim()).map_err(|error| flaw(error.to_string(), ROOM_FORM))?;
-    let mut spec = match kind.trim() {
-        "relay" => RoomSpec::new(BuiltIn::Relay),
-        "sync" => RoomSpec::new(BuiltIn::Sync(Rules::default())),
-        _ => return Err(flaw(format!("unknown room kind {kind:?}"), "the kinds are relay and sync")),
-    };
+    let (name, kind) = parts.next().unwrap_or_default().split_once('=').ok_or_else(|| malformed("no kind"))?;
+    let name = RoomType::new(name.trim()).map_err(|error| malformed(&error.to_string()))?;
+    let mut spec = RoomSpec::new(match kind.trim() {
+        "relay" => BuiltIn::Relay,
+        "sync" => BuiltIn::Sync(Rules::default()),
+        file if ScriptSpec::is_script(file) => BuiltIn::Script(ScriptSpec::load(file, text, is_dev)?),
+        _ => return Err(line(flaw(format!("unknown room kind {kind:?}"), "the kinds are relay and sync, or FILE.js"))),
+    });
+    spec.set_from_script().map_err(line)?;
     for part in parts {
-        let (key, value) = part.split_once('=').ok_or_else(|| flaw(format!("{part:?} is no key=value"), ROOM_FORM))?;
-        spec.set(&Setting { key: key.trim(), value: value.trim() })?;
+        let (key, value) = part.split_once('=').ok_or_else(|| malformed(&format!("{part:?} is no key=value")))?;
+        spec.set(&Setting { key: key.trim(), value: value.trim() }).map_err(line)?;
     }
-    spec.complete()?;
+    spec.complete().map_err(|flaw| line(if spec.script().is_some() { as_in_script(flaw) } else { flaw }))?;
     Ok((name, spec))
+}
+
+fn as_in_script((problem, fix): Flaw) -> Flaw {
+    (camel_case(&problem), camel_case(&fix))
 }
 
 impl BuiltIn {
@@ -83,6 +96,7 @@ impl BuiltIn {
         match self {
             Self::Relay => ("relay", RELAY_KEYS.to_owned()),
             Self::Sync(_) => ("sync", [RELAY_KEYS, SYNC_KEYS, GAME_KEYS].join(", ")),
+            Self::Script(_) => ("a script", [RELAY_KEYS, GAME_KEYS, SCRIPT_KEYS].join(", ")),
         }
     }
 
@@ -97,6 +111,7 @@ impl RoomSpec {
         let (max_players, grace_seconds) = match kind {
             BuiltIn::Relay => (4, 10),
             BuiltIn::Sync(_) => (8, 10),
+            BuiltIn::Script(_) => (8, 60),
         };
         Self {
             kind,
@@ -109,6 +124,16 @@ impl RoomSpec {
             sleep_after: None,
             expire_after: None,
         }
+    }
+
+    pub(crate) fn script(&self) -> Option<&ScriptSpec> {
+        if let BuiltIn::Script(script) = &self.kind { Some(script) } else { None }
+    }
+
+    fn set_from_script(&mut self) -> Result<(), Flaw> {
+        let Some(script) = self.script() else { return Ok(()) };
+        let settings = script.outline().settings(&self.kind.keys().1)?;
+        settings.iter().try_for_each(|(key, value)| self.set(&Setting { key, value })).map_err(as_in_script)
     }
 
     fn set(&mut self, setting: &Setting) -> Result<(), Flaw> {
@@ -136,6 +161,15 @@ impl RoomSpec {
             ("shared_writers", BuiltIn::Sync(rules)) => {
                 rules.only_host_writes_shared = setting.either("host", "all")?
             }
+            ("patch_rate", BuiltIn::Script(_)) => config.patch_rate = setting.whole(1..=1000)?,
+            ("state_version", BuiltIn::Script(_)) => config.state_version = setting.whole(0..=u32::MAX)?,
+            ("readable_by", BuiltIn::Script(_)) => config.readable_by = Some(setting.whole(0..=u32::MAX)?),
+            ("steps", BuiltIn::Script(own)) => own.has_steps = setting.either("true", "false")?,
+            ("shown_timers", BuiltIn::Script(own)) => own.shown_timers = setting.names(),
+            ("beside_other_seats", BuiltIn::Script(own)) => {
+                own.is_beside_other_seats = setting.either("true", "false")?
+            }
+            ("decimals", BuiltIn::Script(own)) => own.decimals = Some(setting.whole(0..=2)?),
             (key, kind) => return Err(kind.unknown_key(key)),
         }
         Ok(())
@@ -145,8 +179,10 @@ impl RoomSpec {
     fn complete(&mut self) -> Result<(), Flaw> {
         self.check_queue()?;
         let sleep_after = self.sleep_after.or(self.is_named.then_some(NAMED_SLEEP_AFTER));
-        if let BuiltIn::Sync(rules) = &mut self.kind {
-            rules.outlives_players = sleep_after.is_some() || !self.config.auto_dispose;
+        match &mut self.kind {
+            BuiltIn::Relay => {}
+            BuiltIn::Sync(rules) => rules.outlives_players = sleep_after.is_some() || !self.config.auto_dispose,
+            BuiltIn::Script(script) => script.check(&self.config, self.is_named)?,
         }
         self.saving = match (sleep_after, self.expire_after) {
             (None, None) => self.saving,
@@ -180,9 +216,11 @@ mod tests {
 
     #[test]
     fn a_room_type_is_read_with_its_options() {
-        let rooms =
-            rooms(&["arena=relay,max_players=8,auto_dispose=false,copy_rate=0,snapshot_interval_ms=500".to_owned()])
-                .unwrap();
+        let rooms = rooms(
+            &["arena=relay,max_players=8,auto_dispose=false,copy_rate=0,snapshot_interval_ms=500".to_owned()],
+            false,
+        )
+        .unwrap();
         let saving = SaveConfig::new().copy_rate(0).snapshot_interval(Duration::from_millis(500));
         let config = RoomConfig::new().max_players(8).auto_dispose(false).reconnect_grace(Duration::from_secs(10));
         let spec = &rooms[&RoomType::new("arena").unwrap()];
@@ -202,7 +240,7 @@ mod tests {
             ("arena=relay,auto_dispose=perhaps", "auto_dispose"),
             ("arena=relay,,", "no key=value"),
         ] {
-            let error = rooms(&[text.to_owned()]).unwrap_err().to_string();
+            let error = rooms(&[text.to_owned()], false).unwrap_err().to_string();
             assert!(error.starts_with("--room: ") && error.contains(word), "{text}: {error}");
         }
     }

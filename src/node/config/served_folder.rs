@@ -2,21 +2,21 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{Backend, ConfigError, NodeArguments};
+use super::{Backend, ConfigError, NodeArguments, NodeConfig, RoomSpec};
 use crate::node::folder::would_serve;
 
 /// `config` is the file of `--config`, which the merged settings no longer name.
 pub(super) fn served_folder(
     given: &NodeArguments,
     config: Option<&Path>,
-    backend: &Backend,
+    node: &NodeConfig,
 ) -> Result<Option<PathBuf>, ConfigError> {
     let Some(root) = &given.serve else { return Ok(None) };
     let unusable = |problem: &dyn std::fmt::Display| {
         ConfigError::flag("serve", format!("{}: {problem}", root.display()), "name the folder that has index.html")
     };
     root.read_dir().map_err(|error| unusable(&error))?;
-    let data_dir = match backend {
+    let data_dir = match &node.backend {
         Backend::Raft(raft, _) => Some(&*raft.data_dir),
         Backend::Redis(_, data_dir) => Some(&**data_dir),
         Backend::Memory(_) => None,
@@ -31,7 +31,9 @@ pub(super) fn served_folder(
         ("config", config),
         ("data-dir", data_dir),
     ];
-    for (flag, path) in private.into_iter().filter_map(|(flag, path)| Some((flag, path?))) {
+    let scripts = node.rooms.values().filter_map(RoomSpec::script).flat_map(|spec| spec.script.files());
+    let private = private.into_iter().filter_map(|(flag, path)| Some((flag, path?)));
+    for (flag, path) in private.chain(scripts.map(|path| ("room", path.as_path()))) {
         if would_serve(root, path).map_err(|error| unusable(&error))? {
             let problem = format!("everybody could download {} (--{flag})", path.display());
             return Err(ConfigError::flag("serve", problem, "put the page into a folder of its own, and serve that"));

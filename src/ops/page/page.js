@@ -309,7 +309,20 @@ async function showRoom() {
   }));
   replace("room-actions", mayAct() ? actions(room) : [make("small", "Enter the operators' token to make changes.")]);
   at("room-live-section").hidden = !live;
-  if (live) replace("room-live", [live.error ?? JSON.stringify(live.state, null, 2)]);
+  if (live) replace("room-live", [live.error ?? stateText(live.state)]);
+}
+
+/** Indents a saved state, including that of a script, which is saved as one string.
+ * @param {unknown} state */
+function stateText(state) {
+  return JSON.stringify(state, (key, value) => {
+    if (key !== "state" || !value?.fields || typeof value.json !== "string") return value;
+    try {
+      return { ...value, json: JSON.parse(value.json) };
+    } catch {
+      return value;
+    }
+  }, 2);
 }
 
 /** What an operator can do with a room.
@@ -325,7 +338,7 @@ function actions(room) {
     button("Show snapshot", async () => {
       const saved = await order("state", { id });
       if (!saved) return;
-      at("room-state").textContent = JSON.stringify(saved, null, 2);
+      at("room-state").textContent = stateText(saved);
       at("room-state").hidden = false;
     }),
     ...(room.failure ? [button("Retry restore", () => order("retry", { id }))] : []),

@@ -17,6 +17,12 @@ pub(crate) fn cpu_time() -> Option<Duration> {
     Some(super::read_clock(ClockId::ProcessCPUTime))
 }
 
+/// The CPU time that the calling thread has used.
+#[allow(dead_code, reason = "only for scripts, which some builds lack")]
+pub(crate) fn thread_cpu_time() -> Duration {
+    super::read_clock(ClockId::ThreadCPUTime)
+}
+
 /// How many files and sockets this process may open; `None` if there is no limit.
 pub(crate) fn open_files_limit() -> Option<u64> {
     getrlimit(Resource::Nofile).current

@@ -11,6 +11,12 @@ pub(crate) fn cpu_time() -> Option<Duration> {
     None
 }
 
+/// Also counts the time in which the thread waits.
+#[allow(dead_code, reason = "only for scripts, which some builds lack")]
+pub(crate) fn thread_cpu_time() -> Duration {
+    super::boot_time()
+}
+
 pub(crate) fn open_files_limit() -> Option<u64> {
     None
 }

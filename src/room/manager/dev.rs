@@ -21,6 +21,14 @@ impl DistributedRoomManager {
         Ok(self.room(room_id).ok_or(RoomError::Ended)?.inspect().await?.state)
     }
 
+    /// Saves a local room, and starts it again with the current definition of its type. Its players reconnect.
+    #[cfg(feature = "cli")]
+    pub(crate) async fn restart(&self, room: &crate::room::RoomHandle) {
+        room.stop(crate::room::actor::Stop::Park);
+        room.wait_until_ended().await;
+        self.parts.hosting.compare_now.notify_one();
+    }
+
     /// Simulates a failover of a local room: a new epoch fences its task, and a new task restores the last snapshot.
     pub(crate) async fn crash(&self, room_id: &RoomId) -> Result<(), OrderError> {
         let running = self.server_epoch().zip(self.room(room_id));

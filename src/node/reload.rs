@@ -1,0 +1,69 @@
+//! In `dev`, loads a script again when it changes, and restarts its rooms from their current state.
+
+use std::{collections::BTreeMap, convert::Infallible, panic::AssertUnwindSafe};
+
+use futures_util::FutureExt;
+
+use super::{
+    built_in::{define_type, script_definition},
+    config::{self, RoomSpec},
+};
+use crate::{
+    game::hosted_as,
+    model::RoomType,
+    room::{RoomError, RoomHandle, RoomHooks, Stage},
+    server::Server,
+    util::{task::join_all, threads},
+};
+
+pub(super) async fn follow_scripts(server: &Server, specs: &BTreeMap<RoomType, RoomSpec>) -> Infallible {
+    join_all(specs.iter().map(|(room_type, spec)| follow(server, room_type, spec))).await;
+    std::future::pending().await
+}
+
+async fn follow(server: &Server, room_type: &RoomType, first: &RoomSpec) {
+    let Some(script) = first.script() else { return };
+    let Some(mut changes) = script.changes.clone() else { return };
+    loop {
+        changes.changed().await;
+        match reload(server, first, script.text.clone()).await {
+            Ok(()) => tracing::info!(%room_type, "the script is loaded again"),
+            Err(problem) => tracing::error!(%room_type, "the last good script keeps running: {problem}"),
+        }
+    }
+}
+
+async fn reload(server: &Server, first: &RoomSpec, text: String) -> Result<(), String> {
+    let loaded = threads::blocking(move || config::room(&text, true)).await;
+    let (room_type, spec) = loaded.map_err(|error| error.to_string())??;
+    if (spec.is_named, &spec.match_size, spec.teams) != (first.is_named, &first.match_size, first.teams) {
+        return Err("start dev again to change named, matchSize or teams".to_owned());
+    }
+    define_type(server, &room_type, &spec).map_err(|error| error.to_string())?;
+    let rooms = server.manager().rooms_by_type(&room_type);
+    join_all(rooms.iter().map(|room| restart(server, room, &spec))).await;
+    Ok(())
+}
+
+async fn restart(server: &Server, room: &RoomHandle, spec: &RoomSpec) {
+    match try_restore(room, spec).await {
+        Ok(()) => server.manager().restart(room).await,
+        Err(RoomError::Ended) => {}
+        Err(error) => tracing::error!(room = %room.id(), "this room keeps its former script: {error}"),
+    }
+}
+
+/// Restores a copy of the room, whose output goes nowhere. `dev` would drop a room that fails to restore.
+async fn try_restore(room: &RoomHandle, spec: &RoomSpec) -> Result<(), RoomError> {
+    let Some(script) = spec.script() else { return Ok(()) };
+    let mut state = room.inspect().await?.state;
+    // Nothing is to be sent again.
+    state.as_object_mut().and_then(|state| state.remove("requests"));
+    let mut stage = Stage::like(room, spec.config.clone()).map_err(|error| error.to_string())?;
+    let mut copy = hosted_as(script_definition(spec, script));
+    let trial = async {
+        copy.restore(&mut stage.context, state).await?;
+        copy.try_save(&stage.context).map(drop)
+    };
+    AssertUnwindSafe(trial).catch_unwind().await.unwrap_or_else(|_| Err("the new one exceeds a limit".into()))
+}

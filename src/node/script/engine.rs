@@ -1,0 +1,174 @@
+//! One QuickJS runtime, which runs the functions of `host.js` within the limits.
+
+use std::{cell::Cell, sync::Arc};
+
+use rquickjs::{
+    Context, Ctx, Function, IntoJs, Module, Object, Runtime, Value, allocator::RustAllocator, function::Rest,
+    loader::bundle::Bundle,
+};
+use serde::Serializer;
+use tracing::Level;
+
+use super::{
+    calls::HookScope,
+    fault::{Fault, FaultKind, OrFault},
+    limits::{HookUsage, MEMORY_BYTES_MAX, STACK_BYTES_MAX},
+    program::{GLOBALS, HOST, Program, RULES},
+    walk::{self, Mode},
+};
+use crate::{model::RoomId, room::Player};
+
+/// An argument of a function of `host.js`.
+#[derive(Clone, Copy)]
+pub(super) enum Argument<'a> {
+    Undefined,
+    Number(f64),
+    Flag(bool),
+    Text(&'a str),
+    Json(&'a str),
+    /// A function that says whether this player is connected.
+    IsConnected(&'a Player),
+}
+
+pub(super) struct Engine {
+    context: Context,
+    program: Arc<Program>,
+    pub(super) room: Option<RoomId>,
+    pub(super) scope: Arc<HookScope>,
+    /// Such an engine may be left in any state, and runs nothing more.
+    is_out_of_memory: Cell<bool>,
+    /// The checks of the state that have found nothing so far.
+    checks: Cell<[Option<Mode>; 2]>,
+}
+
+impl Engine {
+    /// Runs the script's module. `room` is for the log.
+    pub(super) fn start(program: &Arc<Program>, room: Option<RoomId>) -> Result<Self, Fault> {
+        let scope = Arc::<HookScope>::default();
+        let engine = Self {
+            context: new_context(program, Arc::clone(&scope)).map_err(|_| Fault::out_of_memory())?,
+            program: Arc::clone(program),
+            room,
+            scope,
+            is_out_of_memory: Cell::new(false),
+            checks: Cell::new([Mode::FindNulls, Mode::FindShared].map(|mode| program.log.is_dev.then_some(mode))),
+        };
+        engine.enter(|js| engine.load(js).or_fault(js))?;
+        // Only now, since the script's own exception rejects the promise of its import.
+        engine.context.runtime().set_host_promise_rejection_tracker(Some(Box::new(|js, promise, reason, handled| {
+            _ = host(&js, "noteRejection")
+                .and_then(|note| note.call::<_, ()>((promise, reason, handled)))
+                .or_fault(&js);
+        })));
+        Ok(engine)
+    }
+
+    pub(super) fn run(&self, function: &str, arguments: &[Argument]) -> Result<(), Fault> {
+        self.enter(|js| call(js, function, arguments).map(drop))
+    }
+
+    /// Returns the function's result, which errors call `name`. One that is not plain data counts as an exception.
+    pub(super) fn answer(
+        &self,
+        function: &str,
+        arguments: &[Argument],
+        name: &str,
+    ) -> Result<serde_json::Value, Fault> {
+        match self.write(function, arguments, name, Mode::Exact, serde_json::value::Serializer) {
+            Err(fault) if fault.kind == FaultKind::NotData => Err(Fault { kind: FaultKind::Thrown, ..fault }),
+            written => written?.map_err(|error| Fault::new(FaultKind::Thrown, error.to_string())),
+        }
+    }
+
+    /// Serializes the function's result: see [`walk::write`].
+    pub(super) fn write<S: Serializer>(
+        &self,
+        function: &str,
+        arguments: &[Argument],
+        name: &str,
+        mode: Mode,
+        serializer: S,
+    ) -> Result<Result<S::Ok, S::Error>, Fault> {
+        self.enter(|js| walk::write(&call(js, function, arguments)?, name, mode, serializer))
+    }
+
+    /// Returns `room.state` as JSON. In `dev`, it warns of what a restore would change.
+    pub(super) fn state_text(&self) -> Result<String, Fault> {
+        self.enter(|js| {
+            let state = call(js, "currentState", &[])?;
+            let text = walk::json(&state, "state", Mode::Exact)?;
+            let warn = |found: &Fault| self.program.log.console(Level::WARN, self.room.as_ref(), &found.message);
+            let passes = |mode: &Mode| walk::json(&state, "state", *mode).inspect_err(warn).is_ok();
+            self.checks.update(|checks| checks.map(|check| check.filter(passes)));
+            Ok(text)
+        })
+    }
+
+    fn enter<T>(&self, action: impl FnOnce(&Ctx<'_>) -> Result<T, Fault>) -> Result<T, Fault> {
+        if self.is_out_of_memory.get() {
+            return Err(Fault::out_of_memory());
+        }
+        *self.scope.usage.lock() = HookUsage::begin();
+        let outcome = self.context.with(|js| action(&js));
+        self.is_out_of_memory.set(outcome.as_ref().is_err_and(|fault| fault.kind == FaultKind::OutOfMemory));
+        let Some(limit) = self.scope.usage.lock().exceeded else { return outcome };
+        let stack = outcome.err().map(|fault| fault.stack).unwrap_or_default();
+        Err(Fault { stack, ..Fault::new(FaultKind::Stopped, limit) })
+    }
+
+    fn load<'js>(&self, js: &Ctx<'js>) -> rquickjs::Result<()> {
+        let import = |name| Module::import(js, name)?.finish::<Object>();
+        let (program, room, scope) = (Arc::clone(&self.program), self.room.clone(), Arc::clone(&self.scope));
+        let log = move |level: String, text: rquickjs::String<'js>| {
+            walk::text(text).map(|text| program.log.console(level.parse().unwrap_or(Level::INFO), room.as_ref(), &text))
+        };
+        let functions = (Function::new(js.clone(), log)?, Function::new(js.clone(), rand::random::<f64>)?);
+        import(GLOBALS)?.get::<_, Function>("install")?.call::<_, ()>(functions)?;
+        js.store_userdata(import(HOST)?).map_err(|_| rquickjs::Error::Unknown)?;
+        let call = move |js: Ctx<'js>, name: String, arguments: Rest<Value<'js>>| scope.call(&js, &name, &arguments);
+        host(js, "load")?.call((import(RULES)?, Function::new(js.clone(), call)?))
+    }
+}
+
+impl<'js> IntoJs<'js> for Argument<'_> {
+    fn into_js(self, js: &Ctx<'js>) -> rquickjs::Result<Value<'js>> {
+        match self {
+            Self::Undefined => ().into_js(js),
+            Self::Number(number) => number.into_js(js),
+            Self::Flag(flag) => flag.into_js(js),
+            Self::Text(text) => text.into_js(js),
+            Self::Json(json) => js.json_parse(json),
+            Self::IsConnected(player) => {
+                let player = player.clone();
+                Function::new(js.clone(), move || player.connected())?.into_js(js)
+            }
+        }
+    }
+}
+
+fn new_context(program: &Program, scope: Arc<HookScope>) -> rquickjs::Result<Context> {
+    let runtime = Runtime::new_with_alloc(RustAllocator)?;
+    // rquickjs documents this as without effect for our allocator, but QuickJS counts before it allocates. A test
+    // depends on that.
+    runtime.set_memory_limit(MEMORY_BYTES_MAX);
+    runtime.set_max_stack_size(STACK_BYTES_MAX);
+    runtime.set_loader(Bundle(program.modules), Bundle(program.modules));
+    let context = Context::full(&runtime)?;
+    runtime.set_interrupt_handler(Some(Box::new(move || scope.usage.lock().must_stop())));
+    Ok(context)
+}
+
+fn host<'js>(js: &Ctx<'js>, function: &str) -> rquickjs::Result<Function<'js>> {
+    js.userdata::<Object<'js>>().ok_or(rquickjs::Error::Unknown)?.get(function)
+}
+
+/// Also runs the callbacks of the promises that the function has settled, which would otherwise pile up.
+fn call<'js>(js: &Ctx<'js>, function: &str, arguments: &[Argument]) -> Result<Value<'js>, Fault> {
+    let outcome = host(js, function).and_then(|function| function.call((Rest(arguments.to_vec()),))).or_fault(js);
+    if !outcome.as_ref().is_err_and(Fault::is_fatal)
+        && let Err(job) = js.drain_jobs()
+    {
+        return Err(Fault::of(&job.into_value(js).or_fault(js)?));
+    }
+    outcome
+}

@@ -1,0 +1,83 @@
+//! Why a call into a script has failed.
+
+use rquickjs::{Coerced, Ctx, Value};
+
+/// The `name` of the error that `room.refuse` throws.
+const REFUSAL: &str = "roomraft.Refusal";
+/// A message may quote a player's whole input.
+const MESSAGE_BYTES_MAX: usize = 2048;
+
+#[derive(Debug)]
+pub(super) struct Fault {
+    pub(super) kind: FaultKind,
+    pub(super) message: String,
+    /// As the engine has written it. Only for the log.
+    pub(super) stack: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FaultKind {
+    /// The message is meant for the sender.
+    Refused,
+    Thrown,
+    /// A value is not plain data, or too large.
+    NotData,
+    /// A hook has taken too long, or has sent too much.
+    Stopped,
+    OutOfMemory,
+}
+
+impl Fault {
+    pub(super) fn new(kind: FaultKind, message: impl Into<String>) -> Self {
+        let mut message = message.into();
+        message.truncate(message.floor_char_boundary(MESSAGE_BYTES_MAX));
+        Self { kind, message, stack: String::new() }
+    }
+
+    pub(super) fn out_of_memory() -> Self {
+        Self::new(FaultKind::OutOfMemory, "the room has used up its memory")
+    }
+
+    /// Takes the pending exception, which `error` stands for.
+    pub(super) fn caught(js: &Ctx<'_>, error: &rquickjs::Error) -> Self {
+        if js.has_exception() { Self::of(&js.catch()) } else { Self::new(FaultKind::Thrown, error.to_string()) }
+    }
+
+    pub(super) fn of(thrown: &Value<'_>) -> Self {
+        // The engine throws null if it lacks the memory for an error.
+        if thrown.is_null() {
+            return Self::out_of_memory();
+        }
+        let Some(error) = thrown.as_exception() else {
+            return Self::new(FaultKind::Thrown, format!("thrown: {}", coerced(thrown.ctx(), thrown.get())));
+        };
+        let [name, message, stack] = ["name", "message", "stack"].map(|key| coerced(thrown.ctx(), error.get(key)));
+        let fault = match name.as_str() {
+            REFUSAL => Self::new(FaultKind::Refused, message),
+            // Without memory even the message may be missing.
+            "InternalError" if !thrown.is_uncatchable_error() => Self::out_of_memory(),
+            _ => Self::new(FaultKind::Thrown, format!("{name}: {message}")),
+        };
+        Self { stack, ..fault }
+    }
+
+    /// Whether this counts as a panic.
+    pub(super) fn is_fatal(&self) -> bool {
+        !matches!(self.kind, FaultKind::Refused | FaultKind::Thrown)
+    }
+}
+
+pub(super) trait OrFault<T> {
+    fn or_fault(self, js: &Ctx<'_>) -> Result<T, Fault>;
+}
+
+impl<T> OrFault<T> for rquickjs::Result<T> {
+    fn or_fault(self, js: &Ctx<'_>) -> Result<T, Fault> {
+        self.map_err(|error| Fault::caught(js, &error))
+    }
+}
+
+/// The conversion runs the script's own code, and may throw again.
+fn coerced(js: &Ctx<'_>, text: rquickjs::Result<Coerced<rquickjs::String<'_>>>) -> String {
+    text.and_then(|text| text.to_string_lossy()).inspect_err(|_| drop(js.catch())).unwrap_or_default()
+}

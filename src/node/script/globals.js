@@ -1,0 +1,74 @@
+// The globals that scripts expect, and QuickJS lacks.
+
+const LEVELS = { log: "info", info: "info", debug: "info", dir: "info", table: "info", warn: "warn", error: "error" }
+const SHOWN_DEPTH_MAX = 6
+/** Keeps the cost of a line low, whatever is logged. */
+const SHOWN_VALUES_MAX = 500
+const ALTERNATIVES = {
+  setTimeout: "use room.setTimer and onTimer, which survive a crash",
+  setInterval: "use onTick, or room.setTimer and onTimer",
+  clearTimeout: "use room.cancelTimer",
+  clearInterval: "use room.cancelTimer",
+  fetch: 'use room.sendToService("webhook", type, data), and let your backend answer through onRemoteRequest',
+}
+
+/** @param {(level: string, text: string) => void} log @param {() => number} random */
+export function install(log, random) {
+  const console = mapValues(LEVELS, (level) => (/** @type {unknown[]} */ ...values) => {
+    log(level, values.map((value) => (typeof value === "string" ? value : show(value, [], { values: 0 }))).join(" "))
+  })
+  const missing = mapValues(ALTERNATIVES, (alternative, name) => () => {
+    throw new TypeError(`a room has no ${name}: ${alternative}`)
+  })
+  Object.assign(globalThis, missing, { console, structuredClone: (/** @type {unknown} */ value) => clone(value, new Map()) })
+  // Players could predict the engine's own generator from the cards that they have seen.
+  Math.random = random
+}
+
+/** @param {Record<string, string>} table @param {(value: string, name: string) => unknown} change */
+function mapValues(table, change) {
+  return Object.fromEntries(Object.entries(table).map(([name, value]) => [name, change(value, name)]))
+}
+
+/** @param {any} value @param {unknown[]} parents @param {{ values: number }} shown @returns {string} */
+function show(value, parents, shown) {
+  if (typeof value === "string") return JSON.stringify(value)
+  if (typeof value === "function") return "[Function]"
+  if (value instanceof Error) return `${value}\n${value.stack}`
+  if (typeof value !== "object" || value === null || value instanceof Date || value instanceof RegExp) return String(value)
+  if (parents.includes(value)) return "[Circular]"
+  const isList = Symbol.iterator in value && !value.next, parts = [], path = [...parents, value]
+  for (const item of isList ? value : Object.keys(value)) {
+    if (++shown.values > SHOWN_VALUES_MAX || path.length > SHOWN_DEPTH_MAX) {
+      parts.push("…")
+      break
+    }
+    parts.push(isList ? show(item, path, shown) : `${item}: ${show(value[item], path, shown)}`)
+  }
+  const kind = Object.getPrototypeOf(value)?.constructor?.name ?? "Object"
+  return `${["Object", "Array"].includes(kind) ? "" : `${kind} `}${isList ? `[${parts.join(", ")}]` : `{ ${parts.join(", ")} }`}`
+}
+
+/** @param {any} value @param {Map<unknown, unknown>} copies @returns {any} */
+function clone(value, copies) {
+  if (typeof value === "function" || typeof value === "symbol") throw new TypeError(`a ${typeof value} cannot be cloned`)
+  if (typeof value !== "object" || value === null) return value
+  if (copies.has(value)) return copies.get(value)
+  const copy = shallowCopy(value)
+  copies.set(value, copy)
+  if (value instanceof Map) for (const [key, item] of value) copy.set(clone(key, copies), clone(item, copies))
+  else if (value instanceof Set) for (const item of value) copy.add(clone(item, copies))
+  else if (!ArrayBuffer.isView(value)) for (const key of Object.keys(copy)) copy[key] = clone(copy[key], copies)
+  return copy
+}
+
+/** A map or set is left empty. @param {any} value @returns {any} */
+function shallowCopy(value) {
+  if (value instanceof Map) return new Map()
+  if (value instanceof Set) return new Set()
+  if (value instanceof Date) return new Date(value)
+  if (value instanceof RegExp) return new RegExp(value)
+  if (value instanceof Error) return new Error(value.message)
+  const hasSlice = [Array.isArray(value), ArrayBuffer.isView(value), value instanceof ArrayBuffer].includes(true)
+  return hasSlice ? value.slice() : { ...value }
+}

@@ -1,0 +1,67 @@
+//! Runs the rules of `--room NAME=FILE.js` in QuickJS, with one engine for each room.
+//!
+//! ```text
+//! file ─► `program` (bytecode) ─► `engine` ◄─ hooks ── `room` ◄─ the room's task
+//!                                  host.js ── room.send(…) ─► `calls` ─► the room's context
+//!                                     └────── states, views ─► `walk` ─► a serializer
+//! ```
+//! An exception is the error of its hook. Only an exceeded limit counts as a panic, because a panic takes a room back
+//! to its snapshot. The limits guard against bugs: this is no sandbox for a stranger's code.
+
+mod calls;
+mod engine;
+mod fault;
+mod limits;
+mod log;
+mod program;
+mod room;
+mod room_type;
+mod rules;
+mod source_map;
+mod walk;
+
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use serde_json::Value;
+
+pub(super) use self::room::ScriptRoom;
+use self::{engine::Engine, program::Program, room_type::ScriptType, rules::Rules};
+use crate::game::definition::{Definition, Settings};
+
+/// A script that has been compiled, and has run once.
+#[derive(Debug, Clone)]
+pub(crate) struct Script {
+    program: Arc<Program>,
+    outline: Arc<Value>,
+}
+
+impl Script {
+    /// The error names the file, and the line if there is one.
+    pub(super) fn load(path: &Path, is_dev: bool) -> Result<Self, String> {
+        let program = Arc::new(Program::compile(path, is_dev)?);
+        let outline = Engine::start(&program, None).and_then(|engine| {
+            let outline = engine.answer("outline", &[], "the script")?;
+            engine.state_text()?;
+            Ok(Arc::new(outline))
+        });
+        Ok(Self { outline: outline.map_err(|fault| program.explain(&fault))?, program })
+    }
+
+    /// The script and its source map.
+    pub(super) fn files(&self) -> &[PathBuf] {
+        &self.program.files
+    }
+
+    /// What the script defines: see `outline` in `host.js`.
+    pub(super) fn outline(&self) -> &Value {
+        &self.outline
+    }
+
+    pub(super) fn definition(&self, settings: Settings, decimals: Option<u8>) -> Arc<dyn Definition<ScriptRoom>> {
+        let rules = Arc::new(Rules::new(Arc::clone(&self.program), &self.outline, decimals));
+        Arc::new(ScriptType { rules, settings })
+    }
+}

@@ -1,0 +1,89 @@
+//! Compiles a script once for all its rooms.
+
+use std::{
+    fmt,
+    path::{Path, PathBuf},
+};
+
+use rquickjs::{Context, Module, Runtime, WriteOptions};
+
+use super::{
+    fault::{Fault, OrFault},
+    limits::STACK_BYTES_MAX,
+    log::ScriptLog,
+    source_map::SourceMap,
+};
+use crate::util::saved_text::text_file;
+
+pub(super) const GLOBALS: &str = "roomraft:globals";
+pub(super) const HOST: &str = "roomraft:host";
+pub(super) const RULES: &str = "roomraft:rules";
+/// What the engine says about a script that is not one ES module.
+const NEEDS_BUNDLING: [&str; 5] =
+    ["could not load module", "no default export", "require is not", "module is not", "exports is not"];
+
+/// The bytecode of each module. Only static bytecode can be loaded without `unsafe`, so it is never freed.
+type Modules = &'static [(&'static str, &'static [u8])];
+
+pub(super) struct Program {
+    pub(super) modules: Modules,
+    /// The script, and then its source map.
+    pub(super) files: Vec<PathBuf>,
+    pub(super) log: ScriptLog,
+}
+
+impl Program {
+    pub(super) fn compile(path: &Path, is_dev: bool) -> Result<Self, String> {
+        let file = path.display().to_string();
+        if path.extension().is_some_and(|extension| extension.to_string_lossy().contains("ts")) {
+            return Err(format!("{file} is TypeScript: {}", bundling(&file, &path.with_extension("js"))));
+        }
+        let text = text_file::read(path)?;
+        let map = SourceMap::of(path, &text);
+        let files = [path.to_owned()].into_iter().chain(map.file.clone()).collect();
+        let mut program = Self { modules: &[], files, log: ScriptLog::new(file, map, is_dev) };
+        program.modules = bytecode(&program.log.file, &text).map_err(|fault| program.explain(&fault))?;
+        Ok(program)
+    }
+
+    /// Says in one line why the script does not load.
+    pub(super) fn explain(&self, fault: &Fault) -> String {
+        let (file, message) = (&self.log.file, &fault.message);
+        let place = self.log.place(&fault.stack).unwrap_or_else(|| file.clone());
+        if NEEDS_BUNDLING.iter().any(|sign| message.contains(sign)) {
+            let fix = bundling(file, &Path::new(file).with_extension("bundle.js"));
+            format!("{place}: {message}: a script is one ES module with `export default` and no imports, so {fix}")
+        } else {
+            format!("{place}: {message}")
+        }
+    }
+}
+
+impl fmt::Debug for Program {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Program").field(&self.files).finish()
+    }
+}
+
+fn bundling(source: &str, bundle: &Path) -> String {
+    let quote = |path: &str| if path.contains(' ') { format!("\"{path}\"") } else { path.to_owned() };
+    let (source, bundle) = (quote(source), quote(&bundle.to_string_lossy()));
+    format!("run `npx esbuild {source} --bundle --format=esm --sourcemap --outfile={bundle}`, and give that file")
+}
+
+fn bytecode(file: &str, text: &str) -> Result<Modules, Fault> {
+    let context = Runtime::new().and_then(|runtime| Context::full(&runtime)).map_err(|_| Fault::out_of_memory())?;
+    context.runtime().set_max_stack_size(2 * STACK_BYTES_MAX);
+    let sources =
+        [(RULES, file, text), (GLOBALS, GLOBALS, include_str!("globals.js")), (HOST, HOST, include_str!("host.js"))];
+    context.with(|js| {
+        let mut modules = Vec::new();
+        for (key, name, text) in sources {
+            // Each room would keep a copy of the source.
+            let options = WriteOptions { strip_source: true, ..WriteOptions::default() };
+            let code = Module::declare(js.clone(), name, text).and_then(|module| module.write(options));
+            modules.push((key, &*code.or_fault(&js)?.leak()));
+        }
+        Ok(&*modules.leak())
+    })
+}

@@ -1,0 +1,68 @@
+//! The parts of a script that run without a room, each in an engine of its own.
+
+use std::sync::Arc;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::{
+    runtime::{Handle, RuntimeFlavor},
+    task::block_in_place,
+};
+
+use super::{
+    engine::{
+        Argument::{Json, Number, Text},
+        Engine,
+    },
+    room::{SavedRoom, ScriptRoom, claims},
+    rules::Rules,
+};
+use crate::{
+    game::definition::{Definition, Settings},
+    model::{Login, PlayerId},
+    room::RoomError,
+};
+
+#[derive(Debug)]
+pub(super) struct ScriptType {
+    pub(super) rules: Arc<Rules>,
+    pub(super) settings: Settings,
+}
+
+impl Definition<ScriptRoom> for ScriptType {
+    fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    fn check_create(&self, key: &str, player_id: &PlayerId, login: &Login) -> Result<(), RoomError> {
+        if !self.rules.has("checkCreate") {
+            return Ok(());
+        }
+        let arguments = [Text(key), Text(player_id.as_str()), Json(&claims(login))];
+        let check = || Engine::start(&self.rules.program, None)?.run("checkCreate", &arguments);
+        // No watchdog looks after this hook, and any join can call it.
+        let has_threads = Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread;
+        let checked = if has_threads { block_in_place(check) } else { check() };
+        checked.map_err(|fault| self.rules.report(None, "checkCreate", fault))
+    }
+
+    fn upgrade(&self, version: u32, saved: Value) -> Result<Value, RoomError> {
+        if !self.rules.has("upgrade") {
+            return Ok(saved);
+        }
+        let saved = SavedRoom::deserialize(saved)?;
+        let json = Engine::start(&self.rules.program, None).and_then(|engine| {
+            engine.run("upgrade", &[Number(version.into()), Json(&saved.json)])?;
+            engine.state_text()
+        });
+        Ok(json!(SavedRoom { json: json.map_err(|fault| self.rules.report(None, "upgrade", fault))?, ..saved }))
+    }
+
+    fn attach(&self, room: &mut ScriptRoom) {
+        room.rules = Some(Arc::clone(&self.rules));
+    }
+
+    fn keeps_unknown_fields(&self, room: &ScriptRoom) -> bool {
+        !room.saved.fields.is_subset(&self.rules.fields)
+    }
+}
