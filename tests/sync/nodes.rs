@@ -139,12 +139,24 @@ async fn a_creator_chooses_fewer_seats_on_redis() {
     choose_fewer_seats(Cluster::started(3, &["--room", "quiz=sync", "--redis-url", &redis.url()]).await).await;
 }
 
+#[tokio::test]
+async fn an_invalid_choice_of_seats_is_ignored_with_a_warning() {
+    let cluster = Cluster::started(1, &["--bootstrap-expect", "1", "--room", "quiz=sync"]).await;
+    for (table, seats) in [json!(0), json!(9), json!(2.5), json!("2")].iter().enumerate() {
+        for private in [false, true] {
+            let (options, metadata) = (json!({ "maxPlayers": seats }), json!({ "table": table }));
+            let input = json!({ "roomType": "quiz", "private": private, "options": options, "metadata": metadata });
+            let mut guest = Guest::join(cluster.any(), input).await.expect("a seat");
+            let info = guest.line.call("GetRoomInfo", json!({ "roomId": guest.place.room_id })).await;
+            assert_eq!(info.expect("the room")["maxPlayers"], 8, "{seats}");
+        }
+    }
+    let warning = "options.maxPlayers is ignored: it must be a whole number from 1 to 8";
+    until("the warning", async || cluster.any().log().contains(warning).then_some(()).ok_or("not logged")).await;
+}
+
 async fn choose_fewer_seats(mut cluster: Cluster) {
     let input = |seats: Value| json!({ "roomType": "quiz", "options": { "maxPlayers": seats } });
-    for seats in [json!(0), json!(9), json!(2.5), json!("2")] {
-        let refusal = Guest::join(&cluster.nodes[0], input(seats)).await.map(drop).expect_err("no such number");
-        assert!(refusal.code() == "INVALID_REQUEST" && format!("{refusal:?}").contains("from 1 to 8"), "{refusal:?}");
-    }
     let joins = (0..24).map(|number| Guest::join(&cluster.nodes[number % 3], input(json!(2.0))));
     let guests = try_join_all(joins).await.expect("a seat for each");
     let mut rooms = BTreeMap::<_, usize>::new();

@@ -17,7 +17,7 @@ use crate::{
     model::{RoomId, RoomType, RoomTypeSpec},
     registry::SleepRule,
     room::{JoinError, RoomConfig, RoomHooks},
-    util::gather::Gather,
+    util::{gather::Gather, log_limit::log_limited},
 };
 
 pub(super) type Factory = Arc<dyn Fn() -> Box<dyn RoomHooks> + Send + Sync>;
@@ -140,17 +140,23 @@ impl RoomTypes {
         Ok(())
     }
 
-    /// Returns the number of seats that `options` choose for a new room, if they do.
-    pub(super) fn chosen_seats(&self, room_type: &RoomType, options: &Value) -> Result<Option<u32>, JoinError> {
+    /// Returns the number of seats that `options` choose for a new room, if they do. An invalid choice refuses no
+    /// join, since a game may use the name for something else.
+    pub(super) fn chosen_seats(&self, room_type: &RoomType, options: &Value) -> Option<u32> {
         let chosen = &options["maxPlayers"];
         if chosen.is_null() || !self.with_seat_choice.read().contains(&room_type.defined()) {
-            return Ok(None);
+            return None;
         }
         let seats_max = self.definition(room_type).map_or(1, |definition| definition.config.max_players);
         // Godot writes every number of a parsed JSON text with a fraction.
         let seats = (1..=seats_max).find(|seats| chosen.as_f64() == Some((*seats).into()));
-        let problem = || format!("options.maxPlayers must be a whole number from 1 to {seats_max}");
-        seats.map(Some).ok_or_else(|| JoinError::Invalid(problem()))
+        if seats.is_none() {
+            log_limited!(
+                warn, %room_type,
+                "options.maxPlayers is ignored: it must be a whole number from 1 to {seats_max}, without quotes"
+            );
+        }
+        seats
     }
 
     /// Returns the registry settings of every room type that this server runs, including the types of private rooms.

@@ -32,7 +32,7 @@ impl Joins {
         // After a redirect, only the fallback has the options.
         let target = wanted.as_deref().unwrap_or(target);
         let JoinTarget::Type { room_type, options, metadata } = target else { return Ok(None) };
-        if self.local.types.chosen_seats(room_type, options)?.is_none() {
+        if self.local.types.chosen_seats(room_type, options).is_none() {
             return Ok(None);
         }
         // Without candidate servers the registry finds an open room, but creates none.

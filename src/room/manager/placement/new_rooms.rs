@@ -109,7 +109,7 @@ impl Placement {
         if metadata.queue().is_none() {
             self.local.types.check_open(room_type)?;
         }
-        let seats = self.local.types.chosen_seats(room_type, options)?;
+        let seats = self.local.types.chosen_seats(room_type, options);
         let too_long = || JoinError::Invalid(format!("room type {room_type} has too long a name for private rooms"));
         let registered = if is_private { room_type.private().ok_or_else(too_long)? } else { room_type.clone() };
         let request = RoutingRequest {
