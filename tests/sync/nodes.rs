@@ -185,6 +185,21 @@ async fn choose_fewer_seats(mut cluster: Cluster) {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the address 127.0.0.2")]
+async fn a_burst_of_joins_with_fewer_seats_fills_its_rooms_on_distant_nodes() {
+    let (mut cluster, _network) = Cluster::far_apart(3, Duration::from_millis(150), &["--room", "quiz=sync"]).await;
+    cluster.start().await;
+    let input = json!({ "roomType": "quiz", "options": { "maxPlayers": 2 } });
+    let joins = (0..120).map(|number| Guest::join(&cluster.nodes[number % 3], input.clone()));
+    let guests = try_join_all(joins).await.expect("a seat for each");
+    let rooms = cluster.nodes[cluster.leader().await].rooms().await.expect("the rooms");
+    let players = |room: &Value| guests.iter().filter(|guest| room["roomId"] == guest.place.room_id).count();
+    let players: Vec<_> = rooms.iter().map(players).collect();
+    // The last room of each server may have a free seat.
+    assert!(matches!(players.len(), 60 | 61) && players.iter().all(|count| matches!(count, 1 | 2)), "{players:?}");
+}
+
 /// All cases run at once, since each waits for the real times.
 #[tokio::test]
 async fn only_a_host_that_stays_silent_is_replaced_and_it_keeps_its_seat() {

@@ -6,6 +6,7 @@
 mod attempt;
 mod fewer_seats;
 mod named;
+mod pending_rooms;
 mod reconnect;
 mod seats;
 mod shortcut;
@@ -14,11 +15,11 @@ use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
 use tokio::{
-    sync::{Mutex, oneshot},
+    sync::oneshot,
     time::{Instant, timeout},
 };
 
-use self::shortcut::ShortcutPause;
+use self::{pending_rooms::PendingRooms, shortcut::ShortcutPause};
 use super::{
     DistributedRoomManager, handovers::Handovers, hosting::Hosting, local_server::LocalServer, placement::Placement,
     refusal::refusal, seats::Seats,
@@ -53,8 +54,7 @@ pub(super) struct Joins {
     placement: Arc<Placement>,
     handovers: Arc<Handovers>,
     shortcut_pause: ShortcutPause,
-    /// Held while a join creates a room with fewer seats.
-    creating: Mutex<()>,
+    pending_rooms: PendingRooms,
 }
 
 /// State shared by a player's consecutive join attempts on this server. Only the first attempt checks that the server
@@ -144,7 +144,7 @@ impl Joins {
             placement,
             handovers,
             shortcut_pause: ShortcutPause::default(),
-            creating: Mutex::default(),
+            pending_rooms: PendingRooms::default(),
         }
     }
 

@@ -77,8 +77,8 @@ impl Joins {
         if let SeatTarget::Type { metadata, .. } = &seat.target {
             self.hosting.claim_open_if_sharing(&room_type, metadata).await;
         }
-        if let Some(found) = Box::pin(self.reserve_with_fewer_seats(seat, join)).await? {
-            return Ok(found);
+        if let Some(choice) = self.seat_choice(join) {
+            return Box::pin(self.reserve_with_fewer_seats(seat, choice)).await;
         }
         let grant = if let Err(forbidden) = self.local.types.check_creation(&room_type).and(join.budget.check()) {
             // Without candidate servers the registry finds an open room, but creates none.

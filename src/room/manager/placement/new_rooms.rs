@@ -33,9 +33,14 @@ pub(crate) struct Wanted<'a> {
     room_id: Option<RoomId>,
 }
 
-#[cfg(feature = "gateway")]
 impl<'a> Wanted<'a> {
+    /// Describes the public room that a join by type creates.
+    pub(crate) fn by_join(room_type: &'a RoomType, options: &'a Value, metadata: &'a Metadata) -> Self {
+        Self { room_type, options, metadata, is_private: false, creator: Creator::Join, room_id: None }
+    }
+
     /// Describes a group's room, whose id follows from a random number.
+    #[cfg(feature = "gateway")]
     pub(crate) fn numbered(request: &'a GroupRequest, number: u128) -> Result<Self, JoinError> {
         let GroupRequest { room_type, options, metadata, private, .. } = request;
         let room_id = super::codes::numbered_id(room_type, *private, number);
@@ -102,6 +107,17 @@ impl Placement {
         preferences: &Preferences,
         wanted: &Wanted<'_>,
     ) -> Result<RoomRegistration, JoinError> {
+        let seats = self.local.types.chosen_seats(wanted.room_type, wanted.options);
+        self.place_with_seats(preferences, wanted, seats).await
+    }
+
+    /// Without `seats`, the room has those of its type.
+    pub(crate) async fn place_with_seats(
+        &self,
+        preferences: &Preferences,
+        wanted: &Wanted<'_>,
+        seats: Option<u32>,
+    ) -> Result<RoomRegistration, JoinError> {
         let Wanted { room_type, options, metadata, is_private, creator, .. } = *wanted;
         if creator == Creator::Join {
             self.local.types.check_creation(room_type)?;
@@ -109,7 +125,6 @@ impl Placement {
         if metadata.queue().is_none() {
             self.local.types.check_open(room_type)?;
         }
-        let seats = self.local.types.chosen_seats(room_type, options);
         let too_long = || JoinError::Invalid(format!("room type {room_type} has too long a name for private rooms"));
         let registered = if is_private { room_type.private().ok_or_else(too_long)? } else { room_type.clone() };
         let request = RoutingRequest {
