@@ -18,6 +18,7 @@ mod compact;
 #[cfg(feature = "client")]
 mod compact_reader;
 mod json;
+mod key;
 mod lossy;
 mod pattern;
 mod rounding;
@@ -32,6 +33,7 @@ mod tree_reader;
 #[cfg(feature = "client")]
 pub(crate) use compact_reader::Compact;
 pub(crate) use json::{NullFields, Patch};
+pub(crate) use key::Key;
 pub(crate) use lossy::SAFE_INTEGER_MAX;
 pub use rounding::{hundredths, rounded, tenths};
 pub use tape::{Tape, Unwritable};

@@ -2,16 +2,20 @@
 //!
 //! Reading its text would not do: as text, the number that stands for infinity does not fit into an `f32`.
 
-use std::{iter, marker::PhantomData};
+use std::iter;
 
 use serde::{
-    Deserialize, Deserializer, Serialize, Serializer,
-    de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor, value::MapAccessDeserializer},
+    Deserializer, Serialize, Serializer,
+    de::{
+        IntoDeserializer, Visitor,
+        value::{MapAccessDeserializer, MapDeserializer, SeqDeserializer},
+    },
     forward_to_deserialize_any,
 };
 use serde_json::{Error, Map, Result, Value};
 
 use super::KeyOrder;
+use crate::state::Key;
 
 const LAST: &(usize, KeyOrder) = &(usize::MAX, KeyOrder::Unknown);
 
@@ -19,25 +23,23 @@ const LAST: &(usize, KeyOrder) = &(usize::MAX, KeyOrder::Unknown);
 pub(super) struct InOrder<'a>(pub(super) &'a Value, pub(super) &'a KeyOrder);
 
 impl<'a> InOrder<'a> {
-    pub(super) fn read<T: Deserialize<'a>>(self) -> Result<T> {
-        self.read_seed(PhantomData)
-    }
-
-    fn read_seed<S: DeserializeSeed<'a>>(self, seed: S) -> Result<S::Value> {
-        if self.0.is_array() || self.0.is_object() { seed.deserialize(self) } else { seed.deserialize(self.0) }
-    }
-
     fn items(self, items: &'a [Value]) -> impl Iterator<Item = Self> {
         let orders = if let KeyOrder::List(orders) = self.1 { &orders[..] } else { &[] };
         items.iter().zip(orders.iter().chain(iter::repeat(&LAST.1))).map(|(item, order)| Self(item, order))
     }
 
-    fn members(self, members: &'a Map<String, Value>) -> Members<'a> {
+    fn members(self, members: &'a Map<String, Value>) -> impl Iterator<Item = (&'a String, Self)> {
         let mut members: Vec<_> =
             members.iter().map(|(key, value)| (key, value, self.1.member(key).unwrap_or(LAST))).collect();
         members.sort_by_key(|(_, _, (position, _))| *position);
-        let members: Vec<_> = members.into_iter().map(|(key, value, (_, order))| (key, Self(value, order))).collect();
-        Members { rest: members.into_iter(), value: None }
+        members.into_iter().map(|(key, value, (_, order))| (key, Self(value, order)))
+    }
+
+    fn entries(
+        self,
+        members: &'a Map<String, Value>,
+    ) -> MapDeserializer<'a, impl Iterator<Item = (Key<'a>, Self)>, Error> {
+        MapDeserializer::new(self.members(members).map(|(key, value)| (Key(key), value)))
     }
 }
 
@@ -45,30 +47,34 @@ impl Serialize for InOrder<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error> {
         match self.0 {
             Value::Array(items) => serializer.collect_seq(self.items(items)),
-            Value::Object(members) => serializer.collect_map(self.members(members).rest),
+            Value::Object(members) => serializer.collect_map(self.members(members)),
             value => value.serialize(serializer),
         }
     }
 }
 
-/// Only for an array or an object.
+/// With the feature `arbitrary_precision`, `deserialize_any` may give a number as a map.
+macro_rules! numbers {
+    ($($method:ident)*) => {$(
+        fn $method<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value> {
+            self.0.$method(visitor)
+        }
+    )*};
+}
+
 impl<'a> Deserializer<'a> for InOrder<'a> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value> {
         match self.0 {
-            Value::Array(items) => {
-                let mut items = Items(self.items(items));
-                let read = visitor.visit_seq(&mut items)?;
-                items.0.next().map_or(Ok(read), |_| Err(Error::custom("the array has too many items")))
-            }
-            Value::Object(members) => visitor.visit_map(self.members(members)),
+            Value::Array(items) => SeqDeserializer::new(self.items(items)).deserialize_any(visitor),
+            Value::Object(members) => visitor.visit_map(self.entries(members)),
             value => value.deserialize_any(visitor),
         }
     }
 
     fn deserialize_option<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value> {
-        visitor.visit_some(self)
+        if self.0.is_null() { visitor.visit_none() } else { visitor.visit_some(self) }
     }
 
     fn deserialize_newtype_struct<V: Visitor<'a>>(self, name: &'static str, visitor: V) -> Result<V::Value> {
@@ -86,59 +92,27 @@ impl<'a> Deserializer<'a> for InOrder<'a> {
         visitor: V,
     ) -> Result<V::Value> {
         match self.0.as_object().filter(|members| members.len() == 1) {
-            Some(variant) => visitor.visit_enum(MapAccessDeserializer::new(self.members(variant))),
+            Some(variant) => visitor.visit_enum(MapAccessDeserializer::new(self.entries(variant))),
             None => self.0.deserialize_enum(name, variants, visitor),
         }
     }
 
+    numbers! {
+        deserialize_f32 deserialize_f64
+        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128
+        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128
+    }
+
     forward_to_deserialize_any! {
         <V: Visitor<'a>>
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct seq tuple
-        tuple_struct map struct identifier ignored_any
+        bool char str string bytes byte_buf unit unit_struct seq tuple tuple_struct map struct identifier ignored_any
     }
 }
 
-struct Items<I>(I);
+impl<'a> IntoDeserializer<'a, Error> for InOrder<'a> {
+    type Deserializer = Self;
 
-impl<'a, I: Iterator<Item = InOrder<'a>>> SeqAccess<'a> for Items<I> {
-    type Error = Error;
-
-    fn next_element_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<Option<S::Value>> {
-        self.0.next().map(|item| item.read_seed(seed)).transpose()
-    }
-}
-
-struct Members<'a> {
-    rest: std::vec::IntoIter<(&'a String, InOrder<'a>)>,
-    /// That of the key which was read last.
-    value: Option<InOrder<'a>>,
-}
-
-impl<'a> MapAccess<'a> for Members<'a> {
-    type Error = Error;
-
-    fn next_key_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<Option<S::Value>> {
-        let Some((key, value)) = self.rest.next() else { return Ok(None) };
-        self.value = Some(value);
-        // Only as a part of an object does serde_json read a key as a number or a boolean.
-        Value::Object(Map::from_iter([(key.clone(), Value::Null)])).deserialize_map(OnlyKey(seed))
-    }
-
-    fn next_value_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<S::Value> {
-        self.value.take().ok_or_else(|| Error::custom("a value is read before its key"))?.read_seed(seed)
-    }
-}
-
-struct OnlyKey<S>(S);
-
-impl<'a, S: DeserializeSeed<'a>> Visitor<'a> for OnlyKey<S> {
-    type Value = Option<S::Value>;
-
-    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("an object")
-    }
-
-    fn visit_map<A: MapAccess<'a>>(self, mut map: A) -> std::result::Result<Self::Value, A::Error> {
-        Ok(map.next_entry_seed(self.0, PhantomData::<IgnoredAny>)?.map(|(key, _)| key))
+    fn into_deserializer(self) -> Self {
+        self
     }
 }

@@ -44,7 +44,7 @@ impl KeyOrder {
 
     /// Deserializes `value`, with its keys in the same order as [`write`](Self::write) gives them.
     pub(super) fn read<T: DeserializeOwned>(&self, value: &Value) -> serde_json::Result<T> {
-        InOrder(value, self).read()
+        T::deserialize(InOrder(value, self))
     }
 
     fn member(&self, key: &str) -> Option<&(usize, Self)> {
