@@ -19,6 +19,7 @@
 #![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
 mod accept;
+mod accept_encoding;
 mod calls;
 mod config;
 mod connection;
@@ -36,6 +37,8 @@ mod standby_warning;
 
 pub use accept::address::AddressRange;
 pub use accept::web_origin::WebOrigin;
+#[cfg(feature = "cli")]
+pub(crate) use accept_encoding::accepts_encoding;
 pub use config::{DuplicateJoinPolicy, GatewayConfig, GatewayTls, RedirectPolicy};
 pub use error::GatewayError;
 pub use listener::{BoundGateway, Gateway};

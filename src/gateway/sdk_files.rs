@@ -9,10 +9,12 @@ use std::{io::Write, sync::LazyLock};
 use axum::{
     body::Bytes,
     extract::Request,
-    http::{HeaderMap, HeaderName, Method, StatusCode, header},
+    http::{HeaderName, Method, StatusCode, header},
     response::{IntoResponse, Response},
 };
 use flate2::{Compression, write::GzEncoder};
+
+use super::accept_encoding::accepts_encoding;
 
 /// The client for browsers.
 pub(crate) const CLIENT: &str = include_str!("web/roomraft.js");
@@ -120,7 +122,8 @@ pub(super) fn file(request: &Request) -> Option<Response> {
         return None;
     }
     let file = FILES.iter().find(|file| file.path == request.uri().path())?;
-    let compressed = has(request.headers(), header::ACCEPT_ENCODING, "gzip") && !file.compressed.is_empty();
+    let text = |name: HeaderName| request.headers().get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let compressed = accepts_encoding(text(header::ACCEPT_ENCODING), "gzip") && !file.compressed.is_empty();
     let tag = format!("\"{:08x}{}\"", crc32fast::hash(file.content.as_bytes()), if compressed { "-gzip" } else { "" });
     let headers = [
         (header::CONTENT_TYPE, file.kind),
@@ -131,18 +134,13 @@ pub(super) fn file(request: &Request) -> Option<Response> {
         (header::ETAG, &tag),
         (header::CONNECTION, "close"),
     ];
-    Some(if has(request.headers(), header::IF_NONE_MATCH, &tag) {
+    Some(if text(header::IF_NONE_MATCH).contains(&tag) {
         (StatusCode::NOT_MODIFIED, headers).into_response()
     } else if compressed {
         (headers, [(header::CONTENT_ENCODING, "gzip")], file.compressed.clone()).into_response()
     } else {
         (headers, file.content).into_response()
     })
-}
-
-/// Whether the header contains `value`.
-fn has(headers: &HeaderMap, name: HeaderName, value: &str) -> bool {
-    headers.get(name).and_then(|text| text.to_str().ok()).is_some_and(|text| text.contains(value))
 }
 
 #[cfg(test)]

@@ -133,7 +133,8 @@ async fn exports_of_bundlers_and_engines_get_their_types_and_encodings() {
         assert_eq!(got, (200, file, kind, encoding), "{path}");
     }
     assert_eq!(site.get("/sub?room=1", &[]).await.header("location"), "./sub/?room=1");
-    assert!(site.get("/roomraft.js", &[]).await.body.contains("createClient"), "the client's files come first");
+    let client = site.get("/roomraft.js", &["Accept-Encoding: gzip;q=0"]).await;
+    assert!(client.body.contains("createClient"), "the client's files come first");
     let without_upgrade = site.get("/", &["Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ=="]).await;
     assert_eq!(without_upgrade.status, 426, "a proxy's mistake is still named");
 

@@ -9,6 +9,7 @@ use std::{
 use percent_encoding::percent_decode_str;
 
 use super::tags::Tags;
+use crate::gateway::accepts_encoding;
 
 /// The extension of a compressed file, and its `Content-Encoding`. The better one comes first.
 const ENCODINGS: [(&str, &str); 2] = [("br", "br"), ("gz", "gzip")];
@@ -39,7 +40,7 @@ pub(super) fn find(root: &Path, url_path: &str, accepted: &str, tags: &Tags) -> 
         return Ok(Found::Directory);
     }
     let mut chosen = (path, metadata, None);
-    for (extension, encoding) in ENCODINGS.into_iter().filter(|(_, encoding)| accepts(accepted, encoding)) {
+    for (extension, encoding) in ENCODINGS.into_iter().filter(|(_, encoding)| accepts_encoding(accepted, encoding)) {
         if name.extension().is_some_and(|own| own == extension) {
             // An engine's loader asks for `game.wasm.br`, and expects the browser to decode it. An archive stays as it is.
             if name.with_extension("").extension().is_none_or(|inner| inner != "tar") {
@@ -89,14 +90,6 @@ fn is_visible(relative: &Path) -> bool {
     relative
         .components()
         .all(|part| matches!(part, Component::Normal(name) if !name.as_encoded_bytes().starts_with(b".")))
-}
-
-fn accepts(header: &str, encoding: &str) -> bool {
-    header.split(',').any(|item| {
-        let (name, weight) = item.split_once(';').unwrap_or((item, ""));
-        let is_refused = weight.trim().strip_prefix("q=").and_then(|weight| weight.parse().ok()) == Some(0.0);
-        name.trim().eq_ignore_ascii_case(encoding) && !is_refused
-    })
 }
 
 fn content_type(name: &Path) -> String {
