@@ -109,6 +109,8 @@ async fn exports_of_bundlers_and_engines_get_their_types_and_encodings() {
         "a b/é+1.js",
         "app.css",
         "app.css.gz",
+        "app.cjs",
+        "logo.svgz",
         "g.wasm",
         "g.wasm.br",
         "g.data.gz",
@@ -122,6 +124,8 @@ async fn exports_of_bundlers_and_engines_get_their_types_and_encodings() {
         ("/a%20b/%C3%A9+1.js", "gzip", "a b/é+1.js", "text/javascript; charset=utf-8", ""),
         ("/app.css", "gzip, br", "app.css.gz", "text/css; charset=utf-8", "gzip"),
         ("/app.css", "gzip;q=0, br", "app.css", "text/css; charset=utf-8", ""),
+        ("/app.cjs", "", "app.cjs", "text/javascript; charset=utf-8", ""),
+        ("/logo.svgz", "gzip, br", "logo.svgz", "image/svg+xml", "gzip"),
         ("/g.wasm", "", "g.wasm", "application/wasm", ""),
         ("/g.wasm.br", "gzip, br", "g.wasm.br", "application/wasm", "br"),
         ("/g.wasm.br", "gzip", "g.wasm.br", "application/octet-stream", ""),
@@ -148,6 +152,8 @@ async fn browser_sees_each_change_at_once_and_ranges_only_of_the_same_file() {
     let site = Site::with(&["index.html"], &[]).await;
     let first = site.get("/", &[]).await;
     assert_eq!((first.header("cache-control"), first.header("last-modified")), ("no-cache", ""));
+    assert_eq!(site.get("/", &["Range: bytes=-4"]).await.body, "html");
+    assert_eq!(site.get("/", &["Range: bytes=-11"]).await.body, "index.html");
     let mut tag = first.header("etag").to_owned();
     // The same size and time, and then a rollback.
     for text in ["release 2.", "index.html"] {

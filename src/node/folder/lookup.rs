@@ -22,6 +22,7 @@ pub(super) enum Found {
 
 pub(super) struct ServedFile {
     pub(super) path: PathBuf,
+    pub(super) size: u64,
     pub(super) kind: String,
     pub(super) encoding: Option<&'static str>,
     pub(super) tag: String,
@@ -39,8 +40,12 @@ pub(super) fn find(root: &Path, url_path: &str, accepted: &str, tags: &Tags) -> 
     if metadata.is_dir() && !url_path.ends_with('/') {
         return Ok(Found::Directory);
     }
-    let mut chosen = (path, metadata, None);
-    for (extension, encoding) in ENCODINGS.into_iter().filter(|(_, encoding)| accepts_encoding(accepted, encoding)) {
+    // A browser shows such an image only if the response names its encoding.
+    let is_svgz = has_extension(&name, "svgz");
+    let mut chosen = (path, metadata, is_svgz.then_some("gzip"));
+    for (extension, encoding) in
+        ENCODINGS.into_iter().filter(|(_, encoding)| !is_svgz && accepts_encoding(accepted, encoding))
+    {
         if name.extension().is_some_and(|own| own == extension) {
             // An engine's loader asks for `game.wasm.br`, and expects the browser to decode it. An archive stays as it is.
             if name.with_extension("").extension().is_none_or(|inner| inner != "tar") {
@@ -63,7 +68,7 @@ pub(super) fn find(root: &Path, url_path: &str, accepted: &str, tags: &Tags) -> 
         return Err(ErrorKind::NotFound.into());
     }
     let tag = format!("\"{}{}\"", tags.of(&path, &metadata)?, encoding.unwrap_or_default());
-    Ok(Found::File(ServedFile { path, kind: content_type(&name), encoding, tag }))
+    Ok(Found::File(ServedFile { path, size: metadata.len(), kind: content_type(&name), encoding, tag }))
 }
 
 /// Whether a request could get `path` or what is in it, now or once it exists.
@@ -92,7 +97,12 @@ fn is_visible(relative: &Path) -> bool {
         .all(|part| matches!(part, Component::Normal(name) if !name.as_encoded_bytes().starts_with(b".")))
 }
 
+fn has_extension(name: &Path, extension: &str) -> bool {
+    name.extension().is_some_and(|own| own.eq_ignore_ascii_case(extension))
+}
+
 fn content_type(name: &Path) -> String {
-    let kind = mime_guess::from_path(name).first_raw().unwrap_or("application/octet-stream");
+    let fallback = if has_extension(name, "cjs") { "text/javascript" } else { "application/octet-stream" };
+    let kind = mime_guess::from_path(name).first_raw().unwrap_or(fallback);
     if kind.starts_with("text/") { format!("{kind}; charset=utf-8") } else { kind.to_owned() }
 }

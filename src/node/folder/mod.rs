@@ -73,7 +73,10 @@ async fn try_to_answer(folder: Arc<Folder>, request: Request) -> io::Result<Resp
     }
 }
 
-async fn send(ServedFile { path, kind, encoding, tag }: ServedFile, mut request: Request) -> io::Result<Response> {
+async fn send(
+    ServedFile { path, size, kind, encoding, tag }: ServedFile,
+    mut request: Request,
+) -> io::Result<Response> {
     let caching = [(header::ETAG, &*tag), (header::CACHE_CONTROL, "no-cache"), (header::VARY, "accept-encoding")];
     let asked = request.headers_mut();
     if text(asked, &header::IF_NONE_MATCH).contains(&tag) {
@@ -82,8 +85,11 @@ async fn send(ServedFile { path, kind, encoding, tag }: ServedFile, mut request:
     // Times would hide a rollback, and a second change within one second.
     asked.remove(header::IF_MODIFIED_SINCE);
     asked.remove(header::IF_UNMODIFIED_SINCE);
-    // tower-http knows no `If-Range`, and refuses several ranges. The whole file is always a valid answer.
-    if asked.get(header::IF_RANGE).is_some_and(|known| *known != *tag) || text(asked, &header::RANGE).contains(',') {
+    // tower-http knows no `If-Range`, and refuses several ranges or a suffix longer than the file. The whole file is
+    // always a valid answer.
+    let range = text(asked, &header::RANGE);
+    let suffix = range.strip_prefix("bytes=-").and_then(|length| length.parse().ok());
+    if asked.get(header::IF_RANGE).is_some_and(|known| *known != *tag) || range.contains(',') || suffix > Some(size) {
         asked.remove(header::RANGE);
     }
     let mut response = ServeFile::new(path).try_call(request).await?.map(Body::new);
