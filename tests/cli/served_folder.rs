@@ -224,6 +224,7 @@ fn node_that_would_serve_its_own_files_does_not_start() {
         ("node --config web/node.toml --adapter memory", "(--config)"),
         ("node --serve . --server-id s1 --secret-file .secret", "roomraft-data/s1 (--data-dir)"),
         ("node --serve web --secret-file .secret --data-dir new/../link/data", "(--data-dir)"),
+        ("node --serve link --secret-file .secret --data-dir .", "link is inside"),
         ("dev --serve web --data-dir web", "(--data-dir)"),
         ("node --serve missing --adapter memory", "missing"),
         ("node --serve web/secret --adapter memory", "name the folder"),

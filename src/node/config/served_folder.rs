@@ -39,6 +39,11 @@ pub(super) fn served_folder(
             return Err(ConfigError::flag("serve", problem, "put the page into a folder of its own, and serve that"));
         }
     }
+    let resolved = root.canonicalize().map_err(|error| unusable(&error))?;
+    if let Some(data_dir) = data_dir.filter(|path| path.canonicalize().is_ok_and(|path| resolved.starts_with(path))) {
+        let problem = format!("{} is inside {} (--data-dir)", root.display(), data_dir.display());
+        return Err(ConfigError::flag("serve", problem, "keep the page and the data in separate folders"));
+    }
     // A game may change its working directory.
     std::path::absolute(root).map(Some).map_err(|error| unusable(&error))
 }
