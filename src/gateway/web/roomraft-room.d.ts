@@ -6,7 +6,7 @@ export function defineRoom<
   Types extends Declarations = {},
   Inputs = {},
   View = State,
-  Own = undefined,
+  Own = never,
   Answer = unknown,
 >(
   definition: RoomDefinition<State, Types, Inputs, View, Own, Answer>,
@@ -36,9 +36,9 @@ export function checked<Input, Output, Answer, State = any, Types = any, Rest ex
 export type ClientTypes<Defined> = Defined extends RoomDefinition<infer _State, infer Types, infer Inputs, infer View, infer Own, any>
   ? {
       state: View
-      own: Own
+      own: AsSent<Own>
       inputs: { [Name in keyof Inputs]: DataOf<Inputs[Name]> }
-      requests: { [Name in keyof Inputs]: AsAnswer<ResultOf<Inputs[Name]>> }
+      requests: { [Name in keyof Inputs]: AsSent<ResultOf<Inputs[Name]>> }
       messages: Declared<Types, "messages", any>
       step: Declared<Types, "step", any>
     }
@@ -74,7 +74,7 @@ export interface RoomContext<State = any, Types = any> {
   /** Lets no further players join. */
   lock(): void
   unlock(): void
-  /** Replaces all of {@link metadata}. */
+  /** Replaces {@link metadata}, except for the `$match` of a queue. */
   setMetadata(metadata: object): void
   /** Calls `onTimer` once, after `ms` milliseconds. It replaces a timer of that name, and is saved with the state. */
   setTimer(name: string, ms: number, data?: unknown): void
@@ -164,7 +164,7 @@ interface Hooks<State, Types, Answer> {
   onRestore?: (room: RoomContext<State, Types>) => NoPromise
   /** The room ends for good. */
   onDispose?: (room: RoomContext<State, Types>) => NoPromise
-  /** A save has failed, or what the room sends exceeds a limit. It is not called for the exceptions of hooks. */
+  /** A save or a view has failed, or what the room sends exceeds a limit. It is not called for other hooks' exceptions. */
   onError?: (room: RoomContext<State, Types>, error: { readonly message: string; readonly isRefusedSave: boolean }) => NoPromise
   /** Converts a state of an older `stateVersion`. New top-level fields may be left out. An exception parks the room. */
   upgrade?: (version: number, state: any) => Partial<State>
@@ -251,7 +251,7 @@ type ReadonlyContext<State, Types> = { readonly state: Readonly<State> } & Pick<
 type Handler<State, Types> = { handle(room: RoomContext<State, Types>, player: Player<Types>, data: unknown): unknown }["handle"]
 type DataOf<F> = F extends (...all: infer All) => unknown ? All[2] : never
 type ResultOf<F> = F extends (...all: any) => infer Result ? Result : never
-type AsAnswer<Result> = Result extends void ? null : Result
+type AsSent<Result> = Result extends void ? null : Result
 // A plain `void` would accept any result.
 type Nothing = void | undefined
 type NoPromise = void | null | boolean | number | string | (object & { then?: never })

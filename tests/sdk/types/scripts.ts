@@ -20,6 +20,8 @@ typeOf(quiz.state).is<{ readonly question: string }>()
 typeOf(quiz.own?.score).is<number | undefined>()
 typeOf(race.state.phase).is<"running" | "over">()
 typeOf(race.own).is<undefined>()
+const sometimes = defineRoom({ view: () => ({}), viewFor: (_, id) => (id ? { id } : undefined) })
+export const gone: ClientTypes<typeof sometimes>["own"] = null
 
 // Inputs and answers.
 typeOf(await quiz.request("answer", "Lima")).is<null>()
