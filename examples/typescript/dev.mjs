@@ -14,11 +14,11 @@ server.on("error", (error) => {
 })
 server.on("exit", (code) => process.exit(code ?? 1))
 process.on("exit", () => server.kill())
-// Ctrl-C also reaches the server. Wait until it has saved its rooms.
-process.on("SIGINT", () => {})
 
 const rules = await context(options)
 await rules.watch()
 const page = await createServer({ server: { host: process.argv.includes("--host") } })
 await page.listen()
 page.printUrls()
+// Ctrl-C also reaches the server. This process ends with it, once the rooms are saved.
+process.once("SIGINT", () => page.close())
