@@ -14,12 +14,14 @@ quick_lint_shell() {
 # actionlint checks the workflows' scripts with ShellCheck.
 quick_lint_workflows() { with shellcheck with actionlint actionlint .github/workflows/*.yml; }
 
-quick_lint_types() { with npm each check_types src/sdk/js src/ops/page examples/{tag,shooter} tests/sdk/types; }
+# The starter needs its own packages, so the suite `sdk` checks its types.
+quick_lint_types() { with npm each check_types src/sdk/js src/node/script src/ops/page examples/{tag,shooter} tests/sdk/types; }
 check_types() { tsc --project "$1"; }
 
 quick_lint_eslint() {
   with npm eslint --config .config/eslint.config.cjs \
-    src/sdk/js tests/sdk examples/{tag,shooter,database} bench/{packet_loss,rooms,state} bench/traffic/bun_relay.mjs &&
+    src/sdk/js src/node/script tests/{sdk,scripts} examples/{tag,shooter,database,typescript} \
+    bench/{packet_loss,rooms,state} bench/traffic/bun_relay.mjs &&
     with npm lint_page_script examples/coins.html
 }
 lint_page_script() {
@@ -61,7 +63,7 @@ release_check_window() {
   cargo clippy --target-dir "$target/features" --locked --manifest-path examples/window/Cargo.toml -- -D warnings
 }
 
-release_check_features() { each check_feature "" raft redis gateway client contract; }
+release_check_features() { each check_feature "" raft redis gateway client cli contract; }
 release_check_platforms() { tests/platforms; }
 release_check_public_api() { tests/public_api; }
 

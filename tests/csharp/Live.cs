@@ -185,6 +185,14 @@ public static class Live
         Items("", told.SelectMany(change => change.Uncertain));
     }
 
+    public static async Task AScriptCountsAClick()
+    {
+        var room = await new Client(Harness.Arguments[0], Patient).JoinOrCreateAsync("counter");
+        await room.RequestAsync("click");
+        room.Update();
+        Equal(1, room.State["clicks"].As<int>());
+    }
+
     /// <summary>Rooms of the type `duel` have two seats.</summary>
     public static async Task AListStaysCurrentWhenItsServerIsKilledAndRefusalsHaveReasons()
     {

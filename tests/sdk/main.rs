@@ -19,6 +19,8 @@ mod last_release;
 mod noughts;
 mod operators_page;
 mod requests;
+mod scripts;
 mod shooter;
+mod starter;
 mod states;
 mod tag;

@@ -90,6 +90,13 @@ async fn host_names_in_mono_may_move_or_have_silent_addresses() {
     assert_eq!(program.start_by(with_own_hosts().into(), &["HostNames"]).line().await, None);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs mono and npm"]
+async fn client_in_mono_plays_a_script() {
+    let (_folder, server) = crate::scripts::serve_samples().await;
+    run(Runtime::Mono, &["Live.AScriptCountsAClick", &server.gateway]).await;
+}
+
 async fn json_maps_to_types(runtime: Runtime) {
     for class in ["Mapping", "Types", "Reuse"] {
         run(runtime, &[class]).await;

@@ -109,6 +109,13 @@ async fn players_in_godot_get_large_and_private_states() {
 }
 
 #[tokio::test]
+#[ignore = "needs godot and npm"]
+async fn runner_in_godot_agrees_with_a_script() {
+    let (_folder, server) = crate::scripts::serve_samples().await;
+    run(&Project::new().await, &["samples.test_the_guides_runner_moves", &server.gateway]).await;
+}
+
+#[tokio::test]
 #[ignore = "needs godot"]
 async fn a_player_in_godot_logs_in_over_tls() {
     let (folder, certificate) = (tempfile::tempdir().expect("a throwaway folder"), SelfSigned::generate());
