@@ -60,8 +60,9 @@ impl SavedCheck {
                 room_type,
                 room = %snapshot.room_id,
                 %error,
-                "this release cannot read a saved room, so such rooms are parked when it has to restore them: give a new \
-                 field `#[serde(default)]`, or raise `state_version` and convert the old state in `upgrade`"
+                "this release cannot read a saved room, so such rooms are parked when it has to restore them: raise \
+                 `state_version` (in a script, `stateVersion`) and convert the old state in `upgrade`, or give a new Rust \
+                 field `#[serde(default)]`"
             );
         }
     }

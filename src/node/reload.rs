@@ -1,6 +1,6 @@
 //! In `dev`, loads a script again when it changes, and restarts its rooms from their current state.
 
-use std::{collections::BTreeMap, convert::Infallible, panic::AssertUnwindSafe};
+use std::{collections::BTreeMap, convert::Infallible, panic::AssertUnwindSafe, time::Duration};
 
 use futures_util::FutureExt;
 
@@ -46,24 +46,34 @@ async fn reload(server: &Server, first: &RoomSpec, text: String) -> Result<(), S
 }
 
 async fn restart(server: &Server, room: &RoomHandle, spec: &RoomSpec) {
-    match try_restore(room, spec).await {
+    // A room that pauses after a panic has no state to try, and may be waiting for this very edit.
+    let trial = if room.core().has_started() && !room.is_staying() { Ok(()) } else { try_restore(room, spec).await };
+    match trial {
         Ok(()) => server.manager().restart(room).await,
         Err(RoomError::Ended) => {}
         Err(error) => tracing::error!(room = %room.id(), "this room keeps its former script: {error}"),
     }
 }
 
-/// Restores a copy of the room, whose output goes nowhere. `dev` would drop a room that fails to restore.
+/// Restores, ticks, shows and saves a copy of the room, whose output goes nowhere. The room itself would end if one of
+/// these kept failing.
 async fn try_restore(room: &RoomHandle, spec: &RoomSpec) -> Result<(), RoomError> {
     let Some(script) = spec.script() else { return Ok(()) };
     let mut state = room.inspect().await?.state;
-    // Nothing is to be sent again.
+    // The copy has no services, and would log their requests as lost.
     state.as_object_mut().and_then(|state| state.remove("requests"));
     let mut stage = Stage::like(room, spec.config.clone()).map_err(|error| error.to_string())?;
     let mut copy = hosted_as(script_definition(spec, script));
     let trial = async {
         copy.restore(&mut stage.context, state).await?;
+        if let Some(period) = Duration::from_secs(1).checked_div(spec.config.tick_rate) {
+            copy.on_tick(&mut stage.context, period.as_secs_f32()).await?;
+        }
+        copy.show_state(&mut stage.context, true)?;
         copy.try_save(&stage.context).map(drop)
     };
-    AssertUnwindSafe(trial).catch_unwind().await.unwrap_or_else(|_| Err("the new one exceeds a limit".into()))
+    AssertUnwindSafe(trial)
+        .catch_unwind()
+        .await
+        .unwrap_or_else(|_| Err("the new one has failed, as logged above".into()))
 }

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     clock::millis,
-    model::{PlayerId, RoomId},
+    model::{InvalidId, PlayerId, RoomId},
     room::RoomContext,
 };
 
@@ -111,7 +111,7 @@ impl<'js> Call<'_, 'js> {
                 self.with(|ctx| ctx.set_timer(&name, after, &data))
             }
             "sendToRoom" => {
-                let to = RoomId::new(self.text(0, "roomId")?).map_err(|error| self.wrong(&error.to_string()))?;
+                let to = room_id(&self.text(0, "roomId")?).map_err(|error| self.wrong(&error.to_string()))?;
                 let (kind, data) = self.message(1)?;
                 self.with(|ctx| ctx.send_to_room(&to, &kind, &data))
             }
@@ -177,4 +177,12 @@ impl<'js> Call<'_, 'js> {
     fn wrong(&self, problem: &str) -> rquickjs::Error {
         Exception::throw_type(self.js, &format!("room.{}: {problem}", self.name))
     }
+}
+
+/// Reads an id, or the `TYPE:KEY` of a named room, whose id may have the key encoded.
+fn room_id(text: &str) -> std::result::Result<RoomId, InvalidId> {
+    let is_encoded = text.contains(":~") && RoomId::new(text).is_ok_and(|id| id.type_and_key().is_some());
+    text.split_once(':')
+        .filter(|_| !is_encoded)
+        .map_or_else(|| RoomId::new(text), |(name, key)| RoomId::named(name, key))
 }

@@ -3,15 +3,15 @@
 use std::{cell::Cell, sync::Arc};
 
 use rquickjs::{
-    Context, Ctx, Function, IntoJs, Module, Object, Runtime, Value, allocator::RustAllocator, function::Rest,
-    loader::bundle::Bundle,
+    Context, Ctx, Exception, Function, IntoJs, Module, Object, Runtime, Value, allocator::RustAllocator,
+    function::Rest, loader::bundle::Bundle,
 };
 use serde::Serializer;
 use tracing::Level;
 
 use super::{
     calls::HookScope,
-    fault::{Fault, FaultKind, OrFault},
+    fault::{Fault, FaultKind, INTERRUPTED, OrFault},
     limits::{HookUsage, MEMORY_BYTES_MAX, STACK_BYTES_MAX},
     program::{GLOBALS, HOST, Program, RULES},
     walk::{self, Mode},
@@ -122,9 +122,15 @@ impl Engine {
         let log = move |level: String, text: rquickjs::String<'js>| {
             walk::text(text).map(|text| program.log.console(level.parse().unwrap_or(Level::INFO), room.as_ref(), &text))
         };
-        let functions = (Function::new(js.clone(), log)?, Function::new(js.clone(), rand::random::<f64>)?);
+        let check_time = move |js: Ctx<'js>| {
+            let must_stop = scope.usage.lock().must_stop();
+            if must_stop { Err(Exception::throw_internal(&js, INTERRUPTED)) } else { Ok(()) }
+        };
+        let random = Function::new(js.clone(), rand::random::<f64>)?;
+        let functions = (Function::new(js.clone(), log)?, random, Function::new(js.clone(), check_time)?);
         import(GLOBALS)?.get::<_, Function>("install")?.call::<_, ()>(functions)?;
         js.store_userdata(import(HOST)?).map_err(|_| rquickjs::Error::Unknown)?;
+        let scope = Arc::clone(&self.scope);
         let call = move |js: Ctx<'js>, name: String, arguments: Rest<Value<'js>>| scope.call(&js, &name, &arguments);
         host(js, "load")?.call((import(RULES)?, Function::new(js.clone(), call)?))
     }

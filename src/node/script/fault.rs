@@ -1,9 +1,11 @@
 //! Why a call into a script has failed.
 
-use rquickjs::{Coerced, Ctx, Value};
+use rquickjs::{Coerced, Ctx, IntoJs, Value};
 
 /// The `name` of the error that `room.refuse` throws.
 const REFUSAL: &str = "roomraft.Refusal";
+/// The message of the internal error that stops a hook. A script cannot catch internal errors.
+pub(super) const INTERRUPTED: &str = "interrupted";
 /// A message may quote a player's whole input.
 const MESSAGE_BYTES_MAX: usize = 2048;
 
@@ -49,14 +51,17 @@ impl Fault {
             return Self::out_of_memory();
         }
         let Some(error) = thrown.as_exception() else {
-            return Self::new(FaultKind::Thrown, format!("thrown: {}", coerced(thrown.ctx(), thrown.get())));
+            let json = thrown.ctx().json_stringify(thrown).and_then(|json| json.into_js(thrown.ctx())?.get());
+            return Self::new(FaultKind::Thrown, format!("thrown: {}", coerced(thrown.ctx(), json)));
         };
         let [name, message, stack] = ["name", "message", "stack"].map(|key| coerced(thrown.ctx(), error.get(key)));
-        let fault = match name.as_str() {
-            REFUSAL => Self::new(FaultKind::Refused, message),
-            // Without memory even the message may be missing.
-            "InternalError" if !thrown.is_uncatchable_error() => Self::out_of_memory(),
-            _ => Self::new(FaultKind::Thrown, format!("{name}: {message}")),
+        let fault = if name == REFUSAL {
+            Self::new(FaultKind::Refused, message)
+        } else if thrown.is_uncatchable_error() && message != INTERRUPTED {
+            // Without memory, even the message may be missing.
+            Self::out_of_memory()
+        } else {
+            Self::new(FaultKind::Thrown, format!("{name}: {message}"))
         };
         Self { stack, ..fault }
     }

@@ -1,6 +1,5 @@
 // The globals that scripts expect, and QuickJS lacks.
 
-const LEVELS = { log: "info", info: "info", debug: "info", dir: "info", table: "info", warn: "warn", error: "error" }
 const SHOWN_DEPTH_MAX = 6
 /** Keeps the cost of a line low, whatever is logged. */
 const SHOWN_VALUES_MAX = 500
@@ -12,22 +11,50 @@ const ALTERNATIVES = {
   fetch: 'use room.sendToService("webhook", type, data), and let your backend answer through onRemoteRequest',
 }
 
-/** @param {(level: string, text: string) => void} log @param {() => number} random */
-export function install(log, random) {
-  const console = mapValues(LEVELS, (level) => (/** @type {unknown[]} */ ...values) => {
-    log(level, values.map((value) => (typeof value === "string" ? value : show(value, [], { values: 0 }))).join(" "))
-  })
-  const missing = mapValues(ALTERNATIVES, (alternative, name) => () => {
+/** @type {[Record<string, any>, string[]][]} The engine counts each as one step, so a loop of them would run for minutes. */
+const SLOW_FUNCTIONS = [
+  [Array.prototype, ["sort", "toSorted", "join"]],
+  [String.prototype, ["split", "normalize"]],
+  [Object, ["keys", "values", "entries"]],
+  [JSON, ["parse", "stringify"]],
+]
+
+/** @typedef {(level: string, text: string) => void} Log */
+
+/** @param {Log} log @param {() => number} random @param {() => void} checkTime */
+export function install(log, random, checkTime) {
+  for (const [owner, names] of SLOW_FUNCTIONS) {
+    for (const name of names) {
+      const slow = owner[name]
+      owner[name] = function (/** @type {unknown[]} */ ...values) {
+        checkTime()
+        return slow.apply(this, values)
+      }
+    }
+  }
+  const missing = Object.entries(ALTERNATIVES).map(([name, alternative]) => [name, () => {
     throw new TypeError(`a room has no ${name}: ${alternative}`)
-  })
-  Object.assign(globalThis, missing, { console, structuredClone: (/** @type {unknown} */ value) => clone(value, new Map()) })
+  }])
+  Object.assign(globalThis, Object.fromEntries(missing), { console: newConsole(log) })
+  globalThis.structuredClone = (value) => clone(value, new Map())
   // Players could predict the engine's own generator from the cards that they have seen.
   Math.random = random
+  // With it, a player of this name would give `scores[name] = {}` a prototype, and the state would not be plain data.
+  Reflect.deleteProperty(Object.prototype, "__proto__")
 }
 
-/** @param {Record<string, string>} table @param {(value: string, name: string) => unknown} change */
-function mapValues(table, change) {
-  return Object.fromEntries(Object.entries(table).map(([name, value]) => [name, change(value, name)]))
+/** @param {Log} log */
+function newConsole(log) {
+  const [info, warn, error] = ["info", "warn", "error"].map((level) => (/** @type {unknown[]} */ ...values) => {
+    log(level, values.map((value) => (typeof value === "string" ? value : show(value, [], { values: 0 }))).join(" "))
+  })
+  const began = new Map(), { performance } = globalThis
+  return {
+    info, warn, error, log: info, debug: info, dir: info, table: info, trace: info, group: info, groupEnd() {},
+    assert: (/** @type {unknown[]} */ ...[holds, ...values]) => void (holds || error("Assertion failed:", ...values)),
+    time: (label = "default") => void began.set(label, performance.now()),
+    timeEnd: (label = "default") => info(`${label}: ${(performance.now() - began.get(label)).toFixed(3)} ms`),
+  }
 }
 
 /** @param {any} value @param {unknown[]} parents @param {{ values: number }} shown @returns {string} */
@@ -62,7 +89,10 @@ function clone(value, copies) {
   return copy
 }
 
-/** A map or set is left empty. @param {any} value @returns {any} */
+/**
+ * A map or set is left empty.
+ * @param {any} value @returns {any}
+ */
 function shallowCopy(value) {
   if (value instanceof Map) return new Map()
   if (value instanceof Set) return new Set()

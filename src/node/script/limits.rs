@@ -1,15 +1,15 @@
 //! The limits of a room's script, and what the running hook has used of them.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use crate::platform::process::thread_cpu_time;
+use serde_json::Value;
+
+use crate::{platform::process::thread_cpu_time, room::RoomError, util::json_nesting::depth_of};
 
 pub(super) const MEMORY_BYTES_MAX: usize = 32 << 20;
 /// A quarter of the stack of Tokio's threads.
 pub(super) const STACK_BYTES_MAX: usize = 512 << 10;
 pub(super) const DEPTH_MAX: usize = 64;
-/// For what a player sends. It must still fit when a script puts it into its state, or any player could cause a panic.
-pub(super) const INPUT_DEPTH_MAX: usize = DEPTH_MAX / 2;
 pub(super) const VALUES_MAX: usize = 500_000;
 /// Many values can be one string, which the engine's memory has only once.
 pub(super) const TEXT_BYTES_MAX: usize = MEMORY_BYTES_MAX;
@@ -18,8 +18,34 @@ const CPU_TIME_MAX: Duration = Duration::from_secs(1);
 /// A hook's output waits outside the engine's memory.
 const OUTPUT_BYTES_MAX: usize = 32 << 20;
 
+// No input may make an ordinary script exceed those limits, or any player could take a room back to its snapshot. It
+// must fit into the state, and a schema needs a kilobyte for each fault that it finds.
+const INPUT_DEPTH_MAX: usize = DEPTH_MAX / 2;
+const INPUT_VALUES_MAX: usize = 1000;
+const INPUT_BYTES_MAX: usize = 16 << 10;
+
+/// Returns what a player has sent as JSON, unless it is too large.
+pub(super) fn from_player(name: &str, data: &Value) -> Result<String, RoomError> {
+    let json = data.to_string();
+    if json.len() > INPUT_BYTES_MAX || values_in(data) > INPUT_VALUES_MAX || depth_of(json.as_bytes()) > INPUT_DEPTH_MAX
+    {
+        let limits = format!("{INPUT_BYTES_MAX} bytes, {INPUT_VALUES_MAX} values and {INPUT_DEPTH_MAX} levels");
+        return Err(format!("{name} is too large for a script: it may have {limits}").into());
+    }
+    Ok(json)
+}
+
+fn values_in(data: &Value) -> usize {
+    match data {
+        Value::Array(items) => items.iter().map(|item| 1 + values_in(item)).sum(),
+        Value::Object(fields) => fields.values().map(|field| 1 + values_in(field)).sum(),
+        _ => 0,
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct HookUsage {
+    began: Option<Instant>,
     cpu_time_at_start: Duration,
     output_bytes: usize,
     /// Stays set, since a script may catch the exception.
@@ -28,12 +54,14 @@ pub(super) struct HookUsage {
 
 impl HookUsage {
     pub(super) fn begin() -> Self {
-        Self { cpu_time_at_start: thread_cpu_time(), ..Self::default() }
+        Self { began: Some(Instant::now()), cpu_time_at_start: thread_cpu_time(), ..Self::default() }
     }
 
-    /// The engine asks after each 10,000 jumps and calls.
+    /// The engine asks after each 10,000 jumps and calls, and `globals.js` before each slow built-in function.
     pub(super) fn must_stop(&mut self) -> bool {
-        if thread_cpu_time().saturating_sub(self.cpu_time_at_start) > CPU_TIME_MAX {
+        // Only the CPU clock takes a system call.
+        let is_late = self.began.is_some_and(|began| began.elapsed() > CPU_TIME_MAX);
+        if is_late && thread_cpu_time().saturating_sub(self.cpu_time_at_start) > CPU_TIME_MAX {
             self.exceeded.get_or_insert("it has computed for more than 1 s");
         }
         self.exceeded.is_some()

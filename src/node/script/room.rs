@@ -11,7 +11,7 @@ use super::{
         Engine,
     },
     fault::Fault,
-    limits::INPUT_DEPTH_MAX,
+    limits::{DEPTH_MAX, from_player},
     rules::Rules,
 };
 use crate::{
@@ -56,9 +56,8 @@ impl Room for ScriptRoom {
     type Input = Input;
 
     fn on_create(&mut self, ctx: &mut RoomContext, options: Value) -> Result<(), RoomError> {
-        let options = from_player("options", &options)?;
         self.start(ctx, "onCreate")?;
-        self.run(ctx, "onCreate", |engine| engine.run("create", &[Json(&options)]))
+        self.run(ctx, "onCreate", |engine| engine.run("create", &[Json(&options.to_string())]))
     }
 
     fn on_restore(&mut self, ctx: &mut RoomContext) -> Result<(), RoomError> {
@@ -269,18 +268,10 @@ fn id(player: &Player) -> Argument<'_> {
     Text(player.id().as_str())
 }
 
-/// Returns what a player has sent as JSON.
-fn from_player(name: &str, data: &Value) -> Result<String, RoomError> {
-    let json = data.to_string();
-    if depth_of(json.as_bytes()) > INPUT_DEPTH_MAX {
-        return Err(RoomError::Malformed(format!("{name} is more than {INPUT_DEPTH_MAX} levels deep")));
-    }
-    Ok(json)
-}
-
 /// Refuses a text that an operator has broken, before an import stores it.
 fn object_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     let text = String::deserialize(deserializer)?;
     serde_json::from_str::<de::IgnoredAny>(&text).map_err(|error| de::Error::custom(format!("not JSON ({error})")))?;
-    if text.trim_start().starts_with('{') { Ok(text) } else { Err(de::Error::custom("not the JSON of an object")) }
+    let is_state = text.trim_start().starts_with('{') && depth_of(text.as_bytes()) <= DEPTH_MAX;
+    is_state.then_some(text).ok_or_else(|| de::Error::custom(format!("not an object of at most {DEPTH_MAX} levels")))
 }

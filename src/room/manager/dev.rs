@@ -21,11 +21,13 @@ impl DistributedRoomManager {
         Ok(self.room(room_id).ok_or(RoomError::Ended)?.inspect().await?.state)
     }
 
-    /// Saves a local room, and starts it again with the current definition of its type. Its players reconnect.
+    /// Saves a local room, and starts it again with the current definition of its type. Its players reconnect, and
+    /// its panics no longer count.
     #[cfg(feature = "cli")]
     pub(crate) async fn restart(&self, room: &crate::room::RoomHandle) {
         room.stop(crate::room::actor::Stop::Park);
         room.wait_until_ended().await;
+        self.parts.local.shared.restarts.forget(room.id());
         self.parts.hosting.compare_now.notify_one();
     }
 

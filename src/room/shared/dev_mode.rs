@@ -14,7 +14,7 @@ pub(crate) struct DevMode {
 impl DevMode {
     /// Logs why a room is dropped, and stores the reason for players who reconnect.
     pub(crate) fn note_dropped(&self, room: RoomEpoch, reason: &str) {
-        let advice = "a new field needs `#[serde(default)]`";
+        let advice = "in Rust, a new field needs `#[serde(default)]`";
         tracing::warn!(room = %room.room_id, reason, "dropped a saved room that this build cannot restore ({advice})");
         let told = format!("room {} was dropped, because this build cannot restore it: {reason}", room.room_id);
         self.dropped.lock().push((room, told));
