@@ -1,0 +1,134 @@
+//! A bug costs its own room at most.
+
+use nix::sys::signal::Signal;
+use roomraft::client::Event;
+use serde_json::{Value, json};
+use test_support::web_backend::post;
+
+use crate::fixture::{Guest, PROBE, TOKEN, in_memory, logged, new_room};
+
+#[tokio::test]
+async fn an_exception_undoes_nothing_and_tells_the_sender_nothing() {
+    let cluster = in_memory(PROBE, "").await;
+    let mut ada = Guest::join(&cluster, "ada", new_room()).await;
+    ada.run("state.moves = 0; room.save()").await;
+    let bugs = [
+        ("null.secret", "'secret' of null"),
+        ("throw new Error('out of memory')", "Error: out of memory | at"),
+        ("(function again() { again() })()", "call stack size"),
+        ("new Set()", "answer is a Set"),
+        ("setTimeout(() => {}, 5)", "use room.setTimer and onTimer"),
+        ("fetch('/')", "sendToService"),
+        ("Promise.resolve()", "hooks cannot be async"),
+        ("room.send(player, 'hi')", "playerId must be a string"),
+        ("room.broadcast('hi', { player })", "data.player is a Player"),
+        ("room.broadcast('hi', 1, player.id)", "{ except: playerId }"),
+        ("room.broadcast('$state', {})", "are reserved"),
+        ("room.setTimer('turn', NaN)", "milliseconds"),
+        ("room.players.reverse().push(1)", "not extensible"),
+    ];
+    for (number, (bug, cause)) in bugs.iter().enumerate() {
+        // Each has a line of its own, since the log limits the exceptions of one place.
+        let code = format!("room.broadcast('moved', ++state.moves);{}{bug}", "\n".repeat(number));
+        let error = ada.error_of(&code).await;
+        assert!(error.ends_with("inputs.run has failed: see the server's log"), "{error}");
+        assert_eq!(ada.heard("moved").await, number + 1);
+        logged(cluster.any(), cause).await;
+    }
+    ada.run("void (async () => { await 0; throw new Error('later') })()").await;
+    logged(cluster.any(), "a promise was rejected: Error: later").await;
+    ada.run("state.on.onTimer = 'throw { code: 7 }'; room.setTimer('soon', 0)").await;
+    logged(cluster.any(), r#"onTimer has failed: thrown: {"code":7}"#).await;
+}
+
+#[tokio::test]
+async fn an_exception_refuses_a_join_and_removes_a_new_room() {
+    let cluster = in_memory(PROBE, "").await;
+    let failed = Guest::try_join(&cluster, "ada", new_room().options(json!({ "code": "null.secret" }))).await;
+    assert!(failed.is_err_and(|error| error.contains("onCreate has failed") && !error.contains("secret")));
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    for hook in ["onJoin = 'null.secret'", "checkJoin = 'false'"] {
+        ada.run(&format!("state.on = {{}}; state.on.{hook}")).await;
+        assert!(Guest::try_join(&cluster, "bob", ada.room()).await.is_err_and(|error| error.contains("has failed")));
+        assert_eq!(ada.run("room.players.length").await, 1);
+    }
+}
+
+#[tokio::test]
+async fn an_exceeded_limit_takes_only_its_room_back_to_its_snapshot() {
+    let cluster = in_memory(PROBE, "").await;
+    let other = Guest::join(&cluster, "bob", new_room()).await;
+    other.run("globalThis.unsaved = 1").await;
+    for (bug, cause) in [
+        ("for (;;) try { for (;;); } catch {}", "more than 1 s"),
+        ("const list = Array.from(Array(2e4).keys()); for (;;) try { list.sort() } catch {}", "more than 1 s"),
+        ("/(a+)+b/.test('a'.repeat(99))", "more than 1 s"),
+        ("for (const all = [];;) all.push(new ArrayBuffer(1 << 20))", "used up its memory"),
+        ("for (let all = [new ArrayBuffer(31 << 20)];;) all = { all }", "used up its memory"),
+        (
+            "const text = 'x'.repeat(1 << 20); for (let n = 0; n < 40; n++) try { room.kick('x', text) } catch {}",
+            "32 MiB",
+        ),
+        ("void (async () => new ArrayBuffer(1e9))()", "used up its memory"),
+        ("state.shown.seen = [new Map()]", "view.seen[0] is a Map"),
+        ("state.hands[player.id] = new (class Hand {})()", "viewFor is a Hand"),
+        ("state.at = new Date(); room.save()", "state.at is a Date"),
+        ("state.shown.me = state.shown", "contains itself"),
+        ("state.shown.list = []; state.shown.list[4e9] = 1", "view.list is beyond the limit of 500,000 values"),
+        ("state.shown.list = Array(99999).fill('x'.repeat(1 << 20))", "32 MiB of text"),
+    ] {
+        let mut ada = Guest::join(&cluster, "ada", new_room()).await;
+        ada.run("state.moves = 1; room.save()").await;
+        ada.client.send("run", json!(format!("state.moves++; {bug}"))).await.expect("sent");
+        ada.until(|event| *event == Event::RolledBack).await;
+        assert_eq!(ada.run("[state.moves, typeof unsaved]").await, json!([1, "undefined"]), "{bug}");
+        let url = format!("http://{}/admin/panic?id={}", cluster.any().ops, ada.seat.room_id);
+        let report = post(&url, TOKEN, None, &Value::Null).await.1["panic"]["error"].to_string();
+        assert!(report.contains(cause), "{bug}: {report}");
+    }
+    assert_eq!(other.run("unsaved").await, 1);
+}
+
+#[tokio::test]
+async fn a_hook_whose_process_waits_is_not_stopped() {
+    let cluster = in_memory(PROBE, "").await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    // It computes in short rounds, until one of them has been paused.
+    let round = "const began = Date.now(); while (Date.now() - began < 200); for (let n = 0; n < 30000; n++); Date.now() - began";
+    let compute = async { while ada.run(round).await.as_u64() < Some(1200) {} };
+    let pause = async {
+        loop {
+            for (ms, signal) in [(100, Signal::SIGSTOP), (1200, Signal::SIGCONT)] {
+                tokio::time::sleep(std::time::Duration::from_millis(ms)).await;
+                cluster.any().signal(signal);
+            }
+        }
+    };
+    tokio::select! { () = compute => {}, () = pause => {} }
+}
+
+#[tokio::test]
+async fn an_accepted_input_fits_into_the_state() {
+    let cluster = in_memory(PROBE, "").await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    let nested = |depth| (0..depth).fold(Value::Null, |inner, _| json!([inner]));
+    let sized = |more: usize| [nested(32 + more), json!(vec![0; 1000 + more]), json!("x".repeat(16_382 + more))];
+    for (fitting, larger) in sized(0).into_iter().zip(sized(1)) {
+        assert_eq!(ada.ask("keep", fitting).await, Ok(Value::Null));
+        assert!(ada.ask("keep", larger).await.is_err_and(|error| error.contains("too large for a script")));
+    }
+    assert_eq!(
+        ada.run("state.hands['__proto__'] = {}; room.save(); Object.keys(state.hands)").await,
+        json!(["__proto__"])
+    );
+}
+
+#[tokio::test]
+async fn a_script_can_neither_forge_lines_of_the_log_nor_flood_it() {
+    let cluster = in_memory(PROBE, "").await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    ada.run(r"console.log('one\ntwo', { list: [1, NaN], set: new Set('a') })").await;
+    logged(cluster.any(), r#"one | two { list: [1, NaN], set: Set ["a"] }"#).await;
+    ada.run("for (let n = 0; n < 2000; n++) console.log('flood')").await;
+    logged(cluster.any(), "calls of console are dropped").await;
+}

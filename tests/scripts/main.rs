@@ -1,0 +1,10 @@
+//! Tests of rooms whose rules are a script, on real nodes. Those with the other clients are in `tests/sdk`.
+#![expect(clippy::expect_used, reason = "a helper of a test that cannot go on fails it")]
+
+mod bugs;
+mod dev;
+mod fixture;
+mod hooks;
+mod loading;
+mod releases;
+mod sequences;
