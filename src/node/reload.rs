@@ -59,13 +59,13 @@ async fn restart(server: &Server, room: &RoomHandle, spec: &RoomSpec) {
 /// these kept failing.
 async fn try_restore(room: &RoomHandle, spec: &RoomSpec) -> Result<(), RoomError> {
     let Some(script) = spec.script() else { return Ok(()) };
-    let mut state = room.inspect().await?.state;
+    let mut saved = room.inspect().await?.state;
     // The copy has no services, and would log their requests as lost.
-    state.as_object_mut().and_then(|state| state.remove("requests"));
+    saved.as_object_mut().and_then(|saved| saved.remove("requests"));
     let mut stage = Stage::like(room, spec.config.clone()).map_err(|error| error.to_string())?;
     let mut copy = hosted_as(script_definition(spec, script));
     let trial = async {
-        copy.restore(&mut stage.context, state).await?;
+        copy.restore(&mut stage.context, saved).await?;
         if let Some(period) = Duration::from_secs(1).checked_div(spec.config.tick_rate) {
             copy.on_tick(&mut stage.context, period.as_secs_f32()).await?;
         }

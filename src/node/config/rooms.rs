@@ -153,13 +153,13 @@ impl RoomSpec {
             ("sleep_after_ms", _) => self.sleep_after = Some(setting.time(DAY_MS)?),
             // Zero is refused: it could be meant as "never", and would delete each room at once.
             ("expire_after_ms", _) => {
-                self.expire_after = Some(Duration::from_millis(setting.whole(1..=3650 * DAY_MS)?))
+                self.expire_after = Some(Duration::from_millis(setting.whole(1..=3650 * DAY_MS)?));
             }
             ("match_size", _) => self.match_size = Some(setting.range(1..=PLAYERS_MAX)?),
             ("teams", _) => self.teams = Some(setting.whole(1..=PLAYERS_MAX)?),
             ("host_wait_ms", BuiltIn::Sync(rules)) => rules.host_wait = setting.time(DAY_MS)?,
             ("shared_writers", BuiltIn::Sync(rules)) => {
-                rules.only_host_writes_shared = setting.either("host", "all")?
+                rules.only_host_writes_shared = setting.either("host", "all")?;
             }
             ("patch_rate", BuiltIn::Script(_)) => config.patch_rate = setting.whole(1..=1000)?,
             ("state_version", BuiltIn::Script(_)) => config.state_version = setting.whole(0..=u32::MAX)?,
@@ -167,7 +167,7 @@ impl RoomSpec {
             ("steps", BuiltIn::Script(own)) => own.has_steps = setting.either("true", "false")?,
             ("shown_timers", BuiltIn::Script(own)) => own.shown_timers = setting.names(),
             ("beside_other_seats", BuiltIn::Script(own)) => {
-                own.is_beside_other_seats = setting.either("true", "false")?
+                own.is_beside_other_seats = setting.either("true", "false")?;
             }
             ("decimals", BuiltIn::Script(own)) => own.decimals = Some(setting.whole(0..=2)?),
             (key, kind) => return Err(kind.unknown_key(key)),
