@@ -11,8 +11,10 @@
 //! | `large` | 15 | 1,000 | |
 //! | `views` | 60 | 100 | each player sees only what is near |
 //! | `relayed` | 60 | 100 | five of eight players are relayed by another node; Colyseus runs as in `small` |
+//! | `script` | 60 | 100 | the binary runs `world.js`, and the peer is `small` in Rust |
 //!
-//! The part `sync` instead compares the two built-in rooms: see `built_in`.
+//! The part `sync` instead compares the two built-in rooms: see `built_in`. The part `quiet` measures the memory of
+//! rooms with a script.
 //!
 //! ```sh
 //! cargo bench --bench rooms
@@ -26,6 +28,7 @@
 
 mod built_in;
 mod game;
+mod quiet;
 mod script;
 mod ticks;
 mod turn;
@@ -33,6 +36,7 @@ mod turn;
 use std::{env, process::ExitCode};
 
 const SEATS: usize = 8;
+const WORLD_SCRIPT: [&str; 2] = ["--room", concat!("world=", env!("CARGO_MANIFEST_DIR"), "/bench/rooms/world.js")];
 
 fn main() -> ExitCode {
     // The benchmark starts itself as each node.
@@ -41,6 +45,12 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     bench_support::run("rooms", &["--rooms", "--turns", "--seconds"], |options| {
-        if options.names("sync") { built_in::measure(options) } else { ticks::measure(options) }
+        if options.names("sync") {
+            built_in::measure(options)
+        } else if options.names("quiet") {
+            quiet::measure(options)
+        } else {
+            ticks::measure(options)
+        }
     })
 }

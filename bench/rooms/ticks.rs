@@ -7,10 +7,13 @@ use bench_support::{
     figures::{Figure, count},
 };
 use serde_json::{Value, json};
-use test_support::{ports::free_address, process::Cluster};
+use test_support::{
+    ports::free_address,
+    process::{Cluster, Node},
+};
 
 use crate::{
-    SEATS,
+    SEATS, WORLD_SCRIPT,
     script::{self, FOLDER},
     turn::{Comparison, Turn},
 };
@@ -19,12 +22,13 @@ const TICK_RATE: f64 = 20.0;
 const PACKAGES: [&str; 6] =
     ["@colyseus/core@0.18", "@colyseus/ws-transport@0.18", "@colyseus/schema@5", "@colyseus/sdk@0.18", "express", "ws"];
 
-const SMALL: Row = Row { name: "small", rooms: 60, things: 100, views: false, relayed: 0 };
-const ROWS: [Row; 4] = [
+const SMALL: Row = Row { name: "small", rooms: 60, things: 100, views: false, relayed: 0, is_script: false };
+const ROWS: [Row; 5] = [
     SMALL,
     Row { name: "large", rooms: 15, things: 1000, ..SMALL },
     Row { name: "views", views: true, ..SMALL },
     Row { name: "relayed", relayed: 5, ..SMALL },
+    Row { name: "script", is_script: true, ..SMALL },
 ];
 
 struct Row {
@@ -34,6 +38,8 @@ struct Row {
     views: bool,
     /// How many players of each room connect to another node than the room's. Colyseus has only one.
     relayed: usize,
+    /// Whether the binary runs `world.js`. The peer is then the same world in Rust.
+    is_script: bool,
 }
 
 pub fn measure(options: &Options) -> Vec<Figure> {
@@ -45,9 +51,11 @@ pub fn measure(options: &Options) -> Vec<Figure> {
     for row in ROWS.into_iter().filter(|row| options.wants(row.name)) {
         let row = Row { rooms: options.number("--rooms", row.rooms, row.rooms), ..row };
         let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+        let (own, peer) = (Some(own.as_path()), peer.as_deref().map(Path::new));
+        let (own, peer) = if row.is_script { (None, peer.or(own)) } else { (own, peer) };
         for _ in 0..turns {
-            ours.push(row.on_nodes(&own, time));
-            theirs.push(peer.as_ref().map_or_else(|| row.on_colyseus(time), |peer| row.on_nodes(peer.as_ref(), time)));
+            ours.push(row.on_nodes(own, time));
+            theirs.push(if peer.is_some() { row.on_nodes(peer, time) } else { row.on_colyseus(time) });
         }
         figures.extend(row.figures(&ours, &theirs));
     }
@@ -55,9 +63,14 @@ pub fn measure(options: &Options) -> Vec<Figure> {
 }
 
 impl Row {
-    fn on_nodes(&self, game: &Path, time: Duration) -> Turn {
+    /// Without a game, the binary runs the script.
+    fn on_nodes(&self, game: Option<&Path>, time: Duration) -> Turn {
         let mut cluster = Cluster::new(3, &["--capacity", "1000"]);
-        cluster.nodes = cluster.nodes.into_iter().map(|node| node.with_game(game)).collect();
+        let with_world = |node: Node| match game {
+            Some(game) => node.with_game(game),
+            None => node.with(&WORLD_SCRIPT),
+        };
+        cluster.nodes = cluster.nodes.into_iter().map(with_world).collect();
         bench_support::runtime().block_on(cluster.start());
         let servers: Vec<_> =
             cluster.nodes.iter().map(|node| json!({ "id": node.server_id, "address": node.gateway })).collect();
