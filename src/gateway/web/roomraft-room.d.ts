@@ -164,7 +164,7 @@ interface Hooks<State, Types, Answer> {
   onRestore?: (room: RoomContext<State, Types>) => NoPromise
   /** The room ends for good. */
   onDispose?: (room: RoomContext<State, Types>) => NoPromise
-  /** A save or a view has failed, or what the room sends exceeds a limit. It is not called for other hooks' exceptions. */
+  /** A save, a view or `onCreate` has failed, or a limit is exceeded. It is not called for other hooks' exceptions. */
   onError?: (room: RoomContext<State, Types>, error: { readonly message: string; readonly isRefusedSave: boolean }) => NoPromise
   /** Converts a state of an older `stateVersion`. New top-level fields may be left out. An exception parks the room. */
   upgrade?: (version: number, state: any) => Partial<State>
