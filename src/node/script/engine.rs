@@ -37,8 +37,6 @@ pub(super) struct Engine {
     pub(super) scope: Arc<HookScope>,
     /// Such an engine may be left in any state, and runs nothing more.
     is_out_of_memory: Cell<bool>,
-    /// The size of the last saved state.
-    state_bytes: Cell<usize>,
     /// The checks of the state that have found nothing so far.
     checks: Cell<[Option<Mode>; 2]>,
 }
@@ -53,7 +51,6 @@ impl Engine {
             room,
             scope,
             is_out_of_memory: Cell::new(false),
-            state_bytes: Cell::new(0),
             checks: Cell::new([Mode::FindNulls, Mode::FindShared].map(|mode| program.log.is_dev.then_some(mode))),
         };
         engine.enter(|js| engine.load(js).or_fault(js))?;
@@ -99,9 +96,7 @@ impl Engine {
     pub(super) fn state_text(&self) -> Result<String, Fault> {
         self.enter(|js| {
             let state = call(js, "currentState", &[])?;
-            let buffer = Vec::with_capacity(self.state_bytes.get() / 8 * 9);
-            let text = walk::json_into(buffer, &state, "state", Mode::Exact)?;
-            self.state_bytes.set(text.len());
+            let text = walk::json(&state, "state", Mode::Exact)?;
             let warn = |found: &Fault| self.program.log.console(Level::WARN, self.room.as_ref(), &found.message);
             let passes = |mode: &Mode| walk::json(&state, "state", *mode).inspect_err(warn).is_ok();
             self.checks.update(|checks| checks.map(|check| check.filter(passes)));

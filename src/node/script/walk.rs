@@ -23,7 +23,7 @@ use crate::state::{hundredths, tenths};
 /// How many steps of a path an error names.
 const PATH_STEPS_MAX: usize = 12;
 /// How many keys of an object are kept for the next one at its depth.
-const KEPT_KEYS_MAX: usize = 16;
+const KEPT_KEYS_MAX: usize = 32;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mode {
@@ -57,11 +57,7 @@ pub(super) fn write<S: Serializer>(
 
 /// Returns `value` as JSON text, with its keys in their order.
 pub(super) fn json(value: &Value<'_>, name: &str, mode: Mode) -> Result<String, Fault> {
-    json_into(Vec::new(), value, name, mode)
-}
-
-/// Like [`json`], with an empty buffer that may be large enough already.
-pub(super) fn json_into(mut bytes: Vec<u8>, value: &Value<'_>, name: &str, mode: Mode) -> Result<String, Fault> {
+    let mut bytes = Vec::new();
     let written = write(value, name, mode, &mut serde_json::Serializer::new(&mut bytes))?;
     let text = written.ok().and_then(|()| String::from_utf8(bytes).ok());
     text.ok_or_else(|| Fault::new(FaultKind::NotData, format!("{name} cannot be written as JSON")))
@@ -148,27 +144,15 @@ struct Node<'a, 'js> {
 }
 
 impl Serialize for Node<'_, '_> {
-    #[inline]
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let value = self.value;
+        let Self { walk, value, .. } = *self;
         if let Some(number) = value.as_int() {
             serializer.serialize_i32(number)
         } else if let Some(number) = value.as_float() {
             self.float(number, serializer)
         } else if let Some(flag) = value.as_bool() {
             serializer.serialize_bool(flag)
-        } else {
-            self.other(serializer)
-        }
-    }
-}
-
-impl<'js> Node<'_, 'js> {
-    /// Apart from the numbers, which are most values and then need no call.
-    #[inline(never)]
-    fn other<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { walk, value, .. } = *self;
-        if value.is_undefined() && walk.mode == Mode::FindNulls {
+        } else if value.is_undefined() && walk.mode == Mode::FindNulls {
             Err(walk.refuse("is undefined, and will be null after a restore"))
         } else if value.is_null() || value.is_undefined() {
             serializer.serialize_unit()
@@ -182,8 +166,9 @@ impl<'js> Node<'_, 'js> {
             Err(self.not_plain())
         }
     }
+}
 
-    #[inline]
+impl<'js> Node<'_, 'js> {
     #[expect(clippy::cast_possible_truncation, clippy::cast_precision_loss, reason = "the result is compared")]
     fn float<S: Serializer>(&self, number: f64, serializer: S) -> Result<S::Ok, S::Error> {
         let number = if self.walk.mode == Mode::Rounded(0) { number.round() } else { number };
@@ -239,11 +224,8 @@ impl<'js> Node<'_, 'js> {
         for (index, atom) in object.keys::<Atom>().enumerate() {
             let (atom, index) = (walk.check(atom)?, index.min(KEPT_KEYS_MAX));
             if keys.get(index).is_none_or(|(known, _)| *known != atom) {
-                // The keys of a large map share one buffer.
-                let mut key = keys.drain(index..).next().map(|(_, key)| key).unwrap_or_default();
-                let string = walk.check(atom.to_js_string().and_then(rquickjs::String::to_cstring))?;
-                (*well_formed(string.as_bytes())).clone_into(&mut key);
-                keys.push((atom.clone(), key));
+                keys.truncate(index);
+                keys.push((atom.clone(), walk.check(atom.to_js_string().and_then(text))?));
             }
             let (key, value): (_, &Value) = (&keys[index].1, &walk.check(object.get(atom))?);
             walk.count(key.len(), 1)?;
