@@ -56,7 +56,8 @@ async fn an_exception_refuses_a_join_and_removes_a_new_room() {
 
 #[tokio::test]
 async fn an_exceeded_limit_takes_only_its_room_back_to_its_snapshot() {
-    let cluster = in_memory(PROBE, "").await;
+    // A periodic snapshot could find a bad value before the next patch does, and name it by its path in the state.
+    let cluster = in_memory(PROBE, ",snapshot_interval_ms=0").await;
     let other = Guest::join(&cluster, "bob", new_room()).await;
     other.run("globalThis.unsaved = 1").await;
     for (bug, cause) in [
