@@ -192,6 +192,9 @@ impl ScriptRoom {
     }
 
     fn player_hook(&mut self, ctx: &mut RoomContext, hook: &str, player: &Player) -> Result<(), RoomError> {
+        if !self.has(hook) {
+            return Ok(());
+        }
         self.run(ctx, hook, |engine| engine.run("playerHook", &[Text(hook), id(player)]))
     }
 
