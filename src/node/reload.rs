@@ -40,14 +40,16 @@ async fn reload(server: &Server, first: &RoomSpec, text: String) -> Result<(), S
         return Err("start dev again to change named, matchSize or teams".to_owned());
     }
     define_type(server, &room_type, &spec).map_err(|error| error.to_string())?;
+    let Some(definition) = spec.script().map(|script| script_definition(&spec, script)) else { return Ok(()) };
     let rooms = server.manager().rooms_by_type(&room_type);
-    join_all(rooms.iter().map(|room| restart(server, room, &spec))).await;
+    join_all(rooms.iter().map(|room| restart(server, room, &spec, hosted_as(definition.clone())))).await;
     Ok(())
 }
 
-async fn restart(server: &Server, room: &RoomHandle, spec: &RoomSpec) {
+async fn restart(server: &Server, room: &RoomHandle, spec: &RoomSpec, copy: impl RoomHooks) {
     // A room that pauses after a panic has no state to try, and may be waiting for this very edit.
-    let trial = if room.core().has_started() && !room.is_staying() { Ok(()) } else { try_restore(room, spec).await };
+    let trial =
+        if room.core().has_started() && !room.is_staying() { Ok(()) } else { try_restore(room, spec, copy).await };
     match trial {
         Ok(()) => server.manager().restart(room).await,
         Err(RoomError::Ended) => {}
@@ -57,13 +59,11 @@ async fn restart(server: &Server, room: &RoomHandle, spec: &RoomSpec) {
 
 /// Restores, ticks, shows and saves a copy of the room, whose output goes nowhere. The room itself would end if one of
 /// these kept failing.
-async fn try_restore(room: &RoomHandle, spec: &RoomSpec) -> Result<(), RoomError> {
-    let Some(script) = spec.script() else { return Ok(()) };
+async fn try_restore(room: &RoomHandle, spec: &RoomSpec, mut copy: impl RoomHooks) -> Result<(), RoomError> {
     let mut saved = room.inspect().await?.state;
     // The copy has no services, and would log their requests as lost.
     saved.as_object_mut().and_then(|saved| saved.remove("requests"));
     let mut stage = Stage::like(room, spec.config.clone()).map_err(|error| error.to_string())?;
-    let mut copy = hosted_as(script_definition(spec, script));
     let trial = async {
         copy.restore(&mut stage.context, saved).await?;
         if let Some(period) = Duration::from_secs(1).checked_div(spec.config.tick_rate) {
