@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// The version of the streams between partners.
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 
 /// Describes a server's endpoint for partner streams.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +43,11 @@ impl Attribute {
             2 => Some(StreamVersion::Plain),
             3.. => Some(StreamVersion::WithAborts),
         }
+    }
+
+    /// Whether the server keeps and hands out copies in words.
+    pub(super) fn knows_words(&self) -> bool {
+        self.version >= 4
     }
 
     /// Reads the attribute from a server's metadata. Returns `None` if the server cannot be a partner.

@@ -142,7 +142,9 @@ impl Partners {
             Kind::Ping => stream::write(&mut send, &()).await,
             Kind::CutOff => self.answer_cut_off(&mut send, &mut receive).await,
             Kind::Copies => self.inner.copies.keep(&mut send, &mut receive).await,
-            Kind::Fetch => self.inner.copies.hand_out(from.node_id, &mut send, &mut receive).await,
+            Kind::Fetch | Kind::FetchWithWords => {
+                self.inner.copies.hand_out(kind, from.node_id, &mut send, &mut receive).await
+            }
         };
         if let Err(error) = served {
             tracing::debug!(server = %from.server_id, ?kind, %error, "the stream of a partner was lost");

@@ -17,7 +17,7 @@ pub enum Kind {
     CutOff = 1001,
     /// Carries the copies of all rooms of a server to its standby.
     Copies = 1010,
-    /// Asks a standby for copies.
+    /// Asks a standby for copies as JSON.
     Fetch = 1011,
     /// Asks the receiver to act as the sender's witness.
     Witness = 1100,
@@ -25,6 +25,8 @@ pub enum Kind {
     CrashMarkers = 1101,
     /// The same, with a notice if the sender aborts.
     CrashMarkersWithAborts = 1102,
+    /// Asks a standby for copies in the form that it has.
+    FetchWithWords = 1012,
 }
 
 impl Kind {
@@ -33,6 +35,7 @@ impl Kind {
         Self::CutOff,
         Self::Copies,
         Self::Fetch,
+        Self::FetchWithWords,
         Self::Witness,
         Self::CrashMarkers,
         Self::CrashMarkersWithAborts,

@@ -26,3 +26,4 @@ pub(crate) mod rate;
 pub(crate) mod saved_text;
 pub(crate) mod task;
 pub(crate) mod threads;
+pub(crate) mod words;

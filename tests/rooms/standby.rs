@@ -28,6 +28,8 @@ const CURSED: u64 = 13;
 #[derive(Default, Serialize, Deserialize)]
 struct Board<const COPY_RATE: u32> {
     score: u64,
+    /// Enough to be copied in words.
+    squares: [[bool; 20]; 20],
 }
 
 impl<const COPY_RATE: u32> Room for Board<COPY_RATE> {
@@ -323,6 +325,7 @@ async fn import_supersedes_the_owner_and_its_copy() {
 #[derive(Default, Serialize, Deserialize)]
 struct BoardWithBest<const VERSION: u32> {
     score: u64,
+    squares: [[bool; 20]; 20],
     best: u64,
 }
 
@@ -352,7 +355,10 @@ async fn copy_keeps_a_field_that_its_release_does_not_know() {
     pair.owner.backend.save_gate.set(Semaphore::new(0)).unwrap();
     pair.set_and_copy(&room, 7).await;
     pair.kill_owner().await;
-    assert_eq!(pair.taken_over(&room).await.state["state"], json!({ "score": 7, "best": 0 }));
+    assert_eq!(
+        pair.taken_over(&room).await.state["state"],
+        json!(BoardWithBest::<1> { score: 7, ..Default::default() })
+    );
 }
 
 #[tokio::test]

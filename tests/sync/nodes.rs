@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    ops::Range,
     time::{Duration, Instant},
 };
 
@@ -17,6 +18,7 @@ use test_support::{
     queues::Seeker,
     redis::RedisServer,
     releases::Release,
+    standby::standby_bytes,
     wait::until,
 };
 
@@ -360,4 +362,42 @@ async fn nodes_of_the_last_release_pass_players_on_and_never_get_the_room() {
     ada.line.message("$restored").await.expect("the room again");
     ada.does("set", json!({ "expect": { "secret": { "answer": 42 } } })).await;
     assert_eq!(cluster.nodes[3 - owner].runs(&ada.place.room_id).await, Ok(true));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the program of the last release"]
+async fn a_copy_is_in_words_between_updated_nodes_and_survives_a_kill_in_any_mix() {
+    // The hash of the server ids makes node 2 the standby of node 0.
+    let (owner, taker, standby) = (0, 1, 2);
+    let flags = json!(vec![false; 3000]);
+    let (in_words, as_json) = (12_000..15_000, 18_000..21_000);
+    for (older, bytes) in
+        [(None, &in_words), (Some(taker), &in_words), (Some(standby), &as_json), (Some(owner), &as_json)]
+    {
+        let mut cluster = Cluster::new(3, &["--room", "quiz=sync,snapshot_interval_ms=0", "--redirect", "never"]);
+        let node = cluster.nodes.remove(standby).with(&["--enable-failover", "false"]);
+        cluster.nodes.push(node);
+        if let Some(older) = older {
+            cluster.nodes[older].program = Some(Release::Last.program());
+        }
+        cluster.start().await;
+        let room = json!({ "roomType": "quiz", "private": true, "preferredServerId": cluster.nodes[owner].server_id });
+        let mut ada = until("a room on the owner", async || {
+            let ada = Guest::join(&cluster.nodes[taker], room.clone()).await.map_err(|error| format!("{error:?}"))?;
+            if cluster.nodes[owner].runs(&ada.place.room_id).await? { Ok(ada) } else { Err("elsewhere".to_owned()) }
+        })
+        .await;
+        let copied = async |bytes: &Range<usize>| {
+            let kept = standby_bytes(&cluster.nodes[standby]).await?;
+            if bytes.contains(&kept) { Ok(()) } else { Err(format!("{kept} bytes, with {older:?} older")) }
+        };
+        ada.does("set", json!({ "shared": { "round": 1 }, "save": true })).await;
+        ada.does("set", json!({ "shared": { "round": 2 } })).await;
+        until("a first copy", async || copied(&(1..3000)).await).await;
+        ada.does("set", json!({ "shared": { "flags": flags } })).await;
+        until("the flags on the standby", async || copied(bytes).await).await;
+        cluster.nodes[owner].kill();
+        ada.line.message("$restored").await.expect("the room again");
+        ada.does("set", json!({ "expect": { "shared": { "flags": flags } } })).await;
+    }
 }

@@ -49,11 +49,12 @@ impl Partners {
 
     async fn keep_asking(&self, holder: &Partner, wanted: &Wanted, found: &mut Vec<Found>) -> Result<(), QuicError> {
         let attempts_max = if holder.peer().failed_dials() < FAILED_DIALS { ATTEMPTS_MAX } else { LAST_ATTEMPTS_MAX };
+        let kind = if holder.attribute().knows_words() { Kind::FetchWithWords } else { Kind::Fetch };
         let mut failed_attempts = 0;
         loop {
             let (next_attempt, before) = (Instant::now() + ATTEMPT, found.len());
             // The dial continues in the background after this timeout.
-            let asked = match timeout_at(next_attempt, holder.open(Kind::Fetch)).await {
+            let asked = match timeout_at(next_attempt, holder.open(kind)).await {
                 Ok(Ok((send, receive))) => ask(send, receive, wanted, found).await,
                 Ok(Err(error)) => Err(error),
                 Err(_) => Err(late(holder)),

@@ -4,8 +4,8 @@
 //! Kind::Copies   the owner: Updates, Updates, …        the standby: a Receipt for each
 //! Kind::Fetch    the new owner: Wanted                 the standby: Offers, then the content of each in a frame
 //! ```
-//! The new owner closes its stream once it has the copies or no longer needs them. Only then does the standby
-//! delete them.
+//! `Kind::FetchWithWords` has the frames of `Kind::Fetch`. The new owner closes its stream once it has the copies or no
+//! longer needs them. Only then does the standby delete them.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -27,12 +27,23 @@ pub(super) type Updates = Vec<(RoomId, Update)>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Update {
-    /// A new copy. Unless `is_first` is set, `delta` applies to the room's previous copy on this stream.
-    Put { serial: Serial, follows: Vec<SnapshotId>, is_first: bool, delta: Bytes },
+    /// A new copy as JSON, with a `delta`.
+    PutJson(Put),
     /// The copy must not be used.
     Withdraw,
     /// No more updates follow, so the copy may expire.
     Release,
+    /// A new copy in words, with a `word_delta`. Only for a standby whose attribute says that it knows them.
+    PutWords(Put),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Put {
+    pub(super) serial: Serial,
+    pub(super) follows: Vec<SnapshotId>,
+    /// Unless this is set, `delta` applies to the room's previous copy on this stream.
+    pub(super) is_first: bool,
+    pub(super) delta: Bytes,
 }
 
 /// The standby's acknowledgement of a batch. Lists the rooms whose copies were rejected.
@@ -64,5 +75,10 @@ pub(crate) const DECODERS: &[(&str, crate::codec::Decoder)] = {
             let old = b"[{\"score\":12,\"names\":[\"ada\",\"bob\"]},[],true]";
             Some(super::delta::between(old, &super::delta::apply(old, bytes, 4096)?))
         }),
+        ("copy-word-delta", |bytes| {
+            let old = b"one two six ten one two red tan ";
+            Some(super::word_delta::between(old, &super::word_delta::apply(old, bytes, 4096)?))
+        }),
+        ("copy-words", |bytes| crate::util::words::to_json(bytes, 4096).map(|_| bytes.to_vec())),
     ]
 };

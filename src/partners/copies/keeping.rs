@@ -9,9 +9,9 @@ use tokio::time::{Instant, sleep};
 use super::{Copies, frame::Wanted};
 use crate::{
     model::NodeId,
-    partners::{Partners, roster::ASKED_FOR, stream},
+    partners::{Kind, Partners, roster::ASKED_FOR, stream},
     quic::{QuicError, write_frame},
-    room::Standby,
+    room::{Standby, copy_as_json},
 };
 
 /// Interval for updating metrics and expiring copies.
@@ -40,6 +40,7 @@ impl Copies {
     /// Serves a fetch from the new owner `taker`, which may retry if the connection is lost.
     pub(in crate::partners) async fn hand_out(
         &self,
+        kind: Kind,
         taker: NodeId,
         send: &mut SendStream,
         receive: &mut RecvStream,
@@ -49,7 +50,7 @@ impl Copies {
         let (offers, contents): (Vec<_>, Vec<_>) = reserved.into_iter().unzip();
         stream::write(send, &offers).await?;
         for content in contents {
-            write_frame(send, content).await?;
+            write_frame(send, if kind == Kind::Fetch { copy_as_json(&content) } else { content }).await?;
         }
         stream::read::<()>(receive).await?;
         self.store.lock().delete_reserved(&wanted, taker);

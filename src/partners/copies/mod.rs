@@ -8,12 +8,13 @@
 //!
 //! | to understand | read |
 //! |---|---|
-//! | the wire format | `frame`, `delta` |
-//! | the owner's side | `outbox`, `sending`, `first_copies` |
+//! | the wire format | `frame`, `delta`, `word_delta` |
+//! | the owner's side | `outbox`, `batch`, `sending`, `first_copies` |
 //! | the standby's side | `store`, `keeping` |
 //! | a takeover | `fetching`, `asking` |
 
 mod asking;
+mod batch;
 mod delta;
 mod fetching;
 mod first_copies;
@@ -26,6 +27,9 @@ mod store;
 mod takeover_tests;
 #[cfg(test)]
 mod tests;
+mod word_delta;
+#[cfg(test)]
+mod words_tests;
 
 use std::{sync::Arc, time::Duration};
 
@@ -47,7 +51,7 @@ use store::Store;
 use super::{Partner, Partners};
 use crate::{
     model::{RoomEpoch, RoomId},
-    room::{NewCopy, SnapshotId, Standby},
+    room::{NewCopy, SnapshotId, Standby, copy_as_json},
 };
 
 /// Memory limit for the copies of other servers' rooms.
@@ -109,7 +113,10 @@ impl Partners {
     pub fn copied_states(&self) -> Vec<(RoomId, serde_json::Value)> {
         let state = |content: &[u8]| Some(serde_json::from_slice::<serde_json::Value>(content).ok()?.get(0)?.clone());
         let store = self.inner.copies.store.lock();
-        store.contents().filter_map(|(room_id, content)| Some((room_id.clone(), state(content)?))).collect()
+        store
+            .contents()
+            .filter_map(|(room_id, content)| Some((room_id.clone(), state(&copy_as_json(content))?)))
+            .collect()
     }
 }
 
@@ -124,6 +131,10 @@ impl Standby for Copies {
         let offset = period / moments * (crc32fast::hash(room_id.as_str().as_bytes()) % moments);
         let passed = (earliest - self.began + offset).as_nanos() % period.as_nanos();
         earliest + period - Duration::from_nanos(u64::try_from(passed).unwrap_or_default())
+    }
+
+    fn takes_words(&self, room: &RoomEpoch) -> bool {
+        self.outbox.lock().takes_words(room)
     }
 
     fn put(&self, room: &RoomEpoch, copy: NewCopy) -> bool {

@@ -6,7 +6,7 @@ use metrics::counter;
 use quinn::{RecvStream, SendStream};
 use tokio::time::{Instant, sleep};
 
-use super::{Copies, frame::Receipt};
+use super::{Copies, batch::Encoded, frame::Receipt};
 use crate::{
     partners::{Kind, Partner, stream},
     quic::QuicError,
@@ -60,6 +60,7 @@ impl Copies {
         // Give priority to relayed players' traffic on the same connection. Ignore an error: if the stream is already
         // lost, the first write fails too.
         let _ = send.set_priority(-1);
+        self.outbox.lock().standby_knows_words = standby.attribute().knows_words();
         tokio::try_join!(self.write_updates(&mut send), self.read_receipts(standby, &mut receive)).map(drop)
     }
 
@@ -67,8 +68,10 @@ impl Copies {
         loop {
             let batch = self.outbox.lock().next_batch(Instant::now());
             if let Some(batch) = batch {
+                let Encoded { updates, compared } = batch.encode();
+                self.outbox.lock().note(compared);
                 // While this waits for a slow standby, newer copies replace those in the outbox.
-                stream::write(send, &batch.into_updates()).await?;
+                stream::write(send, &updates).await?;
             } else {
                 self.outbox_changed.notified().await;
                 sleep(GATHER).await;
@@ -79,7 +82,11 @@ impl Copies {
     async fn read_receipts(&self, standby: &Partner, receive: &mut RecvStream) -> Result<(), QuicError> {
         loop {
             let refused: Receipt = stream::expect(receive).await?;
-            self.outbox.lock().confirm(&refused, Instant::now());
+            let is_any_refused = !refused.is_empty();
+            let refused = self.outbox.lock().confirm(refused, Instant::now());
+            if is_any_refused {
+                self.outbox_changed.notify_one();
+            }
             if let Some(room) = refused.first() {
                 *self.refused_at.lock() = Some(Instant::now());
                 counter!("roomraft_standby_refusals_total").increment(refused.len() as u64);

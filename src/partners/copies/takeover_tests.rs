@@ -54,7 +54,7 @@ struct Troubled {
 impl StreamHandler for Troubled {
     async fn handle(&self, from: Hello, mut send: SendStream, mut receive: RecvStream) {
         let Some(kind) = stream::read(&mut receive).await.ok().flatten().and_then(Kind::from_number) else { return };
-        if kind == Kind::Fetch && self.requests.fetch_add(1, Ordering::Relaxed) == 0 {
+        if kind == Kind::FetchWithWords && self.requests.fetch_add(1, Ordering::Relaxed) == 0 {
             match self.trouble {
                 Trouble::Delay => sleep(LONG).await,
                 Trouble::Stall => std::thread::sleep(LONG),
@@ -97,7 +97,7 @@ impl Pair {
         while let Some(batch) = outbox.next_batch(now) {
             let mut store = standby.inner.copies.store.lock();
             let source = store.new_source();
-            assert_eq!(store.apply(source, batch.into_updates(), now), []);
+            assert_eq!(store.apply(source, batch.encode().updates, now), []);
         }
         Self { adapter, taker, standby, takers_runtime, standbys_runtime }
     }

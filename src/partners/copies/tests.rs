@@ -41,9 +41,9 @@ impl Owner {
     /// Flushes the outbox to `store`. Returns the number of updates in each write.
     fn send(&mut self, store: &mut Store) -> Vec<usize> {
         let mut writes = Vec::new();
-        while let Some(updates) = self.outbox.next_batch(self.now).map(super::outbox::Batch::into_updates) {
+        while let Some(updates) = self.outbox.next_batch(self.now).map(|batch| batch.encode().updates) {
             writes.push(updates.len());
-            self.outbox.confirm(&store.apply(self.source, updates, self.now), self.now);
+            self.outbox.confirm(store.apply(self.source, updates, self.now), self.now);
         }
         writes
     }

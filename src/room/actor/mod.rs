@@ -19,6 +19,7 @@ mod after_panic;
 mod background;
 mod begin;
 mod command;
+mod copy_writer;
 mod copying;
 mod countdown;
 mod disposal;

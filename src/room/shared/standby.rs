@@ -13,8 +13,9 @@ use tokio::time::Instant;
 use crate::{
     adapter::{RawSnapshot, SnapshotContent},
     model::{KeptLogin, PlayerSnapshot, RoomEpoch, RoomId, SavedLogins},
+    registry::limits::SNAPSHOT_BYTES_MAX,
     room::Player,
-    util::json_nesting::cut_after,
+    util::{json_nesting::cut_after, words},
 };
 
 /// Sends copies of local rooms to the standby, and fetches the copies of rooms that this server takes over.
@@ -24,6 +25,8 @@ pub(crate) trait Standby: fmt::Debug + Send + Sync {
     fn exists(&self) -> bool;
     /// Returns when to send a room's next copy. Times are aligned across rooms, so that their copies are sent together.
     fn next_moment(&self, room_id: &RoomId, period: Duration, earliest: Instant) -> Instant;
+    /// Whether the room's next copy may be in words.
+    fn takes_words(&self, room: &RoomEpoch) -> bool;
     /// Replaces a room's copy. Returns `false` if the new copy equals the previous one.
     fn put(&self, room: &RoomEpoch, copy: NewCopy) -> bool;
     /// Deletes a room's copy from the standby.
@@ -39,7 +42,7 @@ pub(crate) trait Standby: fmt::Debug + Send + Sync {
 pub(crate) struct NewCopy {
     /// The snapshots that this copy may be based on. The registry holds one of them.
     pub(crate) follows: Vec<SnapshotId>,
-    /// The JSON array `[state, players, wasJoined]`.
+    /// The list `[state, players, wasJoined]`, as JSON or in words.
     pub(crate) content: Bytes,
     /// Time of the first hook call after the previous copy.
     pub(crate) changed_at: Instant,
@@ -78,7 +81,16 @@ impl CopiedPlayer {
     }
 }
 
-/// Splits a copy into its content and its players' logins. Unreadable logins count as unknown.
+/// Returns a copy of either form as JSON. Malformed words give no bytes, which nobody stores or restores.
+pub(crate) fn copy_as_json(copy: &Bytes) -> Bytes {
+    if words::is_record(copy) {
+        words::to_json(copy, SNAPSHOT_BYTES_MAX).unwrap_or_default().into()
+    } else {
+        copy.clone()
+    }
+}
+
+/// Splits a copy's JSON into its content and its players' logins. Unreadable logins count as unknown.
 pub(crate) fn read_copy(copy: &[u8]) -> serde_json::Result<(SnapshotContent, SavedLogins)> {
     let (cut, rest) = cut_after(str::from_utf8(copy).map_err(serde_json::Error::custom)?, "[");
     let (state, players, was_joined): (&RawValue, &RawValue, bool) = serde_json::from_str(&rest)?;
