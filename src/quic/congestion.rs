@@ -10,7 +10,7 @@ use quinn::congestion::{Controller, ControllerFactory, CubicConfig};
 use quinn_proto::RttEstimator;
 
 /// Minimum congestion window, in bytes: 3.5 Mbit/s at a round trip of 150 ms.
-const WINDOW_MIN: u64 = 64 * 1024;
+pub(super) const WINDOW_MIN: u64 = 64 * 1024;
 
 /// Creates the controller of each connection.
 pub(super) struct CongestionControl;

@@ -159,7 +159,7 @@ impl Relay {
         let failed = |source| RelayError { listen: options.listen, source: Box::new(source) };
         // The id is used only for the certificate, so it need not be the real node id.
         let identity = Identity::new(NodeId(rand::random()), server_id.clone(), None);
-        let endpoint = Endpoint::bind_with(LIMITS, options.listen, identity, &options.security).map_err(failed)?;
+        let endpoint = Endpoint::bind_for_relay(LIMITS, options.listen, identity, &options.security).map_err(failed)?;
         let bound = endpoint.local_addr().unwrap_or(options.listen);
         let port = options.port.unwrap_or(bound.port());
         let address = match &options.host {
