@@ -1,4 +1,4 @@
-//! Fair scheduling between ticks and input.
+//! The times of ticks, and fair scheduling between ticks and input.
 
 use std::time::Duration;
 
@@ -7,7 +7,10 @@ use roomraft::{
     room::{DistributedRoomManager, Player, RoomConfig, RoomContext, RoomError, RoomHooks},
 };
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::{
+    sync::mpsc::{UnboundedSender, unbounded_channel},
+    time::{Instant, sleep, timeout},
+};
 
 use crate::fixtures::cluster::{Guest, backend, bare, say};
 
@@ -78,4 +81,47 @@ async fn a_flood_of_input_does_not_stop_the_ticks() {
     say(&manager, &ann, "count", Value::Null).await;
     let rate = ann.next_of("ticks").await.as_f64().expect("a number") / start.elapsed().as_secs_f64();
     assert!(rate > 20.0, "{rate} ticks a second");
+}
+
+/// Reports when its ticks begin. The fourth takes the milliseconds of its options.
+#[derive(Clone)]
+struct Timed {
+    began: UnboundedSender<(u64, Instant)>,
+    slow_ms: u64,
+    ticks: u32,
+}
+
+#[async_trait]
+impl RoomHooks for Timed {
+    async fn on_create(&mut self, _: &mut RoomContext, options: Value) -> Result<(), RoomError> {
+        self.slow_ms = serde_json::from_value(options)?;
+        Ok(())
+    }
+
+    async fn on_tick(&mut self, _: &mut RoomContext, _: f32) -> Result<(), RoomError> {
+        _ = self.began.send((self.slow_ms, Instant::now()));
+        self.ticks += 1;
+        if self.ticks == 4 {
+            sleep(Duration::from_millis(self.slow_ms)).await;
+        }
+        Ok(())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn rooms_tick_together_from_their_second_tick_until_one_is_slow() {
+    let (start, manager, (began, mut ticks)) = (Instant::now(), bare(&backend(), "s1", |_| {}), unbounded_channel());
+    let room = Timed { began, slow_ms: 0, ticks: 0 };
+    manager.define("timed", RoomConfig::new().tick_rate(20), move || room.clone()).unwrap();
+    manager.start().await.unwrap();
+    for slow_ms in [0, 10] {
+        manager.create(&"timed".parse().unwrap(), json!(slow_ms)).await.unwrap();
+        sleep(Duration::from_millis(18)).await;
+    }
+    let mut times = [Vec::new(), Vec::new()];
+    while times[1].len() < 6 {
+        let (slow_ms, time) = ticks.recv().await.unwrap();
+        times[usize::from(slow_ms > 0)].push((time - start).as_millis());
+    }
+    assert_eq!(times, [[50, 100, 150, 200, 250, 300], [70, 100, 150, 200, 255, 305]]);
 }

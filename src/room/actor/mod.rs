@@ -242,7 +242,7 @@ impl RoomActor {
 
     /// Runs the room's loop until a stop is requested. Returns an error if the room ends for another reason.
     async fn serve(&mut self, is_new: bool) -> Result<Stop, Ended> {
-        self.timers.start(is_new, self.shared.tick_origin);
+        self.timers.start(is_new, &self.shared.tick_slots);
         self.start_game_timers();
         // Reuse one future: creating it on each iteration costs more than most hooks.
         let mut stop = self.receivers.stop.clone();

@@ -1,15 +1,15 @@
 //! A room's timers: ticks, snapshots, grace periods, and the check whether it is empty.
 
-use std::{pin::Pin, time::Duration};
+use std::{pin::Pin, sync::Arc, time::Duration};
 
 use rand::Rng;
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::{
-    countdown::Countdown,
-    ticks::{Ticks, next_slot},
+use super::{countdown::Countdown, ticks::Ticks};
+use crate::{
+    bounds::SNAPSHOT_INTERVAL,
+    room::shared::tick_slots::{TickSlot, TickSlots},
 };
-use crate::bounds::SNAPSHOT_INTERVAL;
 
 /// After a room is created or a player joins, a snapshot is taken within this time. A crash before the snapshot loses
 /// the new room or the new player's data.
@@ -50,6 +50,9 @@ pub(super) struct Timers {
     /// Sleeps until the earliest deadline. Stays registered while the room handles other items.
     sleep: Option<Pin<Box<Sleep>>>,
     tick: Option<Instant>,
+    slot: Option<Box<TickSlot>>,
+    /// How much earlier the second tick is due, to reach the slot.
+    tick_advance: Duration,
     pub(super) ticks: Ticks,
     snapshot: Option<Instant>,
     /// Whether the next snapshot comes earlier than usual.
@@ -80,6 +83,8 @@ impl Timers {
         Self {
             sleep: None,
             tick: None,
+            slot: None,
+            tick_advance: Duration::ZERO,
             ticks: Ticks::new(tick_period.unwrap_or_default(), Instant::now()),
             snapshot: None,
             saves_soon: false,
@@ -98,15 +103,24 @@ impl Timers {
     }
 
     /// Starts ticks and snapshots, once the room is live. `is_new` is `false` for a restored room.
-    pub(super) fn start(&mut self, is_new: bool, origin: Instant) {
+    pub(super) fn start(&mut self, is_new: bool, slots: &Arc<TickSlots>) {
         if let Some(period) = self.tick_period {
-            let start = next_slot(origin, Instant::now(), period);
-            (self.tick, self.ticks) = (Some(start + period), Ticks::new(period, start));
+            let (slot, first, advance) = slots.join(period, Instant::now());
+            (self.tick, self.ticks) = (Some(first), Ticks::new(period, first - period));
+            (self.slot, self.tick_advance) = (Some(Box::new(slot)), advance);
         }
         if is_new {
             self.save_soon();
         } else {
             self.snapshot = self.snapshots(Duration::MAX);
+        }
+    }
+
+    /// Call once a tick's output is sent.
+    pub(super) fn record_tick_cost(&mut self) {
+        let (hook, whole) = self.ticks.last_times(Instant::now());
+        if let Some(shift) = self.slot.as_mut().and_then(|slot| slot.record(hook, whole)) {
+            (self.tick, self.ticks.postponed) = (self.tick.map(|next| next + shift), shift);
         }
     }
 
@@ -142,7 +156,10 @@ impl Timers {
         }
         sleep.await;
         match timer {
-            Timer::Tick => self.tick = self.tick_period.map(|period| repeat(time, period)),
+            Timer::Tick => {
+                let advance = std::mem::take(&mut self.tick_advance);
+                self.tick = self.tick_period.map(|period| repeat(time, period) - advance);
+            }
             Timer::Snapshot => {
                 let next = self.snapshot_period.map(|period| repeat(time, period));
                 self.snapshot = if std::mem::take(&mut self.saves_soon) { self.snapshots(Duration::MAX) } else { next };

@@ -17,6 +17,7 @@ pub(super) mod shared_values;
 #[cfg_attr(not(feature = "gateway"), allow(dead_code, reason = "without a relay, no copy is sent"))]
 pub(super) mod standby;
 pub(super) mod tally;
+pub(super) mod tick_slots;
 pub(super) mod turns;
 
 use std::{
@@ -29,7 +30,7 @@ use tokio::sync::SemaphorePermit;
 use self::{
     dev_mode::DevMode, last_saves::LastSaves, lease_deadline::LeaseDeadline, restore_queue::RestoreQueue,
     rollout::Rollout, seat_releases::SeatReleases, seated::Sessions, shared_values::SharedValues, standby::Standby,
-    tally::RoomTally, turns::Turns,
+    tally::RoomTally, tick_slots::TickSlots, turns::Turns,
 };
 use super::{
     faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
@@ -58,8 +59,7 @@ pub(crate) struct Shared {
     /// This server's current registration.
     pub(crate) registration: tokio::sync::watch::Receiver<Option<ServerEpoch>>,
     pub(crate) departures: departures::Departures,
-    /// The common origin of all rooms' tick schedules.
-    pub(crate) tick_origin: tokio::time::Instant,
+    pub(crate) tick_slots: Arc<TickSlots>,
     pub(crate) lease: Arc<LeaseDeadline>,
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) seat_releases: SeatReleases,

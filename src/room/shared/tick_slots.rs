@@ -1,0 +1,193 @@
+//! Divides a tick period into slots, in which rooms tick together. Time is passed in.
+//!
+//! Waking a thread costs as much as a small tick, so new rooms fill a slot before they use another. A room that turns
+//! out too costly for its slot moves to an emptier one. It does so only once, since clients follow its ticks' timing.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+/// The minimum time between two slots.
+const SPACING: Duration = Duration::from_millis(5);
+/// The number of slots that a room chooses from, which limits how far one of its ticks can shift.
+const CHOICES: usize = 10;
+/// The work up to which a slot takes new rooms.
+const FULL: Duration = Duration::from_millis(1);
+/// The work above which rooms leave a slot.
+const OVERFULL: Duration = Duration::from_millis(2);
+/// A tick counts as at least this, for the work that it causes in other tasks.
+const COST_MIN: Duration = Duration::from_micros(140);
+/// A room's cost is that of the fastest of so many ticks, because the thread may have been preempted in the others.
+const WINDOW: u32 = 16;
+
+#[derive(Debug)]
+pub(crate) struct TickSlots {
+    origin: Instant,
+    /// For each period, the summed costs of the rooms in each slot.
+    loads: Mutex<BTreeMap<Duration, Vec<Duration>>>,
+}
+
+/// A room's share of a slot, until it is dropped.
+pub(crate) struct TickSlot {
+    slots: Arc<TickSlots>,
+    period: Duration,
+    index: usize,
+    cost: Duration,
+    /// The number of ticks in the current [`WINDOW`], and the duration of the fastest.
+    window: (u32, Duration),
+    has_been_slow: bool,
+    has_moved: bool,
+}
+
+impl TickSlots {
+    pub(crate) fn new(origin: Instant) -> Arc<Self> {
+        Arc::new(Self { origin, loads: Mutex::default() })
+    }
+
+    /// Returns a room's slot, the time of its first tick, and by how much the next period is shorter to reach the slot.
+    /// The first period is whole, since a game may expect its creator to have joined by then.
+    pub(crate) fn join(self: &Arc<Self>, period: Duration, now: Instant) -> (TickSlot, Instant, Duration) {
+        let count = (period.as_nanos() / SPACING.as_nanos()).max(1);
+        let passed = now.saturating_duration_since(self.origin).as_nanos();
+        let first = (passed * count).div_ceil(period.as_nanos().max(1)) + count;
+        let index_of = |number: u128| usize::try_from(number % count).unwrap_or_default();
+        let mut loads = self.loads.lock();
+        let loads = loads.entry(period).or_insert_with(|| (0..count).map(|_| Duration::ZERO).collect());
+        // The least space that suffices, or else the least load.
+        let rank = |number: &u128| {
+            let load = loads[index_of(*number)] + COST_MIN;
+            FULL.checked_sub(load).unwrap_or(load)
+        };
+        let number = (first - count + 1..=first).rev().take(CHOICES).min_by_key(rank).unwrap_or(first);
+        let (slots, index, window) = (Arc::clone(self), index_of(number), (0, Duration::MAX));
+        loads[index] += COST_MIN;
+        let slot = TickSlot { slots, period, index, cost: COST_MIN, window, has_been_slow: false, has_moved: false };
+        let [first, chosen] = [first, number].map(|number| self.origin + start_of(number, period, count));
+        (slot, first, first - chosen)
+    }
+}
+
+impl TickSlot {
+    /// Counts a tick that took `whole` with its output. If the room moves, returns how much later it ticks from now on.
+    pub(crate) fn record(&mut self, hook: Duration, whole: Duration) -> Option<Duration> {
+        self.window = (self.window.0 + 1, self.window.1.min(whole));
+        if hook >= OVERFULL {
+            self.has_been_slow = true;
+        } else if self.window.0 < WINDOW {
+            return None;
+        }
+        let (_, fastest) = std::mem::replace(&mut self.window, (0, Duration::MAX));
+        let mut loads = self.slots.loads.lock();
+        let loads = loads.get_mut(&self.period)?;
+        loads[self.index] -= self.cost;
+        // A hook that was slow once may be so again.
+        self.cost = fastest.max(if self.has_been_slow { OVERFULL } else { COST_MIN });
+        let (from, count) = (self.index, loads.len());
+        let must_move = !self.has_moved && loads[from] + self.cost > OVERFULL;
+        let emptier = (from..from + count).take(CHOICES).filter(|to| must_move && loads[to % count] < loads[from] / 2);
+        let to = emptier.min_by_key(|to| loads[to % count]);
+        self.index = to.unwrap_or(from) % count;
+        loads[self.index] += self.cost;
+        let [from, to] = [from, to?].map(|number| start_of(number as u128, self.period, count as u128));
+        self.has_moved = true;
+        to.checked_sub(from)
+    }
+}
+
+impl Drop for TickSlot {
+    fn drop(&mut self) {
+        self.slots.loads.lock().entry(self.period).and_modify(|loads| loads[self.index] -= self.cost);
+    }
+}
+
+/// The time from the origin to a slot, if each period has `count` of them.
+fn start_of(number: u128, period: Duration, count: u128) -> Duration {
+    Duration::from_nanos_u128(period.as_nanos() * number / count)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::{collection::vec, prelude::*};
+
+    use super::*;
+
+    const PERIOD: Duration = Duration::from_millis(50);
+    const CHEAP: Duration = Duration::from_micros(10);
+
+    fn start(slots: &Arc<TickSlots>, rooms: u32) -> Vec<TickSlot> {
+        (0..rooms).map(|number| slots.join(PERIOD, slots.origin + Duration::from_millis(37) * number).0).collect()
+    }
+
+    /// The number of rooms in each used slot, in ascending order.
+    fn groups(rooms: &[TickSlot]) -> Vec<usize> {
+        let sizes = (0..10).map(|index| rooms.iter().filter(|room| room.index == index).count());
+        let mut sizes: Vec<_> = sizes.filter(|size| *size > 0).collect();
+        sizes.sort_unstable();
+        sizes
+    }
+
+    fn run(rooms: &mut [TickSlot], whole: Duration) {
+        (0..WINDOW * 3).for_each(|_| rooms.iter_mut().for_each(|room| _ = room.record(CHEAP, whole)));
+    }
+
+    #[test]
+    fn cheap_rooms_fill_few_slots_and_many_rooms_fill_all_evenly() {
+        let slots = TickSlots::new(Instant::now());
+        for (count, expected) in [(200, &[20; 10][..]), (20, &[6, 7, 7])] {
+            let mut rooms = start(&slots, count);
+            run(&mut rooms, CHEAP);
+            assert_eq!(groups(&rooms), expected);
+            assert!(rooms.iter().all(|room| !room.has_moved));
+        }
+    }
+
+    #[test]
+    fn rooms_that_become_costly_spread_out() {
+        let mut rooms = start(&TickSlots::new(Instant::now()), 10);
+        run(&mut rooms, CHEAP);
+        run(&mut rooms, Duration::from_micros(1500));
+        assert_eq!(groups(&rooms), [1; 10]);
+    }
+
+    #[test]
+    fn room_ticks_alone_after_one_slow_hook_but_not_after_slow_output() {
+        let slots = TickSlots::new(Instant::now());
+        let mut rooms = start(&slots, 3);
+        assert_eq!(rooms[0].record(CHEAP, PERIOD), None);
+        assert_eq!(rooms[1].record(OVERFULL, OVERFULL), Some(SPACING));
+        run(&mut rooms, CHEAP);
+        rooms.extend(start(&slots, 12));
+        assert_eq!(groups(&rooms), [1, 7, 7]);
+    }
+
+    proptest! {
+        #[test]
+        fn rooms_of_a_slot_tick_at_once_and_no_tick_shifts_far_or_twice(
+            rate in prop_oneof![1..70_u32, Just(128), Just(1000)],
+            steps in vec((0..99_000_u64, 0..40_usize, 0..4000_u64), 1..100),
+        ) {
+            let (period, mut now) = (Duration::from_secs(1) / rate, Instant::now());
+            let (slots, mut rooms, shift_max) = (TickSlots::new(now), Vec::new(), period.min(SPACING * 10));
+            for (pause, chosen, cost) in steps {
+                now += Duration::from_micros(pause);
+                let (slot, first, advance) = slots.join(period, now);
+                prop_assert!(first >= now + period && first < now + period + period.min(SPACING * 2));
+                prop_assert!(advance < shift_max);
+                rooms.push((slot, first - advance, false));
+                if let Some((slot, time, has_shifted)) = rooms.get_mut(chosen)
+                    && let Some(shift) = slot.record(Duration::from_micros(cost), Duration::from_micros(cost))
+                {
+                    prop_assert!(shift < shift_max && !std::mem::replace(has_shifted, true));
+                    *time += shift;
+                }
+            }
+            let mut phases = BTreeMap::new();
+            for (slot, time, _) in rooms {
+                let phase = (time - slots.origin).as_nanos() % period.as_nanos();
+                prop_assert_eq!(*phases.entry(slot.index).or_insert(phase), phase);
+            }
+            prop_assert!(slots.loads.lock()[&period].iter().all(Duration::is_zero));
+        }
+    }
+}
