@@ -54,7 +54,7 @@ use crate::{
     room::{NewCopy, SnapshotId, Standby, copy_as_json},
 };
 
-/// Memory limit for the copies of other servers' rooms.
+/// Memory limit for the copies of other servers' rooms. Those in words can take a quarter of it more.
 const STORE_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// Target number of rooms that copy their state at the same instant. Larger groups would delay the rooms' hooks.
 const ROOMS_PER_MOMENT: usize = 64;

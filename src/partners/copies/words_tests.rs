@@ -90,6 +90,19 @@ fn words_that_a_standby_refuses_go_as_json_at_once_and_until_the_next_epoch() {
     assert!(link.outbox.takes_words(&link.room));
 }
 
+#[test]
+fn words_of_an_idle_room_displace_no_copy_that_fits_beside_their_json() {
+    for in_words in [false, true] {
+        let mut link = Link::new(true, 10_000);
+        link.put(&vec![10; 1000], in_words);
+        link.settle();
+        assert_eq!(is_record(link.kept().unwrap()), in_words);
+        link.room.room_id = "other".parse().unwrap();
+        link.put(&"x".repeat(6400), false);
+        assert!(!link.settle() && link.kept().is_some());
+    }
+}
+
 proptest! {
     #[test]
     fn standby_keeps_only_states_that_the_room_had_and_gets_the_last_one(

@@ -1,38 +1,43 @@
 //! Writes a room's copies in words or as JSON.
 //!
 //! A few copies in words are also written as JSON. These samples show whether words are too large, and give the size
-//! and the time that the others would take as JSON.
+//! that the others would have as JSON.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::{registry::limits::SNAPSHOT_BYTES_MAX, room::RoomError, util::words::Writer};
+use crate::{room::RoomError, util::words::Writer};
 
 /// A smaller copy is cheap in any form, and says little about the state that the room will have.
 const JSON_BYTES_MIN: usize = 2048;
-/// Leaves space for the JSON to grow between two samples.
-const JSON_BYTES_MAX: usize = SNAPSHOT_BYTES_MAX / 4;
-/// The number of samples in a row, at first and whenever the state has grown by a quarter.
-const SAMPLES: usize = 3;
-const SAMPLE_EVERY: usize = 128;
+/// Turning larger copies into JSON would delay a takeover, and they are made less often anyway.
+const JSON_BYTES_MAX: usize = 256 * 1024;
+/// A sample is also due when the state has grown by a quarter.
+const SAMPLE_EVERY: usize = 64;
+/// Writing is a smaller part of a copy's whole cost for words than for JSON.
+const WORDS_COST_FACTOR: u32 = 2;
 
 #[derive(Default)]
 pub(super) struct CopyWriter {
     words: Option<Box<Words>>,
     has_fallen_back: bool,
     json_bytes: usize,
-    /// The duration and size of the last copies as JSON.
-    costs: [(Duration, usize); SAMPLES],
+    /// Durations of the last three copies.
+    costs: [Duration; 3],
 }
 
 #[derive(Default)]
 struct Words {
     writer: Writer,
-    sample_bytes: usize,
-    /// The size in words from which the state counts as grown.
-    grown_bytes: usize,
-    copies_since_growth: usize,
+    sample: Sample,
+}
+
+#[derive(Default)]
+struct Sample {
+    json_bytes: usize,
+    record_bytes: usize,
+    copies_since: usize,
 }
 
 impl CopyWriter {
@@ -40,13 +45,9 @@ impl CopyWriter {
         &mut self,
         write: impl FnOnce(&mut Vec<u8>) -> Result<(), RoomError>,
     ) -> Result<Vec<u8>, RoomError> {
-        // Their `sample_bytes` belong to the newest cost, which this replaces.
-        self.words = None;
-        let (began, mut bytes) = (Instant::now(), Vec::with_capacity(self.json_bytes / 8 * 9));
+        let (began, mut bytes) = (Instant::now(), Vec::with_capacity(self.json_bytes + self.json_bytes / 8));
         let written = write(&mut bytes);
-        self.json_bytes = bytes.len();
-        self.costs.rotate_right(1);
-        self.costs[0] = (began.elapsed(), bytes.len());
+        self.note(bytes.len(), began.elapsed());
         written.map(|()| bytes)
     }
 
@@ -56,25 +57,25 @@ impl CopyWriter {
         write_json: impl FnOnce(&mut Vec<u8>) -> Result<(), RoomError>,
         write_words: impl Fn(&mut Writer) -> Option<()>,
     ) -> Result<Vec<u8>, RoomError> {
+        let began = Instant::now();
         if let Some(words) = &mut self.words
             && let Some(record) = words.writer.list(&write_words)
-            && !words.needs_sample(record.len())
+            && let Some(json_bytes) = words.sample.estimate(record.len())
         {
-            self.json_bytes = scaled(self.costs[0].1, record.len(), words.sample_bytes);
+            self.note(json_bytes, began.elapsed() * WORDS_COST_FACTOR);
             return Ok(record);
         }
-        let (words, json) = (self.words.take(), self.json(write_json)?);
-        if self.has_fallen_back || (words.is_none() && json.len() < JSON_BYTES_MIN) {
+        let json = self.json(write_json)?;
+        if self.has_fallen_back || (self.words.is_none() && json.len() < JSON_BYTES_MIN) {
             return Ok(json);
         }
-        let mut words = words.unwrap_or_default();
+        let words = self.words.get_or_insert_default();
         let record = if json.len() <= JSON_BYTES_MAX { words.writer.list(write_words) } else { None };
         let Some(record) = record.filter(|record| record.len() <= json.len().max(JSON_BYTES_MIN) * 3 / 2) else {
-            self.has_fallen_back = true;
+            (self.words, self.has_fallen_back) = (None, true);
             return Ok(json);
         };
-        words.sample_bytes = record.len();
-        self.words = Some(words);
+        words.sample = Sample { json_bytes: json.len(), record_bytes: record.len(), copies_since: 0 };
         Ok(record)
     }
 
@@ -83,27 +84,25 @@ impl CopyWriter {
         self.json_bytes
     }
 
-    /// How long that takes to write. The fastest copy counts, because the thread may have been preempted in the others.
-    pub(super) fn json_time(&self) -> Duration {
-        let nanos = |(time, bytes): (Duration, usize)| time.as_nanos() * self.json_bytes as u128 / bytes.max(1) as u128;
-        Duration::from_nanos_u128(self.costs.into_iter().map(nanos).min().unwrap_or_default())
+    /// How long a copy takes. The fastest counts, because the thread may have been preempted in the others.
+    pub(super) fn cost(&self) -> Duration {
+        self.costs.into_iter().min().unwrap_or_default()
+    }
+
+    fn note(&mut self, json_bytes: usize, cost: Duration) {
+        (self.json_bytes, self.costs) = (json_bytes, [cost, self.costs[0], self.costs[1]]);
     }
 }
 
-impl Words {
-    /// Counts a copy of this size.
-    fn needs_sample(&mut self, bytes: usize) -> bool {
-        self.copies_since_growth = if bytes >= self.grown_bytes { 0 } else { self.copies_since_growth + 1 };
-        let is_periodic = self.copies_since_growth.is_multiple_of(SAMPLE_EVERY);
-        if is_periodic {
-            self.grown_bytes = bytes + bytes / 4;
+impl Sample {
+    /// Counts a copy in words, and returns its size as JSON; `None` if a new sample is due.
+    fn estimate(&mut self, record_bytes: usize) -> Option<usize> {
+        self.copies_since += 1;
+        if self.copies_since >= SAMPLE_EVERY || record_bytes > self.record_bytes + self.record_bytes / 4 {
+            return None;
         }
-        is_periodic || self.copies_since_growth < SAMPLES
+        usize::try_from(self.json_bytes as u64 * record_bytes as u64 / self.record_bytes as u64).ok()
     }
-}
-
-fn scaled(bytes: usize, numerator: usize, denominator: usize) -> usize {
-    usize::try_from(bytes as u64 * numerator as u64 / denominator as u64).unwrap_or(usize::MAX)
 }
 
 #[cfg(test)]
@@ -153,15 +152,22 @@ mod tests {
         assert_falls_back_for_good(&vec![1_u8; 5000]);
         assert_falls_back_for_good(&(places(500), f32::NAN));
         assert_falls_back_for_good(&"a script's state".repeat(200));
-        assert_falls_back_for_good(&vec!["x".repeat(1000); JSON_BYTES_MAX / 1000]);
+        assert_falls_back_for_good(&vec!["x".repeat(1000); JSON_BYTES_MAX / 1000 + 1]);
     }
 
     #[test]
-    fn copy_in_words_counts_with_the_time_of_its_json() {
+    fn state_that_changes_without_growing_is_sampled_again() {
         let mut writer = CopyWriter::default();
-        (0..10).for_each(|_| _ = copy(&mut writer, &places(2000)));
-        writer.costs = [30, 9, 11].map(|ms| (Duration::from_millis(ms), writer.json_bytes()));
-        assert_eq!(copy(&mut writer, &places(1000)), (true, false));
-        assert_eq!(writer.json_time().as_millis(), 4);
+        copy(&mut writer, &vec![200; 4000]);
+        (0..SAMPLE_EVERY).for_each(|_| _ = copy(&mut writer, &vec![0; 4000]));
+        assert_eq!((writer.json_bytes(), writer.has_fallen_back), (8003, true));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_copies_stop_counting_with_the_next_one() {
+        let mut writer = CopyWriter::default();
+        copy(&mut writer, &places(2000));
+        writer.costs = [Duration::from_secs(1); 3];
+        assert_eq!((copy(&mut writer, &places(2000)), writer.cost()), ((true, false), Duration::ZERO));
     }
 }
