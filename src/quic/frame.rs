@@ -61,7 +61,7 @@ pub(crate) async fn write_message<T: Serialize>(stream: &mut SendStream, message
 /// Reads one frame and decodes it; `None` at the end of the stream.
 #[cfg(any(feature = "raft", feature = "gateway"))]
 pub(crate) async fn read_message<T: serde::de::DeserializeOwned>(
-    stream: &mut quinn::RecvStream,
+    stream: &mut (impl AsyncRead + Unpin + Send),
 ) -> Result<Option<T>, QuicError> {
     let Some(frame) = read_frame(stream, FRAME_BYTES_MAX).await? else { return Ok(None) };
     codec::decode(&frame).map(Some).map_err(|error| QuicError::malformed(&error))
