@@ -94,7 +94,7 @@ use super::{
     RoomContext, RoomError, RoomHandle, RoomHooks, SaveConfig, Way,
     core::{Ended, RoomCore},
     error::is_loss,
-    faults::watchdog::WatchedRoom,
+    faults::watchdog::{WatchedRoom, wake_another_worker},
     output::write_batch,
     requests::Receipts,
     reserved::REMOTE_REQUEST,
@@ -369,6 +369,9 @@ impl RoomActor {
         if tick.needs_warning {
             let (tick_rate, last_ms) = (self.core().config.tick_rate, crate::clock::millis(tick.dt));
             log_limited!(warn, %room, %room_type, tick_rate, last_ms, "a room skips ticks: its hooks take too long, or the machine is too busy");
+        }
+        if self.timers.has_slow_ticks() {
+            wake_another_worker();
         }
         self.gate.ticked();
         self.call_hook(Hook::Tick(tick.dt.as_secs_f32())).await;

@@ -116,6 +116,10 @@ impl Timers {
         }
     }
 
+    pub(super) fn has_slow_ticks(&self) -> bool {
+        self.slot.as_ref().is_some_and(|slot| slot.is_slow())
+    }
+
     /// Call once a tick's output is sent.
     pub(super) fn record_tick_cost(&mut self) {
         let (hook, whole) = self.ticks.last_times(Instant::now());

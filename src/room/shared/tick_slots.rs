@@ -69,6 +69,11 @@ impl TickSlots {
 }
 
 impl TickSlot {
+    /// Whether the room's ticks take a slot of their own, where one is free.
+    pub(crate) fn is_slow(&self) -> bool {
+        self.cost >= OVERFULL
+    }
+
     /// Counts a tick that took `whole` with its output. If the room moves, returns how much later it ticks from now on.
     pub(crate) fn record(&mut self, hook: Duration, whole: Duration) -> Option<Duration> {
         self.window = (self.window.0 + 1, self.window.1.min(whole));
