@@ -1,6 +1,9 @@
 //! Apart from the log, a data directory shrinks when the live data does. Older releases' directories are migrated.
 
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 use nix::sys::signal::Signal;
 use roomraft::registry::Format;
@@ -39,6 +42,14 @@ pub(crate) fn size(path: &Path) -> u64 {
     }
 }
 
+/// The pack files, oldest first.
+fn packs(node: &Node) -> Vec<PathBuf> {
+    let entries = fs::read_dir(node.data_dir.join("packs")).expect("a folder");
+    let mut packs: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
+    packs.sort();
+    packs
+}
+
 async fn until_size(node: &Node, part: &str, is_right: impl Fn(u64) -> bool) {
     until(&format!("the size of {part}"), async || {
         let bytes = size(&node.data_dir.join(part));
@@ -60,9 +71,18 @@ async fn packs_and_raft_snapshot_shrink_after_rooms_end() {
             assert!(players.len() < 100, "the rooms are not in {largest}");
             players.spawn(in_a_room_of(node, 900_000).await.0.undisturbed());
         }
+        let mut sealed = packs(node);
+        // Only the newest can be open, and the first is full or older than a Raft snapshot.
+        sealed.truncate(sealed.len().max(2) - 1);
+        assert!(!sealed.is_empty());
         drop(players);
-        // The open pack stays until the next Raft snapshot.
-        until_size(node, "packs", |bytes| bytes < 10 * MB).await;
+        // Two open packs can stay until the next Raft snapshot: one for new rooms, and one for those that a compaction
+        // has copied while the others ended.
+        until("only open packs", async || {
+            let left = packs(node);
+            if left.len() <= 2 && !left.iter().any(|pack| sealed.contains(pack)) { Ok(()) } else { Err(left) }
+        })
+        .await;
         until_size(node, "snapshots", |bytes| bytes < 17 * MB).await;
         until_size(node, "sled", |bytes| bytes < 2 * MB).await;
     }
