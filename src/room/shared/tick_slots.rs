@@ -166,6 +166,16 @@ mod tests {
         assert_eq!(groups(&rooms), [1, 7, 7]);
     }
 
+    #[test]
+    fn room_moves_only_once() {
+        let slots = TickSlots::new(Instant::now());
+        let mut room = start(&slots, 1).remove(0);
+        for shift in [Some(SPACING), None] {
+            slots.loads.lock().get_mut(&PERIOD).unwrap()[room.index] += FULL;
+            assert_eq!((room.record(OVERFULL, OVERFULL), room.is_slow()), (shift, true));
+        }
+    }
+
     proptest! {
         #[test]
         fn rooms_of_a_slot_tick_at_once_and_no_tick_shifts_far_or_twice(
