@@ -7,7 +7,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::{room::RoomError, util::words::Writer};
+use crate::{
+    room::RoomError,
+    util::words::{Writer, json_bytes_min},
+};
 
 /// A smaller copy is cheap in any form, and says little about the state that the room will have.
 const JSON_BYTES_MIN: usize = 2048;
@@ -58,20 +61,21 @@ impl CopyWriter {
         write_words: impl Fn(&mut Writer) -> Option<()>,
     ) -> Result<Vec<u8>, RoomError> {
         let began = Instant::now();
-        if let Some(words) = &mut self.words
-            && let Some(record) = words.writer.list(&write_words)
+        let mut record = self.words.as_mut().and_then(|words| words.writer.list(&write_words));
+        if let Some((words, record)) = self.words.as_mut().zip(record.as_mut())
             && let Some(json_bytes) = words.sample.estimate(record.len())
         {
             self.note(json_bytes, began.elapsed() * WORDS_COST_FACTOR);
-            return Ok(record);
+            return Ok(std::mem::take(record));
         }
         let json = self.json(write_json)?;
         if self.has_fallen_back || (self.words.is_none() && json.len() < JSON_BYTES_MIN) {
             return Ok(json);
         }
         let words = self.words.get_or_insert_default();
-        let record = if json.len() <= JSON_BYTES_MAX { words.writer.list(write_words) } else { None };
-        let Some(record) = record.filter(|record| record.len() <= json.len().max(JSON_BYTES_MIN) * 3 / 2) else {
+        let record =
+            if json.len() <= JSON_BYTES_MAX { record.or_else(|| words.writer.list(write_words)) } else { None };
+        let Some(record) = record.filter(|record| json_bytes_min(record) <= json.len().max(JSON_BYTES_MIN)) else {
             (self.words, self.has_fallen_back) = (None, true);
             return Ok(json);
         };

@@ -58,3 +58,8 @@ mod tag {
 pub(crate) fn is_record(bytes: &[u8]) -> bool {
     bytes.starts_with(&MARK)
 }
+
+/// The size of the smallest JSON that this record may replace.
+pub(crate) fn json_bytes_min(record: &[u8]) -> usize {
+    record.len() * 2 / 3
+}
