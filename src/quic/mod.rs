@@ -17,6 +17,9 @@ mod link;
 mod name;
 mod own_certificate;
 mod peer;
+#[cfg(test)]
+#[cfg(feature = "gateway")]
+mod relay_tests;
 mod secret;
 mod socket;
 mod tls;

@@ -1,0 +1,129 @@
+//! The acknowledgements of relay connections, in virtual time on a link without delay.
+
+use std::{
+    io::{self, IoSliceMut},
+    net::SocketAddr,
+    pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use quinn::{
+    AsyncUdpSocket, Connection, RecvStream, SendStream, UdpPoller,
+    udp::{RecvMeta, Transmit},
+};
+use tokio::{
+    sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
+    time::{Instant, sleep},
+};
+
+use super::{
+    ClusterSecret, ClusterSecurity, Endpoint, Identity, LinkLimits, endpoint::relay_transport,
+    own_certificate::COMMON_NAME,
+};
+use crate::model::{NodeId, ServerId};
+
+#[derive(Debug)]
+struct Socket {
+    address: SocketAddr,
+    outgoing: UnboundedSender<(SocketAddr, Vec<u8>)>,
+    incoming: Mutex<UnboundedReceiver<(SocketAddr, Vec<u8>)>>,
+    loses_next: AtomicBool,
+}
+
+impl AsyncUdpSocket for Socket {
+    fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
+        Box::pin(Writable)
+    }
+
+    fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        if !self.loses_next.swap(false, Ordering::Relaxed) {
+            _ = self.outgoing.send((self.address, transmit.contents.to_vec()));
+        }
+        Ok(())
+    }
+
+    fn poll_recv(
+        &self,
+        context: &mut Context<'_>,
+        buffers: &mut [IoSliceMut<'_>],
+        meta: &mut [RecvMeta],
+    ) -> Poll<io::Result<usize>> {
+        let Some((addr, bytes)) = ready!(self.incoming.lock().poll_recv(context)) else { return Poll::Pending };
+        buffers[0][..bytes.len()].copy_from_slice(&bytes);
+        meta[0] = RecvMeta { addr, len: bytes.len(), stride: bytes.len(), ..RecvMeta::default() };
+        Poll::Ready(Ok(1))
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        Ok(self.address)
+    }
+}
+
+#[derive(Debug)]
+struct Writable;
+
+impl UdpPoller for Writable {
+    fn poll_writable(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+}
+
+/// Returns both ends of a connection on which nothing is in flight.
+async fn connect() -> [(Connection, Arc<Socket>); 2] {
+    let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of these tests").unwrap());
+    let (there, back) = (unbounded_channel(), unbounded_channel());
+    let [gateway, host] = [(1, there.0, back.1), (2, back.0, there.1)].map(|(port, outgoing, incoming)| {
+        let (address, incoming) = (SocketAddr::from(([127, 0, 0, 1], port)), Mutex::new(incoming));
+        let socket = Arc::new(Socket { address, outgoing, incoming, loses_next: AtomicBool::new(false) });
+        let identity = Identity::new(NodeId(port.into()), ServerId::new(format!("s{port}")).unwrap(), None);
+        let transport = relay_transport(LinkLimits::default());
+        (Endpoint::build(transport, Arc::<Socket>::clone(&socket), identity, &security).unwrap(), socket)
+    });
+    let dialling =
+        gateway.0.inner.connect_with(gateway.0.certificates().client(), host.1.address, COMMON_NAME).unwrap();
+    let accepted = host.0.inner.accept().await.unwrap().await.unwrap();
+    sleep(Duration::from_millis(100)).await;
+    [(dialling.await.unwrap(), gateway.1), (accepted, host.1)]
+}
+
+/// Sends one packet, and returns how long it took to arrive.
+async fn send(from: &Connection, to: &Connection, streams: &mut Vec<(SendStream, RecvStream)>) -> Duration {
+    let (start, mut stream) = (Instant::now(), from.open_bi().await.unwrap());
+    stream.0.write_all(b"patch").await.unwrap();
+    // Closing a stream would send more packets.
+    streams.extend([stream, to.accept_bi().await.unwrap()]);
+    start.elapsed()
+}
+
+#[tokio::test(start_paused = true)]
+async fn last_packet_of_a_burst_is_repeated_within_10_ms_if_it_is_lost() {
+    for (sender, before) in (0..2).flat_map(|sender| [0, 1, 6, 9].map(|before| (sender, before))) {
+        let (ends, mut streams) = (connect().await, Vec::new());
+        let ((from, socket), (to, _)) = (&ends[sender], &ends[1 - sender]);
+        for _ in 0..before {
+            send(from, to, &mut streams).await;
+        }
+        socket.loses_next.store(true, Ordering::Relaxed);
+        let stall = send(from, to, &mut streams).await;
+        assert!((1..=10).contains(&stall.as_millis()), "{stall:?} from end {sender} after {before} packets");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn packets_of_a_burst_are_acknowledged_together() {
+    let ([(gateway, _), (host, _)], mut streams) = (connect().await, Vec::new());
+    let before = gateway.stats().udp_tx.datagrams;
+    for _ in 0..7 {
+        send(&host, &gateway, &mut streams).await;
+    }
+    sleep(Duration::from_millis(50)).await;
+    // quinn skips a random one of its first 64 packet numbers, and that gap is reported at once.
+    let acknowledgements = gateway.stats().udp_tx.datagrams - before;
+    assert!((1..=2).contains(&acknowledgements), "{acknowledgements}");
+}
