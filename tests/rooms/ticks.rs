@@ -83,12 +83,11 @@ async fn a_flood_of_input_does_not_stop_the_ticks() {
     assert!(rate > 20.0, "{rate} ticks a second");
 }
 
-/// Reports when its ticks begin. The fourth takes the milliseconds of its options.
+/// Reports when its ticks begin. Each takes the milliseconds of its options.
 #[derive(Clone)]
 struct Timed {
     began: UnboundedSender<(u64, Instant)>,
     slow_ms: u64,
-    ticks: u32,
 }
 
 #[async_trait]
@@ -100,10 +99,7 @@ impl RoomHooks for Timed {
 
     async fn on_tick(&mut self, _: &mut RoomContext, _: f32) -> Result<(), RoomError> {
         _ = self.began.send((self.slow_ms, Instant::now()));
-        self.ticks += 1;
-        if self.ticks == 4 {
-            sleep(Duration::from_millis(self.slow_ms)).await;
-        }
+        sleep(Duration::from_millis(self.slow_ms)).await;
         Ok(())
     }
 }
@@ -111,7 +107,7 @@ impl RoomHooks for Timed {
 #[tokio::test(start_paused = true)]
 async fn rooms_tick_together_from_their_second_tick_until_one_is_slow() {
     let (start, manager, (began, mut ticks)) = (Instant::now(), bare(&backend(), "s1", |_| {}), unbounded_channel());
-    let room = Timed { began, slow_ms: 0, ticks: 0 };
+    let room = Timed { began, slow_ms: 0 };
     manager.define("timed", RoomConfig::new().tick_rate(20), move || room.clone()).unwrap();
     manager.start().await.unwrap();
     for slow_ms in [0, 10] {
@@ -123,5 +119,5 @@ async fn rooms_tick_together_from_their_second_tick_until_one_is_slow() {
         let (slow_ms, time) = ticks.recv().await.unwrap();
         times[usize::from(slow_ms > 0)].push((time - start).as_millis());
     }
-    assert_eq!(times, [[50, 100, 150, 200, 250, 300], [70, 100, 150, 200, 255, 305]]);
+    assert_eq!(times, [[50, 100, 150, 200, 250, 300], [70, 100, 150, 205, 255, 305]]);
 }

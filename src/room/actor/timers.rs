@@ -120,10 +120,10 @@ impl Timers {
         self.slot.as_ref().is_some_and(|slot| slot.is_slow())
     }
 
-    /// Call once a tick's output is sent.
-    pub(super) fn record_tick_cost(&mut self) {
-        let (hook, whole) = self.ticks.last_times(Instant::now());
-        if let Some(shift) = self.slot.as_mut().and_then(|slot| slot.record(hook, whole)) {
+    /// Call once a tick's output is sent. Its hooks include the views.
+    pub(super) fn record_tick_cost(&mut self, hooks_ended: Instant) {
+        let [hooks, whole] = [hooks_ended, Instant::now()].map(|time| self.ticks.since_last_start(time));
+        if let Some(shift) = self.slot.as_mut().and_then(|slot| slot.record(hooks, whole)) {
             (self.tick, self.ticks.postponed) = (self.tick.map(|next| next + shift), shift);
         }
     }

@@ -20,6 +20,10 @@ const OVERFULL: Duration = Duration::from_millis(2);
 const COST_MIN: Duration = Duration::from_micros(140);
 /// A room's cost is that of the fastest of so many ticks, because the thread may have been preempted in the others.
 const WINDOW: u32 = 16;
+/// A room counts as slow from this many slow ticks on. Fewer are likely to be preemptions of the thread.
+const SLOW_TICKS_MIN: u32 = 3;
+/// Each slow tick keeps the count for this many times its duration.
+const SLOW_FACTOR: u32 = 1000;
 
 #[derive(Debug)]
 pub(crate) struct TickSlots {
@@ -36,8 +40,15 @@ pub(crate) struct TickSlot {
     cost: Duration,
     /// The number of ticks in the current [`WINDOW`], and the duration of the fastest.
     window: (u32, Duration),
-    has_been_slow: bool,
+    slow_ticks: SlowTicks,
     has_moved: bool,
+}
+
+/// Counts the ticks whose hooks took [`OVERFULL`] or longer.
+#[derive(Default)]
+struct SlowTicks {
+    count: u32,
+    expires_in: Duration,
 }
 
 impl TickSlots {
@@ -62,7 +73,15 @@ impl TickSlots {
         let number = (first - count + 1..=first).rev().take(CHOICES).min_by_key(rank).unwrap_or(first);
         let (slots, index, window) = (Arc::clone(self), index_of(number), (0, Duration::MAX));
         loads[index] += COST_MIN;
-        let slot = TickSlot { slots, period, index, cost: COST_MIN, window, has_been_slow: false, has_moved: false };
+        let slot = TickSlot {
+            slots,
+            period,
+            index,
+            cost: COST_MIN,
+            window,
+            slow_ticks: SlowTicks::default(),
+            has_moved: false,
+        };
         let [first, chosen] = [first, number].map(|number| self.origin + start_of(number, period, count));
         (slot, first, first - chosen)
     }
@@ -75,19 +94,18 @@ impl TickSlot {
     }
 
     /// Counts a tick that took `whole` with its output. If the room moves, returns how much later it ticks from now on.
-    pub(crate) fn record(&mut self, hook: Duration, whole: Duration) -> Option<Duration> {
+    pub(crate) fn record(&mut self, hooks: Duration, whole: Duration) -> Option<Duration> {
         self.window = (self.window.0 + 1, self.window.1.min(whole));
-        if hook >= OVERFULL {
-            self.has_been_slow = true;
-        } else if self.window.0 < WINDOW {
+        let is_slow = self.slow_ticks.record(hooks, self.period);
+        let has_become_slow = is_slow && !self.is_slow();
+        if self.window.0 < WINDOW && !has_become_slow {
             return None;
         }
         let (_, fastest) = std::mem::replace(&mut self.window, (0, Duration::MAX));
         let mut loads = self.slots.loads.lock();
         let loads = loads.get_mut(&self.period)?;
         loads[self.index] -= self.cost;
-        // A hook that was slow once may be so again.
-        self.cost = fastest.max(if self.has_been_slow { OVERFULL } else { COST_MIN });
+        self.cost = fastest.max(if is_slow { OVERFULL } else { COST_MIN });
         let (from, count) = (self.index, loads.len());
         let must_move = !self.has_moved && loads[from] + self.cost > OVERFULL;
         let emptier = (from..from + count).take(CHOICES).filter(|to| must_move && loads[to % count] < loads[from] / 2);
@@ -97,6 +115,21 @@ impl TickSlot {
         let [from, to] = [from, to?].map(|number| start_of(number as u128, self.period, count as u128));
         self.has_moved = true;
         to.checked_sub(from)
+    }
+}
+
+impl SlowTicks {
+    /// Returns whether the room counts as slow after this tick.
+    fn record(&mut self, hooks: Duration, period: Duration) -> bool {
+        self.expires_in = self.expires_in.saturating_sub(period);
+        if self.expires_in.is_zero() {
+            self.count = 0;
+        }
+        if hooks >= OVERFULL {
+            self.count = self.count.saturating_add(1);
+            self.expires_in = self.expires_in.saturating_add(hooks.saturating_mul(SLOW_FACTOR));
+        }
+        self.count >= SLOW_TICKS_MIN
     }
 }
 
@@ -155,24 +188,42 @@ mod tests {
         assert_eq!(groups(&rooms), [1; 10]);
     }
 
+    /// Runs a tick with such hooks, then cheap ones for the rest of `seconds`. Returns the room's shift.
+    fn slow_tick(room: &mut TickSlot, hooks: Duration, seconds: usize) -> Option<Duration> {
+        let ticks = [hooks].into_iter().chain(vec![CHEAP; seconds * 20 - 1]);
+        ticks.fold(None, |shift, cost| shift.or(room.record(cost, cost)))
+    }
+
     #[test]
-    fn room_ticks_alone_after_one_slow_hook_but_not_after_slow_output() {
+    fn room_ticks_alone_after_three_slow_hooks_but_not_after_slow_output() {
         let slots = TickSlots::new(Instant::now());
         let mut rooms = start(&slots, 3);
-        assert_eq!(rooms[0].record(CHEAP, PERIOD), None);
-        assert_eq!(rooms[1].record(OVERFULL, OVERFULL), Some(SPACING));
+        assert_eq!([CHEAP; 3].map(|hooks| rooms[0].record(hooks, PERIOD)), [None; 3]);
+        assert_eq!([OVERFULL; 3].map(|hooks| rooms[1].record(hooks, hooks)), [None, None, Some(SPACING)]);
         run(&mut rooms, CHEAP);
         rooms.extend(start(&slots, 12));
         assert_eq!(groups(&rooms), [1, 7, 7]);
     }
 
     #[test]
+    fn room_is_slow_only_while_slow_hooks_take_a_thousandth_of_the_time() {
+        for (hooks_ms, seconds, is_slow) in [(4, 5, false), (4, 3, true), (100, 60, true)] {
+            let mut rooms = start(&TickSlots::new(Instant::now()), 2);
+            let room = &mut rooms[0];
+            (0..10).for_each(|_| _ = slow_tick(room, Duration::from_millis(hooks_ms), seconds));
+            assert_eq!((room.is_slow(), room.has_moved), (is_slow, is_slow), "{hooks_ms} ms every {seconds} s");
+            slow_tick(room, CHEAP, seconds * 10);
+            assert!(!room.is_slow());
+        }
+    }
+
+    #[test]
     fn room_moves_only_once() {
         let slots = TickSlots::new(Instant::now());
         let mut room = start(&slots, 1).remove(0);
-        for shift in [Some(SPACING), None] {
-            slots.loads.lock().get_mut(&PERIOD).unwrap()[room.index] += FULL;
-            assert_eq!((room.record(OVERFULL, OVERFULL), room.is_slow()), (shift, true));
+        for shift in [None, None, Some(SPACING), None] {
+            slots.loads.lock().get_mut(&PERIOD).unwrap()[room.index] += FULL / 2;
+            assert_eq!(slow_tick(&mut room, OVERFULL, 1), shift);
         }
     }
 
@@ -191,7 +242,7 @@ mod tests {
                 prop_assert!(advance < shift_max);
                 rooms.push((slot, first - advance, false));
                 if let Some((slot, time, has_shifted)) = rooms.get_mut(chosen)
-                    && let Some(shift) = slot.record(Duration::from_micros(cost), Duration::from_micros(cost))
+                    && let Some(shift) = [Duration::from_micros(cost); 16].into_iter().find_map(|cost| slot.record(cost, cost))
                 {
                     prop_assert!(shift < shift_max && !std::mem::replace(has_shifted, true));
                     *time += shift;
