@@ -15,7 +15,7 @@ use quinn::SendStream;
 use tokio::{sync::Notify, time::timeout};
 
 use super::frame::{ToGateway, append};
-use crate::room::{Outgoing, Pinger, SharedQueue};
+use crate::room::{Outgoing, Pinger, SharedQueue, gathering};
 
 /// Size limit of a gateway's send queue, unless the player count raises it. Gateways never stop reading, so an overflow
 /// means a network failure.
@@ -46,6 +46,8 @@ struct Waiting {
     players: usize,
     /// Unsent acknowledgements: the number of each player's last handled message.
     handled: BTreeMap<u32, u64>,
+    /// Whether the last message may wait for those of other rooms.
+    gathers: bool,
     is_closed: bool,
 }
 
@@ -129,7 +131,11 @@ impl Pinger for PlayerQueue {
 
 impl SharedQueue for PlayerQueue {
     fn send(&self, message: Outgoing) -> bool {
-        let sent = self.queue.waiting.lock().add_message(self.player, message);
+        let sent = {
+            let mut waiting = self.queue.waiting.lock();
+            waiting.gathers = gathering::is_allowed();
+            waiting.add_message(self.player, message)
+        };
         self.queue.changed.notify_one();
         sent
     }
@@ -171,15 +177,19 @@ impl GatewayQueue {
         let mut buffer = Vec::new();
         loop {
             self.something_to_send().await;
-            {
+            let gathers = {
                 let mut waiting = self.waiting.lock();
                 if waiting.is_closed {
                     return;
                 }
                 waiting.write(&mut buffer);
-            }
+                std::mem::take(&mut waiting.gathers)
+            };
             if stream.write_all(&buffer).await.is_err() {
                 return;
+            }
+            if gathers {
+                gathering::defer_woken_task();
             }
             buffer.clear();
             buffer.shrink_to(BATCH_BYTES);

@@ -116,6 +116,10 @@ impl Timers {
         }
     }
 
+    pub(super) fn ticks_in_quick_group(&self) -> bool {
+        self.slot.as_ref().is_some_and(|slot| slot.is_in_quick_group())
+    }
+
     pub(super) fn has_slow_ticks(&self) -> bool {
         self.slot.as_ref().is_some_and(|slot| slot.is_slow())
     }

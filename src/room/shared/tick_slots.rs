@@ -38,6 +38,8 @@ pub(crate) struct TickSlot {
     period: Duration,
     index: usize,
     cost: Duration,
+    /// The cost of the slot's other rooms after the last window.
+    others: Duration,
     /// The number of ticks in the current [`WINDOW`], and the duration of the fastest.
     window: (u32, Duration),
     slow_ticks: SlowTicks,
@@ -78,6 +80,7 @@ impl TickSlots {
             period,
             index,
             cost: COST_MIN,
+            others: Duration::ZERO,
             window,
             slow_ticks: SlowTicks::default(),
             has_moved: false,
@@ -91,6 +94,11 @@ impl TickSlot {
     /// Whether the room's ticks take a slot of their own, where one is free.
     pub(crate) fn is_slow(&self) -> bool {
         self.cost >= OVERFULL
+    }
+
+    /// Whether other rooms tick with this one, and all are done soon.
+    pub(crate) fn is_in_quick_group(&self) -> bool {
+        !self.others.is_zero() && self.others + self.cost <= OVERFULL
     }
 
     /// Counts a tick that took `whole` with its output. If the room moves, returns how much later it ticks from now on.
@@ -111,6 +119,7 @@ impl TickSlot {
         let emptier = (from..from + count).take(CHOICES).filter(|to| must_move && loads[to % count] < loads[from] / 2);
         let to = emptier.min_by_key(|to| loads[to % count]);
         self.index = to.unwrap_or(from) % count;
+        self.others = loads[self.index];
         loads[self.index] += self.cost;
         let [from, to] = [from, to?].map(|number| start_of(number as u128, self.period, count as u128));
         self.has_moved = true;
@@ -176,7 +185,7 @@ mod tests {
             let mut rooms = start(&slots, count);
             run(&mut rooms, CHEAP);
             assert_eq!(groups(&rooms), expected);
-            assert!(rooms.iter().all(|room| !room.has_moved));
+            assert!(rooms.iter().all(|room| !room.has_moved && room.is_in_quick_group() == (count == 20)));
         }
     }
 
@@ -186,6 +195,7 @@ mod tests {
         run(&mut rooms, CHEAP);
         run(&mut rooms, Duration::from_micros(1500));
         assert_eq!(groups(&rooms), [1; 10]);
+        assert!(!rooms.iter().any(TickSlot::is_in_quick_group));
     }
 
     /// Runs a tick with such hooks, then cheap ones for the rest of `seconds`. Returns the room's shift.
