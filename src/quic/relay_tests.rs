@@ -102,7 +102,7 @@ async fn send(from: &Connection, to: &Connection, streams: &mut Vec<(SendStream,
 }
 
 #[tokio::test(start_paused = true)]
-async fn last_packet_of_a_burst_is_repeated_within_10_ms_if_it_is_lost() {
+async fn last_packet_of_a_burst_is_repeated_within_5_ms_if_it_is_lost() {
     for (sender, before) in (0..2).flat_map(|sender| [0, 1, 6, 9].map(|before| (sender, before))) {
         let (ends, mut streams) = (connect().await, Vec::new());
         let ((from, socket), (to, _)) = (&ends[sender], &ends[1 - sender]);
@@ -111,7 +111,7 @@ async fn last_packet_of_a_burst_is_repeated_within_10_ms_if_it_is_lost() {
         }
         socket.loses_next.store(true, Ordering::Relaxed);
         let stall = send(from, to, &mut streams).await;
-        assert!((1..=10).contains(&stall.as_millis()), "{stall:?} from end {sender} after {before} packets");
+        assert!((1..=5).contains(&stall.as_millis()), "{stall:?} from end {sender} after {before} packets");
     }
 }
 

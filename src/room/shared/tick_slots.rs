@@ -12,8 +12,8 @@ use tokio::time::Instant;
 const SPACING: Duration = Duration::from_millis(5);
 /// The number of slots that a room chooses from, which limits how far one of its ticks can shift.
 const CHOICES: usize = 10;
-/// The work up to which a slot takes new rooms.
-const FULL: Duration = Duration::from_millis(1);
+/// The work up to which a slot takes new rooms. Larger bursts delay relayed patches.
+const FULL: Duration = Duration::from_micros(750);
 /// The work above which rooms leave a slot.
 const OVERFULL: Duration = Duration::from_millis(2);
 /// A tick counts as at least this, for the work that it causes in other tasks.
@@ -181,11 +181,11 @@ mod tests {
     #[test]
     fn cheap_rooms_fill_few_slots_and_many_rooms_fill_all_evenly() {
         let slots = TickSlots::new(Instant::now());
-        for (count, expected) in [(200, &[20; 10][..]), (20, &[6, 7, 7])] {
+        for (count, expected) in [(200, &[20; 10][..]), (19, &[4, 5, 5, 5])] {
             let mut rooms = start(&slots, count);
             run(&mut rooms, CHEAP);
             assert_eq!(groups(&rooms), expected);
-            assert!(rooms.iter().all(|room| !room.has_moved && room.is_in_quick_group() == (count == 20)));
+            assert!(rooms.iter().all(|room| !room.has_moved && room.is_in_quick_group() == (count == 19)));
         }
     }
 
@@ -211,8 +211,8 @@ mod tests {
         assert_eq!([CHEAP; 3].map(|hooks| rooms[0].record(hooks, PERIOD)), [None; 3]);
         assert_eq!([OVERFULL; 3].map(|hooks| rooms[1].record(hooks, hooks)), [None, None, Some(SPACING)]);
         run(&mut rooms, CHEAP);
-        rooms.extend(start(&slots, 12));
-        assert_eq!(groups(&rooms), [1, 7, 7]);
+        rooms.extend(start(&slots, 8));
+        assert_eq!(groups(&rooms), [1, 5, 5]);
     }
 
     #[test]
@@ -251,8 +251,9 @@ mod tests {
                 prop_assert!(first >= now + period && first < now + period + period.min(SPACING * 2));
                 prop_assert!(advance < shift_max);
                 rooms.push((slot, first - advance, false));
+                let cost = Duration::from_micros(cost);
                 if let Some((slot, time, has_shifted)) = rooms.get_mut(chosen)
-                    && let Some(shift) = [Duration::from_micros(cost); 16].into_iter().find_map(|cost| slot.record(cost, cost))
+                    && let Some(shift) = (0..WINDOW).find_map(|_| slot.record(cost, cost))
                 {
                     prop_assert!(shift < shift_max && !std::mem::replace(has_shifted, true));
                     *time += shift;
