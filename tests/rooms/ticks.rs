@@ -2,14 +2,17 @@
 
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use roomraft::{
     async_trait,
+    game::{Room, hosted},
     room::{DistributedRoomManager, Player, RoomConfig, RoomContext, RoomError, RoomHooks},
 };
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::{
     sync::mpsc::{UnboundedSender, unbounded_channel},
-    time::{Instant, sleep, timeout},
+    time::{Instant, advance, sleep, timeout},
 };
 
 use crate::fixtures::cluster::{Guest, backend, bare, say};
@@ -120,4 +123,45 @@ async fn rooms_tick_together_from_their_second_tick_until_one_is_slow() {
         times[usize::from(slow_ms > 0)].push((time - start).as_millis());
     }
     assert_eq!(times, [[50, 100, 150, 200, 250, 300], [70, 100, 150, 205, 255, 305]]);
+}
+
+/// Reports its first ten tick periods, in milliseconds. Every second tick, its view takes 3 ms.
+#[derive(Default, Serialize, Deserialize)]
+struct SlowView {
+    periods: Vec<f32>,
+}
+
+impl Room for SlowView {
+    type Input = ();
+    const CONFIG: RoomConfig = RoomConfig::new().tick_rate(20);
+
+    fn on_input(&mut self, _: &mut RoomContext, _: &Player, (): ()) -> Result<(), RoomError> {
+        Ok(())
+    }
+
+    fn on_tick(&mut self, context: &mut RoomContext, dt: f32) {
+        self.periods.push((dt * 1000.0).round());
+        if self.periods.len() == 10 {
+            context.broadcast("periods", &self.periods, None);
+        }
+    }
+
+    fn view(&self) -> impl Serialize {
+        if self.periods.len() % 2 == 1 {
+            advance(Duration::from_millis(3)).now_or_never();
+        }
+        self.periods.len()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn room_leaves_its_group_after_three_slow_views() {
+    let (manager, mut ann) = (bare(&backend(), "s1", |_| {}), Guest::new("ann"));
+    let quick = Busy { tick: Duration::ZERO, message: Duration::ZERO, ticks: 0 };
+    manager.define("quick", SlowView::CONFIG, move || quick.clone()).unwrap();
+    manager.define("probe", SlowView::CONFIG, hosted::<SlowView>).unwrap();
+    manager.start().await.unwrap();
+    manager.create(&"quick".parse().unwrap(), Value::Null).await.unwrap();
+    ann.enter(&manager).await;
+    assert_eq!(ann.next_of("periods").await, json!([50, 50, 50, 50, 50, 55, 50, 50, 50, 50].map(f64::from)));
 }
