@@ -23,13 +23,19 @@ pub(super) struct Certificates {
     endpoint: quinn::Endpoint,
     node_id: NodeId,
     server_id: ServerId,
-    transport: Arc<TransportConfig>,
+    transports: Transports,
     present: RwLock<Present>,
     /// Incremented when a trusted authority is removed. Existing connections are then closed, because the peer's
     /// certificate may come from that authority.
     revocations: watch::Sender<u64>,
     /// The connections that this node has dialled.
     links: Mutex<Vec<Weak<Link>>>,
+}
+
+/// An endpoint's settings for each role in a connection.
+pub(super) struct Transports {
+    pub(super) dialling: Arc<TransportConfig>,
+    pub(super) accepting: Arc<TransportConfig>,
 }
 
 struct Present {
@@ -42,12 +48,12 @@ struct Present {
 }
 
 impl Present {
-    fn new(configs: TlsConfigs, server_id: &ServerId, transport: &Arc<TransportConfig>) -> Self {
+    fn new(configs: TlsConfigs, server_id: &ServerId, transports: &Transports) -> Self {
         let is_flawed = flaw(&configs, server_id).is_some();
         let TlsConfigs { client, server, authorities, own, .. } = configs;
         let (mut client, mut server) = (ClientConfig::new(client), ServerConfig::with_crypto(server));
-        client.transport_config(Arc::clone(transport));
-        server.transport_config(Arc::clone(transport)).migration(false);
+        client.transport_config(Arc::clone(&transports.dialling));
+        server.transport_config(Arc::clone(&transports.accepting)).migration(false);
         Self { client, server: Arc::new(server), authorities, is_flawed, expiry: own.map(|own| own.monitor(server_id)) }
     }
 }
@@ -58,13 +64,13 @@ impl Certificates {
         endpoint: quinn::Endpoint,
         identity: &Identity,
         configs: TlsConfigs,
-        transport: Arc<TransportConfig>,
+        transports: Transports,
     ) -> Self {
         let (node_id, server_id) = (identity.node_id(), identity.server_id().clone());
-        let present = Present::new(configs, &server_id, &transport);
+        let present = Present::new(configs, &server_id, &transports);
         endpoint.set_server_config(Some((*present.server).clone()));
         let (revocations, links) = (watch::Sender::new(0), Mutex::default());
-        Self { endpoint, node_id, server_id, transport, present: RwLock::new(present), revocations, links }
+        Self { endpoint, node_id, server_id, transports, present: RwLock::new(present), revocations, links }
     }
 
     #[cfg(feature = "gateway")]
@@ -102,7 +108,7 @@ impl Certificates {
         {
             return Err(TlsError::Unusable(flaw));
         }
-        let new = Present::new(configs, &self.server_id, &self.transport);
+        let new = Present::new(configs, &self.server_id, &self.transports);
         self.endpoint.set_server_config(Some((*new.server).clone()));
         let former = {
             let mut present = self.present.write();

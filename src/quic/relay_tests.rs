@@ -23,7 +23,7 @@ use tokio::{
 };
 
 use super::{
-    ClusterSecret, ClusterSecurity, Endpoint, Identity, LinkLimits, endpoint::relay_transport,
+    ClusterSecret, ClusterSecurity, Endpoint, Identity, LinkLimits, endpoint::relay_transports,
     own_certificate::COMMON_NAME,
 };
 use crate::model::{NodeId, ServerId};
@@ -82,8 +82,8 @@ async fn connect() -> [(Connection, Arc<Socket>); 2] {
         let (address, incoming) = (SocketAddr::from(([127, 0, 0, 1], port)), Mutex::new(incoming));
         let socket = Arc::new(Socket { address, outgoing, incoming, loses_next: AtomicBool::new(false) });
         let identity = Identity::new(NodeId(port.into()), ServerId::new(format!("s{port}")).unwrap(), None);
-        let transport = relay_transport(LinkLimits::default());
-        (Endpoint::build(transport, Arc::<Socket>::clone(&socket), identity, &security).unwrap(), socket)
+        let transports = relay_transports(LinkLimits::default());
+        (Endpoint::build(transports, Arc::<Socket>::clone(&socket), identity, &security).unwrap(), socket)
     });
     let dialling =
         gateway.0.inner.connect_with(gateway.0.certificates().client(), host.1.address, COMMON_NAME).unwrap();
@@ -95,14 +95,14 @@ async fn connect() -> [(Connection, Arc<Socket>); 2] {
 /// Sends one packet, and returns how long it took to arrive.
 async fn send(from: &Connection, to: &Connection, streams: &mut Vec<(SendStream, RecvStream)>) -> Duration {
     let (start, mut stream) = (Instant::now(), from.open_bi().await.unwrap());
-    stream.0.write_all(b"patch").await.unwrap();
+    stream.0.write_all(b"frame").await.unwrap();
     // Closing a stream would send more packets.
     streams.extend([stream, to.accept_bi().await.unwrap()]);
     start.elapsed()
 }
 
 #[tokio::test(start_paused = true)]
-async fn last_packet_of_a_burst_is_repeated_within_5_ms_if_it_is_lost() {
+async fn last_packet_of_a_burst_is_soon_repeated_if_it_is_lost() {
     for (sender, before) in (0..2).flat_map(|sender| [0, 1, 6, 9].map(|before| (sender, before))) {
         let (ends, mut streams) = (connect().await, Vec::new());
         let ((from, socket), (to, _)) = (&ends[sender], &ends[1 - sender]);
@@ -111,19 +111,28 @@ async fn last_packet_of_a_burst_is_repeated_within_5_ms_if_it_is_lost() {
         }
         socket.loses_next.store(true, Ordering::Relaxed);
         let stall = send(from, to, &mut streams).await;
-        assert!((1..=5).contains(&stall.as_millis()), "{stall:?} from end {sender} after {before} packets");
+        let limit_ms = if from.side().is_server() { 5 } else { 14 };
+        assert!((1..=limit_ms).contains(&stall.as_millis()), "{stall:?} from end {sender} after {before} packets");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn packets_of_a_burst_are_acknowledged_together() {
+async fn inputs_are_acknowledged_together() {
     let ([(gateway, _), (host, _)], mut streams) = (connect().await, Vec::new());
-    let before = gateway.stats().udp_tx.datagrams;
+    let before = host.stats().udp_tx.datagrams;
     for _ in 0..7 {
-        send(&host, &gateway, &mut streams).await;
+        send(&gateway, &host, &mut streams).await;
     }
     sleep(Duration::from_millis(50)).await;
     // quinn skips a random one of its first 64 packet numbers, and that gap is reported at once.
-    let acknowledgements = gateway.stats().udp_tx.datagrams - before;
+    let acknowledgements = host.stats().udp_tx.datagrams - before;
     assert!((1..=2).contains(&acknowledgements), "{acknowledgements}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn patch_is_acknowledged_without_a_timer() {
+    let ([(gateway, _), (host, _)], mut streams) = (connect().await, Vec::new());
+    let before = gateway.stats().udp_tx.datagrams;
+    let took = send(&host, &gateway, &mut streams).await;
+    assert_eq!((took, gateway.stats().udp_tx.datagrams - before), (Duration::ZERO, 1));
 }
