@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use super::{
     config::{BuiltIn, ConfigError, RoomSpec, ScriptSpec},
     fault::NodeFault,
-    script::ScriptRoom,
     sync::{RulesByType, SyncRoom},
 };
 use crate::{
@@ -17,6 +16,7 @@ use crate::{
     model::{RoomKind, RoomType},
     registry::limits::ROOM_TYPES_MAX,
     room::{InvalidRoomType, RelayRoom, RoomConfig},
+    script::ScriptRoom,
     server::Server,
 };
 

@@ -26,22 +26,6 @@ mod login;
 mod logs;
 mod reload;
 mod renewal;
-// The targets are those of rquickjs in Cargo.toml.
-#[cfg_attr(
-    not(all(
-        feature = "scripts",
-        any(target_arch = "x86_64", target_arch = "aarch64"),
-        target_endian = "little",
-        target_abi = "",
-        any(
-            target_os = "macos",
-            all(windows, target_vendor = "pc"),
-            all(target_os = "linux", target_vendor = "unknown", any(target_env = "gnu", target_env = "musl"))
-        )
-    )),
-    path = "without_scripts.rs"
-)]
-mod script;
 mod secret_check;
 mod settings_check;
 mod shutdown;

@@ -15,12 +15,12 @@ quick_lint_shell() {
 quick_lint_workflows() { with shellcheck with actionlint actionlint .github/workflows/*.yml; }
 
 # The starter needs its own packages, so the suite `sdk` checks its types.
-quick_lint_types() { with npm each check_types src/sdk/js src/node/script src/ops/page examples/{tag,shooter} tests/sdk/types; }
+quick_lint_types() { with npm each check_types src/sdk/js src/script src/ops/page examples/{tag,shooter} tests/sdk/types; }
 check_types() { tsc --project "$1"; }
 
 quick_lint_eslint() {
   with npm eslint --config .config/eslint.config.cjs \
-    src/sdk/js src/node/script tests/{sdk,scripts} examples/{tag,shooter,database,typescript} \
+    src/sdk/js src/script tests/{sdk,scripts} examples/{tag,shooter,database,typescript} \
     bench/{packet_loss,rooms,state} bench/traffic/bun_relay.mjs &&
     with npm lint_page_script examples/coins.html
 }

@@ -9,7 +9,7 @@ use super::{
     room_setting::{Flaw, flaw},
     script_outline::Outline,
 };
-use crate::{node::script::Script, room::RoomConfig, util::changing_files::ChangingFiles};
+use crate::{room::RoomConfig, script::Script, util::changing_files::ChangingFiles};
 
 /// `dev` reloads a script that has stayed the same for two polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -27,7 +27,7 @@ use std::{
 
 use serde_json::Value;
 
-pub(super) use self::room::ScriptRoom;
+pub(crate) use self::room::ScriptRoom;
 use self::{engine::Engine, program::Program, room_type::ScriptType, rules::Rules};
 use crate::game::definition::{Definition, Settings};
 
@@ -40,7 +40,7 @@ pub(crate) struct Script {
 
 impl Script {
     /// The error names the file, and the line if there is one.
-    pub(super) fn load(path: &Path, is_dev: bool) -> Result<Self, String> {
+    pub(crate) fn load(path: &Path, is_dev: bool) -> Result<Self, String> {
         let program = Arc::new(Program::compile(path, is_dev)?);
         let outline = Engine::start(&program, None).and_then(|engine| {
             let outline = engine.answer("outline", &[], "the script")?;
@@ -51,16 +51,16 @@ impl Script {
     }
 
     /// The script and its source map.
-    pub(super) fn files(&self) -> &[PathBuf] {
+    pub(crate) fn files(&self) -> &[PathBuf] {
         &self.program.files
     }
 
     /// What the script defines: see `outline` in `host.js`.
-    pub(super) fn outline(&self) -> &Value {
+    pub(crate) fn outline(&self) -> &Value {
         &self.outline
     }
 
-    pub(super) fn definition(&self, settings: Settings, decimals: Option<u8>) -> Arc<dyn Definition<ScriptRoom>> {
+    pub(crate) fn definition(&self, settings: Settings, decimals: Option<u8>) -> Arc<dyn Definition<ScriptRoom>> {
         let rules = Arc::new(Rules::new(Arc::clone(&self.program), &self.outline, decimals));
         Arc::new(ScriptType { rules, settings })
     }

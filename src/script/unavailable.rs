@@ -1,0 +1,44 @@
+//! Replaces `script` in a build that has no JavaScript engine.
+
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::game::{
+    Room,
+    definition::{Definition, Settings},
+};
+
+/// Never runs, since there is never a `Script`.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct ScriptRoom;
+
+impl Room for ScriptRoom {
+    type Input = ();
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Script {}
+
+impl Script {
+    pub(crate) fn load(_: &Path, _: bool) -> Result<Self, String> {
+        let fix = "build it with the feature `scripts`, for Linux, macOS or Windows on x86-64 or ARM64";
+        Err(format!("this program cannot run scripts: {fix}"))
+    }
+
+    pub(crate) fn files(&self) -> &[PathBuf] {
+        match *self {}
+    }
+
+    pub(crate) fn outline(&self) -> &Value {
+        match *self {}
+    }
+
+    pub(crate) fn definition(&self, _: Settings, _: Option<u8>) -> Arc<dyn Definition<ScriptRoom>> {
+        match *self {}
+    }
+}
