@@ -84,16 +84,19 @@ impl<'js> Call<'_, 'js> {
         self.charge(CALL_BYTES)?;
         match self.name {
             "send" => {
-                let (to, (kind, data)) = (self.player_id(0, "playerId")?, self.message(1)?);
+                let to = self.player_id(0, "playerId")?;
+                let (kind, data) = self.message(1)?;
                 self.with(|ctx| _ = to.map(|to| ctx.send(&to, &kind, &data)))
             }
             "broadcast" => {
-                let ((kind, data), except) = (self.message(0)?, self.player_id(2, "except")?);
+                let (kind, data) = self.message(0)?;
+                let except = self.player_id(2, "except")?;
                 self.charge(RECEIVER_BYTES * self.with(|ctx| ctx.player_count())?)?;
                 self.with(|ctx| ctx.broadcast(&kind, &data, except.as_ref()))
             }
             "kick" => {
-                let (id, reason) = (self.player_id(0, "playerId")?, self.text(1, "reason")?);
+                let id = self.player_id(0, "playerId")?;
+                let reason = self.text(1, "reason")?;
                 self.with(|ctx| _ = id.inspect(|id| ctx.kick(id, &reason)))
             }
             "lock" => self.with(|ctx| ctx.lock()),
@@ -106,8 +109,10 @@ impl<'js> Call<'_, 'js> {
                 self.with(|ctx| ctx.set_metadata(entries.into_iter().collect()))
             }
             "setTimer" => {
+                let name = self.text(0, "name")?;
+                let after = self.duration(1)?;
                 // As text, the data keeps the order of its keys.
-                let (name, after, data) = (self.text(0, "name")?, self.duration(1)?, self.json(2, "data")?);
+                let data = self.json(2, "data")?;
                 self.with(|ctx| ctx.set_timer(&name, after, &data))
             }
             "sendToRoom" => {
@@ -116,7 +121,8 @@ impl<'js> Call<'_, 'js> {
                 self.with(|ctx| ctx.send_to_room(&to, &kind, &data))
             }
             "sendToService" => {
-                let (service, (kind, data)) = (self.text(0, "service")?, self.message(1)?);
+                let service = self.text(0, "service")?;
+                let (kind, data) = self.message(1)?;
                 self.with(|ctx| ctx.send_to_service(&service, &kind, &data))
             }
             _ => Err(self.wrong("there is no such call")),

@@ -118,7 +118,9 @@ impl Engine {
 
     fn load<'js>(&self, js: &Ctx<'js>) -> rquickjs::Result<()> {
         let import = |name| Module::import(js, name)?.finish::<Object>();
-        let (program, room, scope) = (Arc::clone(&self.program), self.room.clone(), Arc::clone(&self.scope));
+        let program = Arc::clone(&self.program);
+        let room = self.room.clone();
+        let scope = Arc::clone(&self.scope);
         let log = move |level: String, text: rquickjs::String<'js>| {
             walk::text(text).map(|text| program.log.console(level.parse().unwrap_or(Level::INFO), room.as_ref(), &text))
         };

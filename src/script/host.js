@@ -75,7 +75,8 @@ export function outline() {
   const kinds = (/** @type {Data} */ parts) =>
     Object.fromEntries(Object.entries(parts).map(([name, part]) => [name, part === undefined ? part : kindOf(part)]))
   if (kindOf(rules.state) === "function") state = newState()
-  return { parts: kinds(rules), inputs: kinds(rules.inputs ?? {}), settings: rules.settings, fields: Object.keys(state) }
+  const settings = kindOf(rules.settings) === "object" ? rules.settings : {}
+  return { parts: kinds(rules), inputs: kinds(rules.inputs ?? {}), settings, fields: Object.keys(state) }
 }
 
 /** @param {string} key @param {string} id @param {Data | null} login */

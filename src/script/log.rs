@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use tracing::{Level, field::display};
 
 use super::{
+    entry::Entry,
     fault::{Fault, FaultKind},
     source_map::SourceMap,
 };
@@ -45,7 +46,8 @@ impl ScriptLog {
     }
 
     pub(super) fn console(&self, level: Level, room: Option<&RoomId>, text: &str) {
-        let (mut budget, now) = (self.console.lock(), Instant::now());
+        let mut budget = self.console.lock();
+        let now = Instant::now();
         if !budget.debt(now, CONSOLE_BURST).is_zero() {
             return log_limited!(warn, script = self.file, "calls of console are dropped: the limit is 100 a second");
         }
@@ -54,16 +56,16 @@ impl ScriptLog {
         self.write(level, room, None, &text[..text.floor_char_boundary(CONSOLE_BYTES_MAX)]);
     }
 
-    pub(super) fn fault(&self, room: Option<&RoomId>, hook: &str, fault: &Fault) {
+    pub(super) fn fault(&self, room: Option<&RoomId>, entry: Entry, fault: &Fault) {
         let mut places = self.places.lock();
         if places.len() >= PLACES_MAX {
             places.pop_first();
         }
-        let limit = places.entry(format!("{hook}{}", fault.stack)).or_insert(LineLimit::every(PAUSE));
+        let limit = places.entry(format!("{entry}{}", fault.stack)).or_insert(LineLimit::every(PAUSE));
         let Some(left_out) = limit.admit(std::time::Instant::now()) else { return };
         drop(places);
         let verb = if fault.kind == FaultKind::Refused { "has refused" } else { "has failed" };
-        let text = format!("{hook} {verb}: {}\n{}", fault.message, fault.stack);
+        let text = format!("{entry} {verb}: {}\n{}", fault.message, fault.stack);
         self.write(Level::ERROR, room, (left_out > 0).then_some(left_out), &text);
     }
 
@@ -73,14 +75,15 @@ impl ScriptLog {
     }
 
     /// In `dev`, each line of the text is a line of the log. Elsewhere, players' text must not look like one.
-    fn write(&self, level: Level, room: Option<&RoomId>, left_out: Option<u64>, text: &str) {
+    fn write(&self, level: Level, room: Option<&RoomId>, mut left_out: Option<u64>, text: &str) {
         let mut lines: Vec<String> = text.lines().filter_map(|line| self.translate(line)).collect();
         if !self.is_dev {
             lines = vec![lines.iter().map(|line| line.trim()).collect::<Vec<_>>().join(" | ")];
         }
-        let (mut room, mut left_out) = (room.map(display), left_out);
+        let mut room = room.map(display);
         for line in lines {
-            let (room, left_out) = (room.take(), left_out.take());
+            let room = room.take();
+            let left_out = left_out.take();
             match level {
                 Level::ERROR => tracing::error!(target: "roomraft::script", room, left_out, "{line}"),
                 Level::WARN => tracing::warn!(target: "roomraft::script", room, "{line}"),

@@ -10,9 +10,12 @@
 
 mod calls;
 mod engine;
+mod entry;
 mod fault;
+mod hook;
 mod limits;
 mod log;
+mod outline;
 mod program;
 mod room;
 mod room_type;
@@ -25,17 +28,25 @@ use std::{
     sync::Arc,
 };
 
-use serde_json::Value;
-
-pub(crate) use self::room::ScriptRoom;
-use self::{engine::Engine, program::Program, room_type::ScriptType, rules::Rules};
+use self::{
+    engine::Engine,
+    fault::{Fault, FaultKind},
+    program::Program,
+    room_type::ScriptType,
+    rules::Rules,
+};
+pub(crate) use self::{
+    hook::Hook,
+    outline::{Kind, Outline},
+    room::ScriptRoom,
+};
 use crate::game::definition::{Definition, Settings};
 
 /// A script that has been compiled, and has run once.
 #[derive(Debug, Clone)]
 pub(crate) struct Script {
     program: Arc<Program>,
-    outline: Arc<Value>,
+    outline: Arc<Outline>,
 }
 
 impl Script {
@@ -45,7 +56,9 @@ impl Script {
         let outline = Engine::start(&program, None).and_then(|engine| {
             let outline = engine.answer("outline", &[], "the script")?;
             engine.state_text()?;
-            Ok(Arc::new(outline))
+            serde_json::from_value(outline)
+                .map(Arc::new)
+                .map_err(|error| Fault::new(FaultKind::NotData, error.to_string()))
         });
         Ok(Self { outline: outline.map_err(|fault| program.explain(&fault))?, program })
     }
@@ -55,8 +68,7 @@ impl Script {
         &self.program.files
     }
 
-    /// What the script defines: see `outline` in `host.js`.
-    pub(crate) fn outline(&self) -> &Value {
+    pub(crate) fn outline(&self) -> &Outline {
         &self.outline
     }
 

@@ -48,7 +48,8 @@ impl Program {
 
     /// Says in one line why the script does not load.
     pub(super) fn explain(&self, fault: &Fault) -> String {
-        let (file, message) = (&self.log.file, &fault.message);
+        let file = &self.log.file;
+        let message = &fault.message;
         let place = self.log.place(&fault.stack).unwrap_or_else(|| file.clone());
         if NEEDS_BUNDLING.iter().any(|sign| message.contains(sign)) {
             let fix = bundling(file, &Path::new(file).with_extension("bundle.js"));
@@ -67,7 +68,8 @@ impl fmt::Debug for Program {
 
 fn bundling(source: &str, bundle: &Path) -> String {
     let quote = |path: &str| if path.contains(' ') { format!("\"{path}\"") } else { path.to_owned() };
-    let (source, bundle) = (quote(source), quote(&bundle.to_string_lossy()));
+    let source = quote(source);
+    let bundle = quote(&bundle.to_string_lossy());
     format!("run `npx esbuild {source} --bundle --format=esm --sourcemap --outfile={bundle}`, and give that file")
 }
 

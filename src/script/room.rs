@@ -10,7 +10,9 @@ use super::{
         Argument::{self, Flag, IsConnected, Json, Number, Text, Undefined},
         Engine,
     },
+    entry::Entry,
     fault::Fault,
+    hook::Hook,
     limits::{DEPTH_MAX, from_player},
     rules::Rules,
 };
@@ -56,167 +58,169 @@ impl Room for ScriptRoom {
     type Input = Input;
 
     fn on_create(&mut self, ctx: &mut RoomContext, options: Value) -> Result<(), RoomError> {
-        self.start(ctx, "onCreate")?;
-        self.run(ctx, "onCreate", |engine| engine.run("create", &[Json(&options.to_string())]))
+        self.start(ctx, Hook::OnCreate)?;
+        self.run(ctx, Hook::OnCreate.into(), |engine| engine.run("create", &[Json(&options.to_string())]))
     }
 
     fn on_restore(&mut self, ctx: &mut RoomContext) -> Result<(), RoomError> {
         let SavedRoom { fields, players, json } = std::mem::take(&mut self.saved);
-        self.start(ctx, "onRestore")?;
+        self.start(ctx, Hook::OnRestore)?;
         // An imported room may have other players than its state names.
         let mut present = ctx.players();
         present.sort_by_cached_key(|player| players.iter().position(|id| id == player.id()).unwrap_or(usize::MAX));
         for player in &present {
-            self.add_player(ctx, "onRestore", player, &player.data().to_string())?;
+            self.add_player(ctx, Hook::OnRestore, player, &player.data().to_string())?;
         }
         let known = json!(fields).to_string();
         if ctx.release.carried.is_some() {
             self.saved.fields.extend(fields);
         }
-        self.run(ctx, "onRestore", |engine| engine.run("restore", &[Json(&json), Json(&known)]))
+        self.run(ctx, Hook::OnRestore.into(), |engine| engine.run("restore", &[Json(&json), Json(&known)]))
     }
 
     // `check_join` cannot lend the context, so `checkJoin` runs here.
     fn on_join(&mut self, ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
-        self.add_player(ctx, "onJoin", player, &from_player("playerData", &player.data())?)?;
-        self.player_hook(ctx, "checkJoin", player)?;
-        self.player_hook(ctx, "onJoin", player)
+        self.add_player(ctx, Hook::OnJoin, player, &from_player("playerData", &player.data())?)?;
+        self.player_hook(ctx, Hook::CheckJoin, player)?;
+        self.player_hook(ctx, Hook::OnJoin, player)
     }
 
     fn on_leave(&mut self, ctx: &mut RoomContext, player: &Player, reason: &str) {
         self.saved.players.retain(|id| id != player.id());
-        _ = self.run(ctx, "onLeave", |engine| engine.run("leave", &[id(player), Text(reason)]));
+        _ = self.run(ctx, Hook::OnLeave.into(), |engine| engine.run("leave", &[id(player), Text(reason)]));
     }
 
     fn on_disconnect(&mut self, ctx: &mut RoomContext, player: &Player) {
-        _ = self.player_hook(ctx, "onDisconnect", player);
+        _ = self.player_hook(ctx, Hook::OnDisconnect, player);
     }
 
     fn on_reconnect(&mut self, ctx: &mut RoomContext, player: &Player) {
         // A login that the snapshot lacked is known again.
         let login = claims(&player.login());
-        _ = self.run(ctx, "onReconnect", |engine| engine.run("reconnect", &[id(player), Json(&login)]));
+        _ = self.run(ctx, Hook::OnReconnect.into(), |engine| engine.run("reconnect", &[id(player), Json(&login)]));
     }
 
     fn on_input(&mut self, ctx: &mut RoomContext, player: &Player, input: Input) -> Result<(), RoomError> {
         let arguments = [id(player), Text(&input.name), Json(&from_player("data", &input.data)?)];
-        self.run(ctx, &format!("inputs.{}", input.name), |engine| engine.run("input", &arguments))
+        self.run(ctx, Entry::Input(&input.name), |engine| engine.run("input", &arguments))
     }
 
     fn on_request(&mut self, ctx: &mut RoomContext, player: &Player, input: Input) -> Result<Value, RoomError> {
         let arguments = [id(player), Text(&input.name), Json(&from_player("data", &input.data)?)];
-        self.run(ctx, &format!("inputs.{}", input.name), |engine| engine.answer("input", &arguments, "answer"))
+        self.run(ctx, Entry::Input(&input.name), |engine| engine.answer("input", &arguments, "answer"))
     }
 
     fn on_remote_request(&mut self, ctx: &mut RoomContext, request: RoomRequest) -> Result<Value, RoomError> {
-        let hook = "onRemoteRequest";
+        let hook = Hook::OnRemoteRequest;
         if !self.has(hook) {
-            return Err(format!("room {} takes no requests of rooms or programs: it has no `{hook}`", ctx.id()).into());
+            let problem = "takes no requests of rooms or programs: it has no `onRemoteRequest`";
+            return Err(format!("room {} {problem}", ctx.id()).into());
         }
         let sender = request.sender().map_or(Undefined, |sender| Text(sender.as_str()));
-        let arguments = [Text(hook), Text(request.request_type()), Json(&request.data().to_string()), sender];
-        self.run(ctx, hook, |engine| engine.answer("hook", &arguments, "answer"))
+        let arguments = [Text(hook.name()), Text(request.request_type()), Json(&request.data().to_string()), sender];
+        self.run(ctx, hook.into(), |engine| engine.answer("hook", &arguments, "answer"))
     }
 
     fn on_step(&mut self, ctx: &mut RoomContext, player: &Player, step: Step) -> Result<(), RoomError> {
         let input = from_player("step", &step.read()?)?;
         let arguments = [id(player), Json(&input), Number(step.seen()), Flag(step.is_repeated())];
-        self.run(ctx, "onStep", |engine| engine.run("step", &arguments))
+        self.run(ctx, Hook::OnStep.into(), |engine| engine.run("step", &arguments))
     }
 
     fn on_missed_step(&mut self, ctx: &mut RoomContext, player: &Player) {
-        _ = self.player_hook(ctx, "onMissedStep", player);
+        _ = self.player_hook(ctx, Hook::OnMissedStep, player);
     }
 
     fn on_tick(&mut self, ctx: &mut RoomContext, dt: f32) {
         // A page that predicts computes the fixed step as a double.
         let dt = if ctx.tick() > 0 { 1.0 / f64::from(ctx.tick_rate()) } else { dt.into() };
-        self.hook(ctx, "onTick", &[Number(dt)]);
+        self.hook(ctx, Hook::OnTick, &[Number(dt)]);
     }
 
     fn on_timer(&mut self, ctx: &mut RoomContext, name: &str, data: Value) {
         // Only a timer that an operator has imported can have its data in another form than text.
         let data = if let Value::String(json) = data { json } else { data.to_string() };
-        self.hook(ctx, "onTimer", &[Text(name), Json(&data)]);
+        self.hook(ctx, Hook::OnTimer, &[Text(name), Json(&data)]);
     }
 
     fn on_remote_message(&mut self, ctx: &mut RoomContext, message_type: &str, data: Value) {
-        self.hook(ctx, "onRemoteMessage", &[Text(message_type), Json(&data.to_string())]);
+        self.hook(ctx, Hook::OnRemoteMessage, &[Text(message_type), Json(&data.to_string())]);
     }
 
     fn on_dispose(&mut self, ctx: &mut RoomContext) {
-        self.hook(ctx, "onDispose", &[]);
+        self.hook(ctx, Hook::OnDispose, &[]);
     }
 
     fn on_error(&mut self, ctx: &mut RoomContext, error: &RoomError) {
         let is_refused = matches!(error, RoomError::Save(AdapterError::TooLarge { .. } | AdapterError::Rejected(_)));
         let error = json!({ "message": error.to_string(), "isRefusedSave": is_refused });
-        self.hook(ctx, "onError", &[Json(&error.to_string())]);
+        self.hook(ctx, Hook::OnError, &[Json(&error.to_string())]);
     }
 
     fn view(&self) -> impl Serialize {
-        View { room: self, hook: "view", player: None }
+        View { room: self, hook: Hook::View, player: None }
     }
 
     fn view_for(&self, player: &PlayerId) -> impl Serialize {
-        self.has("viewFor").then(|| View { room: self, hook: "viewFor", player: Some(player.clone()) })
+        self.has(Hook::ViewFor).then(|| View { room: self, hook: Hook::ViewFor, player: Some(player.clone()) })
     }
 }
 
 impl ScriptRoom {
-    fn start(&mut self, ctx: &RoomContext, hook: &str) -> Result<(), RoomError> {
+    fn start(&mut self, ctx: &RoomContext, hook: Hook) -> Result<(), RoomError> {
         let rules = self.rules.as_ref().ok_or(RoomError::Ended)?;
         let engine = Engine::start(&rules.program, Some(ctx.id().clone()));
-        self.engine = Some(engine.map_err(|fault| rules.report(Some(ctx.id()), hook, fault))?);
+        self.engine = Some(engine.map_err(|fault| rules.report(Some(ctx.id()), hook.into(), fault))?);
         self.saved.fields.clone_from(&rules.fields);
         Ok(())
     }
 
-    fn add_player(&mut self, ctx: &mut RoomContext, hook: &str, player: &Player, data: &str) -> Result<(), RoomError> {
+    fn add_player(&mut self, ctx: &mut RoomContext, hook: Hook, player: &Player, data: &str) -> Result<(), RoomError> {
         self.saved.players.retain(|id| id != player.id());
         self.saved.players.push(player.id().clone());
-        let (login, team) = (claims(&player.login()), json!(player.team()).to_string());
+        let login = claims(&player.login());
+        let team = json!(player.team()).to_string();
         let arguments = [id(player), Json(data), Json(&login), Json(&team), IsConnected(player)];
-        self.run(ctx, hook, |engine| engine.run("addPlayer", &arguments))
+        self.run(ctx, hook.into(), |engine| engine.run("addPlayer", &arguments))
     }
 
-    fn has(&self, hook: &str) -> bool {
+    fn has(&self, hook: Hook) -> bool {
         self.rules.as_ref().is_some_and(|rules| rules.has(hook))
     }
 
     /// For a hook whose error is only logged.
-    fn hook(&mut self, ctx: &mut RoomContext, hook: &str, arguments: &[Argument]) {
+    fn hook(&mut self, ctx: &mut RoomContext, hook: Hook, arguments: &[Argument]) {
         if self.has(hook) {
-            _ = self.run(ctx, hook, |engine| engine.run("hook", &[&[Text(hook)], arguments].concat()));
+            _ = self.run(ctx, hook.into(), |engine| engine.run("hook", &[&[Text(hook.name())], arguments].concat()));
         }
     }
 
-    fn player_hook(&mut self, ctx: &mut RoomContext, hook: &str, player: &Player) -> Result<(), RoomError> {
+    fn player_hook(&mut self, ctx: &mut RoomContext, hook: Hook, player: &Player) -> Result<(), RoomError> {
         if !self.has(hook) {
             return Ok(());
         }
-        self.run(ctx, hook, |engine| engine.run("playerHook", &[Text(hook), id(player)]))
+        self.run(ctx, hook.into(), |engine| engine.run("playerHook", &[Text(hook.name()), id(player)]))
     }
 
     /// Calls the script, which may use `room` meanwhile.
     fn run<T>(
         &mut self,
         ctx: &mut RoomContext,
-        hook: &str,
+        entry: Entry,
         call: impl FnOnce(&Engine) -> Result<T, Fault>,
     ) -> Result<T, RoomError> {
-        self.remove_absent_players(ctx, hook)?;
-        self.with_engine(hook, |engine, _| {
+        self.remove_absent_players(ctx, entry)?;
+        self.with_engine(entry, |engine, _| {
             let _loan = engine.scope.borrow(ctx);
             call(engine)
         })
     }
 
     /// There is no `on_leave` for a refused player, nor for one whose leave has caused panics.
-    fn remove_absent_players(&mut self, ctx: &RoomContext, hook: &str) -> Result<(), RoomError> {
+    fn remove_absent_players(&mut self, ctx: &RoomContext, entry: Entry) -> Result<(), RoomError> {
         if self.saved.players.len() > ctx.player_count() {
             for id in self.saved.players.extract_if(.., |id| ctx.player(id).is_none()).collect::<Vec<_>>() {
-                self.with_engine(hook, |engine, _| engine.run("removePlayer", &[Text(id.as_str())]))?;
+                self.with_engine(entry, |engine, _| engine.run("removePlayer", &[Text(id.as_str())]))?;
             }
         }
         Ok(())
@@ -224,11 +228,11 @@ impl ScriptRoom {
 
     fn with_engine<T>(
         &self,
-        hook: &str,
+        entry: Entry,
         call: impl FnOnce(&Engine, &Rules) -> Result<T, Fault>,
     ) -> Result<T, RoomError> {
         let (engine, rules) = self.engine.as_ref().zip(self.rules.as_ref()).ok_or(RoomError::Ended)?;
-        call(engine, rules).map_err(|fault| rules.report_or_panic(engine.room.as_ref(), hook, fault))
+        call(engine, rules).map_err(|fault| rules.report_or_panic(engine.room.as_ref(), entry, fault))
     }
 }
 
@@ -237,14 +241,14 @@ impl Serialize for ScriptRoom {
         if self.engine.is_none() {
             return self.saved.serialize(serializer);
         }
-        let json = self.with_engine("saving", |engine, _| engine.state_text()).map_err(ser::Error::custom)?;
+        let json = self.with_engine(Entry::Saving, |engine, _| engine.state_text()).map_err(ser::Error::custom)?;
         SavedRoom { json, ..self.saved.clone() }.serialize(serializer)
     }
 }
 
 struct View<'a> {
     room: &'a ScriptRoom,
-    hook: &'static str,
+    hook: Hook,
     player: Option<PlayerId>,
 }
 
@@ -252,9 +256,11 @@ impl Serialize for View<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self { room, hook, .. } = *self;
         let player = self.player.as_ref().map_or(Undefined, |id| Text(id.as_str()));
-        let name = if room.has(hook) { hook } else { "state" };
-        room.with_engine(hook, |engine, rules| engine.write(hook, &[player], name, rules.view_mode, serializer))
-            .map_err(ser::Error::custom)?
+        let name = if room.has(hook) { hook.name() } else { "state" };
+        room.with_engine(hook.into(), |engine, rules| {
+            engine.write(hook.name(), &[player], name, rules.view_mode, serializer)
+        })
+        .map_err(ser::Error::custom)?
     }
 }
 

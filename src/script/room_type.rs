@@ -14,6 +14,7 @@ use super::{
         Argument::{Json, Number, Text},
         Engine,
     },
+    hook::Hook,
     room::{SavedRoom, ScriptRoom, claims},
     rules::Rules,
 };
@@ -35,7 +36,7 @@ impl Definition<ScriptRoom> for ScriptType {
     }
 
     fn check_create(&self, key: &str, player_id: &PlayerId, login: &Login) -> Result<(), RoomError> {
-        if !self.rules.has("checkCreate") {
+        if !self.rules.has(Hook::CheckCreate) {
             return Ok(());
         }
         let arguments = [Text(key), Text(player_id.as_str()), Json(&claims(login))];
@@ -43,11 +44,11 @@ impl Definition<ScriptRoom> for ScriptType {
         // No watchdog looks after this hook, and any join can call it.
         let has_threads = Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread;
         let checked = if has_threads { block_in_place(check) } else { check() };
-        checked.map_err(|fault| self.rules.report(None, "checkCreate", fault))
+        checked.map_err(|fault| self.rules.report(None, Hook::CheckCreate.into(), fault))
     }
 
     fn upgrade(&self, version: u32, saved: Value) -> Result<Value, RoomError> {
-        if !self.rules.has("upgrade") {
+        if !self.rules.has(Hook::Upgrade) {
             return Ok(saved);
         }
         let saved = SavedRoom::deserialize(saved)?;
@@ -55,7 +56,10 @@ impl Definition<ScriptRoom> for ScriptType {
             engine.run("upgrade", &[Number(version.into()), Json(&saved.json)])?;
             engine.state_text()
         });
-        Ok(json!(SavedRoom { json: json.map_err(|fault| self.rules.report(None, "upgrade", fault))?, ..saved }))
+        Ok(json!(SavedRoom {
+            json: json.map_err(|fault| self.rules.report(None, Hook::Upgrade.into(), fault))?,
+            ..saved
+        }))
     }
 
     fn attach(&self, room: &mut ScriptRoom) {

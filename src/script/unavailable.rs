@@ -1,13 +1,20 @@
 //! Replaces `script` in a build that has no JavaScript engine.
 
+mod hook;
+#[expect(dead_code, reason = "only the engine reads the fields of a state")]
+mod outline;
+
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
+pub(crate) use self::{
+    hook::Hook,
+    outline::{Kind, Outline},
+};
 use crate::game::{
     Room,
     definition::{Definition, Settings},
@@ -34,7 +41,7 @@ impl Script {
         match *self {}
     }
 
-    pub(crate) fn outline(&self) -> &Value {
+    pub(crate) fn outline(&self) -> &Outline {
         match *self {}
     }
 

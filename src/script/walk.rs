@@ -220,14 +220,17 @@ impl<'js> Node<'_, 'js> {
 
     fn map<S: Serializer>(&self, object: &Object<'js>, serializer: S) -> Result<S::Ok, S::Error> {
         let Self { walk, depth, .. } = *self;
-        let (mut map, mut keys) = (serializer.serialize_map(None)?, walk.keys[depth].borrow_mut());
+        let mut map = serializer.serialize_map(None)?;
+        let mut keys = walk.keys[depth].borrow_mut();
         for (index, atom) in object.keys::<Atom>().enumerate() {
-            let (atom, index) = (walk.check(atom)?, index.min(KEPT_KEYS_MAX));
+            let atom = walk.check(atom)?;
+            let index = index.min(KEPT_KEYS_MAX);
             if keys.get(index).is_none_or(|(known, _)| *known != atom) {
                 keys.truncate(index);
                 keys.push((atom.clone(), walk.check(atom.to_js_string().and_then(text))?));
             }
-            let (key, value): (_, &Value) = (&keys[index].1, &walk.check(object.get(atom))?);
+            let key = &keys[index].1;
+            let value: &Value = &walk.check(object.get(atom))?;
             walk.count(key.len(), 1)?;
             if !value.is_undefined() {
                 map.serialize_entry(key, &Node { walk, value, depth: depth + 1 })

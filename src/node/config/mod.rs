@@ -15,6 +15,7 @@ mod manager;
 mod names;
 mod redis;
 mod redis_arguments;
+mod room_key;
 mod room_setting;
 mod rooms;
 mod script_outline;

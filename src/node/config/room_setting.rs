@@ -2,12 +2,14 @@
 
 use std::{fmt::Display, ops::RangeInclusive, str::FromStr, time::Duration};
 
+use super::room_key::Key;
+
 /// What is wrong with a setting, and how to fix it.
 pub(super) type Flaw = (String, String);
 
 /// One `key=value`.
 pub(super) struct Setting<'a> {
-    pub(super) key: &'a str,
+    pub(super) key: Key,
     pub(super) value: &'a str,
 }
 
@@ -46,6 +48,6 @@ impl Setting<'_> {
     }
 
     fn refuse(&self, fix: String) -> Flaw {
-        (format!("{} cannot be {:?}", self.key, self.value), fix)
+        (format!("{} cannot be {:?}", self.key.name(), self.value), fix)
     }
 }

@@ -4,8 +4,9 @@ use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
 
 use super::{
     ConfigError,
+    room_key::{Key, camel_case},
     room_setting::{Flaw, Setting, flaw},
-    script_outline::camel_case,
+    script_outline::checked_settings,
     script_spec::ScriptSpec,
 };
 use crate::{
@@ -16,12 +17,6 @@ use crate::{
 
 const ROOM_FORM: &str =
     "write NAME=relay, NAME=sync or NAME=FILE.js, and then any settings, such as arena=relay,max_players=8";
-const RELAY_KEYS: &str =
-    "max_players, tick_rate, reconnect_grace_ms, auto_dispose, clients_may_create, copy_rate, snapshot_interval_ms";
-/// The further keys of all other kinds.
-const GAME_KEYS: &str = "spectators, named, sleep_after_ms, expire_after_ms, match_size, teams";
-const SYNC_KEYS: &str = "host_wait_ms, shared_writers";
-const SCRIPT_KEYS: &str = "patch_rate, steps, shown_timers, state_version, readable_by, beside_other_seats, decimals";
 const DAY_MS: u64 = 86_400_000;
 /// The default for named rooms. Otherwise each key that was ever used would keep a place on a server.
 const NAMED_SLEEP_AFTER: Duration = Duration::from_mins(1);
@@ -80,7 +75,8 @@ pub(crate) fn room(text: &str, is_dev: bool) -> Result<(RoomType, RoomSpec), Str
     spec.set_from_script().map_err(line)?;
     for part in parts {
         let (key, value) = part.split_once('=').ok_or_else(|| malformed(&format!("{part:?} is no key=value")))?;
-        spec.set(&Setting { key: key.trim(), value: value.trim() }).map_err(line)?;
+        let key = spec.kind.key_named(key.trim()).map_err(line)?;
+        spec.set(&Setting { key, value: value.trim() }).map_err(line)?;
     }
     spec.complete().map_err(|flaw| line(if spec.script().is_some() { as_in_script(flaw) } else { flaw }))?;
     Ok((name, spec))
@@ -91,18 +87,29 @@ fn as_in_script((problem, fix): Flaw) -> Flaw {
 }
 
 impl BuiltIn {
-    /// Returns the kind's name, and its keys with commas between them.
-    fn keys(&self) -> (&'static str, String) {
+    fn name(&self) -> &'static str {
         match self {
-            Self::Relay => ("relay", RELAY_KEYS.to_owned()),
-            Self::Sync(_) => ("sync", [RELAY_KEYS, SYNC_KEYS, GAME_KEYS].join(", ")),
-            Self::Script(_) => ("a script", [RELAY_KEYS, GAME_KEYS, SCRIPT_KEYS].join(", ")),
+            Self::Relay => "relay",
+            Self::Sync(_) => "sync",
+            Self::Script(_) => "a script",
         }
     }
 
-    fn unknown_key(&self, key: &str) -> Flaw {
-        let (kind, keys) = self.keys();
-        flaw(format!("unknown key {key:?}"), format!("the keys of {kind} are {keys}"))
+    fn keys(&self) -> Vec<Key> {
+        match self {
+            Self::Relay => Key::RELAY.to_vec(),
+            Self::Sync(_) => [Key::RELAY, Key::SYNC, Key::GAME].concat(),
+            Self::Script(_) => [Key::RELAY, Key::GAME, Key::SCRIPT].concat(),
+        }
+    }
+
+    fn key_named(&self, name: &str) -> Result<Key, Flaw> {
+        self.keys().into_iter().find(|key| key.name() == name).ok_or_else(|| self.unknown_key(name))
+    }
+
+    fn unknown_key(&self, name: &str) -> Flaw {
+        let keys: Vec<_> = self.keys().into_iter().map(Key::name).collect();
+        flaw(format!("unknown key {name:?}"), format!("the keys of {} are {}", self.name(), keys.join(", ")))
     }
 }
 
@@ -132,45 +139,44 @@ impl RoomSpec {
 
     fn set_from_script(&mut self) -> Result<(), Flaw> {
         let Some(script) = self.script() else { return Ok(()) };
-        let settings = script.outline().settings(&self.kind.keys().1)?;
-        settings.iter().try_for_each(|(key, value)| self.set(&Setting { key, value })).map_err(as_in_script)
+        let settings = checked_settings(script.script.outline(), &self.kind.keys())?;
+        settings.iter().try_for_each(|(key, value)| self.set(&Setting { key: *key, value })).map_err(as_in_script)
     }
 
     fn set(&mut self, setting: &Setting) -> Result<(), Flaw> {
         let config = &mut self.config;
         match (setting.key, &mut self.kind) {
-            ("max_players", BuiltIn::Sync(_)) => config.max_players = setting.whole(1..=PLAYERS_MAX)?,
-            ("max_players", _) => config.max_players = setting.whole(1..=100_000)?,
-            ("tick_rate", _) => config.tick_rate = setting.whole(0..=1000)?,
-            ("reconnect_grace_ms", _) => config.reconnect_grace = setting.time(DAY_MS)?,
-            ("copy_rate", _) => self.saving = self.saving.copy_rate(setting.whole(0..=100)?),
-            ("snapshot_interval_ms", _) => self.saving = self.saving.snapshot_interval(setting.time(DAY_MS)?),
-            ("auto_dispose", _) => config.auto_dispose = setting.either("true", "false")?,
-            ("clients_may_create", _) => self.clients_may_create = setting.either("true", "false")?,
-            (key, BuiltIn::Relay) => return Err(BuiltIn::Relay.unknown_key(key)),
-            ("spectators", _) => config.spectators = setting.whole(0..=100_000)?,
-            ("named", _) => self.is_named = setting.either("true", "false")?,
-            ("sleep_after_ms", _) => self.sleep_after = Some(setting.time(DAY_MS)?),
+            (Key::MaxPlayers, BuiltIn::Sync(_)) => config.max_players = setting.whole(1..=PLAYERS_MAX)?,
+            (Key::MaxPlayers, _) => config.max_players = setting.whole(1..=100_000)?,
+            (Key::TickRate, _) => config.tick_rate = setting.whole(0..=1000)?,
+            (Key::ReconnectGraceMs, _) => config.reconnect_grace = setting.time(DAY_MS)?,
+            (Key::CopyRate, _) => self.saving = self.saving.copy_rate(setting.whole(0..=100)?),
+            (Key::SnapshotIntervalMs, _) => self.saving = self.saving.snapshot_interval(setting.time(DAY_MS)?),
+            (Key::AutoDispose, _) => config.auto_dispose = setting.either("true", "false")?,
+            (Key::ClientsMayCreate, _) => self.clients_may_create = setting.either("true", "false")?,
+            (Key::Spectators, _) => config.spectators = setting.whole(0..=100_000)?,
+            (Key::Named, _) => self.is_named = setting.either("true", "false")?,
+            (Key::SleepAfterMs, _) => self.sleep_after = Some(setting.time(DAY_MS)?),
             // Zero is refused: it could be meant as "never", and would delete each room at once.
-            ("expire_after_ms", _) => {
+            (Key::ExpireAfterMs, _) => {
                 self.expire_after = Some(Duration::from_millis(setting.whole(1..=3650 * DAY_MS)?));
             }
-            ("match_size", _) => self.match_size = Some(setting.range(1..=PLAYERS_MAX)?),
-            ("teams", _) => self.teams = Some(setting.whole(1..=PLAYERS_MAX)?),
-            ("host_wait_ms", BuiltIn::Sync(rules)) => rules.host_wait = setting.time(DAY_MS)?,
-            ("shared_writers", BuiltIn::Sync(rules)) => {
+            (Key::MatchSize, _) => self.match_size = Some(setting.range(1..=PLAYERS_MAX)?),
+            (Key::Teams, _) => self.teams = Some(setting.whole(1..=PLAYERS_MAX)?),
+            (Key::HostWaitMs, BuiltIn::Sync(rules)) => rules.host_wait = setting.time(DAY_MS)?,
+            (Key::SharedWriters, BuiltIn::Sync(rules)) => {
                 rules.only_host_writes_shared = setting.either("host", "all")?;
             }
-            ("patch_rate", BuiltIn::Script(_)) => config.patch_rate = setting.whole(1..=1000)?,
-            ("state_version", BuiltIn::Script(_)) => config.state_version = setting.whole(0..=u32::MAX)?,
-            ("readable_by", BuiltIn::Script(_)) => config.readable_by = Some(setting.whole(0..=u32::MAX)?),
-            ("steps", BuiltIn::Script(own)) => own.has_steps = setting.either("true", "false")?,
-            ("shown_timers", BuiltIn::Script(own)) => own.shown_timers = setting.names(),
-            ("beside_other_seats", BuiltIn::Script(own)) => {
+            (Key::PatchRate, BuiltIn::Script(_)) => config.patch_rate = setting.whole(1..=1000)?,
+            (Key::StateVersion, BuiltIn::Script(_)) => config.state_version = setting.whole(0..=u32::MAX)?,
+            (Key::ReadableBy, BuiltIn::Script(_)) => config.readable_by = Some(setting.whole(0..=u32::MAX)?),
+            (Key::Steps, BuiltIn::Script(own)) => own.has_steps = setting.either("true", "false")?,
+            (Key::ShownTimers, BuiltIn::Script(own)) => own.shown_timers = setting.names(),
+            (Key::BesideOtherSeats, BuiltIn::Script(own)) => {
                 own.is_beside_other_seats = setting.either("true", "false")?;
             }
-            ("decimals", BuiltIn::Script(own)) => own.decimals = Some(setting.whole(0..=2)?),
-            (key, kind) => return Err(kind.unknown_key(key)),
+            (Key::Decimals, BuiltIn::Script(own)) => own.decimals = Some(setting.whole(0..=2)?),
+            (key, kind) => return Err(kind.unknown_key(key.name())),
         }
         Ok(())
     }

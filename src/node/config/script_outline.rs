@@ -2,99 +2,81 @@
 
 use serde_json::Value;
 
-use super::room_setting::{Flaw, flaw};
+use super::{
+    room_key::Key,
+    room_setting::{Flaw, flaw},
+};
+use crate::script::{Hook, Kind, Outline};
 
-const OBJECTS: &str = "settings, inputs, types";
-const HOOKS: &str = "state, checkCreate, onCreate, checkJoin, onJoin, onLeave, onDisconnect, onReconnect, onTick, onTimer, \
-                     onStep, onMissedStep, onRemoteMessage, onRemoteRequest, onRestore, onDispose, onError, upgrade, \
-                     view, viewFor";
+/// The parts of a script that are no hooks.
+const OBJECTS: [&str; 3] = ["settings", "inputs", "types"];
 
-/// The result of `outline` in `script/host.js`.
-#[derive(Clone, Copy)]
-pub(super) struct Outline<'a>(pub(super) &'a Value);
-
-impl<'a> Outline<'a> {
-    pub(super) fn has(self, hook: &str) -> bool {
-        !self.0["parts"][hook].is_null()
+/// Checks everything but the settings' values, and returns those as `--room` would have them. One parser then reads both.
+pub(super) fn checked_settings(outline: &Outline, keys: &[Key]) -> Result<Vec<(Key, String)>, Flaw> {
+    for (name, kind) in &outline.parts {
+        check_part(name, *kind, keys)?;
     }
-
-    /// Checks everything but the settings' values, and returns those as `--room` would have them. `keys` are its keys.
-    pub(super) fn settings(self, keys: &str) -> Result<Vec<(String, String)>, Flaw> {
-        let names = camel_case(keys);
-        for (name, kind) in self.entries("parts") {
-            check_part(name, kind, &names)?;
-        }
-        for (name, kind) in self.entries("inputs") {
-            check_function(&format!("inputs.{name}"), kind)?;
-        }
-        if self.has("viewFor") && !self.has("view") {
-            return Err(flaw(
-                "with viewFor but no view, everybody sees the whole state",
-                "add a view of what is public",
-            ));
-        }
-        let setting = |(name, value): (&String, _)| {
-            let key = keys.split(", ").find(|key| camel_case(key) == *name);
-            Ok((key.ok_or_else(|| unknown("setting", name, &names))?.to_owned(), value_text(name, value)?))
-        };
-        self.entries("settings").map(setting).collect()
+    for (name, kind) in &outline.inputs {
+        check_function(&format!("inputs.{name}"), *kind)?;
     }
-
-    fn entries(self, part: &str) -> impl Iterator<Item = (&'a String, &'a Value)> + use<'a> {
-        self.0[part].as_object().into_iter().flatten()
+    if outline.has(Hook::ViewFor) && !outline.has(Hook::View) {
+        return Err(flaw("with viewFor but no view, everybody sees the whole state", "add a view of what is public"));
     }
+    let setting = |(name, value): (&String, _)| {
+        let names = keys.iter().map(|key| key.name_in_script());
+        let key = key_named(name, keys).ok_or_else(|| unknown("setting", name, names))?;
+        Ok((key, value_text(key, value)?))
+    };
+    outline.settings.iter().map(setting).collect()
 }
 
-/// Spells the keys of `--room` in `text` as a script does.
-pub(super) fn camel_case(text: &str) -> String {
-    let mut words = text.split('_').map(str::chars);
-    let first = words.next().into_iter().flatten();
-    first
-        .chain(words.flat_map(|mut word| word.next().map(|c| c.to_ascii_uppercase()).into_iter().chain(word)))
-        .collect()
+fn key_named(name: &str, keys: &[Key]) -> Option<Key> {
+    keys.iter().copied().find(|key| key.name_in_script() == name)
 }
 
-fn check_part(name: &str, kind: &Value, settings: &str) -> Result<(), Flaw> {
-    let is_in = |names: &str| names.split(", ").any(|known| known == name);
-    if is_in(HOOKS) {
+fn check_part(name: &str, kind: Kind, keys: &[Key]) -> Result<(), Flaw> {
+    if Hook::named(name).is_some() {
         check_function(name, kind)
-    } else if is_in(OBJECTS) {
-        (kind == "object")
+    } else if OBJECTS.contains(&name) {
+        (kind == Kind::Object)
             .then_some(())
             .ok_or_else(|| flaw(format!("{name} is no object"), format!("write {name}: {{ … }}")))
-    } else if is_in(settings) {
+    } else if key_named(name, keys).is_some() {
         Err(flaw(format!("{name} is no hook"), "move it into settings"))
     } else if ["onMessage", "onInput", "onRequest"].contains(&name) {
         Err(flaw(format!("unknown hook {name:?}"), "give inputs a function for each type of message"))
     } else {
-        Err(unknown("hook", name, &[OBJECTS, HOOKS].join(", ")))
+        Err(unknown("hook", name, OBJECTS.into_iter().chain(Hook::ALL.map(Hook::name)).map(str::to_owned)))
     }
 }
 
-fn check_function(name: &str, kind: &Value) -> Result<(), Flaw> {
-    match kind.as_str() {
-        Some("function") => Ok(()),
-        Some("async") => {
+fn check_function(name: &str, kind: Kind) -> Result<(), Flaw> {
+    match kind {
+        Kind::Function => Ok(()),
+        Kind::Async => {
             let fix = "use room.setTimer to wait, and room.sendToService to reach a backend";
             Err(flaw(format!("{name} cannot be async or a generator"), fix))
         }
-        _ => Err(flaw(format!("{name} is no function"), "write a function, such as state: () => ({ round: 0 })")),
+        Kind::Object | Kind::Other => {
+            Err(flaw(format!("{name} is no function"), "write a function, such as state: () => ({ round: 0 })"))
+        }
     }
 }
 
-fn unknown(what: &str, name: &str, known: &str) -> Flaw {
+fn unknown(what: &str, name: &str, known: impl Iterator<Item = String>) -> Flaw {
+    let known: Vec<String> = known.collect();
     let distance = |known: &str| strsim::damerau_levenshtein(&known.to_lowercase(), &name.to_lowercase());
-    let fix = match known.split(", ").map(|known| (distance(known), known)).min() {
+    let fix = match known.iter().map(|known| (distance(known), known)).min() {
         Some((distance, meant)) if distance <= name.len().div_ceil(3) => format!("did you mean {meant}?"),
-        _ => format!("there are {known}"),
+        _ => format!("there are {}", known.join(", ")),
     };
     flaw(format!("unknown {what} {name:?}"), fix)
 }
 
-fn value_text(name: &str, value: &Value) -> Result<String, Flaw> {
-    match (name, value.as_array().map(Vec::as_slice)) {
-        ("matchSize", Some([least, most])) => Ok(format!("{least}-{most}")),
-        ("shownTimers", timers) => timers
+fn value_text(key: Key, value: &Value) -> Result<String, Flaw> {
+    match (key, value.as_array().map(Vec::as_slice)) {
+        (Key::MatchSize, Some([least, most])) => Ok(format!("{least}-{most}")),
+        (Key::ShownTimers, timers) => timers
             .and_then(|timers| timers.iter().map(|timer| timer.as_str().filter(|name| !name.contains('+'))).collect())
             .map(|names: Vec<_>| names.join("+"))
             .ok_or_else(|| flaw(format!("shownTimers cannot be {value}"), "give an array of names without +")),

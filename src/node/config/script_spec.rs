@@ -5,11 +5,12 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use super::{
-    room_setting::{Flaw, flaw},
-    script_outline::Outline,
+use super::room_setting::{Flaw, flaw};
+use crate::{
+    room::RoomConfig,
+    script::{Hook, Script},
+    util::changing_files::ChangingFiles,
 };
-use crate::{room::RoomConfig, script::Script, util::changing_files::ChangingFiles};
 
 /// `dev` reloads a script that has stayed the same for two polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -53,21 +54,19 @@ impl ScriptSpec {
         })
     }
 
-    pub(super) fn outline(&self) -> Outline<'_> {
-        Outline(self.script.outline())
-    }
-
     /// Refuses hooks that would never be called.
     pub(super) fn check(&self, config: &RoomConfig, is_named: bool) -> Result<(), Flaw> {
-        let (has_ticks, rate) = (config.tick_rate > 0, "a tickRate");
+        let has_ticks = config.tick_rate > 0;
+        let rate = "a tickRate";
         let needs = [
-            ("onTick", has_ticks, rate),
-            ("onStep", has_ticks && self.has_steps, "a tickRate and steps: true"),
-            ("onMissedStep", has_ticks && self.has_steps, "a tickRate and steps: true"),
-            ("checkCreate", is_named, "named: true"),
+            (Hook::OnTick, has_ticks, rate),
+            (Hook::OnStep, has_ticks && self.has_steps, "a tickRate and steps: true"),
+            (Hook::OnMissedStep, has_ticks && self.has_steps, "a tickRate and steps: true"),
+            (Hook::CheckCreate, is_named, "named: true"),
         ];
-        if let Some((hook, _, need)) = needs.iter().find(|(hook, is_met, _)| !is_met && self.outline().has(hook)) {
-            Err(flaw(format!("{hook} would never be called"), format!("give the settings {need}")))
+        let outline = self.script.outline();
+        if let Some((hook, _, need)) = needs.iter().find(|(hook, is_met, _)| !is_met && outline.has(*hook)) {
+            Err(flaw(format!("{} would never be called", hook.name()), format!("give the settings {need}")))
         } else if self.has_steps && !has_ticks {
             Err(flaw("steps need ticks", format!("give the settings {rate}")))
         } else if config.readable_by > Some(config.state_version) {
