@@ -121,7 +121,8 @@ mod tests {
     #[test]
     fn highest_card_wins_and_hands_stay_hidden() {
         let mut room = TestRoom::<Cards>::new().strict();
-        let (ada, ben) = (room.join("ada"), room.join("ben"));
+        let ada = room.join("ada");
+        let ben = room.join("ben");
         room.hands = BTreeMap::from([(ada.clone(), vec![3, 5]), (ben.clone(), vec![4, 6])]);
         room.say(&ada, Input::Play(5));
         assert_eq!(room.sees_alone(&ada), &json!([3]));
@@ -137,7 +138,8 @@ mod tests {
     #[test]
     fn turn_timer_survives_a_room_restart() {
         let mut room = TestRoom::<Cards>::new().strict();
-        let (ada, _ben) = (room.join("ada"), room.join("ben"));
+        let ada = room.join("ada");
+        let _ben = room.join("ben");
         let card = room.hands[&ada][0];
         room.say(&ada, Input::Play(card));
         room.advance(TURN / 2);

@@ -57,7 +57,8 @@ async fn main() -> Result<(), String> {
 /// Runs the example. Returns the room's state as restored by a third server after the first two have stopped.
 pub(crate) async fn run(redis_url: Option<&str>) -> Result<Value> {
     // A unique prefix separates this run from earlier runs and from a real game.
-    let (memory, prefix) = (MemoryAdapter::default(), format!("embed-{}:", std::process::id()));
+    let memory = MemoryAdapter::default();
+    let prefix = format!("embed-{}:", std::process::id());
     // Only the adapter depends on the backend. For Raft, see three_nodes.rs.
     let adapter = || -> Adapter {
         match redis_url {
@@ -125,7 +126,8 @@ async fn join(
 ) -> Result<(RoomId, SendQueue)> {
     // Call `connection.close()` when the socket ends.
     let (connection, queue) = Connection::new(64);
-    let (counter, player) = (RoomType::new("counter")?, PlayerId::new(name)?);
+    let counter = RoomType::new("counter")?;
+    let player = PlayerId::new(name)?;
     let mut outcome =
         first.join_or_create_distributed(&counter, player.clone(), connection.clone(), Value::Null).await?;
     if let JoinOutcome::Redirect(redirect) = outcome {
@@ -143,7 +145,8 @@ async fn join(
 /// Demonstrates room queries, routing and locks. All are cluster-wide and work from any server.
 async fn look_around(manager: &DistributedRoomManager, room_id: &RoomId) -> Result<()> {
     let open = RoomQuery { has_space: Some(true), not_locked: Some(true), ..RoomQuery::default() };
-    let (servers, rooms) = (manager.servers().await?, manager.query_distributed_rooms(&open).await?);
+    let servers = manager.servers().await?;
+    let rooms = manager.query_distributed_rooms(&open).await?;
     println!("servers: {}, open rooms: {}", servers.len(), rooms.len());
 
     let request = RoutingRequest { room_id: Some(room_id.clone()), ..RoutingRequest::new(PlayerId::new("cyd")?) };

@@ -43,7 +43,8 @@ pub(crate) async fn play(servers: &[String], fence: &str) -> Outcome<usize> {
     let blocks = PAGE.split(&fence).skip(1).filter_map(|rest| rest.split("```").next());
     let mut lines = 0;
     for block in blocks.filter(|block| servers.len() > 1 || !block.contains("@2")) {
-        let (mut sockets, mut known) = (HashMap::new(), BTreeMap::new());
+        let mut sockets = HashMap::new();
+        let mut known = BTreeMap::new();
         // An indented line continues the packet before it.
         for line in block.replace("\n ", " ").lines() {
             play_line(line, servers, &mut sockets, &mut known).await.map_err(|problem| format!("{line}\n{problem}"))?;
@@ -63,7 +64,8 @@ async fn play_line(
     known: &mut BTreeMap<String, Value>,
 ) -> Outcome<()> {
     let mark = line.find(['>', '<']).ok_or("neither `name> packet` nor `name< packet`")?;
-    let (name, packet) = (&line[..mark], line[mark + 1..].trim());
+    let name = &line[..mark];
+    let packet = line[mark + 1..].trim();
     if !sockets.contains_key(name) {
         let server = servers.get(usize::from(name.ends_with("@2"))).ok_or("no such server")?;
         sockets.insert(name.to_owned(), connect_async(format!("ws://{server}/")).await?.0);
@@ -72,7 +74,8 @@ async fn play_line(
     if line[mark..].starts_with('>') {
         return Ok(socket.send(Message::text(filled(serde_json::from_str(packet)?, known).to_string())).await?);
     }
-    let (expected, deadline) = (serde_json::from_str(packet)?, Instant::now() + PATIENCE);
+    let expected = serde_json::from_str(packet)?;
+    let deadline = Instant::now() + PATIENCE;
     loop {
         let got = match timeout_at(deadline, socket.next()).await?.ok_or("the connection has ended")?? {
             Message::Text(text) => serde_json::from_str(&text)?,

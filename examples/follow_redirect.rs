@@ -27,7 +27,8 @@ async fn server(adapter: MemoryAdapter) -> Result<Server, Box<dyn std::error::Er
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let cluster = MemoryAdapter::default();
-    let (first, second) = (server(cluster.sibling()).await?, server(cluster).await?);
+    let first = server(cluster.sibling()).await?;
+    let second = server(cluster).await?;
     let hall = || RoomType::new("hall").map(JoinOptions::room_type);
 
     let (ada, mut ada_hears) = Client::connect([second.address().to_string()], ClientConfig::default()).await?;

@@ -56,7 +56,9 @@ impl Room for Noughts {
     }
 
     fn on_input(&mut self, ctx: &mut RoomContext, player: &Player, input: Input) -> Result<(), RoomError> {
-        let (Input::Mark(cell), side, secret) = (input, self.side(), player.data_as::<String>()?);
+        let Input::Mark(cell) = input;
+        let side = self.side();
+        let secret = player.data_as::<String>()?;
         if self.result.is_some() || self.board.get(cell) != Some(&None) {
             return Err("you cannot mark this cell".into());
         }

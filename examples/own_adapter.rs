@@ -61,7 +61,8 @@ struct Store {
 impl Store {
     fn start() -> Arc<Mutex<Self>> {
         let (snapshots, heartbeats, hubs) = Default::default();
-        let (clock, registry) = (Clock::runtime(), Registry::newest());
+        let clock = Clock::runtime();
+        let registry = Registry::newest();
         let store = Arc::new(Mutex::new(Self { clock, registry, snapshots, heartbeats, hubs }));
         tokio::spawn(Self::keep_time(Arc::downgrade(&store)));
         store

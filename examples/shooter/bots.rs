@@ -18,7 +18,8 @@ pub(super) struct Bot {
 
 /// Advances each bot by one step. Returns the id and aim angle of each bot that fires.
 pub(super) fn play(fighters: &mut BTreeMap<PlayerId, Fighter>) -> Vec<(PlayerId, f64)> {
-    let (places, mut shots): (Vec<_>, _) = (fighters.values().map(|fighter| fighter.body.at()).collect(), Vec::new());
+    let places: Vec<_> = fighters.values().map(|fighter| fighter.body.at()).collect();
+    let mut shots = Vec::new();
     for (id, Fighter { body, bot, .. }) in fighters {
         let Some(bot) = bot else { continue };
         let others = places.iter().map(|[x, y]| (x - body.x, y - body.y)).filter(|(x, y)| x.hypot(*y) > 0.0);

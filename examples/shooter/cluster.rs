@@ -54,8 +54,10 @@ pub(super) async fn run() -> io::Result<()> {
 
 /// Runs one server process and restarts it whenever it exits. Returns only if the server fails to start.
 async fn keep_running(index: usize, peers: &[SocketAddr], folder: &Path) -> io::Result<()> {
-    let (name, gateway) = (format!("s{}", index + 1), format!("127.0.0.1:{}", PORT + index));
-    let (log, all) = (folder.join(format!("{name}.log")), peers.iter().map(ToString::to_string).collect::<Vec<_>>());
+    let name = format!("s{}", index + 1);
+    let gateway = format!("127.0.0.1:{}", PORT + index);
+    let log = folder.join(format!("{name}.log"));
+    let all = peers.iter().map(ToString::to_string).collect::<Vec<_>>();
     let mut news = (index == 0).then(|| format!("Play at http://{gateway}/"));
     loop {
         let mut server = Command::new(env::current_exe()?)

@@ -145,7 +145,8 @@ impl Room for Tag {
     fn on_join(&mut self, ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
         // Start a new player with the worst score so far, so that joining late gives no advantage.
         let seconds_it = self.runners.values().map(|runner| runner.seconds_it).fold(0.0, f32::max);
-        let (name, x, y) = (name_of(player)?, random_range(0.0..SIDE), random_range(0.0..SIDE));
+        let name = name_of(player)?;
+        let (x, y) = (random_range(0.0..SIDE), random_range(0.0..SIDE));
         self.runners.insert(player.id().clone(), Runner { name, x, y, seconds_it, ..Runner::default() });
         if self.runners.len() == 2 {
             ctx.set_timer("phase", BREAK, &());
@@ -210,7 +211,8 @@ impl Tag {
     fn chase(&mut self, it: &PlayerId, dt: f32) {
         let Some(chaser) = self.runners.get_mut(it) else { return };
         chaser.seconds_it += dt;
-        let (x, y, can_tag) = (chaser.x, chaser.y, chaser.frozen <= 0.0);
+        let (x, y) = (chaser.x, chaser.y);
+        let can_tag = chaser.frozen <= 0.0;
         let near = self.runners.iter().find(|(id, runner)| *id != it && (runner.x - x).hypot(runner.y - y) < REACH);
         if let Some((id, _)) = near.filter(|_| can_tag) {
             self.make_it(Some(id.clone()));

@@ -56,7 +56,9 @@ async fn each_match_has_one_row_on_redis() {
 async fn matches_end_during_faults(arguments: &[&str]) {
     let matches: u32 = std::env::var("MATCHES").map_or(30, |count| count.parse().expect("a number"));
     let (mut cluster, database, servers) = start(arguments).await;
-    let (rounds, allowed, ended) = ((matches / 100).max(2), Semaphore::new(0), Cell::new(0));
+    let rounds = (matches / 100).max(2);
+    let allowed = Semaphore::new(0);
+    let ended = Cell::new(0);
     database.execute_batch("BEGIN EXCLUSIVE").expect("the lock");
     let play = stream::iter(0..matches).for_each_concurrent(12, async |number| {
         allowed.acquire().await.expect("it is open").forget();

@@ -66,7 +66,9 @@ async fn play() -> Result<(), Box<dyn Error>> {
 
     let mut me = seat.predict_with(|seat| seat.own()?.me, Body::step, blend_body, distance);
     let mut others = seat.interpolate_with(|seat| Some(seat.own()?.fighters.clone()), blend_fighters).adaptive_delay();
-    let (mut scene, mut shots, mut has_clicked) = (Scene::default(), Vec::new(), false);
+    let mut scene = Scene::default();
+    let mut shots = Vec::new();
+    let mut has_clicked = false;
 
     prevent_quit();
     loop {
@@ -148,7 +150,8 @@ fn news(seat: &Seat<Board, View>, is_stalled: bool, corrected_by: f64) -> Vec<St
     let link = if is_stalled || seat.status() != Status::Playing {
         "Waiting for the server ...".to_owned()
     } else {
-        let (server, round_trip) = (server.as_deref().unwrap_or("-"), seat.round_trip().unwrap_or_default());
+        let server = server.as_deref().unwrap_or("-");
+        let round_trip = seat.round_trip().unwrap_or_default();
         format!("Server {server}, round trip {} ms, corrected by {corrected_by:.0} px", round_trip.as_millis())
     };
     [link].into_iter().chain(best.iter().map(|(name, score)| format!("{name}: {score}"))).collect()

@@ -77,11 +77,13 @@ struct Tab {
 
 impl Tab {
     async fn open(cluster: &Cluster, room: &Value) -> Self {
-        let (mut body, servers) = (room.clone(), cluster.nodes.iter().map(|node| node.ops.clone()).collect::<Vec<_>>());
+        let mut body = room.clone();
+        let servers = cluster.nodes.iter().map(|node| node.ops.clone()).collect::<Vec<_>>();
         body["players"] = json!(["ada"]);
         let client = std::time::UNIX_EPOCH.elapsed().expect("a time").as_nanos().to_string();
         let seats = persist(&servers, "reserve", &client, &body).await;
-        let (token, room_id) = (seats["players"]["ada"].clone(), seats["roomId"].as_str().expect("an id").to_owned());
+        let token = seats["players"]["ada"].clone();
+        let room_id = seats["roomId"].as_str().expect("an id").to_owned();
         Self { player: take_seat(cluster, &token).await, token, client, requests: 0, room_id }
     }
 
