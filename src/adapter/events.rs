@@ -161,9 +161,12 @@ impl Default for EventHub {
 impl EventHub {
     /// A hub that keeps the newest `capacity` events.
     pub fn with_capacity(capacity: usize) -> Self {
-        let (entries, forgotten, capacity) = (VecDeque::new(), Revision::default(), capacity.max(1));
+        let entries = VecDeque::new();
+        let forgotten = Revision::default();
+        let capacity = capacity.max(1);
         let ring = Ring { first: 0, entries, forgotten, capacity, bytes: 0 };
-        let (end, published) = (watch::Sender::new(Some(0)), watch::Sender::new(()));
+        let end = watch::Sender::new(Some(0));
+        let published = watch::Sender::new(());
         Self {
             ring: Arc::new(Mutex::new(ring)),
             end,
@@ -192,7 +195,9 @@ impl EventHub {
         let mut ring = self.ring.lock();
         let before = ring.end();
         for mut event in events {
-            if let (Some(_), Some(convert)) = (event.revision, &*self.wall_time.0.lock()) {
+            if event.revision.is_some()
+                && let Some(convert) = &*self.wall_time.0.lock()
+            {
                 event.timestamp = convert(event.timestamp);
             }
             ring.push(Entry::Event(Arc::new(event)));

@@ -106,7 +106,8 @@ impl MemoryAdapter {
             hubs: BTreeMap::new(),
             handles: 0,
         };
-        let (started_wall_ms, started_boot) = (options.clock.wall_ms(), options.clock.boot());
+        let started_wall_ms = options.clock.wall_ms();
+        let started_boot = options.clock.boot();
         let shared = Shared { options, started_wall_ms, started_boot, inner: Mutex::new(inner), sooner: Notify::new() };
         Self::handle(Arc::new(shared))
     }
@@ -124,7 +125,8 @@ impl MemoryAdapter {
     }
 
     fn handle(shared: Arc<Shared>) -> Self {
-        let (hub, clock_of) = (EventHub::default(), Arc::downgrade(&shared));
+        let hub = EventHub::default();
+        let clock_of = Arc::downgrade(&shared);
         hub.convert_time(move |stamp_ms| clock_of.upgrade().map_or(stamp_ms, |shared| shared.wall_ms_of(stamp_ms)));
         let node_id = {
             let mut inner = shared.inner.lock();
@@ -173,7 +175,8 @@ impl Shared {
     }
 
     fn expire(&self) {
-        let (time_ms, boot) = (self.now_ms(), self.options.clock.boot());
+        let time_ms = self.now_ms();
+        let boot = self.options.clock.boot();
         let mut inner = self.inner.lock();
         for server in inner.leases.ended(boot) {
             let reason = "no heartbeat within its time to live".to_owned();
@@ -186,7 +189,8 @@ impl Shared {
 
     /// The time until the next deadline or the next regular check.
     fn next_check_in(&self) -> Duration {
-        let (now_ms, boot) = (self.now_ms(), self.options.clock.boot());
+        let now_ms = self.now_ms();
+        let boot = self.options.clock.boot();
         let inner = self.inner.lock();
         let deadline = inner.registry.next_deadline().map(|due| Duration::from_millis(due.saturating_sub(now_ms)));
         let lease = inner.leases.next_end().map(|end| end.saturating_sub(boot));
@@ -347,7 +351,8 @@ impl RegistryBackend for MemoryAdapter {
 
     async fn renew(&self, server: &ServerEpoch) -> AdapterResult<Lease> {
         self.ready()?;
-        let (boot, seen_ms) = (self.shared.options.clock.boot(), self.shared.options.clock.wall_ms());
+        let boot = self.shared.options.clock.boot();
+        let seen_ms = self.shared.options.clock.wall_ms();
         let mut inner = self.shared.inner.lock();
         let due = inner.leases.next_end();
         inner.renew(server, boot, seen_ms)?;

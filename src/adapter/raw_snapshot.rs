@@ -61,8 +61,10 @@ struct Stored<'a> {
 impl RawSnapshot {
     pub(crate) fn of(snapshot: &RoomSnapshot) -> AdapterResult<Self> {
         let RoomSnapshot { was_joined, version, timestamp, .. } = *snapshot;
-        let (room_id, room_type) = (snapshot.room_id.clone(), snapshot.room_type.clone());
-        let (state, players) = (text(&snapshot.state)?.into(), text(&snapshot.players)?.into());
+        let room_id = snapshot.room_id.clone();
+        let room_type = snapshot.room_type.clone();
+        let state = text(&snapshot.state)?.into();
+        let players = text(&snapshot.players)?.into();
         Ok(Self { room_id, room_type, content: SnapshotContent { state, players, was_joined }, version, timestamp })
     }
 
@@ -81,7 +83,9 @@ impl RawSnapshot {
     /// # Errors
     /// [`AdapterError::TooLarge`] above `bytes_max`; [`Rejection::Invalid`] if decoding the JSON would fail.
     pub(crate) fn encode(&self, logins: &SavedLogins, bytes_max: usize) -> AdapterResult<Bytes> {
-        let (room_id, state, (head, tail)) = (&self.room_id, &self.content.state, self.around_state());
+        let room_id = &self.room_id;
+        let state = &self.content.state;
+        let (head, tail) = self.around_state();
         let bytes = head.len() + state.len() + tail.len() + "}".len();
         if bytes > bytes_max {
             let what = format!("the snapshot of room {room_id}");

@@ -274,7 +274,8 @@ impl<B: RegistryBackend> DistributedAdapter for B {
     }
 
     async fn claim_due_rooms(&self, claim: &OrphanClaim) -> AdapterResult<Vec<RoomRegistration>> {
-        let (registry, wall_ms) = (self.view(Consistency::Local).await?, self.clock().wall_ms());
+        let registry = self.view(Consistency::Local).await?;
+        let wall_ms = self.clock().wall_ms();
         let mut due = Vec::new();
         for room_type in &claim.room_types {
             due.extend(registry.due_rooms(room_type, wall_ms).take(DUE_CHOICE));

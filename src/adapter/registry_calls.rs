@@ -37,7 +37,8 @@ async fn propose(backend: &impl RegistryBackend, operation: InternalOperation) -
 async fn wait_until_applied(backend: &impl RegistryBackend, claim: Epoch) -> AdapterResult<Consistency> {
     // A follower applies the claim shortly after it gets the reply. Waiting for that saves a round trip.
     let is_behind = |registry: &Registry| registry.last_index() < claim.0;
-    let (mut published, deadline) = (backend.hub().publications(), Instant::now() + APPLY_WAIT);
+    let mut published = backend.hub().publications();
+    let deadline = Instant::now() + APPLY_WAIT;
     let mut consistency = Consistency::Local;
     while consistency == Consistency::Local && backend.look(consistency, is_behind).await? {
         // A node calls `publish` after each entry that it applies.
@@ -176,7 +177,8 @@ impl<B: RegistryBackend> InternalRegistry for B {
     }
 
     async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>> {
-        let (own, members) = (self.node_id(), self.roomraft_members(Sealed));
+        let own = self.node_id();
+        let members = self.roomraft_members(Sealed);
         let voters: Vec<_> = members.into_iter().filter_map(|(node, is_voter)| is_voter.then_some(node)).collect();
         if !voters.contains(&own) {
             return Ok(Vec::new());

@@ -32,7 +32,8 @@ pub(crate) async fn retry_for<T, E: Retryable, F: Future<Output = Result<T, E>>>
     limit: Duration,
     mut call: impl FnMut() -> F,
 ) -> Result<T, E> {
-    let (began, mut pauses) = (Instant::now(), Pauses::default());
+    let began = Instant::now();
+    let mut pauses = Pauses::default();
     loop {
         match call().await {
             Err(error) if error.is_retryable() && began.elapsed() < limit => {}
@@ -73,7 +74,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn pauses_vary_up_to_half_a_second_until_the_limit() {
-        let (limit, mut times) = (Duration::from_mins(1), Vec::new());
+        let limit = Duration::from_mins(1);
+        let mut times = Vec::new();
         let call = || {
             times.push(Instant::now());
             ready(Err::<(), _>(outage()))

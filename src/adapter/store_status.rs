@@ -40,7 +40,8 @@ impl StoreStatus {
             StoreLevel::Full => ("full", "refuses new rooms that can sleep, and saves beyond the quota"),
         };
         let remedy = if self.quota_is_stated { "raise --store-quota-bytes" } else { "give the nodes more disk space" };
-        let (stored, quota) = (megabytes(self.bytes), megabytes(self.quota_bytes?));
+        let stored = megabytes(self.bytes);
+        let quota = megabytes(self.quota_bytes?);
         Some(format!("the store is {state} ({stored} of {quota} MB), and {effect}: delete rooms, or {remedy}"))
     }
 
@@ -48,7 +49,8 @@ impl StoreStatus {
     pub(crate) fn disk_warning(&self) -> Option<String> {
         let allowed =
             self.disk_quota_bytes.filter(|allowed| StoreLevel::of(self.bytes, *allowed) > StoreLevel::Ample)?;
-        let (stored, allowed) = (megabytes(self.bytes), megabytes(allowed));
+        let stored = megabytes(self.bytes);
+        let allowed = megabytes(allowed);
         Some(format!(
             "this node's disk is enough for a store of {allowed} MB, and {stored} MB are stored: free or add space"
         ))

@@ -53,7 +53,8 @@ fn missing_features(adapter: &dyn DistributedAdapter) -> Vec<&'static str> {
 
 /// Logs the features that an adapter lacks.
 pub(crate) fn log_missing_features(adapter: &dyn DistributedAdapter) {
-    let (name, lacks) = (adapter.name(), missing_features(adapter).join("; "));
+    let name = adapter.name();
+    let lacks = missing_features(adapter).join("; ");
     if Support::of(adapter) == Support::CustomAdapter {
         tracing::warn!(
             adapter = name,

@@ -68,7 +68,8 @@ pub(super) async fn last_calls_are_stored_only_with_the_removal(cluster: &Cluste
     }
     let calls = |name: &str| {
         let content = CallContent::Request(name.to_owned(), "null".into());
-        let (id, sender) = (cluster.name(name).into(), room.room_id.clone());
+        let id = cluster.name(name).into();
+        let sender = room.room_id.clone();
         vec![StoredCall::new(ServiceCall { id, service: service.clone(), sender, created_ms: 1, content }, None)]
     };
     let older = RoomEpoch { epoch: Epoch(room.epoch.0 - 1), ..room.room_epoch() };
@@ -149,7 +150,8 @@ pub(super) async fn an_event_for_one_server_reaches_it(cluster: &Cluster) {
 }
 
 pub(super) async fn a_pattern_matches_event_kinds_by_prefix(cluster: &Cluster) {
-    let (room_type, chat) = (cluster.room_type(), cluster.name("chat"));
+    let room_type = cluster.room_type();
+    let chat = cluster.name("chat");
     let server = cluster.server(&room_type, 7).await;
     let mut streams = Vec::new();
     for handle in cluster.handles() {
@@ -191,6 +193,7 @@ fn claim_of(server: &Server) -> OrphanClaim {
 }
 
 fn custom_event(kind: &str) -> DistributedEvent {
-    let (kind, payload) = (EventKind::from_name(kind), EventPayload::Json(json!("hello")));
+    let kind = EventKind::from_name(kind);
+    let payload = EventPayload::Json(json!("hello"));
     DistributedEvent { kind, server_id: None, room_id: None, payload, timestamp: 1, revision: None }
 }

@@ -139,7 +139,8 @@ impl Server {
     pub(super) async fn start(handle: Handle, server: NewServer) -> Self {
         let epoch = handle.register_server(server.clone()).await.unwrap();
         let epoch = ServerEpoch { server_id: server.server_id.clone(), epoch };
-        let (renewing, renewed) = (Arc::clone(&handle), epoch.clone());
+        let renewing = Arc::clone(&handle);
+        let renewed = epoch.clone();
         let heartbeats = tokio::spawn(async move {
             let mut turns = tokio::time::interval(renewing.lease().renewal);
             loop {

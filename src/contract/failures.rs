@@ -13,7 +13,8 @@ async fn claim_orphans(claimant: &Server, room_type: &RoomType) -> Vec<RoomRegis
 
 /// Creates a room that is parked after a failed restore. Returns the room and the server that reported the failure.
 async fn failed(cluster: &Cluster, room_type: &RoomType) -> (RoomRegistration, Server) {
-    let (old, new) = (cluster.server(room_type, 7).await, cluster.server(room_type, 7).await);
+    let old = cluster.server(room_type, 7).await;
+    let new = cluster.server(room_type, 7).await;
     let room = old.room(room_type).await;
     old.handle.save_snapshot(room.epoch, &snapshot(&room, 1)).await.unwrap();
     old.crash().await;
@@ -51,7 +52,8 @@ pub(super) async fn a_room_that_is_given_up_while_it_runs_waits_for_a_newer_rele
             .server_with(&room_type, 7, |server| server.metadata = [("release", release)].into_iter().collect())
             .await
     };
-    let (owner, same) = (of_release(7).await, of_release(7).await);
+    let owner = of_release(7).await;
+    let same = of_release(7).await;
     let room = owner.room(&room_type).await;
     owner.handle.save_snapshot(room.epoch, &snapshot(&room, 1)).await.unwrap();
     owner.handle.give_up_room(&room.room_epoch(), "it has panicked").await.unwrap();
@@ -61,7 +63,8 @@ pub(super) async fn a_room_that_is_given_up_while_it_runs_waits_for_a_newer_rele
 
 pub(super) async fn one_address_holds_a_limited_number_of_reservations(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (near, far) = (cluster.server(&room_type, 1).await, cluster.server(&room_type, 1).await);
+    let near = cluster.server(&room_type, 1).await;
+    let far = cluster.server(&room_type, 1).await;
     let room = far.room_with(&room_type, |room| room.spec.max_players = 100).await;
     let address_hash = rand::random::<u64>() | 1;
     let reserve = async |address_hash| {

@@ -107,7 +107,8 @@ pub(super) async fn a_group_gets_all_its_seats_in_one_room_or_none(cluster: &Clu
 pub(super) async fn a_private_room_is_found_only_by_its_id(cluster: &Cluster) {
     let mut pair = Pair::start(cluster).await;
     let [ada, ben, cyd]: [PlayerId; 3] = players::<3>(cluster).try_into().unwrap();
-    let (options, metadata) = (Value::Null, Metadata::default());
+    let options = Value::Null;
+    let metadata = Metadata::default();
     let room_type = pair.room_type.clone();
     let any = |room_type| JoinTarget::Type { room_type, options: Value::Null, metadata: Metadata::default() };
     let private = JoinTarget::Private { room_type: room_type.clone(), options, metadata };

@@ -23,7 +23,8 @@ async fn until_free(cluster: &Cluster, key: &str) -> LockToken {
 }
 
 pub(super) async fn a_lock_has_one_holder(cluster: &Cluster) {
-    let (key, other) = (cluster.name("lock"), cluster.name("lock"));
+    let key = cluster.name("lock");
+    let other = cluster.name("lock");
     take(cluster, &key, LONG).await;
     for handle in cluster.handles() {
         assert_eq!(handle.acquire_lock(&key, LONG).await.unwrap(), None);
@@ -52,7 +53,8 @@ pub(super) async fn everybody_sees_who_has_a_lock_and_for_how_long(cluster: &Clu
 }
 
 pub(super) async fn an_extended_lock_is_held_longer(cluster: &Cluster) {
-    let (key, probe) = (cluster.name("lock"), cluster.name("lock"));
+    let key = cluster.name("lock");
+    let probe = cluster.name("lock");
     let token = take(cluster, &key, ms(2000)).await;
     assert!(cluster.any().extend_lock(&key, token, LONG).await.unwrap());
     // Use a second lock with the original TTL as a timer. When it expires, the extended lock must still be held.
@@ -77,7 +79,8 @@ pub(super) async fn of_fifty_contenders_one_gets_the_lock(cluster: &Cluster) {
     let mut tokens = BTreeSet::new();
     for _ in 0..3 {
         let contenders = (0..50).map(|_| {
-            let (handle, key) = (Arc::clone(cluster.any()), Arc::clone(&key));
+            let handle = Arc::clone(cluster.any());
+            let key = Arc::clone(&key);
             tokio::spawn(async move { handle.acquire_lock(&key, LONG).await.unwrap() })
         });
         let granted: Vec<_> = join_all(contenders).await.into_iter().filter_map(Result::unwrap).collect();

@@ -21,7 +21,8 @@ fn claim(claimant: &Server, room: &RoomEpoch) -> RoomClaim {
 /// Starts a source and a target server, and creates a saved room on the source.
 async fn two_servers(cluster: &Cluster) -> (Server, Server, RoomRegistration) {
     let room_type = cluster.room_type();
-    let (source, target) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
+    let source = cluster.server(&room_type, 7).await;
+    let target = cluster.server(&room_type, 7).await;
     let room = source.room(&room_type).await;
     source.handle.save_snapshot(room.epoch, &snapshot(&room, 1)).await.unwrap();
     (source, target, room)

@@ -21,7 +21,8 @@ async fn claim_orphans(claimant: &Server, room_type: &RoomType) -> Vec<RoomRegis
 
 pub(super) async fn a_claim_is_compare_and_set(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (old, new) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
+    let old = cluster.server(&room_type, 7).await;
+    let new = cluster.server(&room_type, 7).await;
     let late = cluster.server(&room_type, 7).await;
     let room = old.room(&room_type).await;
     old.handle.save_snapshot(room.epoch, &snapshot(&room, 1)).await.unwrap();
@@ -51,7 +52,8 @@ pub(super) async fn an_owner_renews_its_ownership(cluster: &Cluster) {
 
 pub(super) async fn a_live_rooms_owner_keeps_it(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
+    let owner = cluster.server(&room_type, 7).await;
+    let other = cluster.server(&room_type, 7).await;
     let room = owner.room(&room_type).await;
     assert_eq!(
         rejection(other.handle.claim_room(claim(&other, &room)).await),
@@ -63,7 +65,8 @@ pub(super) async fn a_live_rooms_owner_keeps_it(cluster: &Cluster) {
 
 pub(super) async fn an_orphan_without_a_snapshot_is_disposed_of(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (old, new) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
+    let old = cluster.server(&room_type, 7).await;
+    let new = cluster.server(&room_type, 7).await;
     let room = old.room(&room_type).await;
     let mut events = cluster.any().subscribe(EventFilter::Kind(EventKind::RoomDisposed), None).await.unwrap();
     old.crash().await;
@@ -75,7 +78,8 @@ pub(super) async fn an_orphan_without_a_snapshot_is_disposed_of(cluster: &Cluste
 
 pub(super) async fn an_orphan_that_never_lived_is_created_elsewhere(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (old, new) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
+    let old = cluster.server(&room_type, 7).await;
+    let new = cluster.server(&room_type, 7).await;
     let room = old
         .room_with(&room_type, |room| {
             room.state = RoomState::Creating;
@@ -95,7 +99,8 @@ pub(super) async fn an_orphan_that_never_lived_is_created_elsewhere(cluster: &Cl
 
 pub(super) async fn the_old_owner_that_comes_back_is_fenced(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (old, new) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
+    let old = cluster.server(&room_type, 7).await;
+    let new = cluster.server(&room_type, 7).await;
     let room = old.room(&room_type).await;
     old.handle.save_snapshot(room.epoch, &snapshot(&room, 1)).await.unwrap();
     old.crash().await;
@@ -113,7 +118,8 @@ pub(super) async fn the_old_owner_that_comes_back_is_fenced(cluster: &Cluster) {
 
 pub(super) async fn players_of_a_lost_server_keep_their_seats(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (old, new) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
+    let old = cluster.server(&room_type, 7).await;
+    let new = cluster.server(&room_type, 7).await;
     let patient = old.room_with(&room_type, |room| room.spec.reconnect_grace_ms = 600_000).await;
     let without_grace = old.room_with(&room_type, |room| room.spec.reconnect_grace_ms = 0).await;
     let rooms = [patient, without_grace];
@@ -134,7 +140,8 @@ pub(super) async fn players_of_a_lost_server_keep_their_seats(cluster: &Cluster)
 
 pub(super) async fn a_parked_room_is_claimed_on_demand(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (old, new) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
+    let old = cluster.server(&room_type, 7).await;
+    let new = cluster.server(&room_type, 7).await;
     let room = old.room(&room_type).await;
     old.handle.save_snapshot(room.epoch, &snapshot(&room, 1)).await.unwrap();
     let park = RoomUpdate { state: Some(RoomState::Parked), ..RoomUpdate::default() };

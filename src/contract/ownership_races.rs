@@ -48,7 +48,8 @@ pub(super) async fn owner_is_checked_again_when_claiming(cluster: &Cluster) {
     let mut taken = BTreeMap::new();
     until("all rooms have an owner", async || {
         let claims = survivors.iter().flat_map(|server| [server, server]).map(|server| {
-            let (server, room_type) = (Arc::clone(server), room_type.clone());
+            let server = Arc::clone(server);
+            let room_type = room_type.clone();
             tokio::spawn(async move { claim(&server, &room_type).await })
         });
         let claimed = join_all(claims).await.into_iter().flat_map(Result::unwrap);
@@ -65,7 +66,8 @@ pub(super) async fn owner_is_checked_again_when_claiming(cluster: &Cluster) {
 
 pub(super) async fn orphans_are_shared_out(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (a, b) = (cluster.server(&room_type, 40).await, cluster.server(&room_type, 40).await);
+    let a = cluster.server(&room_type, 40).await;
+    let b = cluster.server(&room_type, 40).await;
     let rooms = orphans(cluster, &room_type, 12).await;
     let mut claimed = claim(&a, &room_type).await;
     let first = claimed.len();

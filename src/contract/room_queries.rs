@@ -15,7 +15,8 @@ fn ids(rooms: &[RoomRegistration]) -> Vec<String> {
 }
 
 pub(super) async fn every_part_of_a_query_must_hold(cluster: &Cluster) {
-    let (room_type, other_type) = (cluster.room_type(), cluster.room_type());
+    let room_type = cluster.room_type();
+    let other_type = cluster.room_type();
     let server = cluster.server(&room_type, 9).await;
     let desert: Metadata = [("map", "desert")].into_iter().collect();
     let full = server.room_with(&room_type, |room| room.spec.max_players = 1).await;
@@ -43,8 +44,10 @@ pub(super) async fn every_part_of_a_query_must_hold(cluster: &Cluster) {
 
 pub(super) async fn query_by_server_does_not_ignore_the_server(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (a, b) = (cluster.server(&room_type, 9).await, cluster.server(&room_type, 9).await);
-    let (of_a, of_b) = (a.room(&room_type).await, b.room(&room_type).await);
+    let a = cluster.server(&room_type, 9).await;
+    let b = cluster.server(&room_type, 9).await;
+    let of_a = a.room(&room_type).await;
+    let of_b = b.room(&room_type).await;
     for (server, room) in [(&a, &of_a), (&b, &of_b)] {
         let query = RoomQuery { server_id: Some(server.id().clone()), ..RoomQuery::default() };
         assert_eq!(ids(&found(cluster, query).await), [room.room_id.to_string()]);
@@ -72,7 +75,8 @@ pub(super) async fn pages_of_a_query_are_oldest_first(cluster: &Cluster) {
 
 pub(super) async fn the_oldest_open_room_is_found(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (a, b) = (cluster.server(&room_type, 9).await, cluster.server(&room_type, 9).await);
+    let a = cluster.server(&room_type, 9).await;
+    let b = cluster.server(&room_type, 9).await;
     let rooms = [a.room(&room_type).await, b.room(&room_type).await, a.room(&room_type).await];
     for room in rooms {
         for handle in cluster.handles() {

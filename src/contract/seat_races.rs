@@ -33,7 +33,8 @@ async fn join_at_once(
 ) -> Vec<AdapterResult<SeatGrant>> {
     let joins = (0..count).map(|turn| {
         let server = &servers[turn % servers.len()];
-        let (handle, request) = (Arc::clone(&server.handle), server.request(target()));
+        let handle = Arc::clone(&server.handle);
+        let request = server.request(target());
         tokio::spawn(async move { handle.reserve_seat(request).await })
     });
     join_all(joins).await.into_iter().map(|join| join.expect("no join panics")).collect()
@@ -87,7 +88,8 @@ pub(super) async fn a_full_room_is_followed_by_one_new_room(cluster: &Cluster) {
     assert_eq!(joins.iter().flatten().count(), 20);
     let rooms = rooms_of(&joins).len();
     assert!((5..5 + cluster.shards()).contains(&rooms), "twenty players fill five rooms of four, not {rooms}");
-    let (mut seats, mut full) = (0, 0);
+    let mut seats = 0;
+    let mut full = 0;
     for room in cluster.any().rooms_by_server(servers[0].id()).await.unwrap() {
         seats += room.seat_count;
         full += usize::from(!room.has_space());

@@ -41,7 +41,8 @@ pub(super) async fn a_seat_on_the_callers_server_is_joined_at_once(cluster: &Clu
 
 pub(super) async fn a_seat_elsewhere_is_held_until_confirmed(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 0).await);
+    let owner = cluster.server(&room_type, 7).await;
+    let other = cluster.server(&room_type, 0).await;
     let grant = other.join(any_room(&room_type, &[&other, &owner])).await.unwrap();
     assert_eq!(grant.room.server_id.as_ref(), Some(owner.id()));
     assert_eq!((grant.seat.state, grant.seat.token), (SeatState::Held, None));
@@ -53,7 +54,8 @@ pub(super) async fn a_seat_elsewhere_is_held_until_confirmed(cluster: &Cluster) 
 
 pub(super) async fn the_players_of_a_room_are_those_who_have_come(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 0).await);
+    let owner = cluster.server(&room_type, 7).await;
+    let other = cluster.server(&room_type, 0).await;
     let room = owner.room(&room_type).await;
     let here = owner.join(by_id(&room)).await.unwrap();
     let coming = other.join(by_id(&room)).await.unwrap();
@@ -71,7 +73,8 @@ pub(super) async fn the_players_of_a_room_are_those_who_have_come(cluster: &Clus
 
 pub(super) async fn a_held_seat_falls_free_and_is_not_confirmed_late(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
+    let owner = cluster.server(&room_type, 7).await;
+    let other = cluster.server(&room_type, 7).await;
     let room = owner.room(&room_type).await;
     let request = crate::model::SeatRequest { hold_ms: 200, ..other.request(by_id(&room)) };
     let grant = other.handle.reserve_seat(request).await.unwrap();
@@ -99,7 +102,8 @@ pub(super) async fn a_repeated_request_gets_the_same_seat(cluster: &Cluster) {
 
 pub(super) async fn a_consumed_reservation_is_counted_once(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
+    let owner = cluster.server(&room_type, 7).await;
+    let other = cluster.server(&room_type, 7).await;
     let room = owner.room(&room_type).await;
     let grant = other.join(by_id(&room)).await.unwrap();
     for _ in 0..3 {
@@ -112,7 +116,8 @@ pub(super) async fn a_consumed_reservation_is_counted_once(cluster: &Cluster) {
 
 pub(super) async fn a_count_never_goes_below_zero(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
+    let owner = cluster.server(&room_type, 7).await;
+    let other = cluster.server(&room_type, 7).await;
     let grant = owner.join(any_room(&room_type, &[&owner])).await.unwrap();
     // Only the owner can free seats; another server's release is ignored.
     other.handle.release_seats(&other.epoch, release(&grant, 0)).await.unwrap();
@@ -145,7 +150,8 @@ pub(super) async fn an_away_seat_waits_for_its_player(cluster: &Cluster) {
 
 pub(super) async fn a_failed_create_leaves_nothing_behind(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 0).await);
+    let owner = cluster.server(&room_type, 7).await;
+    let other = cluster.server(&room_type, 0).await;
     let grant = other.join(any_room(&room_type, &[&owner])).await.unwrap();
     owner.handle.unregister_room(&grant.room.room_epoch(), "on_create failed").await.unwrap();
     assert_eq!(cluster.room(&grant.room.room_id).await, None);
@@ -240,7 +246,8 @@ pub(super) async fn joining_by_id_says_why_not(cluster: &Cluster) {
 
 pub(super) async fn a_lost_reservation_is_taken_up_by_its_origin(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (a, b) = (cluster.server(&room_type, 0).await, cluster.server(&room_type, 1).await);
+    let a = cluster.server(&room_type, 0).await;
+    let b = cluster.server(&room_type, 1).await;
     let from =
         |server: &Server, target, address_hash| crate::model::SeatRequest { address_hash, ..server.request(target) };
     let address_hash = (rand::random::<u64>() | 1) << 1;
@@ -257,8 +264,9 @@ pub(super) async fn a_lost_reservation_is_taken_up_by_its_origin(cluster: &Clust
 
 pub(super) async fn the_nearest_room_is_joined_or_made(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (near, next, far) =
-        (cluster.server(&room_type, 1).await, cluster.server(&room_type, 1).await, cluster.server(&room_type, 7).await);
+    let near = cluster.server(&room_type, 1).await;
+    let next = cluster.server(&room_type, 1).await;
+    let far = cluster.server(&room_type, 7).await;
     let nearest = |tiers: &[&[&Server]]| SeatTarget::Nearest {
         room_type: room_type.clone(),
         metadata: Metadata::default(),
@@ -286,11 +294,14 @@ pub(super) async fn the_nearest_room_is_joined_or_made(cluster: &Cluster) {
 
 pub(super) async fn a_tier_prefers_the_callers_own_rooms(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (a, b) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
-    let (older, own) = (a.room(&room_type).await, b.room(&room_type).await);
+    let a = cluster.server(&room_type, 7).await;
+    let b = cluster.server(&room_type, 7).await;
+    let older = a.room(&room_type).await;
+    let own = b.room(&room_type).await;
     let target = |caller: &Server| {
         let tiers = vec![vec![a.id().clone(), b.id().clone()]];
-        let (room_type, options) = (room_type.clone(), String::new());
+        let room_type = room_type.clone();
+        let options = String::new();
         caller.request(SeatTarget::Nearest { room_type, metadata: Metadata::default(), tiers, options })
     };
     let c = cluster.server(&room_type, 7).await;

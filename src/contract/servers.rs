@@ -71,7 +71,8 @@ pub(super) async fn an_older_registration_is_fenced(cluster: &Cluster) {
 
 pub(super) async fn heartbeats_keep_a_server_online(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (living, dying) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
+    let living = cluster.server(&room_type, 7).await;
+    let dying = cluster.server(&room_type, 7).await;
     // Waiting for another server to expire ensures that a whole lease has passed.
     dying.crash().await;
     let seen = cluster.any().server(living.id()).await.unwrap().expect("it is registered");
@@ -143,7 +144,8 @@ pub(super) async fn a_server_that_registers_again_gives_its_rooms_up(cluster: &C
 
 pub(super) async fn counts_follow_the_seats(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (owner, other) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
+    let owner = cluster.server(&room_type, 7).await;
+    let other = cluster.server(&room_type, 7).await;
     let room = owner.room(&room_type).await;
     owner.join(by_id(&room)).await.unwrap();
     other.join(by_id(&room)).await.unwrap();

@@ -65,7 +65,8 @@ pub(super) async fn a_snapshot_above_the_limit_is_refused(cluster: &Cluster) {
 
 pub(super) async fn an_old_owner_cannot_write_a_snapshot(cluster: &Cluster) {
     let room_type = cluster.room_type();
-    let (old, new) = (cluster.server(&room_type, 7).await, cluster.server(&room_type, 7).await);
+    let old = cluster.server(&room_type, 7).await;
+    let new = cluster.server(&room_type, 7).await;
     let room = old.room(&room_type).await;
     old.handle.save_snapshot(room.epoch, &snapshot(&room, 1)).await.unwrap();
     old.crash().await;

@@ -45,7 +45,8 @@ pub(super) async fn accept_all(
     handler: Arc<dyn StreamHandler>,
     certificates: Arc<Certificates>,
 ) {
-    let (refusals, handshakes) = (Arc::new(LineLimit::every(LOG_PAUSE)), Handshakes::default());
+    let refusals = Arc::new(LineLimit::every(LOG_PAUSE));
+    let handshakes = Handshakes::default();
     while let Some(incoming) = endpoint.accept().await {
         if handshakes.count() >= HANDSHAKES_FREE && incoming.may_retry() {
             // If this fails, the peer retransmits.
@@ -53,11 +54,14 @@ pub(super) async fn accept_all(
             continue;
         }
         let handshake = handshakes.begin(incoming.remote_address().ip());
-        let (identity, handler, refusals) = (identity.clone(), Arc::clone(&handler), Arc::clone(&refusals));
+        let identity = identity.clone();
+        let handler = Arc::clone(&handler);
+        let refusals = Arc::clone(&refusals);
         // Subscribe to revocations before reading the TLS config, so that no revocation is missed. Do not use the
         // endpoint's default config: quinn captured that config when the connection's first packet arrived, and the
         // certificates may have changed since.
-        let (revocations, config) = (certificates.revocations(), certificates.server());
+        let revocations = certificates.revocations();
+        let config = certificates.server();
         spawn(async move {
             let accepted = tokio::select! {
                 accepted = accept(incoming, config, &identity, &refusals) => accepted,
@@ -150,7 +154,8 @@ async fn serve(
         tokio::select! {
             stream = connection.accept_bi() => {
                 let Ok((send, receive)) = stream else { return };
-                let (handler, hello) = (Arc::clone(&handler), hello.clone());
+                let handler = Arc::clone(&handler);
+                let hello = hello.clone();
                 spawn(async move { handler.handle(hello, send, receive).await });
             }
             Ok(()) = revocations.changed() => return end_revoked(&connection),

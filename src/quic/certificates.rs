@@ -51,7 +51,8 @@ impl Present {
     fn new(configs: TlsConfigs, server_id: &ServerId, transports: &Transports) -> Self {
         let is_flawed = flaw(&configs, server_id).is_some();
         let TlsConfigs { client, server, authorities, own, .. } = configs;
-        let (mut client, mut server) = (ClientConfig::new(client), ServerConfig::with_crypto(server));
+        let mut client = ClientConfig::new(client);
+        let mut server = ServerConfig::with_crypto(server);
         client.transport_config(Arc::clone(&transports.dialling));
         server.transport_config(Arc::clone(&transports.accepting)).migration(false);
         Self { client, server: Arc::new(server), authorities, is_flawed, expiry: own.map(|own| own.monitor(server_id)) }
@@ -66,10 +67,12 @@ impl Certificates {
         configs: TlsConfigs,
         transports: Transports,
     ) -> Self {
-        let (node_id, server_id) = (identity.node_id(), identity.server_id().clone());
+        let node_id = identity.node_id();
+        let server_id = identity.server_id().clone();
         let present = Present::new(configs, &server_id, &transports);
         endpoint.set_server_config(Some((*present.server).clone()));
-        let (revocations, links) = (watch::Sender::new(0), Mutex::default());
+        let revocations = watch::Sender::new(0);
+        let links = Mutex::default();
         Self { endpoint, node_id, server_id, transports, present: RwLock::new(present), revocations, links }
     }
 

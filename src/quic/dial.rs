@@ -75,9 +75,12 @@ struct Dial<'a> {
 
 impl Dial<'_> {
     async fn run(&mut self) -> Result<(Connection, Hello), QuicError> {
-        let (endpoint, address) = (self.endpoint, self.address);
-        let (mut handshakes, mut greetings) = (FuturesUnordered::new(), FuturesUnordered::new());
-        let (began, mut first_handshake) = (Instant::now(), None);
+        let endpoint = self.endpoint;
+        let address = self.address;
+        let mut handshakes = FuturesUnordered::new();
+        let mut greetings = FuturesUnordered::new();
+        let began = Instant::now();
+        let mut first_handshake = None;
         let mut next_attempt = began;
         loop {
             // Restart the timeout when the first QUIC handshake completes. After an outage, the handshake often takes
@@ -165,7 +168,8 @@ fn connection_error(address: &str, error: &quinn::ConnectionError) -> QuicError 
         quinn::ConnectionError::ConnectionClosed(close) => crypto(close.error_code),
         _ => false,
     };
-    let (address, reason) = (address.to_owned(), error.to_string());
+    let address = address.to_owned();
+    let reason = error.to_string();
     if certificate { QuicError::Certificate { address, reason } } else { QuicError::Unreachable { address, reason } }
 }
 

@@ -29,7 +29,8 @@ impl Handshakes {
     /// Registers a handshake until the guard is dropped. At a limit, evicts the oldest handshake, which is unlikely to
     /// be from a real node: those finish within milliseconds.
     pub(super) fn begin(&self, address: IpAddr) -> Handshake {
-        let (address, displaced) = (customer_address(address), Arc::new(Notify::new()));
+        let address = customer_address(address);
+        let displaced = Arc::new(Notify::new());
         let mut in_progress = self.in_progress.lock();
         let mut same =
             in_progress.iter().enumerate().filter(|(_, (other, _))| *other == address).map(|(place, _)| place);
@@ -77,7 +78,8 @@ mod tests {
 
     #[test]
     fn flood_from_one_address_evicts_only_handshakes_from_that_address() {
-        let (handshakes, stranger) = (Handshakes::default(), IpAddr::from([10, 0, 0, 1]));
+        let handshakes = Handshakes::default();
+        let stranger = IpAddr::from([10, 0, 0, 1]);
         let node = handshakes.begin(IpAddr::from([10, 0, 0, 2]));
         let begun: Vec<_> = (0..=ADDRESS_MAX).map(|_| handshakes.begin(stranger)).collect();
         assert_eq!(handshakes.count(), ADDRESS_MAX + 1);

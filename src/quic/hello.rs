@@ -168,7 +168,8 @@ impl Identity {
     pub fn check(&self, other: &Hello, certificate_names: &[String]) -> Result<(), Refusal> {
         let server_id = other.server_id.clone();
         if other.version_min > FORMAT_MAX || other.version_max < self.format.load(Ordering::Relaxed) {
-            let (their_min, their_max) = (other.version_min, other.version_max);
+            let their_min = other.version_min;
+            let their_max = other.version_max;
             return Err(Refusal::Version { server_id, their_min, their_max });
         }
         let expected = [node_name(other.node_id), server_id.to_string()];

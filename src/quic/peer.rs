@@ -53,9 +53,11 @@ impl Peer {
 
     /// Like [`new`](Self::new), with a name for log messages.
     pub(crate) fn labelled(endpoint: Endpoint, address: impl Into<String>, label: String) -> Self {
-        let (dialling, link) = (Arc::default(), Arc::default());
+        let dialling = Arc::default();
+        let link = Arc::default();
         endpoint.certificates().include(&link);
-        let (address, name) = (address.into(), Name::default());
+        let address = address.into();
+        let name = Name::default();
         Self { shared: Arc::new(Shared { endpoint, address, name, label, dialling, link }) }
     }
 
@@ -274,7 +276,8 @@ mod tests {
 
     #[tokio::test]
     async fn nodes_with_the_same_secret_connect() {
-        let (one, two) = (endpoint(1, SECRET, Some(9)), endpoint(2, SECRET, None));
+        let one = endpoint(1, SECRET, Some(9));
+        let two = endpoint(2, SECRET, None);
         let peer = peer(&two, &one);
         assert_eq!(peer.request("word", DEADLINE).await.expect("an echo"), b"word");
         assert_eq!(peer.hello().await.expect("a hello"), one.identity().hello());
@@ -282,7 +285,8 @@ mod tests {
 
     #[tokio::test]
     async fn answered_request_sends_no_stop_sending() {
-        let (one, two) = (endpoint(1, SECRET, None), endpoint(2, SECRET, None));
+        let one = endpoint(1, SECRET, None);
+        let two = endpoint(2, SECRET, None);
         let peer = peer(&two, &one);
         let mut counts = Vec::new();
         for _ in 0..10 {
@@ -294,7 +298,8 @@ mod tests {
 
     #[tokio::test]
     async fn peer_is_redialled_after_connection_loss() {
-        let (one, two) = (endpoint(1, SECRET, None), endpoint(2, SECRET, None));
+        let one = endpoint(1, SECRET, None);
+        let two = endpoint(2, SECRET, None);
         let address = one.local_addr().expect("bound");
         let peer = peer(&two, &one);
         peer.request("word", DEADLINE).await.expect("an echo");
@@ -311,12 +316,14 @@ mod tests {
     #[test]
     fn restarted_node_resets_stale_connections() {
         let runtime = || tokio::runtime::Runtime::new().expect("threads");
-        let (killed, runtime) = (runtime(), runtime());
+        let killed = runtime();
+        let runtime = runtime();
         // On a busy machine, hashing the secret again could outlast the idle timeout.
         let secret = parse(SECRET);
         let one = killed.block_on(async { serving(0, 1, secret.clone(), None).expect("a free port") });
         let two = runtime.block_on(async { endpoint(2, SECRET, None) });
-        let (peer, address) = (peer(&two, &one), one.local_addr().expect("bound"));
+        let peer = peer(&two, &one);
+        let address = one.local_addr().expect("bound");
         runtime.block_on(peer.request("word", DEADLINE)).expect("an echo");
         let (connection, _) = peer.live().expect("it is connected");
         // Simulate a crash: without its runtime, the node cannot notify its peers.
@@ -331,7 +338,9 @@ mod tests {
 
     #[tokio::test]
     async fn unfinished_handshakes_do_not_block_a_node() {
-        let (one, two, idler) = (endpoint(1, SECRET, None), endpoint(2, SECRET, None), endpoint(3, SECRET, None));
+        let one = endpoint(1, SECRET, None);
+        let two = endpoint(2, SECRET, None);
+        let idler = endpoint(3, SECRET, None);
         let address = one.local_addr().expect("bound");
         let mut idle = Vec::new();
         for _ in 0..100 {
@@ -345,7 +354,8 @@ mod tests {
 
     #[tokio::test]
     async fn wrong_secret_causes_a_certificate_error() {
-        let (one, two) = (endpoint(1, SECRET, None), endpoint(2, "quite another secret", None));
+        let one = endpoint(1, SECRET, None);
+        let two = endpoint(2, "quite another secret", None);
         let error = peer(&two, &one).request("word", DEADLINE).await.expect_err("two secrets");
         assert!(matches!(error, QuicError::Certificate { .. }), "{error}");
         assert!(error.is_refusal());
@@ -354,9 +364,10 @@ mod tests {
     #[tokio::test]
     async fn an_older_secret_is_accepted_during_a_rotation() {
         let new = format!("quite another secret\n{SECRET}");
-        let (one, two) = (endpoint(1, SECRET, None), endpoint(2, &new, None));
-        let (three, four) =
-            (endpoint(3, "quite another secret", None), endpoint(4, &format!("{SECRET}\nquite another secret"), None));
+        let one = endpoint(1, SECRET, None);
+        let two = endpoint(2, &new, None);
+        let three = endpoint(3, "quite another secret", None);
+        let four = endpoint(4, &format!("{SECRET}\nquite another secret"), None);
         peer(&two, &three).request("word", DEADLINE).await.expect("the new secret is used");
         peer(&four, &one).request("word", DEADLINE).await.expect("the present secret is used");
         assert!(peer(&two, &one).request("word", DEADLINE).await.is_err(), "one knows nothing of the new secret yet");
@@ -367,8 +378,11 @@ mod tests {
         const NEW: &str = "quite another secret";
         let secret = parse(SECRET);
         let one = serving(0, 1, secret.clone(), None).expect("a free port");
-        let (thief, friend) = (endpoint(2, SECRET, None), endpoint(3, &format!("{NEW}\n{SECRET}"), None));
-        let (to_thief, from_thief, from_friend) = (peer(&one, &thief), peer(&thief, &one), peer(&friend, &one));
+        let thief = endpoint(2, SECRET, None);
+        let friend = endpoint(3, &format!("{NEW}\n{SECRET}"), None);
+        let to_thief = peer(&one, &thief);
+        let from_thief = peer(&thief, &one);
+        let from_friend = peer(&friend, &one);
 
         secret.replace(&parse(&format!("{SECRET}\n{NEW}")));
         let deadline = Instant::now() + DEADLINE;
@@ -377,7 +391,8 @@ mod tests {
         }
         to_thief.request("word", DEADLINE).await.expect("it is still accepted");
         from_thief.request("word", DEADLINE).await.expect("it is still accepted");
-        let (dialled, accepted) = (to_thief.live().expect("connected").0, from_thief.live().expect("connected").0);
+        let dialled = to_thief.live().expect("connected").0;
+        let accepted = from_thief.live().expect("connected").0;
 
         secret.replace(&parse(NEW));
         timeout(DEADLINE, async { tokio::join!(dialled.closed(), accepted.closed()) }).await.expect("both end");
@@ -390,14 +405,16 @@ mod tests {
 
     #[tokio::test]
     async fn node_of_another_cluster_is_rejected_even_with_the_same_secret() {
-        let (one, two) = (endpoint(1, SECRET, Some(1)), endpoint(2, SECRET, Some(2)));
+        let one = endpoint(1, SECRET, Some(1));
+        let two = endpoint(2, SECRET, Some(2));
         let error = peer(&two, &one).request("word", DEADLINE).await.expect_err("two clusters");
         assert!(matches!(error, QuicError::Refused { refusal: Refusal::ForeignCluster { .. }, .. }), "{error}");
     }
 
     #[tokio::test]
     async fn request_to_a_stopped_node_fails() {
-        let (one, two) = (endpoint(1, SECRET, None), endpoint(2, SECRET, None));
+        let one = endpoint(1, SECRET, None);
+        let two = endpoint(2, SECRET, None);
         let gone = peer(&two, &one);
         one.close().await;
         drop(one);

@@ -77,9 +77,11 @@ impl UdpPoller for Writable {
 /// Returns both ends of a connection on which nothing is in flight.
 async fn connect() -> [(Connection, Arc<Socket>); 2] {
     let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of these tests").unwrap());
-    let (there, back) = (unbounded_channel(), unbounded_channel());
+    let there = unbounded_channel();
+    let back = unbounded_channel();
     let [gateway, host] = [(1, there.0, back.1), (2, back.0, there.1)].map(|(port, outgoing, incoming)| {
-        let (address, incoming) = (SocketAddr::from(([127, 0, 0, 1], port)), Mutex::new(incoming));
+        let address = SocketAddr::from(([127, 0, 0, 1], port));
+        let incoming = Mutex::new(incoming);
         let socket = Arc::new(Socket { address, outgoing, incoming, loses_next: AtomicBool::new(false) });
         let identity = Identity::new(NodeId(port.into()), ServerId::new(format!("s{port}")).unwrap(), None);
         let transports = relay_transports(LinkLimits::default());
@@ -94,7 +96,8 @@ async fn connect() -> [(Connection, Arc<Socket>); 2] {
 
 /// Sends one packet, and returns how long it took to arrive.
 async fn send(from: &Connection, to: &Connection, streams: &mut Vec<(SendStream, RecvStream)>) -> Duration {
-    let (start, mut stream) = (Instant::now(), from.open_bi().await.unwrap());
+    let start = Instant::now();
+    let mut stream = from.open_bi().await.unwrap();
     stream.0.write_all(b"frame").await.unwrap();
     // Closing a stream would send more packets.
     streams.extend([stream, to.accept_bi().await.unwrap()]);
@@ -104,8 +107,10 @@ async fn send(from: &Connection, to: &Connection, streams: &mut Vec<(SendStream,
 #[tokio::test(start_paused = true)]
 async fn last_packet_of_a_burst_is_soon_repeated_if_it_is_lost() {
     for (sender, before) in (0..2).flat_map(|sender| [0, 1, 6, 9].map(|before| (sender, before))) {
-        let (ends, mut streams) = (connect().await, Vec::new());
-        let ((from, socket), (to, _)) = (&ends[sender], &ends[1 - sender]);
+        let ends = connect().await;
+        let mut streams = Vec::new();
+        let (from, socket) = &ends[sender];
+        let (to, _) = &ends[1 - sender];
         for _ in 0..before {
             send(from, to, &mut streams).await;
         }
@@ -118,7 +123,8 @@ async fn last_packet_of_a_burst_is_soon_repeated_if_it_is_lost() {
 
 #[tokio::test(start_paused = true)]
 async fn inputs_are_acknowledged_together() {
-    let ([(gateway, _), (host, _)], mut streams) = (connect().await, Vec::new());
+    let [(gateway, _), (host, _)] = connect().await;
+    let mut streams = Vec::new();
     let before = host.stats().udp_tx.datagrams;
     for _ in 0..7 {
         send(&gateway, &host, &mut streams).await;
@@ -131,7 +137,8 @@ async fn inputs_are_acknowledged_together() {
 
 #[tokio::test(start_paused = true)]
 async fn patch_is_acknowledged_without_a_timer() {
-    let ([(gateway, _), (host, _)], mut streams) = (connect().await, Vec::new());
+    let [(gateway, _), (host, _)] = connect().await;
+    let mut streams = Vec::new();
     let before = gateway.stats().udp_tx.datagrams;
     let took = send(&host, &gateway, &mut streams).await;
     assert_eq!((took, gateway.stats().udp_tx.datagrams - before), (Duration::ZERO, 1));

@@ -96,7 +96,8 @@ impl ClusterSecret {
     /// [`SecretError`] if a line is too short or there are more than two.
     pub fn parse(text: &str) -> Result<Self, SecretError> {
         let mut lines = checked_lines(text);
-        let ((present, flaw), (older, older_flaw)) = (lines.next().unwrap_or_default(), lines.next().unzip());
+        let (present, flaw) = lines.next().unwrap_or_default();
+        let (older, older_flaw) = lines.next().unzip();
         if lines.next().is_some() {
             return Err(SecretError::TooMany);
         }
@@ -138,7 +139,8 @@ impl ClusterSecret {
     /// Returns the first flaw in this secret, ignoring lines that are also in `current`.
     #[cfg(feature = "cli")]
     pub(crate) fn flaw_added_to(&self, current: &Self) -> Option<SecretFlaw> {
-        let (keys, accepted) = (*self.keys.borrow(), *current.keys.borrow());
+        let keys = *self.keys.borrow();
+        let accepted = *current.keys.borrow();
         keys.all().zip(*self.flaws).find_map(|(key, flaw)| flaw.filter(|_| accepted.all().all(|known| known != key)))
     }
 

@@ -84,9 +84,12 @@ impl RaftAdapter {
     pub fn new(options: RaftOptions) -> Self {
         let options =
             RaftOptions { clock: options.clock.checked(), call_max: CALL_MAX.cap(options.call_max), ..options };
-        let (calls, starting) = (RwLock::new(None), RwLock::new(None));
-        let (node, changing) = (watch::Sender::new(None), Mutex::new(()));
-        let (fixed, format_max) = (FixedTimeouts::default(), Format::NEWEST);
+        let calls = RwLock::new(None);
+        let starting = RwLock::new(None);
+        let node = watch::Sender::new(None);
+        let changing = Mutex::new(());
+        let fixed = FixedTimeouts::default();
+        let format_max = Format::NEWEST;
         Self {
             options,
             fixed,

@@ -74,7 +74,8 @@ impl Core {
         cursor: &str,
     ) -> AdapterResult<(Vec<StoredCall>, Option<String>)> {
         let (due_ms, id) = cursor.split_once('.').unwrap_or_default();
-        let (state, due_ms) = (state(failed), due_ms.parse::<u64>().unwrap_or(0).to_string());
+        let state = state(failed);
+        let due_ms = due_ms.parse::<u64>().unwrap_or(0).to_string();
         let call = arguments!({ "op": "scan", "service": service, "state": state, "due": due_ms, "id": id, "limit": CALL_PAGE });
         let mut answer = self.backlog_call(call).await?;
         Ok((stored_calls(&mut answer)?, Some(answer.text()?).filter(|next| !next.is_empty())))

@@ -115,13 +115,16 @@ impl Batches {
             Some(batch) => batch.calls.try_send(call).err()?.into_inner(),
             None => call,
         };
-        let ((calls, further), (hold, released)) = (mpsc::channel(CALLS_MAX - 1), oneshot::channel());
+        let (calls, further) = mpsc::channel(CALLS_MAX - 1);
+        let (hold, released) = oneshot::channel();
         let is_idle = queue.unanswered == 0;
         queue.unanswered += 1 + usize::from(is_idle);
         queue.next = Some(OpenBatch { calls, _hold: hold });
         drop(queues);
         let guard = || Unanswered { queues: Arc::clone(&self.queues), kind: kind.clone() };
-        let (link, script, unanswered) = (link.clone(), Arc::clone(script), guard());
+        let link = link.clone();
+        let script = Arc::clone(script);
+        let unanswered = guard();
         link.runtime().spawn(boxed(async move {
             let _ = timeout(WAIT_MAX, released).await;
             send(&link, &script, unanswered, collect(first, further).await).await;
@@ -155,7 +158,8 @@ async fn collect(first: Call, mut further: mpsc::Receiver<Call>) -> Vec<Call> {
 async fn send(link: &Link, script: &Script, unanswered: Unanswered, calls: Vec<Call>) {
     let args = EncodedCall::together(&calls.iter().map(|call| &call.encoded).collect::<Vec<_>>());
     let calls = Mutex::new(calls);
-    let (may_have_run, has_dropped_call) = (AtomicBool::new(false), AtomicBool::new(false));
+    let may_have_run = AtomicBool::new(false);
+    let has_dropped_call = AtomicBool::new(false);
     // The retry of a dropped call could overwrite what its caller has written since.
     let may_retry = |is_unknown| {
         let is_dropped = calls.lock().iter().any(|call| call.reply.is_closed());
@@ -179,7 +183,8 @@ async fn send(link: &Link, script: &Script, unanswered: Unanswered, calls: Vec<C
         Err(_) if has_dropped_call.into_inner() => Vec::new(),
         outcome => vec![outcome; calls.len()],
     };
-    let (mut outcomes, may_have_run) = (outcomes.into_iter(), may_have_run.into_inner());
+    let mut outcomes = outcomes.into_iter();
+    let may_have_run = may_have_run.into_inner();
     for Call { encoded, reply } in calls {
         let _ = reply.send(outcomes.next().map_or(Reply::SendAlone { encoded, may_have_run }, Reply::Final));
     }

@@ -51,7 +51,8 @@ impl DataDir {
         if let Err(error) = restrict_to_owner(folder, &["lock", FILE, CLEAN_MARK, CRASH_MARKERS_FILE]) {
             tracing::warn!(folder = %folder.display(), %error, "other users may read this node's id: chmod it");
         }
-        let (path, has_raft_data) = (folder.join(FILE), folder.join(RAFT_FILE).exists());
+        let path = folder.join(FILE);
+        let has_raft_data = folder.join(RAFT_FILE).exists();
         match fs::read_to_string(&path) {
             Ok(text) => match text.trim().parse().ok().filter(|number| *number > 0) {
                 Some(number) => {
@@ -77,7 +78,8 @@ impl DataDir {
 
     /// Returns a blocking function that describes what has made the directory unusable since it was opened.
     pub(super) fn check(&self) -> impl FnOnce() -> Option<String> + use<> {
-        let (folder, node_id) = (self.path.clone(), self.node_id);
+        let folder = self.path.clone();
+        let node_id = self.node_id;
         move || {
             let writable = File::options().write(true).open(folder.join("lock"));
             let cause = match writable.and_then(|_| fs::read_to_string(folder.join(FILE))).map_err(|error| error.kind())

@@ -97,8 +97,8 @@ impl InternalRegistry for Core {
             self.survey_shards().await
         },
         async fn store_key(&self, key: &str, entry: KeyEntry) -> AdapterResult<KeyEntry> {
-            let (base, call) =
-                (idempotency_base(&self.options.prefix, key), arguments!({ "is_final": entry.is_final }));
+            let base = idempotency_base(&self.options.prefix, key);
+            let call = arguments!({ "is_final": entry.is_final });
             let outcome = self.call(&scripts::IDEMPOTENCY, &base, &call, entry.text.as_bytes()).await?;
             let mut answer = outcome.done("the script of an idempotency key")?;
             Ok(KeyEntry { is_final: answer.text()? == "1", text: answer.text()?.into() })

@@ -156,9 +156,11 @@ impl RedisAdapter {
             (AdapterError::Startup(problem), Some(missing)) => AdapterError::Startup(format!("{missing}; {problem}")),
             (error, _) => error,
         })?;
-        let (core, access) = (|| Arc::clone(&self.core), self.core.link()?.access());
+        let core = || Arc::clone(&self.core);
+        let access = self.core.link()?.access();
         let shard_bus = access.is_cluster().then(|| Arc::new(ShardBus::start(core(), access)));
-        let (link, bus) = (self.core.link()?, Bus::open(core()).await?);
+        let link = self.core.link()?;
+        let bus = Bus::open(core()).await?;
         if self.core.inbox.all.hub.has_subscribers() {
             bus.receive_all(&link).await;
             self.core.request_all_events().await;
@@ -199,7 +201,8 @@ impl RedisAdapter {
     }
 
     fn check_persistence(&self) -> impl Future<Output = ()> + use<> {
-        let (core, is_accepted) = (Arc::clone(&self.core), self.accepts_no_aof);
+        let core = Arc::clone(&self.core);
+        let is_accepted = self.accepts_no_aof;
         async move {
             if !is_accepted {
                 core.rooms_sleep.cancelled().await;

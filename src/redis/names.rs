@@ -148,7 +148,8 @@ impl Core {
         let mut call = arguments!({ "shard": shard.as_str() });
         for _ in 0..2 {
             let Outcome::Done(mut answer) = self.call(&scripts::NAMES, &base, &call, &[]).await? else { break };
-            let (present, now_ms) = (answer.text()?, answer.number::<u64>()?);
+            let present = answer.text()?;
+            let now_ms = answer.number::<u64>()?;
             let Some((other, since)) = present.rsplit_once('|') else { break };
             if other == shard.as_str() {
                 return Ok(());
@@ -173,8 +174,10 @@ impl Core {
     /// after a downgrade. Runs in the background, since this release does not need the key.
     pub(super) fn name_for_rollback(&self, room: &RoomRegistration) {
         let is_unknown_form = |shard: &ShardName| !room.room_id.as_str().starts_with(shard.as_str());
-        let (Some(shard), Ok(link)) = (ShardName::in_room_id(&room.room_id).filter(is_unknown_form), self.link())
-        else {
+        let Some(shard) = ShardName::in_room_id(&room.room_id).filter(is_unknown_form) else {
+            return;
+        };
+        let Ok(link) = self.link() else {
             return;
         };
         let key = format!("{}shard", name_base(&self.options.prefix, &room.room_id));

@@ -200,7 +200,8 @@ impl fmt::Debug for RedisOptions {
 /// Omits the private key.
 impl fmt::Debug for RedisTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (ca, identity) = (self.ca.is_some(), self.identity.is_some());
+        let ca = self.ca.is_some();
+        let identity = self.identity.is_some();
         f.debug_struct("RedisTls").field("ca", &ca).field("identity", &identity).finish()
     }
 }

@@ -62,7 +62,8 @@ impl Ownerless {
         self.now_ms = self.now_ms.max(answer.number()?);
         for standing in STANDINGS {
             let waiting = answer.list()?.each(|pair| {
-                let (member, rank) = (pair.text()?, pair.number()?);
+                let member = pair.text()?;
+                let rank = pair.number()?;
                 Ok(OwnerlessRoom { standing, rank, member, shard: shard.clone() })
             })?;
             self.waiting.extend(waiting);
@@ -201,7 +202,8 @@ impl Core {
         let limit = limit.min(CLAIMED_ROOMS_MAX);
         let share = fair_share(&servers, claimant, &claim.room_types, ownerless.count);
         let chosen = choose(ownerless, limit, share);
-        let (mut taken, mut all_answered) = (Vec::new(), true);
+        let mut taken = Vec::new();
+        let mut all_answered = true;
         for (shard, rooms) in group_by_shard(&chosen)? {
             let call = arguments!({ "op": "claim_these", "rooms": rooms });
             let claimed = self.claim_in(&shard, &claim.claimant, call).await?;
@@ -239,7 +241,8 @@ impl Core {
             }
         });
         let mut ownerless = Ownerless::default();
-        let (mut answered, mut silence) = (false, None);
+        let mut answered = false;
+        let mut silence = None;
         for (shard, answer) in shards.iter().zip(join_all(reads).await) {
             match answer {
                 Ok(mut answer) => {
@@ -276,7 +279,8 @@ fn fair_share(servers: &[ServerView], claimant: &ServerView, room_types: &[RoomT
             || room_types.iter().any(|room_type| registration.room_types.contains_key(room_type))
     };
     let can_take = |server: &&ServerView| server.registration.status == ServerStatus::Online && server.rooms_left() > 0;
-    let (mut count, mut rooms) = (0_usize, ownerless);
+    let mut count = 0_usize;
+    let mut rooms = ownerless;
     for server in servers.iter().filter(can_take).filter(is_suited) {
         count += 1;
         rooms += server.registration.room_count as usize;

@@ -142,7 +142,8 @@ impl Core {
         let reads = shards
             .iter()
             .map(|shard| self.unless_stalled(shard, Box::pin(self.rooms_in(shard, &query, usize::MAX, false))));
-        let (mut all, mut is_complete) = (Vec::new(), true);
+        let mut all = Vec::new();
+        let mut is_complete = true;
         for part in join_all(reads).await {
             let part = self.skip_unavailable(part)?;
             is_complete &= part.is_some();

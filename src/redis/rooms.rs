@@ -252,7 +252,8 @@ impl Core {
     pub(super) async fn send_to_room(&self, room_id: &RoomId, event: &DistributedEvent) -> AdapterResult<()> {
         let call = arguments!({ "op": "message", "once": call_name(), "room": room_id });
         let payload = records::json_text(&event.to_json()["payload"])?;
-        let (call, payload) = (&call, payload.as_bytes());
+        let call = &call;
+        let payload = payload.as_bytes();
         let attempt =
             |shard| async move { self.shard_call(&scripts::ROOMS, &shard, call.clone(), payload).await.map(Some) };
         let sent = self.in_shard_or_vacant(room_id, attempt).await?;

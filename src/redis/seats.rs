@@ -236,7 +236,8 @@ impl Core {
         let rooms: BTreeSet<&RoomId> = releases.iter().map(|release| &release.room_id).gather();
         let lookups = try_join_all(rooms.iter().map(|room_id| self.reachable_shard_of(room_id))).await?;
         let shards: BTreeMap<_, _> = rooms.into_iter().zip(lookups).gather();
-        let (mut by_shard, mut skipped) = (BTreeMap::<&ShardName, Vec<SeatRelease>>::new(), Vec::new());
+        let mut by_shard = BTreeMap::<&ShardName, Vec<SeatRelease>>::new();
+        let mut skipped = Vec::new();
         for release in releases {
             match &shards[&release.room_id] {
                 Lookup::Found(shard) => by_shard.entry(shard).or_default().push(release.clone()),

@@ -171,7 +171,9 @@ mod tests {
         ] {
             let wanted: Metadata = serde_json::from_value(wanted).unwrap();
             let [few, many] = [10, 1000].map(|count| {
-                let (mut index, reads, sample) = (AttributeIndex::default(), Cell::new(0), room(0, 0));
+                let mut index = AttributeIndex::default();
+                let reads = Cell::new(0);
+                let sample = room(0, 0);
                 (0..count).for_each(|number| index.update(number, Some(&room(number, further))));
                 let found = index.oldest(Scope { room_type: &sample.room_type, owner: None }, &wanted, |number| {
                     reads.set(reads.get() + 1);

@@ -101,7 +101,9 @@ impl Backlog {
         free -= self.claim_from(effects, due(&untried, effects.now_ms), free);
         free = free.min(places.retries);
         free -= self.claim_from(effects, due(&waiting, effects.now_ms), free);
-        if let (Some(calls), limit @ 1..) = (self.services.get(service), free.min(places.early)) {
+        if let Some(calls) = self.services.get(service)
+            && let limit @ 1.. = free.min(places.early)
+        {
             let pauses = |id: &&Arc<str>| self.calls.get(*id).is_some_and(|record| record.stored.unfinished == 0);
             let pausing: Vec<_> =
                 calls.waiting.iter().take(EARLY_SCAN_MAX).map(|(_, id)| id).filter(pauses).cloned().collect();

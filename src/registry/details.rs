@@ -43,7 +43,9 @@ impl Registry {
         room: &RoomEpoch,
         carried: CarriedDetails,
     ) -> Outcome {
-        let (number, lost_at, judged) = (self.owned_room(room)?, effects.now_ms, room.epoch);
+        let number = self.owned_room(room)?;
+        let lost_at = effects.now_ms;
+        let judged = room.epoch;
         let probation = |pause_ms| Box::new(Probation { lost_at, runs: Vec::new(), judged, pause_ms, release: 0 });
         self.change_room(effects, number, |room| {
             room.details.settings.own_grace_ms = carried.has_own_grace.then_some(room.grace_ms);

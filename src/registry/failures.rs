@@ -80,7 +80,8 @@ impl Registry {
         if keeps_seats && !is_retry {
             self.give_time_to_return(effects, number, SEATS_KEPT_MS);
         }
-        let (now_ms, reason) = (effects.now_ms, limits::reason(reason));
+        let now_ms = effects.now_ms;
+        let reason = limits::reason(reason);
         self.change_room(effects, number, |room| {
             room.registration.failure.get_or_insert_default().reason.clone_from(&reason);
             room.leave_owner(RoomState::Parked, now_ms);
@@ -128,7 +129,8 @@ impl Registry {
     /// Restarts the reconnect grace period when a room runs again under a new owner.
     pub(super) fn restart_grace(&mut self, effects: &mut Effects, number: RoomNumber) {
         let Some(record) = self.rooms.get(&number).map(|room| &room.registration) else { return };
-        let (failure, has_moved) = (record.failure.as_ref(), record.migration.as_ref().is_some_and(|to| !to.is_open()));
+        let failure = record.failure.as_ref();
+        let has_moved = record.migration.as_ref().is_some_and(|to| !to.is_open());
         if self.format >= Format::Fifth && failure.is_some_and(RoomFailure::has_reason) {
             self.give_time_to_return(effects, number, REPAIRED_GRACE_MS);
         } else if self.format >= Format::Eighth && (failure.is_some() || has_moved) {

@@ -247,7 +247,9 @@ impl Registry {
     pub fn restore(records: impl IntoIterator<Item = Record>) -> Result<Self, ImageError> {
         let mut registry = Self::default();
         let mut effects = Effects::new(0, 0, usize::MAX);
-        let (mut header, mut rooms, mut seats) = (None, Vec::new(), Vec::new());
+        let mut header = None;
+        let mut rooms = Vec::new();
+        let mut seats = Vec::new();
         for record in records {
             match record.kind {
                 RecordKind::Header if !record.key.is_empty() => registry.restore_private(&record)?,

@@ -70,7 +70,9 @@ impl Registry {
             Some(room) => import.check_replacement(room, version).map(|()| room.number)?,
             None => self.make_room(effects, &server, &new_room)?,
         };
-        let (format, epoch, now_ms) = (self.format, Epoch(effects.index), effects.now_ms);
+        let format = self.format;
+        let epoch = Epoch(effects.index);
+        let now_ms = effects.now_ms;
         self.keep_seats_for_next_owner(effects, number, PARKED_GRACE_MS);
         // No TTL: the room waits for a free place for as long as that takes.
         self.store_snapshot(effects, number, SnapshotMeta::new(effects, epoch, version, bytes, 0), bytes);

@@ -107,9 +107,11 @@ impl Registry {
     ) {
         let Some(server) = self.servers.get_mut(server_id) else { return };
         let server = Arc::make_mut(server);
-        let (was_online, old_deadline) = (server.is_online(), server_deadline(server));
+        let was_online = server.is_online();
+        let old_deadline = server_deadline(server);
         change(server);
-        let (is_online, new_deadline) = (server.is_online(), server_deadline(server));
+        let is_online = server.is_online();
+        let new_deadline = server_deadline(server);
         // When a server stops being online, only its open rooms need reindexing.
         let rooms: Vec<RoomNumber> = match (was_online, is_online) {
             (true, false) => server.open.values().flatten().copied().collect(),
@@ -124,7 +126,8 @@ impl Registry {
         }
         for number in rooms {
             let Some(room) = self.rooms.get(&number) else { continue };
-            let (before, after) = (room.standing(was_online), room.standing(is_online));
+            let before = room.standing(was_online);
+            let after = room.standing(is_online);
             let room_type = room.registration.room_type.clone();
             self.delist(number, &room_type, Some(server_id), before);
             self.list(number, &room_type, Some(server_id), after);

@@ -76,7 +76,8 @@ impl Registry {
         self.change_room(effects, number, |room| room.registration.migration = None);
         if let Some(room) = self.rooms.get(&number) {
             let registration = &room.registration;
-            let (owner, room_id) = (registration.server_id.as_ref(), &registration.room_id);
+            let owner = registration.server_id.as_ref();
+            let room_id = &registration.room_id;
             effects.room_event(EventKind::RoomUpdated, owner, room_id, EventPayload::None);
         }
     }

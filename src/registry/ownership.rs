@@ -38,7 +38,8 @@ impl Registry {
         let Some(room) = self.room_record(room_id) else {
             return Err(Rejection::RoomUnknown(room_id.clone()).into());
         };
-        let (number, registration) = (room.number, &room.registration);
+        let number = room.number;
+        let registration = &room.registration;
         let claimant_id = &claim.claimant.server_id;
         let own = registration.server_id.as_ref() == Some(claimant_id);
         // Skip the capacity check for an owned or offered room, which already counts against the claimant's capacity.
@@ -120,7 +121,8 @@ impl Registry {
                 || room_types.iter().any(|room_type| server.registration.room_types.contains_key(room_type))
         };
         let eligible = self.servers.values().filter(|server| server.is_online() && server.has_capacity_left());
-        let (mut servers, mut rooms) = (0_usize, ownerless);
+        let mut servers = 0_usize;
+        let mut rooms = ownerless;
         for server in eligible.filter(is_suited) {
             servers += 1;
             rooms += server.rooms.len();
@@ -190,7 +192,8 @@ impl Registry {
     }
 
     pub(super) fn take_over(&mut self, effects: &mut Effects, number: RoomNumber, claimant: &Server) {
-        let (index, now_ms) = (effects.index, effects.now_ms);
+        let index = effects.index;
+        let now_ms = effects.now_ms;
         let new_owner = &claimant.registration.server_id;
         let mut from_server = None;
         let was_asleep = self.rooms.get(&number).is_some_and(|room| room.registration.is_asleep());

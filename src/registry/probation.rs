@@ -90,7 +90,9 @@ impl Registry {
         if self.format < Format::Eighth {
             return;
         }
-        let (format, lost_at, mut needs_retry) = (self.format, effects.now_ms, false);
+        let format = self.format;
+        let lost_at = effects.now_ms;
+        let mut needs_retry = false;
         self.change_room(effects, number, |room| {
             let epoch = room.registration.epoch;
             if let Some(probation) = &mut room.details.probation {
@@ -160,7 +162,9 @@ impl Registry {
         self.use_up_attempts(effects, number);
         // The server that crashed may be newer than the one that parks the room, and must wait too.
         self.change_room(effects, number, |record| {
-            if let (Some(failure), Some(probation)) = (&mut record.registration.failure, &record.details.probation) {
+            if let Some(failure) = &mut record.registration.failure
+                && let Some(probation) = &record.details.probation
+            {
                 failure.release = failure.release.max(probation.release);
             }
         });

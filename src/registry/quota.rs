@@ -137,14 +137,16 @@ impl StoreQuota {
     }
 
     pub(super) fn admit_save(self, registry: &Registry, room: &Room, bytes: usize) -> Result<(), Rejection> {
-        let (before, after) = (snapshot_size(room), bytes as u64);
+        let before = snapshot_size(room);
+        let after = bytes as u64;
         let growth = after.saturating_sub(before);
         let excess = registry.stored_bytes().saturating_add(growth).saturating_sub(self.bytes);
         if excess == 0 || after.div_ceil(GROWTH_UNIT) <= before.div_ceil(GROWTH_UNIT) {
             return Ok(());
         }
         // A server can always stop without a loss, and matches go on however much the sleeping rooms take.
-        let (margin, record) = ((self.bytes / 10).max(if self.is_stated { 0 } else { MARGIN_MIN }), &room.registration);
+        let margin = (self.bytes / 10).max(if self.is_stated { 0 } else { MARGIN_MIN });
+        let record = &room.registration;
         let owner = record.server_id.as_ref().and_then(|owner| registry.servers.get(owner));
         let is_draining = owner.is_some_and(|owner| owner.registration.status == ServerStatus::Draining);
         let is_short_lived = !registry.type_sleeps(&record.room_type);

@@ -133,7 +133,9 @@ impl Room {
     }
 
     pub(super) fn standing(&self, owner_online: bool) -> Standing {
-        if let (None, Some(release)) = (&self.registration.server_id, self.needs_newer_than()) {
+        if self.registration.server_id.is_none()
+            && let Some(release) = self.needs_newer_than()
+        {
             return Standing::Failed(release);
         }
         match self.registration.phase() {

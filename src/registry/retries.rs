@@ -52,7 +52,8 @@ impl Registry {
 impl Room {
     /// When the room is retried, if it is parked with a failure.
     pub(super) fn retry_at(&self) -> Option<u64> {
-        let (record, pause_ms) = (&self.registration, self.details.backoff.pause_ms);
+        let record = &self.registration;
+        let pause_ms = self.details.backoff.pause_ms;
         let has_attempts = record.failure.as_ref().is_some_and(|failure| failure.attempts > 0);
         // Add up to half of the pause, so that rooms which failed together are retried one by one.
         let jitter_ms = pause_ms.saturating_mul(record.created_at % 1_000 * 617 % 1_000) / 2_000;

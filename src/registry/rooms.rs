@@ -208,7 +208,8 @@ fn change_registration(room: &mut Room, update: &RoomUpdate, now_ms: u64) {
 }
 
 fn announce_update(effects: &mut Effects, before: &RoomRegistration, update: &RoomUpdate) {
-    let (owner, room_id) = (before.server_id.as_ref(), &before.room_id);
+    let owner = before.server_id.as_ref();
+    let room_id = &before.room_id;
     let lock_changed = update.is_locked.filter(|locked| *locked != before.is_locked);
     if let Some(locked) = lock_changed {
         let kind = if locked { EventKind::RoomLocked } else { EventKind::RoomUnlocked };

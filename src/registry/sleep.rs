@@ -29,7 +29,8 @@ impl Registry {
         };
         let has_rule = self.sleeping_types.contains_key(&record.room_type);
         let sleep = Sleep { ttl_ms: sleep.ttl_ms.filter(|_| !has_rule), ..sleep };
-        let (owner, now_ms) = (record.server_id.clone(), effects.now_ms);
+        let owner = record.server_id.clone();
+        let now_ms = effects.now_ms;
         if let Some(wall_ms) = wall_ms.filter(|_| self.format >= Format::Ninth) {
             self.wall_lead_ms = wall_ms.wrapping_sub(now_ms).cast_signed();
         }

@@ -24,10 +24,13 @@ impl Registry {
         if let Some(kept) = self.kept_snapshot(number)
             && version <= kept.version
         {
-            let (room_id, kept) = (room.room_id.clone(), kept.version);
+            let room_id = room.room_id.clone();
+            let kept = kept.version;
             return Err(Rejection::SnapshotOutdated { room_id, offered: version, kept }.into());
         }
-        if let (Some(quota), Some(record)) = (self.quota, self.rooms.get(&number)) {
+        if let Some(quota) = self.quota
+            && let Some(record) = self.rooms.get(&number)
+        {
             quota.admit_save(self, record, bytes.len())?;
         }
         self.store_snapshot(effects, number, SnapshotMeta::new(effects, room.epoch, version, bytes, ttl_ms), bytes);
@@ -80,7 +83,8 @@ impl Registry {
 impl SnapshotMeta {
     /// Describes a snapshot that the current command saves.
     pub(super) fn new(effects: &Effects, epoch: Epoch, version: u64, bytes: &Bytes, ttl_ms: u64) -> Self {
-        let (size, crc32) = (bytes.len() as u64, crc32fast::hash(bytes));
+        let size = bytes.len() as u64;
+        let crc32 = crc32fast::hash(bytes);
         Self { version, epoch, size, crc32, index: effects.index, saved_at: effects.now_ms, ttl_ms }
     }
 }

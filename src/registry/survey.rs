@@ -69,7 +69,8 @@ impl Registry {
 
     /// Groups the rooms of `index`, except those with a restore error, which are added to `failed`.
     fn waiting_group(&self, index: &OrdSet<(u64, RoomNumber)>, now_ms: u64, failed: &mut RoomGroup) -> RoomGroup {
-        let (mut count, mut waiting) = (index.len(), Vec::new());
+        let mut count = index.len();
+        let mut waiting = Vec::new();
         for entry in index.iter().take(SURVEYED_MAX) {
             let room = self.rooms.get(&entry.1).map(|room| &room.registration);
             if let Some(room) = room.filter(|room| room.failure.as_ref().is_some_and(RoomFailure::has_reason)) {

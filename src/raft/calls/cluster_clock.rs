@@ -104,8 +104,12 @@ mod tests {
             let mut clocks: [ClusterClock; 3] = std::array::from_fn(|_| ClusterClock::default());
             // The nodes were started at different times.
             let booted = [5_000_000, 10, 900_000];
-            let (mut walls, mut real, mut applied) = ([1_000, 2_000_000, 30], 0_u64, 0_u64);
-            let (mut leader, mut term, mut locks) = (0, 1, Vec::new());
+            let mut walls = [1_000, 2_000_000, 30];
+            let mut real = 0_u64;
+            let mut applied = 0_u64;
+            let mut leader = 0;
+            let mut term = 1;
+            let mut locks = Vec::new();
             for step in steps {
                 let length = match step {
                     Step::Idle(time) => {

@@ -88,10 +88,13 @@ pub(super) async fn outcome(mut verdict: Verdict, read: impl Future<Output = Fin
 /// accepted: none after the first refusal, so that none overtakes another.
 pub(super) fn receive(frame: &[(bool, Vec<u8>)], registry: &SharedRegistry, hub: &EventHub) -> u32 {
     let accepts = |event: &DistributedEvent| {
-        let (Some(server_id), Some(room_id)) = (&event.server_id, &event.room_id) else { return false };
+        let Some(server_id) = &event.server_id else { return false };
+        let Some(room_id) = &event.room_id else { return false };
         registry.read(|registry| owns(registry, server_id, room_id)) && hub.recipients().accept(server_id, room_id)
     };
-    let (mut events, mut accepted, mut has_refused) = (Vec::new(), 0, false);
+    let mut events = Vec::new();
+    let mut accepted = 0;
+    let mut has_refused = false;
     for (is_conditional, bytes) in frame {
         let event = decode_event(bytes);
         if *is_conditional {
@@ -127,7 +130,8 @@ mod tests {
 
     #[test]
     fn no_owner_is_presumed_before_every_member_is_updated() {
-        let (server_id, room_id) = (ServerId::new("s1").unwrap(), RoomId::new("hall").unwrap());
+        let server_id = ServerId::new("s1").unwrap();
+        let room_id = RoomId::new("hall").unwrap();
         let room = NewRoom::new("arena".parse().unwrap(), RoomTypeSpec::default());
         let operations = [
             Operation::RegisterServer(NewServer::new(server_id.clone(), "127.0.0.1".to_owned(), 4000)),

@@ -51,7 +51,8 @@ pub(super) async fn send(node: &RaftNode, leases: &Leases, server: &ServerEpoch)
     let survivors = voters.iter().filter(|voter| **voter != dead);
     let mut asked: FuturesUnordered<_> = survivors.map(|voter| report_to(node, leases, server, *voter)).collect();
 
-    let (began, mut receipts) = (Instant::now(), Vec::new());
+    let began = Instant::now();
+    let mut receipts = Vec::new();
     let mut deadline = began + REPORT_LIFETIME;
     while let Ok(Some(receipt)) = timeout_at(deadline, asked.next()).await {
         receipts.extend(receipt);

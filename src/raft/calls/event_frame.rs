@@ -46,7 +46,8 @@ impl Frame {
     /// Conditions that have ended are dropped only now that the frame is complete. Their senders may have gone on, and
     /// a refusal would put such a message behind a later one of this frame.
     pub(super) fn seal(self) -> (ApplicationRequest, Vec<Outgoing>) {
-        let (mut events, mut conditional) = (Vec::with_capacity(self.len()), Vec::new());
+        let mut events = Vec::with_capacity(self.len());
+        let mut conditional = Vec::new();
         for Outgoing { bytes, verdict } in self.events {
             let verdict = verdict.filter(|verdict| !verdict.is_closed());
             let is_conditional = verdict.is_some();

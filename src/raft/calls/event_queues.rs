@@ -167,7 +167,8 @@ async fn send_events(
         {
             frame.push(next.event);
         }
-        let (count, sent) = (frame.len(), Instant::now());
+        let count = frame.len();
+        let sent = Instant::now();
         let (request, conditional) = frame.seal();
         frame = match accepted_of(node.ask(to, request, answer_max).await) {
             Ok(accepted) => {
@@ -218,7 +219,8 @@ mod tests {
 
     #[test]
     fn only_a_prompt_node_without_a_recent_refusal_gets_conditional_messages() {
-        let (mut answers, start) = (Answers::default(), Instant::now());
+        let mut answers = Answers::default();
+        let start = Instant::now();
         assert!(!answers.suggest_acceptance(start));
         answers.record(start, false);
         assert!(answers.suggest_acceptance(start + PROMPT_MAX));

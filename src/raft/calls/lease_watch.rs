@@ -40,7 +40,8 @@ impl LeaseWatch {
     /// Creates the lease tracker. `heartbeat` is the leader's heartbeat interval, which bounds how often a quorum
     /// responds.
     pub(in crate::raft) fn new(length: Duration, heartbeat: Duration) -> Self {
-        let (table, ending) = (LeaseTable::new(length), BTreeSet::new());
+        let table = LeaseTable::new(length);
+        let ending = BTreeSet::new();
         let (witnessed, deaths) = Default::default();
         Self { length, heartbeat, term: None, since: Duration::ZERO, answered: None, table, ending, witnessed, deaths }
     }
@@ -263,7 +264,8 @@ mod tests {
         };
         assert!(!check(&mut watch, 10_000, 3_000));
         assert_eq!(watch.granted(at(3_000)), at(500));
-        let (mut now, mut lowered) = (10_000, None);
+        let mut now = 10_000;
+        let mut lowered = None;
         while !check(&mut watch, now, 3_000) {
             lowered = lowered.or(watch.next_limit(at(3_000), at(now)).map(|limit| (now, limit)));
             now += 50;
@@ -312,13 +314,16 @@ mod tests {
             gaps in prop::collection::vec((1_500_u64..4_000, 0_u64..5_000, any::<bool>()), 0..6),
             dead in any::<bool>(),
         ) {
-            let (mut watch, mut start, mut outages) = (watch(), 10_000, Vec::new());
+            let mut watch = watch();
+            let mut start = 10_000;
+            let mut outages = Vec::new();
             for (before, length, paused) in gaps {
                 outages.push((start + before, start + before + length, paused));
                 start += before + length;
             }
             let within = |now: u64| outages.iter().find(|(from, to, _)| (*from..*to).contains(&now));
-            let (mut answered, mut expired) = (10_000, None);
+            let mut answered = 10_000;
+            let mut expired = None;
             for now in (10_000..start + 3_000).step_by(10) {
                 let cut = within(now);
                 if cut.is_none() && now % 100 == 0 {

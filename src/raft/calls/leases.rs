@@ -93,7 +93,8 @@ impl Leases {
 
     /// Renews the lease of a server.
     pub(in crate::raft) async fn heartbeat(&self, server: &ServerEpoch) -> Result<Renewal, ApplicationRefusal> {
-        let (arrived, seen_ms) = (self.clock.boot(), self.clock.wall_ms());
+        let arrived = self.clock.boot();
+        let seen_ms = self.clock.wall_ms();
         let log_id = self.leader.confirm(Urgency::Soon).await?;
         if !has_applied(&self.raft, &self.registry, log_id, APPLY_MAX).await {
             return Err(ApplicationRefusal::NotReady("it has not applied its log in time".to_owned()));
@@ -125,7 +126,8 @@ impl Leases {
     /// Proposes commands for expired leases and registry deadlines while this node leads. Never returns. Keeps checking
     /// leases during a commit, which can take long on slow disks.
     pub(in crate::raft) async fn run(self: Arc<Self>) {
-        let (mut proposed, mut metrics) = (JoinSet::new(), self.raft.metrics());
+        let mut proposed = JoinSet::new();
+        let mut metrics = self.raft.metrics();
         loop {
             self.leader.observe_time();
             let is_learner = {
@@ -168,7 +170,8 @@ impl Leases {
 
     /// Checks the leases and deadlines, and returns the operations to propose.
     fn check(&self, term: u64) -> Vec<Operation> {
-        let (boot, now_ms) = (self.clock.boot(), self.leader.now_ms(term));
+        let boot = self.clock.boot();
+        let now_ms = self.leader.now_ms(term);
         let answered = self.leader.quorum_silence().map(|silence| boot.saturating_sub(silence));
         let mut watch = self.watch.lock();
         let (alive, tick, limit) = self.registry.read(|registry| {

@@ -154,7 +154,8 @@ impl RaftCalls {
         format_max: Format,
         meter: Arc<SpaceMeter>,
     ) -> Self {
-        let (raft, registry) = (node.raft().clone(), node.registry().clone());
+        let raft = node.raft().clone();
+        let registry = node.registry().clone();
         let leader = Arc::new(Leader::new(raft.clone(), registry.clone(), clock.clone(), node.heartbeats().clone()));
         let clock_of = Arc::downgrade(&leader);
         hub.convert_time(move |stamp_ms| clock_of.upgrade().map_or(stamp_ms, |leader| leader.wall_ms_of(stamp_ms)));
@@ -297,22 +298,26 @@ impl RaftCalls {
     /// # Errors
     /// `Unavailable` if no leader confirms the lease in time.
     pub(in crate::raft) async fn heartbeat(&self, server: &ServerEpoch) -> AdapterResult<Renewal> {
-        let (calls, asked) = (self.clone(), server.clone());
+        let calls = self.clone();
+        let asked = server.clone();
         let known_leader = self.retry(move || {
-            let (calls, server) = (calls.clone(), asked.clone());
+            let calls = calls.clone();
+            let server = asked.clone();
             async move {
                 let Shared { route, leases, times, .. } = &*calls.shared;
                 let request = || ApplicationRequest::Heartbeat(server.clone());
                 route.at_leader(leases.heartbeat(&server), request, times.answer_max, renewal_of).await
             }
         });
-        let (route, asked) = (Arc::clone(&self.shared.route), server.clone());
+        let route = Arc::clone(&self.shared.route);
+        let asked = server.clone();
         // One round trip to the leader, and one from there to a quorum.
         let latency = self.node().timing().current().round_trip * 2;
         let any_voter = async {
             sleep(ASK_ALL_AFTER + latency).await;
             self.retry(move || {
-                let (route, request) = (Arc::clone(&route), ApplicationRequest::Heartbeat(asked.clone()));
+                let route = Arc::clone(&route);
+                let request = ApplicationRequest::Heartbeat(asked.clone());
                 async move { Ok(route.at_any_voter(&request, ASK_ALL_MAX + latency, renewal_of).await) }
             })
             .await
@@ -328,7 +333,8 @@ impl RaftCalls {
     /// # Errors
     /// `Unavailable` if no voter accepts the report.
     pub(in crate::raft) async fn report_death(&self, server: ServerEpoch) -> AdapterResult<()> {
-        let (node, leases) = (self.node().clone(), Arc::clone(&self.shared.leases));
+        let node = self.node().clone();
+        let leases = Arc::clone(&self.shared.leases);
         let sent =
             self.node().runtime().spawn(boxed(async move { death_reports::send(&node, &leases, &server).await }));
         sent.await.map_err(|_| AdapterError::Unavailable("the node was stopped".to_owned()))?
@@ -405,7 +411,8 @@ impl RaftCalls {
         T: Send + 'static,
         F: Future<Output = Result<T, ApplicationRefusal>> + Send + 'static,
     {
-        let (route, call_max) = (Arc::clone(&self.shared.route), self.shared.times.call_max);
+        let route = Arc::clone(&self.shared.route);
+        let call_max = self.shared.times.call_max;
         let mut task = JoinSet::new();
         task.spawn_on(
             boxed(async move {

@@ -195,7 +195,8 @@ impl Lane {
             if frame.is_empty() {
                 break;
             }
-            let (route, serials) = (Arc::clone(route), first..numbers.next);
+            let route = Arc::clone(route);
+            let serials = first..numbers.next;
             self.frames.spawn(boxed(async move {
                 send_until_answered(&route, frame).await;
                 serials
@@ -206,7 +207,8 @@ impl Lane {
 
     /// Dequeues the commands for one frame and numbers them consecutively.
     fn next_frame(&mut self, numbers: &mut Numbers) -> Vec<Waiting> {
-        let (mut frame, mut bytes) = (Vec::new(), 0);
+        let mut frame = Vec::new();
+        let mut bytes = 0;
         while frame.len() < FRAME_COMMANDS_MAX && bytes < self.frame_bytes {
             let Some(mut waiting) = self.waiting.pop_front() else { break };
             if waiting.answer.is_closed() {
@@ -307,7 +309,9 @@ mod tests {
 
     #[test]
     fn abandoned_operations_are_pruned() {
-        let (mut queue, mut at, mut callers) = (VecDeque::new(), PRUNE_FROM, Vec::new());
+        let mut queue = VecDeque::new();
+        let mut at = PRUNE_FROM;
+        let mut callers = Vec::new();
         for number in 0..100_000 {
             let (waiting, answered) = waiting();
             queue.push_back(waiting);

@@ -43,7 +43,8 @@ async fn run<T: Clone + Send + 'static, F: Future<Output = Outcome<T>> + Send + 
 ) {
     let mut callers = Vec::new();
     while inbox.recv_many(&mut callers, usize::MAX).await > 0 {
-        let (outcome, callers) = (round(), std::mem::take(&mut callers));
+        let outcome = round();
+        let callers = std::mem::take(&mut callers);
         let mut answered = Box::pin(async move {
             let outcome = outcome.await;
             for caller in callers {

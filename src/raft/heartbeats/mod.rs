@@ -51,7 +51,8 @@ pub(in crate::raft) struct Heartbeats {
 impl Heartbeats {
     /// Returns the handle, and the task that sends heartbeats whenever this node leads.
     pub(in crate::raft) fn new(raft: RaftHandle, links: Links, timing: Timing) -> (Self, impl Future<Output = ()>) {
-        let ((callers, inbox), tracker) = (mpsc::unbounded_channel(), SharedTracker::default());
+        let (callers, inbox) = mpsc::unbounded_channel();
+        let tracker = SharedTracker::default();
         let sender = Sender::new(raft, links, timing.clone(), Arc::clone(&tracker));
         (Self { callers, tracker, timing }, sender.run(inbox))
     }

@@ -49,13 +49,16 @@ struct Leadership {
 
 impl Sender {
     pub(super) fn new(raft: RaftHandle, links: Links, timing: Timing, tracker: SharedTracker) -> Self {
-        let (callers, last_round, in_flight) = (Vec::new(), Instant::now(), FuturesUnordered::new());
+        let callers = Vec::new();
+        let last_round = Instant::now();
+        let in_flight = FuturesUnordered::new();
         Self { raft, links, timing, tracker, callers, urgency: None, last_round, in_flight }
     }
 
     /// Sends heartbeats whenever this node is the leader, until Raft stops.
     pub(super) async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<(Urgency, Caller)>) {
-        let (mut role, mut arrived) = (self.raft.server_metrics(), Vec::new());
+        let mut role = self.raft.server_metrics();
+        let mut arrived = Vec::new();
         loop {
             let is_active = self.urgency.is_some() || role.borrow_watched().state.is_leader();
             // Send overdue heartbeats directly, because even an expired timer would wait until the next millisecond.
@@ -96,7 +99,8 @@ impl Sender {
 
     async fn begin_round(&mut self) {
         (self.urgency, self.last_round) = (None, Instant::now());
-        let (callers, timeouts) = (std::mem::take(&mut self.callers), self.timing.current());
+        let callers = std::mem::take(&mut self.callers);
+        let timeouts = self.timing.current();
         let is_paused = self.raft.is_leader()
             && self.tracker.lock().as_ref().is_some_and(|it| it.is_paused(timeouts.raft.election_max, self.last_round));
         // Setting the switch wakes openraft, even if it stays the same.
@@ -112,13 +116,16 @@ impl Sender {
             self.in_flight.clear();
         }
         let Some(Leadership { vote, read_index, membership }) = leadership else { return };
-        let (tracker, now) = (shared.get_or_insert_with(|| Tracker::new(vote)), Instant::now());
-        let (voters, timeout) = (membership.get_joint_config().clone(), round_timeout(&timeouts));
+        let tracker = shared.get_or_insert_with(|| Tracker::new(vote));
+        let now = Instant::now();
+        let voters = membership.get_joint_config().clone();
+        let timeout = round_timeout(&timeouts);
         tracker.expire(timeout, now);
         let (round, targets) = tracker.begin(voters, (read_index, callers), timeouts.raft.heartbeat, now);
         for node in targets {
             let listed = membership.get_node(&node).map_or("", |member| &member.addr);
-            let (address, links) = (self.links.address_of(node, listed), self.links.clone());
+            let address = self.links.address_of(node, listed);
+            let links = self.links.clone();
             self.in_flight.push(Box::pin(async move {
                 Outcome { node, round, answer: append_once(&links, &address, node, empty_append(vote), timeout).await }
             }));
@@ -128,7 +135,8 @@ impl Sender {
     }
 
     async fn finish(&mut self, Outcome { node, round, answer }: Outcome) {
-        let (now, election_max) = (Instant::now(), self.timing.current().raft.election_max);
+        let now = Instant::now();
+        let election_max = self.timing.current().raft.election_max;
         let is_acknowledged = matches!(answer, Some(AppendAnswer::Matching(_)));
         let was_away = self.tracker.lock().as_mut().is_some_and(|tracker| {
             let was_away = tracker.answered(node).is_none_or(|answered| now - answered > election_max);

@@ -46,7 +46,8 @@ struct Contact {
 
 impl<T> Tracker<T> {
     pub(super) fn new(vote: Vote) -> Self {
-        let (pending, contacts) = (VecDeque::new(), BTreeMap::new());
+        let pending = VecDeque::new();
+        let contacts = BTreeMap::new();
         Self { vote, confirmed: None, waiting_since: None, last_round: 0, pending, contacts }
     }
 

@@ -134,7 +134,8 @@ impl Admission {
     }
 
     async fn ask_members(&self, membership: &StoredMembership) -> Option<Cause> {
-        let (voters, mut answered) = (membership.get_joint_config(), BTreeSet::from([self.own.node]));
+        let voters = membership.get_joint_config();
+        let mut answered = BTreeSet::from([self.own.node]);
         let is_alone = is_quorum(&answered, voters);
         let asked = self.others(membership).filter(|(node, _)| is_alone || voters.iter().any(|set| set.contains(node)));
         let mut answers: FuturesUnordered<_> = asked.map(|(node, listed)| self.ask(node, listed)).collect();

@@ -56,11 +56,15 @@ impl Elections {
             return;
         }
         let own = BTreeSet::from([*self.raft.node_id()]);
-        let (mut was_slow, mut failed, mut jitter) = (false, 0, rand::rng().random());
-        let (mut tried, mut pause) = (Instant::now(), Duration::ZERO);
+        let mut was_slow = false;
+        let mut failed = 0;
+        let mut jitter = rand::rng().random();
+        let mut tried = Instant::now();
+        let mut pause = Duration::ZERO;
         loop {
             sleep(std::mem::replace(&mut pause, CHECK_EVERY)).await;
-            let (flush, timeouts) = (self.log.flush_time(), self.timing.current());
+            let flush = self.log.flush_time();
+            let timeouts = self.timing.current();
             let slow = is_slow(flush, &timeouts.raft);
             if std::mem::replace(&mut was_slow, slow) != slow {
                 report_disk(slow, flush);
@@ -148,7 +152,8 @@ impl Elections {
         let own = *self.raft.node_id();
         let others: BTreeSet<NodeNumber> = voters.iter().flatten().copied().filter(|node| *node != own).collect();
         let mut answers: FuturesUnordered<_> = others.into_iter().map(|node| self.ask(node, request, time)).collect();
-        let (mut granted, mut highest) = (BTreeSet::from([own]), LeaderId { term: 0, node_id: 0 });
+        let mut granted = BTreeSet::from([own]);
+        let mut highest = LeaderId { term: 0, node_id: 0 };
         while let Some(answer) = answers.next().await {
             let Some((node, answer)) = answer else { continue };
             if answer.vote_granted {

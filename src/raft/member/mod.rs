@@ -352,11 +352,13 @@ impl RaftNode {
 
     /// Asks a voter, which may be this node, to call an election. If that fails, the election timeout starts one.
     pub(in crate::raft) async fn ask_to_lead(&self, request: TransferLeaderRequest<TypeConfig>) {
-        let (Parts { raft, links, timing, .. }, voter) = (&self.shared.parts, *request.to_node_id());
+        let Parts { raft, links, timing, .. } = &self.shared.parts;
+        let voter = *request.to_node_id();
         if voter == *raft.node_id() {
             let _ = raft.handle_transfer_leader(request).await;
         } else {
-            let (address, request) = (links.address_of(voter, ""), PeerRequest::TransferLeader((&request).into()));
+            let address = links.address_of(voter, "");
+            let request = PeerRequest::TransferLeader((&request).into());
             let _ = links.ask(&address, Some(voter), request, timing.current().raft.request).await;
         }
     }

@@ -87,7 +87,8 @@ mod tests {
 
     #[test]
     fn idle_log_gets_no_marks_and_becomes_old() {
-        let (start, hour) = (Instant::now(), Duration::from_hours(1));
+        let start = Instant::now();
+        let hour = Duration::from_hours(1);
         let mut marks = PurgeMarks::new(Vec::new(), start);
         (0..100).for_each(|minute| marks.note(5, 1000, start + Duration::from_mins(minute)));
         assert_eq!(marks.marks.len(), 1);

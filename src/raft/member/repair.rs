@@ -47,7 +47,8 @@ impl Repair {
     }
 
     async fn serve(&self) {
-        let (mut requests, mut fetches) = (self.registry.copy_requests(), FuturesUnordered::new());
+        let mut requests = self.registry.copy_requests();
+        let mut fetches = FuturesUnordered::new();
         loop {
             tokio::select! {
                 Some(()) = fetches.next() => {}
@@ -60,7 +61,8 @@ impl Repair {
     }
 
     async fn fetch(&self, room: Arc<SavedRoom>, answer: oneshot::Sender<Bytes>) {
-        let (mut others, mut asked) = (self.others(), FuturesUnordered::new());
+        let mut others = self.others();
+        let mut asked = FuturesUnordered::new();
         while !others.is_empty() || !asked.is_empty() {
             if asked.len() < MEMBERS_AT_ONCE
                 && let Some((node, listed)) = others.pop()

@@ -184,7 +184,8 @@ impl Running {
             timing: timing.clone(),
             log: storage.log(),
         };
-        let (storage, tasks) = (Arc::new(storage), JoinSet::from_iter([sender]));
+        let storage = Arc::new(storage);
+        let tasks = JoinSet::from_iter([sender]);
         let (handler, answered, leaving) = Default::default();
         let running = Self {
             storage,
@@ -310,7 +311,9 @@ impl Running {
     }
 
     fn snapshot_trigger(&self, config: &RaftConfig) -> SnapshotTrigger {
-        let (raft, links, registry) = (self.raft.clone(), self.links.clone(), self.storage.registry().clone());
+        let raft = self.raft.clone();
+        let links = self.links.clone();
+        let registry = self.storage.registry().clone();
         SnapshotTrigger { raft, links, registry, log: self.storage.log(), log_bytes: config.snapshots.log_bytes }
     }
 
@@ -319,7 +322,9 @@ impl Running {
     }
 
     fn elections(&self) -> Elections {
-        let (raft, links, log) = (self.raft.clone(), self.links.clone(), self.storage.log());
+        let raft = self.raft.clone();
+        let links = self.links.clone();
+        let log = self.storage.log();
         Elections { raft, links, log, timing: self.timing.clone(), voter: self.voter() }
     }
 

@@ -144,7 +144,8 @@ impl Service {
         if matches!(head.kind, StreamKind::Request(PeerRequest::Status | PeerRequest::Pledge(_))) {
             return Ok(());
         }
-        let (ours, theirs) = (self.record.binding().cluster_id(), head.cluster_id);
+        let ours = self.record.binding().cluster_id();
+        let theirs = head.cluster_id;
         if ours.is_none() || ours != theirs {
             return Err(StreamRefusal::OtherCluster { ours, theirs });
         }
@@ -179,7 +180,8 @@ impl Service {
     /// Replies to an empty append request as soon as openraft has seen it. openraft's own reply may wait for the
     /// disk.
     async fn ack_heartbeat(&self, request: AppendEntriesRequest<TypeConfig>) -> Answer<AppendAnswer> {
-        let (leader, arrived) = (request.vote, TokioInstant::now());
+        let leader = request.vote;
+        let arrived = TokioInstant::now();
         let heard = self.raft.with_raft_state(move |state| {
             *state.vote_ref() == leader && state.vote_last_modified().is_some_and(|heard| heard >= arrived)
         });
@@ -294,7 +296,8 @@ impl Service {
 
     /// Answers a peer's request for a pledge (a promise to join its new cluster). Saves a granted pledge to disk first.
     async fn pledge(&self, request: PledgeRequest) -> Answer<PledgeAnswer> {
-        let (record, own) = (Arc::clone(&self.record), self.discovery.own());
+        let record = Arc::clone(&self.record);
+        let own = self.discovery.own();
         let answered = threads::blocking(move || {
             let mut answer = None;
             let written = record.update(|binding| {

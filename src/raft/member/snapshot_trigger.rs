@@ -50,9 +50,11 @@ impl SnapshotTrigger {
     }
 
     async fn write_snapshots(&self) {
-        let (mut covered, mut made_at) = (0, Instant::now());
+        let mut covered = 0;
+        let mut made_at = Instant::now();
         loop {
-            let (written, status) = (self.log.bytes_written(), self.registry.snapshots.status());
+            let written = self.log.bytes_written();
+            let status = self.registry.snapshots.status();
             let is_wanted = status.is_damaged || status.postponed.is_some();
             if !is_wanted && !self.is_due(written - covered, made_at.elapsed()) {
                 sleep(CHECK_EVERY).await;
@@ -70,7 +72,8 @@ impl SnapshotTrigger {
     }
 
     fn is_due(&self, grown: u64, age: Duration) -> bool {
-        let (sizes, packs) = (self.sizes(), self.registry.pack_usage());
+        let sizes = self.sizes();
+        let packs = self.registry.pack_usage();
         let is_old = age >= AGE_MAX && grown + packs.obsolete() > 0;
         let is_due = sizes.is_snapshot_due(grown) || (sizes.has_checkpoints && (is_old || packs.needs_checkpoint()));
         is_due && self.registry.last_applied().is_some()
@@ -78,10 +81,12 @@ impl SnapshotTrigger {
 
     /// Returns when consensus has stopped.
     async fn purge_log(&self) -> Option<()> {
-        let (mut marks, mut asked) = (PurgeMarks::new(self.log.file_ends(), Instant::now()), None);
+        let mut marks = PurgeMarks::new(self.log.file_ends(), Instant::now());
+        let mut asked = None;
         loop {
             sleep(CHECK_EVERY).await;
-            let (sizes, Progress { last, snapshot, purged, slowest }) = (self.sizes(), self.progress());
+            let sizes = self.sizes();
+            let Progress { last, snapshot, purged, slowest } = self.progress();
             marks.note(last, self.log.bytes_written(), Instant::now());
             marks.forget(purged);
             let overdue = marks.leaving(sizes.kept_for_catching_up());

@@ -108,7 +108,8 @@ impl Leadership {
     /// Queries a voter's round-trip time to a majority. A voter on an older release rejects the request, so leadership
     /// is never moved to it to reduce latency.
     async fn offer_of(&self, node: NodeNumber) -> Option<(Duration, NodeNumber)> {
-        let (address, timeout) = (self.links.address_of(node, ""), self.timing.current().raft.request);
+        let address = self.links.address_of(node, "");
+        let timeout = self.timing.current().raft.request;
         match self.links.ask(&address, Some(node), PeerRequest::MajorityRoundTrip, timeout).await {
             Ok(PeerResponse::MajorityRoundTrip(Some(ms))) => Some((Duration::from_millis(ms), node)),
             _ => None,
@@ -145,7 +146,8 @@ impl Leadership {
 
     /// Returns whether another node has taken over in time.
     async fn try_transfer(&self, successor: NodeNumber) -> bool {
-        let (own, limit) = (*self.raft.node_id(), self.transfer_timeout());
+        let own = *self.raft.node_id();
+        let limit = self.transfer_timeout();
         if !matches!(timeout(limit, self.raft.trigger().transfer_leader(successor)).await, Ok(Ok(()))) {
             return false;
         }

@@ -92,7 +92,8 @@ impl Membership {
         leadership: Leadership,
         answered: Arc<Mutex<BTreeMap<NodeNumber, u64>>>,
     ) {
-        let (own, mut news) = (*self.raft.node_id(), self.raft.server_metrics());
+        let own = *self.raft.node_id();
+        let mut news = self.raft.server_metrics();
         let mut swaps = Swaps::new(own, self.settings.replace_after.max(DEAD_AFTER), Instant::now());
         let mut checks = tokio::time::interval(CHECK_EVERY);
         checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

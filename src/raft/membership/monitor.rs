@@ -87,8 +87,10 @@ impl MemberMonitor {
     /// Runs the polling loop. Never returns.
     pub(in crate::raft) async fn watch(self) {
         let mut refused = BTreeSet::new();
-        let (mut all_answered, mut unreported_since) = (false, None);
-        let (mut refusal, mut logged_leader) = (None, None);
+        let mut all_answered = false;
+        let mut unreported_since = None;
+        let mut refusal = None;
+        let mut logged_leader = None;
         let mut awaited = AwaitedVoters::default();
         // The nodes do not all search at the same members first.
         for turn in usize::from(self.own.node.to_le_bytes()[0]).. {
@@ -151,7 +153,8 @@ impl MemberMonitor {
     /// Returns the members to poll next, with those whose latency must be measured. A voter needs all latencies in case
     /// it is elected. A learner opens no connection for them, unless the application has asked.
     fn polled(&self, members: &BTreeMap<NodeNumber, Member>, polling: &Polling) -> BTreeMap<NodeNumber, Member> {
-        let (answered, now) = (self.applied.lock().clone(), Instant::now());
+        let answered = self.applied.lock().clone();
+        let now = Instant::now();
         let measures_all = polling.voters.contains(&self.own.node) || self.timing.latencies().is_wanted;
         let is_connected = |node| self.links.round_trip(&self.links.address_of(node, "")).is_some();
         let needs_sample = |node| {

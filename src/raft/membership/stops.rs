@@ -39,9 +39,11 @@ mod tests {
 
     #[test]
     fn only_time_or_a_later_member_makes_a_stopped_one_replaceable() {
-        let (mut stops, began) = (Stops::default(), Instant::now());
+        let mut stops = Stops::default();
+        let began = Instant::now();
         let mut at = |second, members: NodeNumber, stopped: &[NodeNumber]| {
-            let (members, stopped) = ((0..members).collect(), stopped.iter().copied().collect());
+            let members = (0..members).collect();
+            let stopped = stopped.iter().copied().collect();
             let now = began + Duration::from_secs(second);
             stops.replaceable(&members, &stopped, Duration::from_secs(30), now).into_iter().collect::<Vec<_>>()
         };

@@ -96,7 +96,8 @@ mod tests {
         let began = Instant::now();
         let mut swaps = Swaps::new(own, Duration::from_secs(30), began);
         for (second, voters, running) in moments {
-            let (members, running) = ((0..4).collect(), running.iter().copied().collect());
+            let members = (0..4).collect();
+            let running = running.iter().copied().collect();
             swaps.observe(
                 &Observation { members, voters: (*voters).into(), running },
                 began + Duration::from_secs(*second),

@@ -39,7 +39,8 @@ impl Acknowledged {
         requests: impl Stream<Item = Request> + Send + 'static,
         replicate: impl FnOnce(BoxStream<'static, Request>) -> BoxStream<'static, Item>,
     ) -> BoxStream<'static, Item> {
-        let (acknowledged, vote) = (self.clone(), Arc::new(OnceLock::new()));
+        let acknowledged = self.clone();
+        let vote = Arc::new(OnceLock::new());
         let sent = Arc::clone(&vote);
         let answers = replicate(requests.inspect(move |request| _ = sent.set(request.vote)).boxed());
         let check = move |answer: Item| {
@@ -82,7 +83,8 @@ mod tests {
 
     #[test]
     fn acknowledged_index_is_tracked_per_follower_and_per_term() {
-        let (first, second) = (Vote::new_committed(1, 1), Vote::new_committed(3, 1));
+        let first = Vote::new_committed(1, 1);
+        let second = Vote::new_committed(3, 1);
         let id = |index| LogId::new(first.leader_id, index);
         let acknowledged = Acknowledged::default();
         acknowledged.record(2, first, Some(id(7)));

@@ -272,7 +272,8 @@ impl Links {
     fn peer(&self, address: &str) -> Result<Peer, QuicError> {
         let endpoint = self.shared.endpoint.read();
         let Some(endpoint) = &*endpoint else {
-            let (address, reason) = (address.to_owned(), "this node has stopped".to_owned());
+            let address = address.to_owned();
+            let reason = "this node has stopped".to_owned();
             return Err(QuicError::Unreachable { address, reason });
         };
         let mut peers = self.shared.peers.lock();

@@ -77,7 +77,9 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
     type Network = NodeClient;
 
     async fn new_client(&mut self, target: NodeNumber, node: &Member) -> NodeClient {
-        let (links, timing, address) = (self.links.clone(), self.timing.clone(), node.addr.clone());
+        let links = self.links.clone();
+        let timing = self.timing.clone();
+        let address = node.addr.clone();
         NodeClient {
             links,
             registry: self.registry.clone(),
@@ -154,7 +156,8 @@ fn rpc_error(error: &LinkError) -> RPCError<TypeConfig> {
 impl NetBackoff<TypeConfig> for NodeClient {
     /// The delay doubles, but not while the follower is offline: a quorum may depend on its return.
     fn backoff(&self) -> Option<Backoff> {
-        let (is_offline, mut delay) = (Arc::clone(&self.is_offline), Duration::ZERO);
+        let is_offline = Arc::clone(&self.is_offline);
+        let mut delay = Duration::ZERO;
         Some(Backoff::new(iter::repeat_with(move || {
             let longest = if is_offline.load(Ordering::Relaxed) { BACKOFF_MIN } else { BACKOFF_MAX };
             delay = (delay * 2).clamp(BACKOFF_MIN, longest);
@@ -217,7 +220,9 @@ impl NetStreamAppend<TypeConfig> for NodeClient {
                 first = Some(request);
             }
             let input = stream::iter(first).chain(input);
-            let (links, timing, target) = (self.links.clone(), self.timing.clone(), self.target);
+            let links = self.links.clone();
+            let timing = self.timing.clone();
+            let target = self.target;
             let opened = self.links.open(&self.address(), self.target, StreamKind::Append, option.hard_ttl()).await;
             self.is_offline.store(opened.is_err(), Ordering::Relaxed);
             let streams = opened.map_err(|error| rpc_error(&error))?;
@@ -272,7 +277,9 @@ impl NetSnapshot<TypeConfig> for NodeClient {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let (links, registry, target) = (&self.links, &self.registry, self.target);
+        let links = &self.links;
+        let registry = &self.registry;
+        let target = self.target;
         let sender = SnapshotSender { links, registry, target, address: self.address(), step_max: self.snapshot_time };
         let sent = tokio::select! {
             closed = cancel => return Err(closed.into()),

@@ -45,7 +45,8 @@ impl SnapshotSender<'_> {
     pub(super) async fn send(&self, vote: Vote, state: StateView) -> Sent {
         // Preparing a snapshot encodes all records, which a dead member must not cause again and again.
         self.links.ask(&self.address, Some(self.target), PeerRequest::Status, self.step_max).await?;
-        let (sending, meta) = (self.links.begin_snapshot(), state.meta());
+        let sending = self.links.begin_snapshot();
+        let meta = state.meta();
         let steps = u32::try_from(1 + state.registry.room_count() / ROOMS_PER_TIMEOUT).unwrap_or(u32::MAX);
         let snapshot = OutgoingSnapshot::new(self.registry, state).await?;
         let length = snapshot.length();
@@ -87,7 +88,8 @@ pub(in crate::raft) async fn receive_snapshot(
         if meta.last_log_id.is_some_and(|last| last.leader_id > vote.leader_id) {
             return Err(invalid("it has entries from after the leader's term"));
         }
-        let (mut incoming, mut received) = (IncomingSnapshot::new(registry, length).await?, 0);
+        let mut incoming = IncomingSnapshot::new(registry, length).await?;
+        let mut received = 0;
         while received < length {
             let Ok(Some(chunk)) = read_frame(stream, FRAME_BYTES_MAX).await else {
                 threads::drop_elsewhere(incoming).await;

@@ -37,7 +37,8 @@ pub(in crate::raft) struct QuotaKeeper {
 impl QuotaKeeper {
     /// Revises the quota periodically, and when the leader or the membership changes. Returns when consensus stops.
     pub(in crate::raft) async fn run(self) {
-        let (mut plan, mut changes) = (QuotaPlan::default(), self.node.raft().server_metrics());
+        let mut plan = QuotaPlan::default();
+        let mut changes = self.node.raft().server_metrics();
         loop {
             let has_format = self.node.registry().read(Registry::format) >= Format::Eighth;
             if has_format && self.leader.term().is_some() {

@@ -63,7 +63,8 @@ impl SpaceMeter {
 
     /// Repeats the measurement. Never returns.
     pub(in crate::raft) async fn run(self: Arc<Self>) {
-        let (mut level, mut was_disk_small) = (StoreLevel::Ample, false);
+        let mut level = StoreLevel::Ample;
+        let mut was_disk_small = false;
         loop {
             sleep(PERIOD).await;
             self.measure().await;
@@ -140,7 +141,8 @@ impl SpaceMeter {
     async fn measure(&self) {
         let Some(data_dir) = self.data_dir.clone() else { return };
         let recent = self.latest.lock().clone().filter(|(at, _)| at.elapsed() < LISTING_PERIOD);
-        let (known_free, log_bytes) = (recent.map(|(_, disk)| disk.free_bytes), self.log_bytes);
+        let known_free = recent.map(|(_, disk)| disk.free_bytes);
+        let log_bytes = self.log_bytes;
         let measured = threads::blocking(move || measure_change(&data_dir, known_free, log_bytes)).await;
         match measured.unwrap_or_else(|error| Err(io::Error::other(error))) {
             Ok(Some(disk)) => *self.latest.lock() = Some((Instant::now(), disk)),
@@ -156,7 +158,8 @@ fn measure_change(data_dir: &Path, known_free: Option<u64>, log_bytes: u64) -> i
     if known_free.is_some_and(|known| known.abs_diff(free_bytes) <= known / 100) {
         return Ok(None);
     }
-    let (own_bytes, id) = (disk::own_bytes(data_dir)?, platform::files::disk_id(data_dir));
+    let own_bytes = disk::own_bytes(data_dir)?;
+    let id = platform::files::disk_id(data_dir);
     // If files were written or deleted during the listing, the two figures do not add up. The next attempt may succeed.
     let drift = platform::files::free_bytes(data_dir)?.abs_diff(free_bytes);
     let is_usable = known_free.is_none() || drift <= free_bytes.saturating_add(own_bytes) / 100;

@@ -42,7 +42,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn saves_wait_only_if_little_space_is_free() {
         for (free_mb, seconds) in [(10_000, 0), (160, 9), (0, 94)] {
-            let (pacer, began) = (Pacer::default(), Instant::now());
+            let pacer = Pacer::default();
+            let began = Instant::now();
             for _ in 0..100 {
                 pacer.wait(1_000_000, || free_mb * 1_000_000).await;
             }

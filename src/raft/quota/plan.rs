@@ -174,7 +174,9 @@ mod tests {
 
     /// Plays a round each second for ten minutes. Returns the second and the megabytes of each log entry.
     fn entries(stored: u64, members_at: impl Fn(u64) -> Vec<MemberSpace>) -> Vec<(u64, u64)> {
-        let (mut plan, mut logged, start) = (QuotaPlan::default(), None, Instant::now());
+        let mut plan = QuotaPlan::default();
+        let mut logged = None;
+        let start = Instant::now();
         let round = |second| {
             let next = plan.next(&members_at(second), logged, stored * MB, start + Duration::from_secs(second));
             (std::mem::replace(&mut logged, next) != next).then(|| (second, next.map_or(0, |quota| quota.bytes / MB)))

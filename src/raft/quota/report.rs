@@ -55,7 +55,8 @@ impl DiskSpace {
 
     /// Returns the space for this member's files. Those of the `others` that are on the same disk get equal shares.
     fn share(&self, others: &[&Self]) -> u64 {
-        let (mut total, mut members) = (self.free_bytes.saturating_add(self.own_bytes), 1);
+        let mut total = self.free_bytes.saturating_add(self.own_bytes);
+        let mut members = 1;
         for other in others.iter().filter(|other| self.id.is_some() && other.id == self.id) {
             (total, members) = (total.saturating_add(other.own_bytes), members + 1);
         }

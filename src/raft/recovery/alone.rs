@@ -164,7 +164,8 @@ async fn end(storage: &Storage) -> Result<(NodeNumber, End), RecoveryError> {
         return refuse("its node is not a member of a cluster: there is nothing to recover");
     }
     let read = |error| StorageError::io("read", storage.data_dir(), &error);
-    let (mut registry, applied) = (storage.registry().view(), storage.registry().applied());
+    let mut registry = storage.registry().view();
+    let applied = storage.registry().applied();
     let mut members: BTreeMap<_, _> = applied.membership.nodes().map(|(node, member)| (*node, member.clone())).gather();
     let mut last = applied.last_applied;
     let mut log = storage.log();

@@ -45,7 +45,8 @@ pub(in crate::raft) fn stream(
     skips_damaged: bool,
     wall_ms_of: impl FnOnce(u64) -> u64,
 ) -> mpsc::Receiver<io::Result<Bytes>> {
-    let (shared, mut view) = (shared.clone(), shared.state());
+    let shared = shared.clone();
+    let mut view = shared.state();
     let as_of = wall_ms_of(view.registry.now_ms());
     pieces_of(|pieces| async move {
         let shifted = threads::blocking(move || {

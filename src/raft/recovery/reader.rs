@@ -22,7 +22,8 @@ pub(crate) fn verify_open_backup(mut backup: &File) -> io::Result<VerifiedBackup
 
 /// Verifies a whole backup, and returns the first of these rooms that it has, with its encoded snapshot. Blocks on I/O.
 pub(crate) fn backup_room(mut backup: impl Read, room_ids: &[RoomId]) -> io::Result<Option<(RoomRegistration, Bytes)>> {
-    let (mut collected, mut snapshots) = (Collected::default(), Vec::new());
+    let mut collected = Collected::default();
+    let mut snapshots = Vec::new();
     read_items(&mut backup, &mut |item| {
         if let SnapshotItem::RoomBytes { room_id, bytes, .. } = &item
             && room_ids.contains(room_id)

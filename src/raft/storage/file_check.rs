@@ -61,7 +61,9 @@ enum Expected {
 impl FileCheck {
     /// Does no I/O, and does not keep the directory locked.
     pub fn new(storage: &Storage) -> Self {
-        let (node, log, registry) = (storage.identity().node_id, storage.log(), storage.registry().clone());
+        let node = storage.identity().node_id;
+        let log = storage.log();
+        let registry = storage.registry().clone();
         Self { node, log, registry, open_files: BTreeMap::new(), had_binding: false }
     }
 
@@ -105,7 +107,9 @@ impl FileCheck {
     /// Verifies the checksums of the log, for the next [`fault`](Self::fault). Blocks on I/O.
     pub fn read_log(&mut self) {
         for path in self.log_files() {
-            if let (Some(file), Ok(content)) = (self.open_files.get_mut(&path), fs::read(&path)) {
+            if let Some(file) = self.open_files.get_mut(&path)
+                && let Ok(content) = fs::read(&path)
+            {
                 // The library may panic on a damaged file.
                 file.is_damaged = std::panic::catch_unwind(|| has_damage(&content)).unwrap_or(true);
             }
@@ -142,7 +146,8 @@ impl FileCheck {
                 require(identity.node_id == self.node, "it belongs to another node")
             }
             Expected::Open => {
-                let (id, length) = (file_id(&metadata), metadata.len());
+                let id = file_id(&metadata);
+                let length = metadata.len();
                 let seen = self.open_files.entry(path.to_owned()).or_insert(OpenFile { id, length, is_damaged: false });
                 require(seen.id == id, "it was replaced")?;
                 require(seen.length <= length, "it was shortened")?;

@@ -263,7 +263,8 @@ pub(in crate::raft) fn lock(data_dir: &Path) -> Result<File, StorageError> {
 fn check_identity(data_dir: &Path, known: Option<Identity>, log: &LogStore) -> Result<Identity, StorageError> {
     let pristine = log.is_pristine();
     let garbled = |path: &str, detail: &str| {
-        let (path, detail) = (data_dir.join(path), detail.to_owned());
+        let path = data_dir.join(path);
+        let detail = detail.to_owned();
         Err(StorageError::Damaged { path, detail })
     };
     let identity = match known {

@@ -92,7 +92,8 @@ impl Rejection {
     /// caller must hold the directory's lock. Blocks on I/O.
     pub(in crate::raft) fn set_aside(&self, data_dir: &Path) -> io::Result<PathBuf> {
         let name = format!("outdated-{:016x}", self.node);
-        let (mut target, mut number) = (data_dir.join(&name), 1);
+        let mut target = data_dir.join(&name);
+        let mut number = 1;
         // Pick an unused directory name: files of the same node may have been set aside before.
         while NODE_FILES.iter().any(|file| target.join(file).exists() && data_dir.join(file).exists()) {
             number += 1;
@@ -108,7 +109,8 @@ impl Rejection {
 
     /// Returns the cause and the remedy, for operators.
     pub(in crate::raft) fn message(&self, data_dir: &Path) -> String {
-        let (path, cause) = (data_dir.display(), &self.cause);
+        let path = data_dir.display();
+        let cause = &self.cause;
         if cause.is_copy() {
             return format!(
                 "{cause}. This one came second and is refused: move {path} away or give an empty --data-dir, and it joins as a \
@@ -140,7 +142,8 @@ mod tests {
     #[test]
     fn moving_outdated_files_is_resumable_and_never_overwrites() {
         let directory = tempfile::tempdir().unwrap();
-        let (data_dir, rejection) = (directory.path(), rejection());
+        let data_dir = directory.path();
+        let rejection = rejection();
         fill(data_dir, rejection.cluster_id, "first");
         let first = rejection.set_aside(data_dir).unwrap();
         assert!(!rejection.applies_to(data_dir).unwrap());

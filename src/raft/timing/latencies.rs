@@ -94,7 +94,8 @@ mod tests {
 
     #[test]
     fn round_trip_estimate_ignores_latency_spikes() {
-        let (mut latencies, now) = (Latencies::default(), Instant::now());
+        let mut latencies = Latencies::default();
+        let now = Instant::now();
         let seen = [450, 1, 800, 150, 160, 2].map(|sample| {
             latencies.record(2, MS(sample), now);
             latencies.round_trip(2)
@@ -114,7 +115,9 @@ mod tests {
 
     #[test]
     fn silent_voter_is_ignored_for_quorum_latency_and_later_forgotten() {
-        let (mut latencies, now, voters) = (Latencies::default(), Instant::now(), [1, 2, 3].into());
+        let mut latencies = Latencies::default();
+        let now = Instant::now();
+        let voters = [1, 2, 3].into();
         for _ in 0..SAMPLES {
             latencies.record(2, MS(1), now);
             latencies.record(3, MS(200), now);

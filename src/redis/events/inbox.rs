@@ -139,7 +139,8 @@ fn is_of_server(kind: &EventKind) -> bool {
 }
 
 fn claim_request() -> DistributedEvent {
-    let (kind, payload) = (EventKind::from_name(CLAIM_REQUEST), EventPayload::None);
+    let kind = EventKind::from_name(CLAIM_REQUEST);
+    let payload = EventPayload::None;
     DistributedEvent { kind, server_id: None, room_id: None, payload, timestamp: 0, revision: None }
 }
 

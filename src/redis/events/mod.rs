@@ -62,7 +62,8 @@ type MarkerWaiters = Arc<Mutex<BTreeMap<String, oneshot::Sender<()>>>>;
 impl Bus {
     /// Subscribes; returns once the subscription is active.
     pub(super) async fn open(core: Arc<Core>) -> AdapterResult<Self> {
-        let (own_channel, waiting) = (core.channels.messages.clone(), MarkerWaiters::default());
+        let own_channel = core.channels.messages.clone();
+        let waiting = MarkerWaiters::default();
         let (requests_for_all, requests) = mpsc::unbounded_channel();
         let deadline = Instant::now() + core.options.call_max;
         let mut listener = Listener {
@@ -228,7 +229,8 @@ impl Listener {
     async fn adjust(&mut self, subscription: &mut Subscription) -> RedisResult<()> {
         let had_legacy = std::mem::replace(&mut self.has_legacy, self.core.census().has_legacy());
         let needs_all = self.needs_all();
-        let (inbox, channel) = (&self.core.inbox, &self.core.channels.all);
+        let inbox = &self.core.inbox;
+        let channel = &self.core.channels.all;
         if had_legacy != self.has_legacy {
             inbox.invalidate();
         }
@@ -247,7 +249,8 @@ impl Listener {
     }
 
     async fn receive(&self, message: &Msg) {
-        let (payload, channels) = (message.get_payload_bytes(), &self.core.channels);
+        let payload = message.get_payload_bytes();
+        let channels = &self.core.channels;
         if payload.starts_with(MARKER.as_bytes()) {
             let waiting = std::str::from_utf8(payload).ok().and_then(|name| self.waiting.lock().remove(name));
             if let Some(waiting) = waiting {

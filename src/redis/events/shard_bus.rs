@@ -36,7 +36,8 @@ pub(in crate::redis) struct ShardBus {
 impl ShardBus {
     pub(in crate::redis) fn start(core: Arc<Core>, access: Arc<Access>) -> Self {
         let (requests, received) = mpsc::unbounded_channel();
-        let (wanted, masters) = (BTreeSet::new(), BTreeMap::new());
+        let wanted = BTreeSet::new();
+        let masters = BTreeMap::new();
         let listener = Listener { core, access: Arc::clone(&access), wanted, masters, turn: 0 };
         Self { requests, access, _task: AbortOnDropHandle::new(spawn(listener.run(received))) }
     }
@@ -172,7 +173,8 @@ impl Listener {
 
     async fn connect(&self, node: ConnectionInfo) -> RedisResult<Master> {
         let lost = CancellationToken::new();
-        let (core, ended) = (Arc::clone(&self.core), lost.clone());
+        let core = Arc::clone(&self.core);
+        let ended = lost.clone();
         let receive = move |push: PushInfo| {
             // Redis unsubscribes a client when the slot moves to another node.
             if matches!(push.kind, PushKind::Disconnection | PushKind::SUnsubscribe) {

@@ -56,7 +56,8 @@ impl Core {
     /// Adds the estimates for the servers that `call` may give a room.
     pub(in crate::redis) fn add_estimates(&self, shard: &ShardName, call: &mut Arguments) {
         let Some(scarce) = scarce_places(call) else { return };
-        let (estimates, now) = (self.cache.estimates.lock(), Instant::now());
+        let estimates = self.cache.estimates.lock();
+        let now = Instant::now();
         let servers = candidates(call).chain(caller(call));
         let known: Arguments = servers
             .filter_map(|id| Some((id.to_owned(), estimates.rooms_outside(shard, id, scarce, now)?.into())))
@@ -74,7 +75,8 @@ impl Core {
         let mut counted = call.clone();
         let Some((scarce, owner)) = scarce_places(call).zip(caller(call)) else { return Ok(counted) };
         let is_due = {
-            let (mut estimates, now) = (self.cache.estimates.lock(), Instant::now());
+            let mut estimates = self.cache.estimates.lock();
+            let now = Instant::now();
             estimates.begin_renewal(owner, now) || estimates.rooms_outside(shard, owner, scarce, now).is_none()
         };
         if is_due {
@@ -92,7 +94,8 @@ impl Core {
         }
         rooms.insert(shard.clone(), rooms_here);
         let capacity = parsed(&server.fields, "capacity")?;
-        let (mut estimates, now) = (self.cache.estimates.lock(), Instant::now());
+        let mut estimates = self.cache.estimates.lock();
+        let now = Instant::now();
         estimates.note(server.server_id.as_str(), capacity, rooms, now);
         Ok(estimates.rooms_outside(shard, server.server_id.as_str(), scarce, now).is_some())
     }
@@ -169,7 +172,8 @@ impl Core {
 
     /// Counts the servers' rooms up to and including a new one. A new room's epoch gives its creation order.
     async fn rooms_up_to(&self, room: &RoomRegistration, servers: &[Presence]) -> AdapterResult<u64> {
-        let (mut reads, number) = (Vec::new(), number(room.epoch.0));
+        let mut reads = Vec::new();
+        let number = number(room.epoch.0);
         for server in servers {
             let call = arguments!({ "op": "older", "registration": server.registration, "number": number });
             for shard in &server.shards {

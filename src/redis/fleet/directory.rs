@@ -32,7 +32,9 @@ pub(in crate::redis) struct ServerRecord {
 impl ServerRecord {
     pub(in crate::redis) fn read(answer: &mut Answer) -> AdapterResult<Self> {
         let mut record = answer.list()?;
-        let (server_id, fields, shards) = (record.text()?, record.fields()?, record.texts()?);
+        let server_id = record.text()?;
+        let fields = record.fields()?;
+        let shards = record.texts()?;
         Ok(Self { server_id: server_id.parse()?, fields, shards: stored(&shards) })
     }
 
@@ -99,7 +101,9 @@ impl List {
         }
         for record in answer.list()?.each(ServerRecord::read)? {
             let server = records::server(record.server_id.as_str(), &record.fields)?;
-            if let (ServerStatus::Online, Err(position)) = (server.status, self.position(&record.server_id)) {
+            if server.status == ServerStatus::Online
+                && let Err(position) = self.position(&record.server_id)
+            {
                 Arc::make_mut(&mut self.servers).insert(position, server);
                 self.recount(&record.server_id);
             }
@@ -113,8 +117,10 @@ impl List {
 
     /// Applies a shard's reply to the `loads` operation.
     pub(super) fn apply_loads(&mut self, shard: ShardName, answer: &mut Answer) -> AdapterResult<()> {
-        let (since, lines) = (answer.number()?, answer.texts()?);
-        let (loads, mut changed) = (self.shards.entry(shard).or_default(), Vec::new());
+        let since = answer.number()?;
+        let lines = answer.texts()?;
+        let loads = self.shards.entry(shard).or_default();
+        let mut changed = Vec::new();
         for line in lines {
             let damaged = || AdapterError::Damaged(format!("a server's load in Redis is {line:?}"));
             let (server_id, epoch, counts) = parse_load(&line).ok_or_else(damaged)?;

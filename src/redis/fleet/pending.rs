@@ -109,7 +109,8 @@ impl Core {
         if !announces {
             return Ok(());
         }
-        let (epoch, version) = (field(&record, "epoch")?, field(&record, "version")?);
+        let epoch = field(&record, "epoch")?;
+        let version = field(&record, "version")?;
         let done = arguments!({ "op": "copied", "caller": work.server, "epoch": epoch, "version": version });
         self.servers_call(&done).await.map(|_| ())
     }

@@ -41,13 +41,15 @@ const RECORD_AGE: Duration = Duration::from_secs(5);
 impl Core {
     /// Returns the servers that are online.
     pub(in crate::redis) async fn routing_list(&self, freshness: Freshness) -> AdapterResult<ServerList> {
-        let (census, clock) = (self.census(), Clock::system());
+        let census = self.census();
+        let clock = Clock::system();
         if census.has_legacy() {
             return self.online_servers(Consistency::Local).await.map(Arc::new);
         }
         let asked_at = clock.boot();
         let mut list = self.directory.list.lock().await;
-        let (gaps, server_changes) = (self.inbox.gaps(), self.inbox.server_changes());
+        let gaps = self.inbox.gaps();
+        let server_changes = self.inbox.server_changes();
         if list.gaps != gaps {
             // Add jitter: after a Redis failover, all servers would otherwise reload at once.
             let delay = census.reload_delay_max().mul_f64(rand::random());
@@ -100,7 +102,8 @@ impl Core {
         &self,
         server_id: &ServerId,
     ) -> AdapterResult<Option<ServerRegistration>> {
-        let (now, server_changes) = (Clock::system().boot(), self.inbox.server_changes());
+        let now = Clock::system().boot();
+        let server_changes = self.inbox.server_changes();
         {
             let mut cached = self.directory.records.lock();
             if cached.server_changes != server_changes || now.saturating_sub(cached.begun_at) > RECORD_AGE {

@@ -54,7 +54,10 @@ pub(in crate::redis) struct Counts {
 impl Counts {
     pub(in crate::redis) fn read(answer: &mut Answer) -> AdapterResult<Self> {
         let mut part = answer.list()?;
-        let (rooms, seats, players, offered) = (part.number()?, part.number()?, part.number()?, part.number()?);
+        let rooms = part.number()?;
+        let seats = part.number()?;
+        let players = part.number()?;
+        let offered = part.number()?;
         Ok(Self { rooms, seats, players, offered })
     }
 

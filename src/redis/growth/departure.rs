@@ -36,8 +36,10 @@ impl Departure {
     /// Reads the departure that is the rest of `answer`, if there is one.
     pub(super) fn read(from: &ShardName, mut answer: Answer) -> AdapterResult<Option<Self>> {
         let Ok(number) = answer.text()?.parse() else { return Ok(None) };
-        let (room_id, to) = (RoomId::new(answer.text()?)?, ShardName::stored(&answer.text()?));
-        let (record, snapshot) = (answer.text()?, answer.bytes()?.unwrap_or_default());
+        let room_id = RoomId::new(answer.text()?)?;
+        let to = ShardName::stored(&answer.text()?);
+        let record = answer.text()?;
+        let snapshot = answer.bytes()?.unwrap_or_default();
         Ok(Some(Self { number, room_id, from: from.clone(), to, record, snapshot }))
     }
 }
@@ -98,7 +100,8 @@ impl Core {
     /// Returns a field of a shard's `growth` once its replicas have it. `None` without a cluster, where the steps of a
     /// move are replicated in their order.
     async fn replicated(&self, shard: &ShardName, field: &str, patience: Duration) -> AdapterResult<Option<u64>> {
-        let (base, args) = (shard_base(&self.options.prefix, shard), [field.as_bytes().to_vec()]);
+        let base = shard_base(&self.options.prefix, shard);
+        let args = [field.as_bytes().to_vec()];
         let value = self.link()?.replicated(&scripts::REPLICATION, &base, &args, patience).await;
         value.map_err(|error| AdapterError::Unavailable(format!("waiting for the replicas of {shard}: {error}")))
     }

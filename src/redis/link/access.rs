@@ -61,7 +61,8 @@ impl fmt::Debug for Access {
 
 impl Access {
     pub(in crate::redis) fn sentinel_problem(&self) -> Option<String> {
-        let (silent, all) = (self.silent_sentinels.lock().len(), self.endpoints.len());
+        let silent = self.silent_sentinels.lock().len();
+        let all = self.endpoints.len();
         (2 * silent > all)
             .then(|| format!("{silent} of {all} Sentinels do not name the master, so Redis cannot fail over"))
     }
@@ -214,7 +215,8 @@ impl Access {
 
     /// Builds the endpoint of a discovered node with the credentials and TLS settings of the first URL.
     pub(super) fn endpoint_at(&self, address: &NodeAddress) -> ConnectionInfo {
-        let (host, port) = (address.host().to_owned(), address.port());
+        let host = address.host().to_owned();
+        let port = address.port();
         // In a list of Sentinel URLs, often only the last one has the database number.
         let database = self.endpoints.iter().map(|endpoint| endpoint.redis_settings().db()).find(|&number| number != 0);
         let settings = self.endpoints[0].redis_settings().clone().set_db(database.unwrap_or_default());

@@ -55,7 +55,8 @@ pub(super) async fn discover(access: &Access) -> Result<Topology, Failure> {
 /// Any address may have passed to another cluster. Only if the known cluster answers nowhere does it count as replaced by
 /// the one behind the URLs.
 pub(super) async fn rediscover(access: &Access, known: &NodeIds) -> Result<Topology, Failure> {
-    let (has_answered, replacement) = (&AtomicBool::new(false), &OnceLock::new());
+    let has_answered = &AtomicBool::new(false);
+    let replacement = &OnceLock::new();
     let ask_known = |seed, is_url: bool| async move {
         let (topology, mut connection) = ask(access, seed).await?;
         let is_known = known.is_empty() || !known.is_disjoint(&topology.node_ids);
@@ -134,7 +135,8 @@ fn topology_in(slots: &[Vec<Value>], asked: &ConnectionInfo) -> Topology {
     let mut topology = Topology::default();
     for range in slots {
         let [Value::Int(first), Value::Int(last), master, replicas @ ..] = &range[..] else { continue };
-        let (Ok(first), Ok(last)) = (u16::try_from(*first), u16::try_from(*last)) else { continue };
+        let Ok(first) = u16::try_from(*first) else { continue };
+        let Ok(last) = u16::try_from(*last) else { continue };
         topology.node_ids.extend(replicas.iter().chain([master]).filter_map(id_in));
         topology.members.extend(replicas.iter().filter_map(|node| Some((address_in(node, asked)?, Role::Replica))));
         if let Some(master) = address_in(master, asked) {

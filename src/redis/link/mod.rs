@@ -162,8 +162,8 @@ impl Link {
         patience: Duration,
     ) -> RedisResult<Option<u64>> {
         let Some(router) = self.inner.calls.router() else { return Ok(None) };
-        let (call, patience) =
-            (script_call("EVAL", &script.code, base, args), patience.min(self.inner.access.attempt * 4 / 5));
+        let call = script_call("EVAL", &script.code, base, args);
+        let patience = patience.min(self.inner.access.attempt * 4 / 5);
         replicas::write_and_wait(&router, base, &call, patience).await.map(Some)
     }
 

@@ -98,7 +98,8 @@ impl Node {
             return Ok(spare);
         }
         let opened = self.runtime.spawn({
-            let (access, address) = (Arc::clone(&self.access), self.address.clone());
+            let access = Arc::clone(&self.access);
+            let address = self.address.clone();
             boxed(async move { open(&access, &address).await })
         });
         opened.await.map_err(|_| no_response())?.map_err(|failure| not_sent(failure.problem()))
@@ -118,7 +119,9 @@ impl Node {
 
     /// Connects in a task of its own, since a caller may be dropped or not polled while others wait.
     fn connect(&self, is_retry: bool) -> Connecting {
-        let (access, address, state) = (Arc::clone(&self.access), self.address.clone(), Arc::clone(&self.state));
+        let access = Arc::clone(&self.access);
+        let address = self.address.clone();
+        let state = Arc::clone(&self.state);
         let task = self.runtime.spawn(boxed(async move {
             if is_retry {
                 sleep(RECONNECT_PAUSE).await;

@@ -13,13 +13,15 @@ pub(super) async fn write_and_wait(router: &Router, key: &str, write: &Cmd, pati
     let master = router.master(slot)?;
     // `WAIT` blocks its connection, and covers no write that came by another.
     let mut connection = master.take_spare().await?;
-    let (mut second, mut third) = (connection.clone(), connection.clone());
+    let mut second = connection.clone();
+    let mut third = connection.clone();
     let (reply, listed, online) = tokio::join!(
         write.query_async(&mut connection),
         listed_replicas(&mut second, slot),
         online_replicas(&mut third)
     );
-    let (reply, replicas) = (reply?, listed?.max(online));
+    let reply = reply?;
+    let replicas = listed?.max(online);
     let confirmed: usize = match replicas {
         0 => 0,
         _ => redis::cmd("WAIT").arg(replicas).arg(millis(patience).max(1)).query_async(&mut connection).await?,

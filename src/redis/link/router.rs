@@ -90,7 +90,8 @@ impl Router {
 
     /// Whether the slot of `key` has been moving, or without a working master, for some time.
     pub(super) fn is_stalled(&self, key: &str) -> bool {
-        let (slot, table) = (Slot::for_key(key), self.table.lock());
+        let slot = Slot::for_key(key);
+        let table = self.table.lock();
         let refused = table.refusals.get(&slot).filter(|refusals| refusals.are_recent()).map(|refusals| refusals.first);
         table.masters.get(&slot).is_none_or(|master| {
             master.down_since().into_iter().chain(refused).any(|since| since.elapsed() >= STALLED_AFTER)
@@ -157,7 +158,8 @@ impl Router {
 
     /// Replaces the map of slots. Nodes that remain keep their connections, unless they contradict it.
     fn adopt(&self, topology: &Topology) {
-        let (mut nodes, mut masters) = (BTreeMap::new(), HashMap::new());
+        let mut nodes = BTreeMap::new();
+        let mut masters = HashMap::new();
         for (address, role) in &topology.members {
             nodes.insert(address.clone(), (self.node(address), *role));
         }

@@ -50,7 +50,8 @@ impl Sentinels {
     /// Finds the master, and keeps the connection `calls` pointed at the current master until the runtime ends.
     pub(in crate::redis) async fn start(mut self, calls: SharedConnection, runtime: &Handle) -> Result<(), Failure> {
         let start = async move {
-            let (access, name) = (&*self.access, &self.master_name);
+            let access = &*self.access;
+            let name = &self.master_name;
             let replies = join_all(self.members.iter_mut().map(|sentinel| sentinel.ask(access, name))).await;
             let latest = replies.iter().map(|reply| reply.as_ref().ok().cloned()).collect();
             let adopted = newest(replies)?;

@@ -57,7 +57,8 @@ impl Core {
 
     /// Returns the shard that has the room, or else the one that would get it. It may have ended in any of `shards`.
     async fn find_remains(&self, lost: &LostRoom, shards: &[ShardName]) -> AdapterResult<(ShardName, Remains)> {
-        let (room_id, room_type) = (&lost.snapshot.room_id, &lost.record.room_type);
+        let room_id = &lost.snapshot.room_id;
+        let room_type = &lost.record.room_type;
         let named = self.shard_of(room_id).await?.filter(|shard| shard.is_of_type(room_type));
         let likely = named.unwrap_or_else(|| ShardName::of_single(room_type, room_id, self.shard_count()));
         let mut remains = self.remains_in(&likely, lost).await?;
@@ -107,7 +108,8 @@ impl Core {
 
 /// The shards in which a room with this id and type can have been, under this or any lower shard count.
 fn possible_shards(lost: &LostRoom, count: u32) -> Vec<ShardName> {
-    let (room_id, room_type) = (&lost.snapshot.room_id, &lost.record.room_type);
+    let room_id = &lost.snapshot.room_id;
+    let room_type = &lost.record.room_type;
     if let Some(shard) = ShardName::in_room_id(room_id) {
         return vec![shard];
     }

@@ -17,7 +17,8 @@ impl EncodedCall {
         arguments: impl Iterator<Item = (&'a String, &'a Value)>,
         attachment: &[u8],
     ) -> serde_json::Result<Self> {
-        let (mut text, mut members) = (Vec::with_capacity(512), Vec::with_capacity(arguments.size_hint().0));
+        let mut text = Vec::with_capacity(512);
+        let mut members = Vec::with_capacity(arguments.size_hint().0);
         for (name, value) in arguments {
             let start = text.len();
             serde_json::to_writer(&mut text, name)?;

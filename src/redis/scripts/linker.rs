@@ -20,7 +20,8 @@ struct Branch<'a> {
 pub(super) fn link(source: &str) -> String {
     let statements = statements(source);
     let mut kept = vec![Vec::new(); statements.len()];
-    let (mut used, mut branches) = (HashSet::new(), Vec::<Branch>::new());
+    let mut used = HashSet::new();
+    let mut branches = Vec::<Branch>::new();
     // A definition precedes its uses, so one backward pass finds them all.
     for (position, lines) in statements.iter().enumerate().rev() {
         let names = defined_names(lines[0]);
@@ -94,7 +95,8 @@ mod tests {
 
     #[test]
     fn functions_move_into_a_rare_caller() {
-        let (head, rest) = ("local function once() -- rare\n", "  add()\nend\nonce()");
+        let head = "local function once() -- rare\n";
+        let rest = "  add()\nend\nonce()";
         assert_eq!(link(&format!("{STATE}{ADD}{head}{rest}")), format!("{STATE}{head}{ADD}{rest}"));
     }
 

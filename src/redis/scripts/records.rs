@@ -89,7 +89,8 @@ fn failure(fields: &Fields) -> AdapterResult<Option<RoomFailure>> {
         return Ok(None);
     }
     let tried = field(fields, "f_tried")?.split(',').filter_map(|epoch| epoch.parse().ok()).map(Epoch).collect();
-    let (attempts, release) = (parsed(fields, "f_count")?, parsed(fields, "f_release")?);
+    let attempts = parsed(fields, "f_count")?;
+    let release = parsed(fields, "f_release")?;
     Ok(Some(RoomFailure { attempts, reason: field(fields, "f_reason")?.to_owned(), release, tried }))
 }
 
@@ -106,7 +107,8 @@ fn probation(fields: &Fields) -> AdapterResult<Option<Box<Probation>>> {
         Some((Epoch(epoch.parse().ok()?), *all.get(position.parse::<usize>().ok()?)?))
     };
     let runs = field(fields, "p_runs")?.split(',').filter_map(run).collect();
-    let (judged, pause_ms) = (Epoch(parsed(fields, "p_judged")?), parsed(fields, "p_pause")?);
+    let judged = Epoch(parsed(fields, "p_judged")?);
+    let pause_ms = parsed(fields, "p_pause")?;
     let release = optional(fields, "p_release")?.unwrap_or(0);
     Ok(Some(Box::new(Probation { lost_at, runs, judged, pause_ms, release })))
 }

@@ -11,7 +11,8 @@ pub(super) fn listed_nodes<'a>(
     entries: impl Iterator<Item = &'a [String]>,
     answers: &BTreeMap<String, NodeNumber>,
 ) -> usize {
-    let (mut known, mut unknown) = (BTreeSet::from([own]), 0);
+    let mut known = BTreeSet::from([own]);
+    let mut unknown = 0;
     for addresses in entries {
         let nodes: BTreeSet<_> = addresses.iter().filter_map(|address| answers.get(address)).copied().collect();
         unknown += match nodes.len() {

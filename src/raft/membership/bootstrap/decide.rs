@@ -229,7 +229,8 @@ mod tests {
 
     #[test]
     fn a_node_whose_peers_are_in_two_clusters_joins_neither() {
-        let (one, other) = (Standing::Member(ClusterId(1)), Standing::Member(ClusterId(2)));
+        let one = Standing::Member(ClusterId(1));
+        let other = Standing::Member(ClusterId(2));
         let seen = [present(2, "a", one), present(3, "b", other)];
         assert!(matches!(decide(&own(1), &Binding::Fresh, &seen), Step::Wait(why) if why.contains("two clusters")));
         let joining = Step::Bind(Binding::Joining { cluster_id: ClusterId(1) });

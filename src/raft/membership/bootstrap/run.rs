@@ -87,7 +87,8 @@ impl Bootstrapper {
     /// [`BootstrapError`] if the node cannot become a member.
     pub(in crate::raft) async fn run(&self) -> Result<ClusterId, BootstrapError> {
         let mut refused_since: Option<Instant> = None;
-        let (mut logged, mut waiting) = ((String::new(), Instant::now()), None);
+        let mut logged = (String::new(), Instant::now());
+        let mut waiting = None;
         loop {
             let binding = self.settle(self.record.binding()).await?;
             if let Binding::Member { cluster_id } = binding {
@@ -126,7 +127,8 @@ impl Bootstrapper {
 
     /// Requests the status of all peers. If this node has promised to join a new cluster, also queries its founder.
     async fn ask_peers(&self, binding: &Binding) -> Found {
-        let (own, entries) = (self.discovery.own(), self.discovery.entries().await);
+        let own = self.discovery.own();
+        let entries = self.discovery.entries().await;
         let mut addresses: BTreeSet<String> = entries.iter().flat_map(|entry| &entry.addresses).cloned().gather();
         addresses.extend(self.former_peers.iter().cloned());
         if let Binding::Pledged { founder_address, .. } = binding {
@@ -134,7 +136,8 @@ impl Bootstrapper {
         }
         let asked = addresses.iter().map(|address| self.links.ask(address, None, PeerRequest::Status, STATUS_MAX));
         let responses = join_all(asked).await;
-        let (mut found, mut answers) = (Found::default(), BTreeMap::new());
+        let mut found = Found::default();
+        let mut answers = BTreeMap::new();
         let unresolved = entries.iter().filter(|entry| entry.addresses.is_empty());
         found.notes.extend(unresolved.map(|entry| format!("{} has no usable address", entry.name)));
         for (address, response) in addresses.into_iter().zip(responses) {

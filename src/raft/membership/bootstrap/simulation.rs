@@ -102,7 +102,8 @@ impl World {
                 self.rounds[node] = Round { binding: self.bindings[node].clone(), seen: Vec::new(), granted };
             }
             Move::Look(node, at) => {
-                let (node, at) = (node % count, at % count);
+                let node = node % count;
+                let at = at % count;
                 let presence = self.presence(at);
                 let reached = self.reaches[node] & (1 << at) != 0;
                 if reached && node != at && self.rounds[node].seen.iter().all(|seen| seen.node != at as u64) {
@@ -133,7 +134,8 @@ impl World {
     }
 
     fn act(&mut self, node: usize) {
-        let (own, round) = (self.own(node), &self.rounds[node]);
+        let own = self.own(node);
+        let round = &self.rounds[node];
         if round.binding != self.bindings[node] {
             return;
         }

@@ -370,7 +370,8 @@ mod tests {
             for _ in 0..20 {
                 let Some(change) = next_change(None, &members, settings(voters_max)) else { return Ok(()) };
                 let next = changed(&members, &change);
-                let ((lived, voted), (live, vote)) = (living(&members), living(&next));
+                let (lived, voted) = living(&members);
+                let (live, vote) = living(&next);
                 prop_assert!(live >= lived, "{change:?} of {members:?}");
                 prop_assert!(vote <= voted.max(voters_max), "{change:?} of {members:?}");
                 prop_assert!(vote <= voted || !vote.is_multiple_of(2), "{change:?} of {members:?}");

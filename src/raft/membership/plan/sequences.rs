@@ -56,7 +56,8 @@ struct Group {
 impl Group {
     fn new(size: usize, voters_max: usize) -> Self {
         let members = (0..).take(size).map(|node| member(node, node == 0, 0, 0)).collect();
-        let (now, (stopped, stops, recent, displaced, stand_ins)) = (Instant::now(), Default::default());
+        let now = Instant::now();
+        let (stopped, stops, recent, displaced, stand_ins) = Default::default();
         let swaps = Swaps::new(NodeNumber::MAX, PATIENCE, now);
         let mut group = Self { members, stopped, voters_max, now, stops, swaps, recent, displaced, stand_ins };
         group.settle();
@@ -85,7 +86,8 @@ impl Group {
     /// Updates the leader's memory, and the test's own.
     fn observe(&mut self) {
         let members: BTreeSet<_> = self.members.iter().map(|member| member.node).collect();
-        let (voters, running) = (self.voters(), &members - &self.stopped);
+        let voters = self.voters();
+        let running = &members - &self.stopped;
         let announced = self.members.iter().filter(|member| member.voter && member.has_stopped);
         let announced = announced.map(|member| member.node).collect();
         let replaceable = self.stops.replaceable(&members, &announced, PATIENCE, self.now);

@@ -78,7 +78,8 @@ impl codeq::Encode for StoredLogId {
 impl codeq::Decode for StoredLogId {
     fn decode<R: Read>(mut reader: R) -> io::Result<Self> {
         expect_mark(&mut reader, MARK_LOG_ID)?;
-        let (term, node_id) = (read_u64(&mut reader)?, read_u64(&mut reader)?);
+        let term = read_u64(&mut reader)?;
+        let node_id = read_u64(&mut reader)?;
         let leader_id = openraft::vote::leader_id_adv::LeaderId { term, node_id };
         Ok(Self(LogId { leader_id, index: read_u64(&mut reader)? }))
     }
@@ -98,7 +99,8 @@ impl codeq::Encode for StoredVote {
 impl codeq::Decode for StoredVote {
     fn decode<R: Read>(mut reader: R) -> io::Result<Self> {
         expect_mark(&mut reader, MARK_VOTE)?;
-        let (term, node_id) = (read_u64(&mut reader)?, read_u64(&mut reader)?);
+        let term = read_u64(&mut reader)?;
+        let node_id = read_u64(&mut reader)?;
         let leader_id = openraft::vote::leader_id_adv::LeaderId { term, node_id };
         let mut committed = [0];
         reader.read_exact(&mut committed)?;

@@ -287,7 +287,8 @@ async fn legacy_log_opens_with_a_torn_tail_but_not_with_earlier_damage() {
     drop(log);
     let name = file(folder.path());
     let whole = fs::read(&name).expect("read");
-    let (mut torn, middle) = (whole.clone(), whole.len() / 2);
+    let mut torn = whole.clone();
+    let middle = whole.len() / 2;
     torn[middle..].fill(0);
     let entries = open_copy(&name, &torn).await.expect("a torn tail is normal");
     assert!((10..40).contains(&entries.len()), "{} entries", entries.len());

@@ -134,7 +134,8 @@ impl GroupCommit {
 
     /// Reads the entries in `from..to`, and stops once their size reaches `bytes_max`.
     pub(in crate::raft) fn read(&self, from: u64, to: u64, bytes_max: u64) -> io::Result<Vec<Entry>> {
-        let (mut entries, mut bytes) = (Vec::new(), 0);
+        let mut entries = Vec::new();
+        let mut bytes = 0;
         if from >= to {
             return Ok(entries);
         }
@@ -229,7 +230,8 @@ impl GroupCommit {
         let covered = std::mem::take(&mut self.waiting);
         self.in_flight = true;
         self.pace.begin(Instant::now());
-        let (done, failure) = (self.done.clone(), Arc::clone(&self.failure));
+        let done = self.done.clone();
+        let failure = Arc::clone(&self.failure);
         let report = FlushReport { covered, done, failure, sent: false };
         let log = self.log.as_mut().ok_or_else(closed)?;
         match &self.machine {

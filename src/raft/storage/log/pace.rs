@@ -46,7 +46,8 @@ mod tests {
 
     #[test]
     fn slow_flush_is_remembered_for_ten_seconds() {
-        let (start, ms) = (Instant::now(), Duration::from_millis);
+        let start = Instant::now();
+        let ms = Duration::from_millis;
         let mut pace = DiskPace::default();
         assert_eq!(pace.flush_time(start), ms(0));
         pace.begin(start);

@@ -56,7 +56,8 @@ fn first_byte(file: &Path) -> Option<u64> {
 
 /// Whether these consecutive files record that all earlier entries were purged.
 fn all_before_is_purged(files: &[impl AsRef<Path>]) -> io::Result<bool> {
-    let (mut before, mut purged): (Option<Option<StoredLogId>>, Option<StoredLogId>) = (None, None);
+    let mut before: Option<Option<StoredLogId>> = None;
+    let mut purged: Option<StoredLogId> = None;
     for file in files {
         let bytes = fs::read(file)?;
         let mut rest = &bytes[..];

@@ -22,7 +22,8 @@ pub(in crate::raft) struct Damage {
 impl Damage {
     /// Records a damaged room snapshot, and returns the error for its reader.
     pub(super) fn note(&self, room: &Arc<SavedRoom>, file: &Path, cause: &str) -> io::Error {
-        let (mut rooms, file) = (self.rooms.lock(), file.display());
+        let mut rooms = self.rooms.lock();
+        let file = file.display();
         if rooms.insert(room.index, Arc::downgrade(room)).is_none() && rooms.len() <= LOGGED_MAX {
             tracing::error!(room_id = %room.room_id, %file, cause, "a room's snapshot is damaged on this node's disk");
         }

@@ -44,7 +44,8 @@ pub(in crate::raft) struct Pack {
 impl Pack {
     /// Describes a sealed file.
     pub(super) fn existing(number: u64, path: PathBuf, length: u64, age: Duration) -> Self {
-        let (old_at, rooms) = (Instant::now() + AGE_MAX.saturating_sub(age), Mutex::default());
+        let old_at = Instant::now() + AGE_MAX.saturating_sub(age);
+        let rooms = Mutex::default();
         Self { number, path, length: length.into(), used: 0.into(), is_sealed: true.into(), old_at, rooms }
     }
 
@@ -137,7 +138,8 @@ impl SavedRoom {
 
     /// The caller must set `place`.
     pub(super) fn unplaced(room_id: RoomId, index: u64, crc32: u32, size: u64) -> Arc<Self> {
-        let (frame_bytes, place) = (room_frame_bytes(&room_id, index, size), Place::Memory(Bytes::new()).into());
+        let frame_bytes = room_frame_bytes(&room_id, index, size);
+        let place = Place::Memory(Bytes::new()).into();
         Arc::new(Self { room_id, index, crc32, size, frame_bytes, place })
     }
 
@@ -160,7 +162,8 @@ impl SavedRoom {
 
     /// Takes room snapshots until they have a total of `bytes`.
     pub(in crate::raft) fn batch(rooms: &mut dyn Iterator<Item = Arc<Self>>, bytes: u64) -> Vec<Arc<Self>> {
-        let (mut batch, mut total) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut total = 0;
         while total < bytes
             && let Some(room) = rooms.next()
         {

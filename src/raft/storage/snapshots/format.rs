@@ -109,7 +109,8 @@ pub(in crate::raft) type TakeItem<'a> = &'a mut dyn FnMut(SnapshotItem) -> io::R
 /// Reads a snapshot from start to end, passes all items but `Meta` and `End` to `take`, and returns its metadata. Use
 /// the items only if this succeeds: the checksum is checked last. Blocks on I/O.
 pub(in crate::raft) fn read_items(source: &mut dyn Read, take: TakeItem<'_>) -> io::Result<SnapshotMeta> {
-    let (mut parser, mut chunk) = (Parser::default(), Vec::new());
+    let mut parser = Parser::default();
+    let mut chunk = Vec::new();
     while Read::take(&mut *source, 256 * 1024).read_to_end(&mut chunk)? > 0 {
         parser.feed(&chunk, take)?;
         chunk.clear();
@@ -150,7 +151,8 @@ impl Part {
 
 impl Parser {
     pub(super) fn feed(&mut self, chunk: &[u8], take: TakeItem<'_>) -> io::Result<()> {
-        let (mut unparsed, mut parsed) = (std::mem::take(&mut self.unparsed), 0);
+        let mut unparsed = std::mem::take(&mut self.unparsed);
+        let mut parsed = 0;
         unparsed.extend_from_slice(chunk);
         while let Some(part) = unparsed.get(parsed..parsed + self.expected.bytes()) {
             self.expected = self.parse(part, take)?;
@@ -229,7 +231,8 @@ mod tests {
     fn chunks_of_any_size_give_the_same_items() {
         let whole = snapshot();
         for size in 1..=whole.len() {
-            let (mut parser, mut frames) = (Parser::default(), Vec::new());
+            let mut parser = Parser::default();
+            let mut frames = Vec::new();
             for chunk in whole.chunks(size) {
                 parser.feed(chunk, &mut |item| frame(&item).map(|frame| frames.push(frame))).expect("parsed");
             }

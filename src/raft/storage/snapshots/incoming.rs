@@ -27,8 +27,11 @@ impl IncomingSnapshot {
     /// # Errors
     /// `StorageFull` if the disk is too small, which also stops the node: it could never catch up.
     pub async fn new(shared: &SharedRegistry, length: u64) -> io::Result<Self> {
-        let (dir, packs, held) = (Arc::clone(&shared.dir), Arc::clone(&shared.packs), shared.state().rooms);
-        let (loader, reserve) = (Loader::new(Arc::clone(&packs), held), RESERVE_BYTES.min(length));
+        let dir = Arc::clone(&shared.dir);
+        let packs = Arc::clone(&shared.packs);
+        let held = shared.state().rooms;
+        let loader = Loader::new(Arc::clone(&packs), held);
+        let reserve = RESERVE_BYTES.min(length);
         let shared = shared.clone();
         let checked = move |incoming: Self| {
             packs.remove_unused();
@@ -60,7 +63,8 @@ impl IncomingSnapshot {
     }
 
     async fn step<T: Send + 'static>(self, work: impl FnOnce(Self) -> io::Result<T> + Send + 'static) -> io::Result<T> {
-        let (dir, megabytes) = (Arc::clone(&self.dir), self.length.div_ceil(1_000_000));
+        let dir = Arc::clone(&self.dir);
+        let megabytes = self.length.div_ceil(1_000_000);
         dir.write(move || work(self)).await.inspect_err(|error| {
             if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
                 dir.fail(format!(

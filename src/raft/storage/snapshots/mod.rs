@@ -65,7 +65,10 @@ impl SnapshotFile {
 
     /// Verifies a file, and also returns the packs that it refers to. Blocks on I/O.
     fn verify(path: &Path) -> io::Result<(Self, BTreeSet<u64>)> {
-        let (mut file, mut packs, mut room_bytes, mut rooms) = (File::open(path)?, BTreeSet::new(), 0, 0);
+        let mut file = File::open(path)?;
+        let mut packs = BTreeSet::new();
+        let mut room_bytes = 0;
+        let mut rooms = 0;
         let meta = read_items(&mut file, &mut |item| {
             match item {
                 SnapshotItem::RoomLocation { location, .. } => packs.extend([location.pack]),
@@ -149,7 +152,8 @@ impl Snapshots {
 
     /// Makes `view` the snapshot on disk, unless that is newer. After an error the former one is intact. Blocks on I/O.
     pub(in crate::raft) fn write(&self, view: &StateView) -> io::Result<()> {
-        let (mut pinned, last) = (self.pinned.lock(), view.applied.last_applied);
+        let mut pinned = self.pinned.lock();
+        let last = view.applied.last_applied;
         if self.status().current.is_some_and(|current| current.meta.last_log_id > last) {
             return Ok(());
         }

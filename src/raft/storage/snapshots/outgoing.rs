@@ -49,7 +49,8 @@ impl OutgoingSnapshot {
     ) -> io::Result<Self> {
         let shared = shared.clone();
         threads::blocking(move || {
-            let (mut writer, mut records) = (SnapshotWriter::new(Vec::new(), &view.meta())?, VecDeque::new());
+            let mut writer = SnapshotWriter::new(Vec::new(), &view.meta())?;
+            let mut records = VecDeque::new();
             for record in view.registry.records() {
                 writer.push(&SnapshotItem::Record(record))?;
                 if writer.output.len() >= CHUNK_BYTES {

@@ -57,7 +57,8 @@ impl StateMachine {
     }
 
     fn apply_entry(&self, Entry { log_id, payload }: Entry) -> io::Result<Vec<Reply>> {
-        let (has_learners, mut audience) = (self.learners.exist(), Audience::Everyone);
+        let has_learners = self.learners.exist();
+        let mut audience = Audience::Everyone;
         // Without hints, a new leader needs many round trips to find the end of a late learner's log.
         let may_batch = has_learners && self.registry.has_conflict_hints();
         let replies = match payload {

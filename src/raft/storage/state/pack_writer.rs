@@ -18,7 +18,8 @@ const BACKLOG_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// Runs until it is aborted.
 pub(in crate::raft) async fn run(shared: SharedRegistry) {
-    let (mut has_more, mut has_failed) = (false, false);
+    let mut has_more = false;
+    let mut has_failed = false;
     loop {
         if !has_more {
             let _ = timeout(IDLE_MAX, shared.wakeups.packs.notified()).await;
@@ -26,7 +27,9 @@ pub(in crate::raft) async fn run(shared: SharedRegistry) {
         }
         let own = shared.clone();
         let result = shared.dir.write(move || round(&own)).await;
-        if let (Err(error), false) = (&result, has_failed) {
+        if let Err(error) = &result
+            && !has_failed
+        {
             tracing::warn!(%error, "the packs cannot be written: new room snapshots stay in memory and in the log");
         }
         has_failed = result.is_err();

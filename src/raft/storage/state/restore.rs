@@ -61,10 +61,12 @@ impl Verified {
     /// Loads a state that includes `purged`, the last entry that is no longer in the log.
     pub(in crate::raft) fn restore(self, purged: Option<LogId>) -> Result<Restored, StorageError> {
         let Self { snapshots, damage } = self;
-        let (data_dir, current) = (snapshots.dir.path.clone(), snapshots.status().current);
+        let data_dir = snapshots.dir.path.clone();
+        let current = snapshots.status().current;
         let io = |error| StorageError::io("rebuild", &data_dir, &error);
         let covered = current.as_ref().and_then(|file| file.meta.last_log_id);
-        let (mark, needs_sled) = (clean_mark::read(&data_dir).map_err(io)?, damage.is_some() || covered < purged);
+        let mark = clean_mark::read(&data_dir).map_err(io)?;
+        let needs_sled = damage.is_some() || covered < purged;
         // Opening sled writes to it. Yet while it is the only copy of the records, a later start must try it again.
         if !needs_sled {
             clean_mark::remove(&data_dir).map_err(io)?;

@@ -65,7 +65,8 @@ impl SharedRegistry {
     }
 
     async fn read_local(&self, rooms: &[Arc<SavedRoom>]) -> io::Result<Vec<io::Result<Bytes>>> {
-        let (packs, rooms) = (Arc::clone(&self.packs), rooms.to_vec());
+        let packs = Arc::clone(&self.packs);
+        let rooms = rooms.to_vec();
         Ok(threads::blocking(move || rooms.iter().map(|room| packs.read(room)).collect()).await?)
     }
 

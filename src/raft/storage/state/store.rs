@@ -83,7 +83,8 @@ impl Store {
         let config = sled::Config::new().path(folder).cache_capacity(CACHE_BYTES).flush_every_ms(None);
         let database = config.open().map_err(sled_error)?;
         let large_values = LargeValues::open(folder)?;
-        let (mut live_bytes, mut applied) = (0, AppliedState::default());
+        let mut live_bytes = 0;
+        let mut applied = AppliedState::default();
         for (count, pair) in database.iter().enumerate() {
             let (key, mut value) = pair.map_err(sled_error)?;
             live_bytes += size_of_pair(&key, &value);
@@ -98,7 +99,8 @@ impl Store {
             }
             free_old_pages(count);
         }
-        let (folder, wasteful_percent) = (folder.to_owned(), WASTEFUL_PERCENT);
+        let folder = folder.to_owned();
+        let wasteful_percent = WASTEFUL_PERCENT;
         Ok((Self { folder, database, large_values, live_bytes, wasteful_percent, changes: 0 }, applied))
     }
 

@@ -68,7 +68,9 @@ impl WriteBehind {
         packs.sync()?;
         self.shared.note_moved();
         let written = self.write().inspect_err(|error| tracing::info!(%error, "sled is rebuilt at the next start"));
-        let (Ok(state), Some(store)) = (written, self.store.lock().take()) else { return Ok(()) };
+        let store = self.store.lock().take();
+        let Ok(state) = written else { return Ok(()) };
+        let Some(store) = store else { return Ok(()) };
         if state.registry.format() < CHECKPOINT_FORMAT && !packs.damage.rooms().is_empty() {
             // Without a marker, the next start copies all rooms from the full Raft snapshot and the log again.
             return store.close();
@@ -109,7 +111,8 @@ impl WriteBehind {
         let dir = &self.shared.dir;
         store_folder::clear(&dir.path)?;
         dir.require_free(self.reserve() + RESERVE_BYTES + state.registry.room_count() as u64 * BYTES_PER_ROOM)?;
-        let (mut store, mut items) = (store_folder::create(&dir.path)?, 0_usize);
+        let mut store = store_folder::create(&dir.path)?;
+        let mut items = 0_usize;
         let mut check = || {
             items += 1;
             if !items.is_multiple_of(ITEMS_PER_CHECK) {
