@@ -71,7 +71,8 @@ mod tests {
             claim in prop_oneof![-10.0..130.0_f64, prop::num::f64::ANY],
         ) {
             // Use the tick number as the position.
-            let (mut history, mut now) = (History::<(), 8, 1>::default(), 0);
+            let mut history = History::<(), 8, 1>::default();
+            let mut now = 0;
             let mut ticks = Vec::new();
             for gap in gaps {
                 now += gap;

@@ -39,7 +39,8 @@ impl ServiceRequest {
     /// [`RoomError::Malformed`] names the unknown type or the wrong field. It is also returned if a server of a newer
     /// release may know a field that `T` lacks; that server then gets the request.
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, RoomError> {
-        let (message_type, mut data) = (self.request_type(), self.data().clone());
+        let message_type = self.request_type();
+        let mut data = self.data().clone();
         let read = read_from(message_type, &mut data)?;
         if self.dropped.add(ignored_fields::<T>(MessageDeserializer { message_type, data: &data, known: &[] })) {
             return Err(RoomError::Malformed(
@@ -120,7 +121,8 @@ impl<'de> Deserializer<'de> for MessageDeserializer<'de> {
 }
 
 fn is_name_of(variant: &str, message_type: &str) -> bool {
-    let (Some(first), Some(given)) = (variant.chars().next(), message_type.chars().next()) else { return false };
+    let Some(first) = variant.chars().next() else { return false };
+    let Some(given) = message_type.chars().next() else { return false };
     (first == given || first.to_ascii_lowercase() == given)
         && variant.get(first.len_utf8()..) == message_type.get(given.len_utf8()..)
 }

@@ -33,7 +33,8 @@ pub(super) fn restore<R: Room>(
     order: &KeyOrder,
 ) -> Result<Option<R>, RoomError> {
     let Some(own) = ctx.release.own else { return saved::read(definition, saved, order).map(Some) };
-    let (origin, versions) = (Origin::of(saved)?, definition.settings().versions);
+    let origin = Origin::of(saved)?;
+    let versions = definition.settings().versions;
     let release = origin.release.unwrap_or(0).max(own);
     let may_defer = release > own && ctx.release.may_defer;
     let mut defer = |saved: &Value, needs_newer_code| {
@@ -85,6 +86,8 @@ fn carry<R: Room>(
 fn report_dropped(ctx: &RoomContext, pointers: &[String], origin: Origin) {
     let Some(fields) = pointers.chunks(LOGGED_MAX).next() else { return };
     metrics::counter!("roomraft_dropped_fields_total").increment(pointers.len() as u64);
-    let (room, saved_by, release) = (ctx.id(), origin.release, ctx.release.own);
+    let room = ctx.id();
+    let saved_by = origin.release;
+    let release = ctx.release.own;
     log_limited!(warn, %room, ?fields, saved_by, release, "a room drops saved fields that this release does not know");
 }

@@ -11,7 +11,8 @@ use crate::model::PlayerId;
 ///
 /// ```
 /// # use roomraft::{game::Sight, prelude::*};
-/// let (mut sight, ada) = (Sight::default(), PlayerId::new("ada").unwrap());
+/// let mut sight = Sight::default();
+/// let ada = PlayerId::new("ada").unwrap();
 /// sight.update(100.0, 20.0, [(&ada, [0.0, 0.0])], [(&"near", [90.0, 0.0]), (&"far", [110.0, 0.0])]);
 /// assert!(sight.sees(&ada, &"near") && !sight.sees(&ada, &"far"));
 /// ```
@@ -47,7 +48,8 @@ impl<K: Ord + Clone> Sight<K> {
         }
         let mut before = std::mem::take(&mut self.seen);
         for (player, eye) in players {
-            let (known, [column, row]) = (before.remove(player).unwrap_or_default(), cell(eye));
+            let known = before.remove(player).unwrap_or_default();
+            let [column, row] = cell(eye);
             let cells = (column - 1..=column + 1).flat_map(|column| grid.range([column, row - 1]..=[column, row + 1]));
             let seen = cells.flat_map(|(_, things)| things).filter(|(key, [x, y])| {
                 let squared = (x - eye[0]).powi(2) + (y - eye[1]).powi(2);
@@ -79,8 +81,10 @@ mod tests {
         fn entity_appears_within_range_and_disappears_beyond_the_margin(
             ticks in prop::collection::vec(prop::array::uniform16(prop::array::uniform2(-200.0..200.0_f64)), 1..8),
         ) {
-            let (mut sight, ada) = (Sight::default(), PlayerId::new("ada").unwrap());
-            let (keys, mut expected): (Vec<usize>, Vec<usize>) = ((0..15).collect(), Vec::new());
+            let mut sight = Sight::default();
+            let ada = PlayerId::new("ada").unwrap();
+            let keys: Vec<usize> = (0..15).collect();
+            let mut expected: Vec<usize> = Vec::new();
             for [eye, things @ ..] in ticks {
                 sight.update(100.0, 50.0, [(&ada, eye)], keys.iter().zip(things));
                 let distance = |key: usize| (things[key][0] - eye[0]).hypot(things[key][1] - eye[1]);

@@ -48,7 +48,8 @@ pub(super) fn restore(ctx: &mut RoomContext, mut steps: Box<Steps>) {
 }
 
 pub(super) fn receive(ctx: &mut RoomContext, player: &Player, data: Value) {
-    let (rate, now_ms) = (ctx.tick_rate(), millis(ctx.clock().boot()));
+    let rate = ctx.tick_rate();
+    let now_ms = millis(ctx.clock().boot());
     if let Err(problem) = ctx.steps.get_or_insert_default().receive(player.id(), data, rate, now_ms) {
         player.send(ERROR, &json!({ "message": problem }));
     }
@@ -100,7 +101,8 @@ fn run_tick<R: Room>(room: &mut R, ctx: &mut RoomContext, rate: u32) {
 
 /// Sends `$tick` after each state update, even if the state has not changed.
 pub(super) fn show_tick(ctx: &mut RoomContext) -> Result<(), RoomError> {
-    let (rate, now_ms) = (ctx.tick_rate(), millis(ctx.clock().boot()));
+    let rate = ctx.tick_rate();
+    let now_ms = millis(ctx.clock().boot());
     for member in ctx.audience() {
         let player = (!member.is_watching).then(|| member.player.id());
         let report = ctx.steps.get_or_insert_default().report(player, rate, now_ms);

@@ -76,7 +76,8 @@ fn unless_panicked<T>(call: impl FnOnce() -> Option<T>) -> Option<T> {
 
 /// Returns the suspects that are unknown. Probes all at once, and halves each group that contains a known field.
 fn confirmed(state: &mut Value, suspects: &[String], rewrite: Rewrite) -> Vec<String> {
-    let (mut groups, mut unknown) = (vec![suspects], Vec::new());
+    let mut groups = vec![suspects];
+    let mut unknown = Vec::new();
     for _ in 0..PROBES_MAX {
         let Some(group) = groups.pop().filter(|group| !group.is_empty()) else { break };
         if are_ignored(state, group, rewrite) {

@@ -74,7 +74,9 @@ impl QueueEntrance {
         resume: Option<&str>,
         connection: &Connection,
     ) -> Result<Search, String> {
-        let (profile, round_trips, attributes) = (Some(json!({})), RoundTrips::default(), Metadata::default());
+        let profile = Some(json!({}));
+        let round_trips = RoundTrips::default();
+        let attributes = Metadata::default();
         let entrant = Entrant { player_id, profile, skill: 0.0, region: None, round_trips, attributes, party };
         let queue = self.0.client(NAME)?;
         let admitted = queue.admit(entrant, resume, &[], None).await.map_err(|(_, problem)| problem)?;

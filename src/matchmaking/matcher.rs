@@ -120,8 +120,11 @@ impl Teams {
 impl RunningMatch {
     /// A match without region and attributes, for tests of a matcher.
     pub fn new(server_id: ServerId, team_sizes: Vec<usize>, free_seats: usize, skill: f64) -> Self {
-        let (server_address, attributes) = (String::new(), Metadata::default());
-        let (region, former_players, room_key) = (None, Vec::new(), None);
+        let server_address = String::new();
+        let attributes = Metadata::default();
+        let region = None;
+        let former_players = Vec::new();
+        let room_key = None;
         Self { team_sizes, free_seats, skill, region, attributes, server_id, server_address, former_players, room_key }
     }
 
@@ -143,7 +146,8 @@ impl Pool {
     /// Validates each match, and names the broken rule on failure. The team count, team sizes and size difference must
     /// fit the queue. All indexes must exist, and no ticket or running match may be used twice.
     pub fn check(&self, matches: &[Match]) -> Vec<Result<(), &'static str>> {
-        let (mut tickets, mut running) = (vec![false; self.tickets.len()], vec![false; self.running.len()]);
+        let mut tickets = vec![false; self.tickets.len()];
+        let mut running = vec![false; self.running.len()];
         let check = |found: &Match| {
             if !found.teams.iter().flatten().all(|index| claim(&mut tickets, *index)) {
                 return Err("a ticket does not exist, or is used twice");

@@ -158,7 +158,8 @@ impl Queue {
 
     /// Validates the options. `room_seats` is the room type's `max_players`, or `None` if the type is not defined here.
     pub(super) fn validate(&self, room_seats: Option<u32>) -> Result<(), String> {
-        let (Teams { count, players_min, players_max, .. }, seats) = (self.teams, self.teams.seats());
+        let Teams { count, players_min, players_max, .. } = self.teams;
+        let seats = self.teams.seats();
         let room_type = &self.room_type;
         let room_seats = room_seats.ok_or_else(|| format!("room type {room_type:?} is not defined on this server"))?;
         if count == 0 || players_min == 0 || players_min > players_max {

@@ -75,7 +75,8 @@ mod tests {
 
     #[test]
     fn expired_or_forged_tokens_are_rejected() {
-        let (key, id) = (ResumeKey::random(), TicketId { player_id: "a.b".parse().unwrap(), entered_us: 777 });
+        let key = ResumeKey::random();
+        let id = TicketId { player_id: "a.b".parse().unwrap(), entered_us: 777 };
         let token = key.sign(&id, false, 1_000);
         assert_eq!(key.verify(&token, None, 1_000 + VALID_MS), Some(id));
         assert_eq!(key.verify(&token, None, 1_001 + VALID_MS), None);
@@ -85,7 +86,8 @@ mod tests {
 
     #[test]
     fn resume_token_is_bound_to_its_login() {
-        let (key, id) = (ResumeKey::random(), TicketId { player_id: "ada".parse().unwrap(), entered_us: 777 });
+        let key = ResumeKey::random();
+        let id = TicketId { player_id: "ada".parse().unwrap(), entered_us: 777 };
         let token = key.sign(&id, true, 1_000);
         for (login, counts) in [(Some("ada"), true), (Some("eve"), false), (None, false)] {
             let login = login.map(|name| name.parse().unwrap());

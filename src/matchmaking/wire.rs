@@ -179,7 +179,9 @@ pub(super) fn reply_kind(queue: &str) -> EventKind {
 
 /// Splits items into messages by size. Always returns at least one message.
 pub(super) fn in_messages<T: Serialize>(items: Vec<T>) -> Vec<Vec<T>> {
-    let (mut messages, mut last, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut messages = Vec::new();
+    let mut last = Vec::new();
+    let mut bytes = 0;
     for item in items {
         if bytes >= MESSAGE_BYTES {
             messages.push(std::mem::take(&mut last));

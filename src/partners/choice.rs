@@ -41,7 +41,8 @@ impl Member {
     }
 
     fn new(server: ServerEpoch, metadata: &Metadata) -> Option<Self> {
-        let (attribute, place) = (Attribute::of(metadata)?, Place::of(metadata));
+        let attribute = Attribute::of(metadata)?;
+        let place = Place::of(metadata);
         Some(Self { ring_position: stable_hash(&[server.server_id.as_str()]), server, attribute, place })
     }
 

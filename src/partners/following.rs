@@ -35,7 +35,8 @@ impl Partners {
     }
 
     fn note(&self, event: &DistributedEvent) {
-        let (EventKind::ServerOffline, Some(server_id)) = (&event.kind, &event.server_id) else { return };
+        let EventKind::ServerOffline = &event.kind else { return };
+        let Some(server_id) = &event.server_id else { return };
         let mut roster = self.inner.roster.lock();
         match &event.payload {
             EventPayload::Reason(reason) if reason == "unregistered" => roster.note_unregistered(server_id),

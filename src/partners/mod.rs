@@ -86,7 +86,8 @@ impl Partners {
     pub fn start(endpoint: Endpoint, manager: DistributedRoomManager) -> Option<Self> {
         let roster = Mutex::new(Roster::new(Member::own(&manager)?, Instant::now()));
         let changes = manager.server_changes();
-        let (chosen, closed) = (watch::Sender::default(), CancellationToken::new());
+        let chosen = watch::Sender::default();
+        let closed = CancellationToken::new();
         let (copies, requests) = Copies::new(chosen.subscribe());
         let (reading, tcp, port) = Default::default();
         let partners =

@@ -14,8 +14,10 @@ const PATIENCE: Duration = Duration::from_secs(10);
 impl Partners {
     /// Never returns.
     pub(super) async fn report_problems(self) {
-        let (health, mut worked_at) = (self.inner.manager.own_health(), Instant::now());
-        let (mut standby, mut certificate) = (None, None);
+        let health = self.inner.manager.own_health();
+        let mut worked_at = Instant::now();
+        let mut standby = None;
+        let mut certificate = None;
         loop {
             let problem = self.standby_problem();
             if problem.is_none() {

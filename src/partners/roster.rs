@@ -132,7 +132,8 @@ mod tests {
 
     #[test]
     fn server_that_restarts_immediately_still_counts_as_recently_dead() {
-        let (before, mut after) = (fleet(100), fleet(100));
+        let before = fleet(100);
+        let mut after = fleet(100);
         after[7].server.epoch = Epoch(2);
         let (mut other, now) = settled(&before);
         other.update(after.clone(), now);

@@ -46,7 +46,8 @@ pub(super) async fn chosen(of: &Partners, names: &[&str]) -> Vec<Partner> {
 #[tokio::test]
 async fn partners_change_with_membership_and_exclude_servers_on_older_versions() {
     let adapter = Arc::new(MemoryAdapter::default());
-    let (one, two) = (start("one", &adapter).await, start("two", &adapter).await);
+    let one = start("one", &adapter).await;
+    let two = start("two", &adapter).await;
     adapter.register_server(NewServer::new(ServerId::new("older").unwrap(), "older", 1)).await.unwrap();
     let first = chosen(&one, &["two"]).await.remove(0);
     first.ping().await.unwrap();

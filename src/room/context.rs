@@ -75,7 +75,8 @@ pub struct RoomContext {
 
 impl RoomContext {
     pub(super) fn new(core: Arc<RoomCore>, adapter: Arc<dyn DistributedAdapter>, waker: Arc<Waker>) -> Self {
-        let (saves, timers) = (Saves::new(core.saved_version()), SavedTimers::default());
+        let saves = Saves::new(core.saved_version());
+        let timers = SavedTimers::default();
         Self {
             core,
             adapter,
@@ -303,8 +304,11 @@ impl RoomContext {
     /// round trip to the cluster's leader or to the target's server. If 1,000 messages are queued for a target, further
     /// ones are dropped. A message to a sleeping room waits for [its turn to wake it](crate::game#waking-many-rooms).
     pub fn send_to_room(&self, room_id: &RoomId, message_type: &str, data: &(impl Serialize + ?Sized)) {
-        let (waker, room_id, message_type) = (Arc::clone(&self.waker), room_id.clone(), message_type.to_owned());
-        let (effects, attempt) = (self.effects().clone(), self.core.outbox.join_attempt());
+        let waker = Arc::clone(&self.waker);
+        let room_id = room_id.clone();
+        let message_type = message_type.to_owned();
+        let effects = self.effects().clone();
+        let attempt = self.core.outbox.join_attempt();
         let data = match check_message_type(&message_type).and_then(|()| remote_data(data)) {
             Ok(data) => data,
             Err(error) => return report_unsent(&effects, &room_id, &message_type, &error),

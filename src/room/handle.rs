@@ -189,8 +189,10 @@ impl RoomHandle {
 
     /// Removes a player; returns once `on_leave` has run or the room has ended here, and that hook's work is done.
     pub(crate) async fn remove_player_and_wait(&self, player_id: &PlayerId, leaver: Leaver, reason: &str) {
-        let (player, (done, left)) = (self.player(player_id), oneshot::channel());
-        let (player_id, reason) = (player_id.clone(), reason.to_owned());
+        let player = self.player(player_id);
+        let (done, left) = oneshot::channel();
+        let player_id = player_id.clone();
+        let reason = reason.to_owned();
         match self.command(RoomCommand::Leave { player_id, leaver, reason, done }).await {
             // No reply means that the room has ended, so the player is no longer in it.
             Ok(()) => _ = self.reply(left).await,

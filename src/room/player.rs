@@ -99,7 +99,8 @@ impl Player {
         effects: Effects,
     ) -> Self {
         let left = CancellationToken::new();
-        let (takeovers, unseated) = (Takeovers::default(), left.child_token());
+        let takeovers = Takeovers::default();
+        let unseated = left.child_token();
         let state = Mutex::new(State {
             connection: None,
             session_token: None,
@@ -111,7 +112,8 @@ impl Player {
             takeovers,
             unseated,
         });
-        let (leave_work, data) = (TaskTracker::new(), Mutex::new(data));
+        let leave_work = TaskTracker::new();
+        let data = Mutex::new(data);
         Self { inner: Arc::new(Inner { id, room_id, seat_id, outbox, effects, left, leave_work, data, state }) }
     }
 

@@ -189,7 +189,8 @@ mod tests {
 
     #[test]
     fn clock_jump_affects_only_absolute_timers() {
-        let (mut timers, start) = (SavedTimers::default(), Now { wall_ms: 100_000, boot_ms: 0 });
+        let mut timers = SavedTimers::default();
+        let start = Now { wall_ms: 100_000, boot_ms: 0 };
         for (name, kind) in [("after", Kind::After(5_000)), ("every", Kind::Every(6_000)), ("at", Kind::At(150_000))] {
             timers.set(name, kind, "null".to_owned(), start).unwrap();
         }

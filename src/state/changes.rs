@@ -71,7 +71,8 @@ impl<'a> Both<'a> {
     /// both removed and added.
     pub(super) fn pairs(self, children: &Children, mut report: impl FnMut(Change)) {
         let Self { old, new, .. } = self;
-        let (mut before, mut now) = (children.old.start, children.new.start);
+        let mut before = children.old.start;
+        let mut now = children.new.start;
         let mut keys: Option<HashMap<&'a [u8], usize>> = None;
         while now < children.new.end {
             if before < children.old.end && self.is_same_key(before, now) {
@@ -103,7 +104,8 @@ impl<'a> Both<'a> {
     /// Reports the changes between two lists of different lengths. The common prefix and suffix count as kept.
     pub(super) fn items(self, children: &Children, mut report: impl FnMut(Change)) {
         let Self { old, new, .. } = self;
-        let (before, now) = (items(old, &children.old), items(new, &children.new));
+        let before = items(old, &children.old);
+        let now = items(new, &children.new);
         let is_same = |(before, now): &(&usize, &usize)| old.is_same_at(**before, new, **now);
         let at_start = before.iter().zip(&now).take_while(is_same).count();
         let (head, before) = before.split_at(at_start);

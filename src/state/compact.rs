@@ -108,7 +108,8 @@ struct Level {
 impl<'a> Encoder<'a> {
     fn new(both: Both<'a>) -> Self {
         // Preallocate roughly enough for a patch in which every value has changed.
-        let (steps, data) = (Vec::with_capacity(64), Vec::with_capacity(both.new.nodes.len() * 4));
+        let steps = Vec::with_capacity(64);
+        let data = Vec::with_capacity(both.new.nodes.len() * 4);
         Self { both, steps, data, names: Vec::new(), finds_shifts: false }
     }
 
@@ -116,7 +117,8 @@ impl<'a> Encoder<'a> {
     /// equal.
     fn changes(&mut self, old_at: usize, new_at: usize) -> bool {
         let both = self.both;
-        let (before, now) = (both.old.node(old_at), both.new.node(new_at));
+        let before = both.old.node(old_at);
+        let now = both.new.node(new_at);
         let is_object = matches!(now, Node::Object { .. });
         let start = Lengths { steps: self.steps.len(), data: self.data.len(), names: self.names.len() };
         let mut level = Level::default();
@@ -150,11 +152,13 @@ impl<'a> Encoder<'a> {
     #[inline]
     fn changed_scalars(&mut self, old_at: usize, new_at: usize) -> Option<Pattern> {
         let Both { old, new, .. } = self.both;
-        let (now, before) = (Scalars::at(new, new_at)?, Scalars::at(old, old_at)?);
+        let now = Scalars::at(new, new_at)?;
+        let before = Scalars::at(old, old_at)?;
         if before.nodes.len() != now.nodes.len() {
             return None;
         }
-        let (start, mut pattern) = (self.data.len(), Pattern::UNCHANGED);
+        let start = self.data.len();
+        let mut pattern = Pattern::UNCHANGED;
         for (place, pair) in before.nodes.iter().zip(now.nodes).enumerate() {
             match pair {
                 (Node::Name(first), Node::Name(second)) if std::ptr::eq(*first, *second) => {}
@@ -176,7 +180,8 @@ impl<'a> Encoder<'a> {
             }
         }
         // A short list may shift too.
-        let (lists, bytes) = ((old_at, new_at), self.data.len() - start);
+        let lists = (old_at, new_at);
+        let bytes = self.data.len() - start;
         if self.finds_shifts
             && !now.is_object
             && Shifts::suspected(self.both, lists, &CostliestPair::default(), bytes).is_some()
@@ -203,7 +208,8 @@ impl<'a> Encoder<'a> {
     #[cold]
     fn rewrite_shifted(&mut self, shifts: Shifts<'_>, start: Lengths) {
         let bytes = self.steps.len() + self.data.len();
-        let (steps, data) = (self.steps.split_off(start.steps), self.data.split_off(start.data));
+        let steps = self.steps.split_off(start.steps);
+        let data = self.data.split_off(start.data);
         let names = self.names.split_off(start.names);
         // Otherwise each level of nested lists could double the time.
         self.finds_shifts = false;
@@ -243,12 +249,14 @@ impl<'a> Encoder<'a> {
     #[inline]
     fn same_places(&mut self, level: &mut Level, children: &mut Children, are_pairs: bool) {
         let Both { old, new, .. } = self.both;
-        let (old_end, new_end) = (children.old.end, children.new.end);
+        let old_end = children.old.end;
+        let new_end = children.new.end;
         let mut before = old.nodes.get(children.old.clone()).unwrap_or_default();
         let mut now = new.nodes.get(children.new.clone()).unwrap_or_default();
         loop {
             if are_pairs {
-                let ([old_key, old_rest @ ..], [new_key, new_rest @ ..]) = (before, now) else { break };
+                let [old_key, old_rest @ ..] = before else { break };
+                let [new_key, new_rest @ ..] = now else { break };
                 let is_same_name = matches!((old_key, new_key), (Node::Name(a), Node::Name(b)) if std::ptr::eq(*a, *b));
                 if !is_same_name && !self.both.is_same_key(old_end - before.len(), new_end - now.len()) {
                     break;
@@ -265,7 +273,8 @@ impl<'a> Encoder<'a> {
                     (before, now) = (old_rest, new_rest);
                 }
                 ([first, old_rest @ ..], [second, new_rest @ ..]) => {
-                    let (old_at, new_at) = (old_end - before.len(), new_end - now.len());
+                    let old_at = old_end - before.len();
+                    let new_at = new_end - now.len();
                     if are_pairs {
                         self.child(level, old_at, new_at);
                     } else {

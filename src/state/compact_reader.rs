@@ -112,7 +112,8 @@ impl Reader<'_> {
     }
 
     fn change_children<C: Child>(&mut self, children: &mut Vec<C>, steps: &mut Cursor<'_>, depth: usize) -> Option<()> {
-        let (mut at, mut last_nested) = (0_usize, None);
+        let mut at = 0_usize;
+        let mut last_nested = None;
         loop {
             let step = steps.length()?;
             let operation = step.to_le_bytes()[0] & 7;

@@ -98,7 +98,8 @@ impl Copy {
     }
 
     fn change(&mut self, steps: &mut Reader<'_>, data: &mut Reader<'_>) {
-        let (mut at, mut last) = (0, steps.bytes);
+        let mut at = 0;
+        let mut last = steps.bytes;
         loop {
             let step = steps.length();
             at += step >> 3;
@@ -214,7 +215,8 @@ proptest! {
             let structs: Vec<BTreeMap<_, _>> = items.iter().map(|item| item.iter().enumerate().collect()).collect();
             tape(&(&items, structs))
         };
-        let (old, new) = (as_both(vec![fields.clone(); 8]), as_both(choices.iter().map(edited).collect()));
+        let old = as_both(vec![fields.clone(); 8]);
+        let new = as_both(choices.iter().map(edited).collect());
         let mut copy = whole(&old);
         if let Some(patch) = new.compact_changes(&old, false) {
             copy.receive(&patch);

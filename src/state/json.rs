@@ -46,7 +46,8 @@ impl Tape {
     }
 
     pub(crate) fn json_patch(&self, old: &Self, fields: NullFields) -> Option<Patch> {
-        let (mut text, mut nulls) = (Vec::new(), Nulls { fields, path: Vec::new(), text: Vec::new() });
+        let mut text = Vec::new();
+        let mut nulls = Nulls { fields, path: Vec::new(), text: Vec::new() };
         let is_changed = append_changes(Both::new(old, self), 0, 0, &mut text, &mut nulls);
         is_changed.then(|| Patch { data: into_text(text), nulls: nulls.into_json() })
     }

@@ -148,7 +148,8 @@ mod tests {
 
     #[test]
     fn view_built_with_json_macro_is_rounded_like_a_struct() {
-        let (mut plain, mut built) = (Tape::default(), Tape::default());
+        let mut plain = Tape::default();
+        let mut built = Tape::default();
         plain.write_view(|| [&RUNNER]).unwrap();
         built.write_view(|| json!([RUNNER])).unwrap();
         let numbers = |tape: &Tape| -> Vec<Number> {
@@ -164,7 +165,8 @@ mod tests {
     #[test]
     fn message_rounding_is_opt_in() {
         let text = serde_json::to_string(&(rounded((rounded(&RUNNER), &RUNNER)), &RUNNER)).unwrap();
-        let (short, exact) = (r#"{"a":1.2,"b":-5.68,"exact":0.123}"#, r#"{"a":1.234,"b":-5.678,"exact":0.123}"#);
+        let short = r#"{"a":1.2,"b":-5.68,"exact":0.123}"#;
+        let exact = r#"{"a":1.234,"b":-5.678,"exact":0.123}"#;
         assert_eq!(text, format!("[[{short},{short}],{exact}]"));
     }
 

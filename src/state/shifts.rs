@@ -105,7 +105,9 @@ impl<'a> Shifts<'a> {
     /// Whether one of the `items` within reach of the first has the node `at` of `other` at this `place`.
     #[inline]
     fn occurs_in(&self, tape: &Tape, items: Range<usize>, place: usize, (other, at): (&Tape, usize)) -> bool {
-        let (wanted, nodes, mut item) = (other.node(at), &tape.nodes[..items.end], items.start);
+        let wanted = other.node(at);
+        let nodes = &tape.nodes[..items.end];
+        let mut item = items.start;
         for _ in 0..self.reach {
             item += 1 + nodes.get(item).map_or(0, |node| node.descendants());
             let is_same = match (wanted, nodes.get(item + place)) {
@@ -123,7 +125,8 @@ impl<'a> Shifts<'a> {
     /// Reports the changes of all items in order.
     pub(super) fn report(mut self, mut report: impl FnMut(Change)) {
         let Both { old, new, .. } = self.both;
-        let (mut before, mut now) = (self.children.old.start, self.children.new.start);
+        let mut before = self.children.old.start;
+        let mut now = self.children.new.start;
         let ends = (self.children.old.end, self.children.new.end);
         // Items also change in place. This many differences have turned out to be no shift.
         let mut usual = 0;
@@ -161,7 +164,8 @@ impl<'a> Shifts<'a> {
     }
 
     fn sample(&self, position: Position) -> Sample {
-        let (mut end, mut items) = (position.1, 0);
+        let mut end = position.1;
+        let mut items = 0;
         while end < self.children.new.end && (items < 2 || end - position.1 < SAMPLE_NODES_MIN) {
             (end, items) = (self.both.new.after(end), items + 1);
         }
@@ -172,7 +176,8 @@ impl<'a> Shifts<'a> {
     /// Returns the position within reach at which the items are most alike, if they are more alike than at `position`.
     fn search(&mut self, position: Position, sample: Sample) -> Option<Position> {
         let mut limit = sample.differences.checked_sub(sample.gain_min)?;
-        let (mut best, (mut before, mut now)) = (None, position);
+        let mut best = None;
+        let (mut before, mut now) = position;
         for _ in 0..self.reach {
             (before, now) = (self.both.old.after(before), self.both.new.after(now));
             for candidate in [(before, position.1), (position.0, now)] {
@@ -200,7 +205,8 @@ impl<'a> Shifts<'a> {
     fn compare(&self, (before, now): Position, nodes: usize, limit: usize) -> (usize, usize) {
         let Both { old, new, .. } = self.both;
         let within = nodes.min(self.children.old.end - before).min(self.children.new.end - now);
-        let (mut differences, mut compared) = (nodes - within, 0);
+        let mut differences = nodes - within;
+        let mut compared = 0;
         for pair in old.nodes[before..before + within].iter().zip(&new.nodes[now..]) {
             if differences > limit {
                 break;

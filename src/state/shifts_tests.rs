@@ -25,8 +25,10 @@ fn thing(id: u16, tick: u16, every: u16) -> Thing {
 
 /// The bytes of the patch with shifts, which must yield the new state.
 fn bytes(old: &impl Serialize, new: &impl Serialize) -> usize {
-    let (old, new) = (tape(old), tape(new));
-    let (patch, mut copy) = (new.compact_changes_with_shifts(&old, false).expect("a change"), whole(&old));
+    let old = tape(old);
+    let new = tape(new);
+    let patch = new.compact_changes_with_shifts(&old, false).expect("a change");
+    let mut copy = whole(&old);
     copy.receive(&patch);
     assert_eq!(copy, whole(&new));
     patch.len()
@@ -34,9 +36,11 @@ fn bytes(old: &impl Serialize, new: &impl Serialize) -> usize {
 
 /// Compares 20 ticks of a list with those of a map that has the same items.
 fn assert_as_small_as_a_map<T: Serialize>(name: &str, state: impl Fn(u16) -> BTreeMap<u16, T>) {
-    let (mut as_map, mut as_list) = (0, 0);
+    let mut as_map = 0;
+    let mut as_list = 0;
     for tick in 0..20 {
-        let (old, new) = (state(tick), state(tick + 1));
+        let old = state(tick);
+        let new = state(tick + 1);
         as_map += bytes(&old, &new);
         as_list += bytes(&old.values().collect::<Vec<_>>(), &new.values().collect::<Vec<_>>());
     }
@@ -87,7 +91,8 @@ fn list_whose_items_change_in_place_is_not_aligned() {
 fn only_a_list_with_a_shifted_value_is_searched() {
     let numbers = |first: u16| tape(&(first..first + 100).map(|id| f32::from(id).sin()).collect::<Vec<_>>());
     for (first, is_searched) in [(97, true), (103, true), (100, false), (5000, false)] {
-        let (old, new) = (numbers(100), numbers(first));
+        let old = numbers(100);
+        let new = numbers(first);
         let both = Both::new(&old, &new);
         let shifts = Shifts { both, children: both.children(0, 0), reach: 3, budget: 0 };
         assert_eq!(shifts.has_shifted_value((1, 1)), is_searched, "from {first}");
@@ -136,8 +141,10 @@ proptest! {
     fn patch_with_shifts_yields_the_state((old, new) in edited_lists()) {
         // A field's name is sent once for all lists.
         let named = |items: &[Value], tick| tape(&[tick, 9].map(|id| (items, thing(id, 0, 1), vec![thing(id, 0, 1); id.into()])));
-        let (old, new) = (named(&old, 0), named(&new, 1));
-        let (patch, mut copy) = (new.compact_changes_with_shifts(&old, false).unwrap(), whole(&old));
+        let old = named(&old, 0);
+        let new = named(&new, 1);
+        let patch = new.compact_changes_with_shifts(&old, false).unwrap();
+        let mut copy = whole(&old);
         copy.receive(&patch);
         prop_assert_eq!(copy, whole(&new));
     }
@@ -147,7 +154,8 @@ proptest! {
     fn rust_client_applies_a_patch_with_shifts((old, new) in edited_lists()) {
         use crate::state::{Compact, Tree};
         let apply = |message: Vec<u8>, state| Compact::of(&message).unwrap().apply(state).unwrap();
-        let (old, new) = (tape(&(old, 0)), tape(&(new, 1)));
+        let old = tape(&(old, 0));
+        let new = tape(&(new, 1));
         let [before, after] = [&old, &new].map(|tape| apply(tape.to_compact(false), Tree::Null));
         prop_assert_eq!(apply(new.compact_changes_with_shifts(&old, false).unwrap(), before), after);
     }

@@ -173,7 +173,8 @@ impl Tape {
         match self.node(at) {
             Node::Name(name) => name.as_bytes(),
             Node::Text { start, bytes } => {
-                let (start, bytes) = (start as usize, bytes as usize);
+                let start = start as usize;
+                let bytes = bytes as usize;
                 self.text.get(start..start + bytes).unwrap_or_default()
             }
             _ => &[],

@@ -25,7 +25,8 @@ pub struct TestRoomBuilder<R> {
 impl<R: Room> TestRoom<R> {
     /// Prepares a room that needs services, or whose `on_create` or `on_restore` needs a shared value.
     pub fn builder() -> TestRoomBuilder<R> {
-        let (shared, services) = (Arc::new(SharedValues::default()), ServiceTable::default());
+        let shared = Arc::new(SharedValues::default());
+        let services = ServiceTable::default();
         shared.insert(services.clone());
         TestRoomBuilder { shared, services, room: PhantomData }
     }
@@ -64,7 +65,8 @@ impl<R: Room> TestRoomBuilder<R> {
 
     /// Like [`TestRoom::of_queue`].
     pub fn of_queue(self, queue: &str, teams: &[&[&str]]) -> TestRoom<R> {
-        let (options, label) = (json!({ "queue": queue, "teams": teams }), json!({ "queue": queue }));
+        let options = json!({ "queue": queue, "teams": teams });
+        let label = json!({ "queue": queue });
         TestRoom::create_with(self.shared, None, options, Some(label))
     }
 

@@ -22,7 +22,8 @@ impl<R: Room> TestRoom<R> {
         let report = lenient::parse(report.to_string().as_bytes()).unwrap_or_default();
         let PanickedCall { input, message_type, player, login, .. } = PanickedCall::deserialize(&report["panic"])
             .unwrap_or_else(|error| panic!("this is not the report of a panic: {error}"));
-        let (kind, player) = (message_type.unwrap_or_default(), player.map(|player| self.sender(player, login)));
+        let kind = message_type.unwrap_or_default();
+        let player = player.map(|player| self.sender(player, login));
         let read = |data| input::read::<R::Input>(&kind, data).unwrap_or_else(|error| panic!("{error}"));
         match (input, player) {
             (Some(HookInput::Join { admission }), Some(player)) => {

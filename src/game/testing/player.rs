@@ -54,7 +54,8 @@ impl TestPlayer {
         let (connection, queue) = Connection::new(1 << 20);
         connection.set_login(KeptLogin::Anonymous);
         let all = servers.lock().clone();
-        let (mut place, mut reservation) = (all.iter().position(|server| !server.dead.is_cancelled()), None);
+        let mut place = all.iter().position(|server| !server.dead.is_cancelled());
+        let mut reservation = None;
         loop {
             let Some(server) = place else { panic!("there is no server") };
             let request = JoinRequest::new(target, id.clone(), connection.clone());

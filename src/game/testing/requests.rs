@@ -58,7 +58,8 @@ impl<R: Room> TestRoom<R> {
     /// The room's refusal, or [`RequestError::TimedOut`] if the room has not answered yet: see
     /// [`late_answers`](Self::late_answers).
     pub fn request(&mut self, player: &PlayerId, input: R::Input) -> Result<Value, RequestError> {
-        let (player, id) = (self.player(player), self.next_id());
+        let player = self.player(player);
+        let id = self.next_id();
         let message = json!({ "id": id, "type": "" });
         self.call(|hosted, ctx| {
             ctx.handle_request(&player, message, |ctx, _, _| hosted.room.on_request(ctx, &player, input));

@@ -281,7 +281,8 @@ impl<R: Room> TestRoom<R> {
     }
 
     fn run_for(&mut self, time: Duration) {
-        let (mut left, period) = (time, Duration::from_secs(1).checked_div(R::CONFIG.tick_rate));
+        let mut left = time;
+        let period = Duration::from_secs(1).checked_div(R::CONFIG.tick_rate);
         while self.ended.is_none() {
             let tick = period.map(|period| period.saturating_sub(self.since_tick));
             let timer = self.stage.context.next_timer_in().map(|wait| wait.saturating_sub(self.ahead_of_clock));

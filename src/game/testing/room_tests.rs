@@ -62,7 +62,8 @@ fn kicked_player_gets_reason_and_can_rejoin() {
 #[test]
 fn all_players_leave_before_the_dispose_hook_runs() {
     let mut club = TestRoom::<Club>::new();
-    let (ada, bob) = (club.join("ada"), club.join("bob"));
+    let ada = club.join("ada");
+    let bob = club.join("bob");
     club.say(&ada, Word::End);
     assert_eq!(club.said, ["last orders", "ada left: it is late", "bob left: it is late", "over"]);
     assert_eq!(club.sees(&bob)["said"], json!(["last orders"]), "the final state");

@@ -22,7 +22,8 @@ pub(in crate::game) struct Seen {
 
 impl Seen {
     pub(in crate::game) fn new(queue: SendQueue) -> Self {
-        let (heard, binary) = (Vec::new(), Vec::new());
+        let heard = Vec::new();
+        let binary = Vec::new();
         Self { queue, heard, binary, shown: ShownState::default(), has_moved: false }
     }
 
@@ -49,7 +50,8 @@ impl Seen {
         if name == BOTH || name == TIMERS || name == TICK {
             return;
         }
-        let (message_type, data) = (packet["type"].as_str().unwrap_or_default().to_owned(), packet["data"].take());
+        let message_type = packet["type"].as_str().unwrap_or_default().to_owned();
+        let data = packet["data"].take();
         let is_left = message_type == LEFT_MESSAGE && data["canReconnect"] == true;
         if name == REDIRECT || is_left {
             self.has_moved = true;

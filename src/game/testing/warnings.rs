@@ -57,7 +57,8 @@ impl Warnings {
 fn exceeded_limit(state: &Value) -> Option<String> {
     // Wrap the state in an array, because a real snapshot also adds one level of nesting.
     let text = format!("[{state}]");
-    let (bytes, limit) = (text.len(), SnapshotTerms::default().bytes_max);
+    let bytes = text.len();
+    let limit = SnapshotTerms::default().bytes_max;
     if bytes > limit {
         return Some(format!("the state has {bytes} bytes: above {limit}, saving needs `--room-snapshot-bytes-max`"));
     }

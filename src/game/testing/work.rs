@@ -50,7 +50,8 @@ impl TestWork {
         warnings: &mut Warnings,
     ) -> Vec<Effect> {
         stage.close_outbox();
-        let (mut outputs, mut sent) = (self.poll(), Vec::new());
+        let mut outputs = self.poll();
+        let mut sent = Vec::new();
         while !outputs.is_empty() {
             let done = room.on_work_done(&mut stage.context, outputs.remove(0));
             assert!(done.is_ok(), "{done:?}");

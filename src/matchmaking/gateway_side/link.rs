@@ -49,8 +49,8 @@ enum End {
 impl Link {
     pub(super) fn new(client: Arc<QueueClient>) -> Self {
         let manager = &client.queue.manager;
-        let (new_matches, reports) =
-            (manager.watch_matches(&client.queue.name), Reports::new(manager.player_address(), &client.queue.options));
+        let new_matches = manager.watch_matches(&client.queue.name);
+        let reports = Reports::new(manager.player_address(), &client.queue.options);
         Self { client, new_matches, reports, withdrawals: FuturesUnordered::new() }
     }
 
@@ -93,7 +93,8 @@ impl Link {
         let mut events = client.queue.manager.adapter().subscribe(filter, None).await?;
         let mut session = Session { id: rand::random(), ..Session::default() };
         let mut needed_at = Instant::now();
-        let (mut heartbeat_at, mut send_at) = (needed_at, needed_at);
+        let mut heartbeat_at = needed_at;
+        let mut send_at = needed_at;
         loop {
             tokio::select! {
                 event = events.next() => match event {

@@ -103,7 +103,8 @@ impl QueueClient {
         former_rooms: &[RoomId],
         deposit: Option<Deposit>,
     ) -> Result<Admitted, (ErrorCode, String)> {
-        let (player_id, has_login) = (entrant.player_id.clone(), entrant.profile.is_some());
+        let player_id = entrant.player_id.clone();
+        let has_login = entrant.profile.is_some();
         let entrant = self.check(entrant).await?;
         entrant.validate(self.queue.options.teams).map_err(|problem| (ErrorCode::InvalidRequest, problem))?;
         let now_ms = self.queue.manager.options().clock.wall_ms();

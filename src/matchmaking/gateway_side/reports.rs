@@ -104,15 +104,18 @@ impl Watched {
         let is_open = !seats.is_empty() && !self.room.is_locked() && !is_admitting;
         let max_players = usize::try_from(self.room.max_players()).unwrap_or(usize::MAX);
         let free_seats = if is_open { max_players.saturating_sub(players.len()) } else { 0 };
-        let (core, is_filling) = (self.room.core(), self.fill_by.is_some());
+        let core = self.room.core();
+        let is_filling = self.fill_by.is_some();
         let known = self.reported.as_ref().map_or((&[][..], 0, None, is_filling), |report| {
             (&report.seats, report.free_seats, report.former.last().map(|(_, seat_id)| *seat_id), report.is_filling)
         });
         if known == (&seats, free_seats, core.last_former_seat(), is_filling) {
             return None;
         }
-        let (room_id, label) = (self.room.id().clone(), self.label.clone());
-        let (server_address, former) = (server_address.to_owned(), core.former_players());
+        let room_id = self.room.id().clone();
+        let label = self.label.clone();
+        let server_address = server_address.to_owned();
+        let former = core.former_players();
         let epoch = Some(self.room.epoch());
         let report = MatchReport { room_id, server_address, label, seats, free_seats, former, is_filling, epoch };
         Some(Update::Running(Box::new(self.reported.insert(report).clone())))

@@ -187,7 +187,9 @@ impl Tickets {
     /// Sends the `$waiting` messages and pings that are due, and queues liveness changes for the owner.
     pub(super) fn send_progress(&mut self, now: Instant) {
         for waiting in self.waiting.values_mut() {
-            if let (Some(update), Some(unsent)) = (waiting.check_presence(now), &mut self.unsent) {
+            if let Some(update) = waiting.check_presence(now)
+                && let Some(unsent) = &mut self.unsent
+            {
                 unsent.push(update);
             }
             if waiting.progress_due <= now {
@@ -235,7 +237,9 @@ impl Waiting {
             self.progress_due = now + PROGRESS_INTERVAL;
         }
         let mut progress = json!({ "waitedMs": self.waited_ms(now) });
-        if let (Some(party), Some(waiting)) = (&self.ticket.party, self.party_waits) {
+        if let Some(party) = &self.ticket.party
+            && let Some(waiting) = self.party_waits
+        {
             progress["party"] = json!({ "waiting": waiting, "size": party.size });
         }
         if let Some(status) = status {

@@ -131,7 +131,8 @@ impl Owner {
 
     /// Runs the game's matcher, and keeps its valid matches.
     async fn find_matches(&self, pool: Pool) -> Option<(Pool, Vec<super::Match>)> {
-        let (defined, queue) = (Arc::clone(&self.queue), &self.queue.name);
+        let defined = Arc::clone(&self.queue);
+        let queue = &self.queue.name;
         let found = threads::blocking(move || {
             let matches = defined.options.matcher.find_matches(&pool);
             (pool.check(&matches), matches, pool)
@@ -176,7 +177,8 @@ impl Owner {
     }
 
     async fn send_replies(&mut self) {
-        let (replies, queue) = (self.state.take_replies(), &self.queue);
+        let replies = self.state.take_replies();
+        let queue = &self.queue;
         join_all(replies.into_iter().map(|(server_id, replies)| send(queue, server_id, replies))).await;
     }
 }

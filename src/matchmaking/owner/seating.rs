@@ -65,7 +65,8 @@ impl Seating {
 
     fn new_match(&self, queue: &DefinedQueue) -> NewMatch {
         let all = Ticket::merged(&self.members.iter().map(|member| &member.ticket).collect::<Vec<_>>());
-        let (region, attributes) = (all.region().map(str::to_owned), all.attributes().clone());
+        let region = all.region().map(str::to_owned);
+        let attributes = all.attributes().clone();
         let in_party = |member: &Member| Some(member_key(member.seat_id.party()?, &member.id.player_id));
         let party_members = self.members.iter().filter_map(in_party).collect();
         let label = MatchLabel { queue: queue.name.clone(), skill: all.skill(), region, attributes, party_members };

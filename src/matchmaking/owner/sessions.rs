@@ -51,7 +51,9 @@ impl Sessions {
                 Arrival::Next
             }
             _ if batch.serial == 0 => {
-                let (id, version, orders) = (batch.session, batch.version, Vec::new());
+                let id = batch.session;
+                let version = batch.version;
+                let orders = Vec::new();
                 let session = Session { id, version, batches: 1, replies: 0, heard: now, owes_reply: true, orders };
                 self.open.insert(batch.server_id.clone(), session);
                 Arrival::First

@@ -160,15 +160,19 @@ impl State {
     /// Seats party members who missed the start of their party's match, for example because of a page reload or a
     /// server failure.
     pub(super) fn reunite_parties(&mut self, now: Instant) -> Vec<Seating> {
-        let (awaited, mut seatings, mut too_late) = (self.matches.awaited(), Vec::<Seating>::new(), Vec::new());
+        let awaited = self.matches.awaited();
+        let mut seatings = Vec::<Seating>::new();
+        let mut too_late = Vec::new();
         let is_free = |members: &Vec<&Waiting>| !awaited.is_empty() && members.iter().all(|it| self.is_free(it));
         for mut members in self.waiting.incomplete_parties().filter(is_free) {
             let Some(party) = members.first().and_then(|member| member.party.as_ref()).map(party_key) else { continue };
             let room_of = |member: &Waiting| awaited.get(&member_key(party, &member.id.player_id)).copied();
             let Some(room_id) = members.iter().find_map(|member| room_of(member)) else { continue };
             members.retain(|member| room_of(member) == Some(room_id));
-            let (Some(running), Some(team)) = (self.matches.view(room_id, now), self.matches.team_of(room_id, party))
-            else {
+            let Some(running) = self.matches.view(room_id, now) else {
+                continue;
+            };
+            let Some(team) = self.matches.team_of(room_id, party) else {
                 continue;
             };
             let team_size = running.team_sizes.get(team).map_or(usize::MAX, |size| size + members.len());
@@ -191,7 +195,9 @@ impl State {
         let Some(server_id) = &room.server_id else { return Vec::new() };
         let mut waits = Vec::new();
         for Member { id, seat_id, gateway, account, .. } in &seating.members {
-            if let (Some(account), None) = (account, &seating.room_id) {
+            if let Some(account) = account
+                && seating.room_id.is_none()
+            {
                 self.sessions.order(gateway, Order::Charge(*account, room.room_id.clone()));
             }
             let seat = Seat { server_id: server_id.clone(), room_id: room.room_id.clone(), seat_id: *seat_id };

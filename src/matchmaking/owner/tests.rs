@@ -27,7 +27,8 @@ struct Rig {
 
 impl Rig {
     fn new(is_restored: bool) -> Self {
-        let (queue, now) = (Queue::new("arena").teams(2, 1..=2), Instant::now());
+        let queue = Queue::new("arena").teams(2, 1..=2);
+        let now = Instant::now();
         let state = State::new(&queue, ResumeKey::random(), is_restored, now);
         Self { state, queue, now, serials: BTreeMap::new(), refuses_seats: false, version: VERSION }
     }
@@ -163,7 +164,8 @@ fn used_ticket_cannot_be_resumed() {
 #[test]
 fn server_on_protocol_version_0_gets_only_messages_it_supports() {
     for (version, expected) in [(0, 0), (VERSION, 3)] {
-        let (mut rig, party) = (Rig { version, ..Rig::new(false) }, Party::new("friends", 2));
+        let mut rig = Rig { version, ..Rig::new(false) };
+        let party = Party::new("friends", 2);
         rig.send("source", vec![entered("ada", Some(&party)), entered("ben", Some(&party)), entered("cy", None)]);
         let mut orders: Vec<_> = rig.orders().collect();
         rig.run(1);
@@ -223,7 +225,8 @@ fn tickets_keep_their_waiting_time_when_seats_are_refused() {
 
 #[test]
 fn new_owner_does_not_match_seated_players() {
-    let (mut rig, seat_id) = (Rig::new(true), SeatId::in_match(0, None));
+    let mut rig = Rig::new(true);
+    let seat_id = SeatId::in_match(0, None);
     rig.send("a", vec![entered("ada", None), entered("ben", None)]);
     rig.tick();
     rig.send("b", vec![running("old", &[("ada", seat_id)], 0)]);
@@ -237,7 +240,9 @@ fn new_owner_does_not_match_seated_players() {
 
 #[test]
 fn new_owner_matches_a_player_only_after_its_held_seat_is_freed() {
-    let (mut rig, room_id, seat_id) = (Rig::new(true), "old".parse().unwrap(), SeatId::in_match(0, None));
+    let mut rig = Rig::new(true);
+    let room_id = "old".parse().unwrap();
+    let seat_id = SeatId::in_match(0, None);
     let seat = Seat { server_id: "a".parse().unwrap(), room_id, seat_id };
     rig.state.inherit(vec![(id("ada").player_id, seat.clone())], rig.now);
     rig.send("a", vec![entered("ada", None), entered("ben", None)]);
@@ -294,7 +299,8 @@ fn outsider_cannot_enter_a_running_match_with_a_party_code() {
 
 #[test]
 fn member_who_arrives_late_joins_the_running_match_of_its_party() {
-    let (mut rig, party) = (Rig::new(false), Party::new("friends", 2));
+    let mut rig = Rig::new(false);
+    let party = Party::new("friends", 2);
     let cy = ("cy", SeatId::in_match(0, None));
     rig.send("a", vec![running("old", &[cy], 3), entered("ada", Some(&party)), entered("dan", Some(&party))]);
     let orders = rig.run(12);
@@ -306,7 +312,8 @@ fn member_who_arrives_late_joins_the_running_match_of_its_party() {
 
 #[test]
 fn incomplete_party_times_out_after_two_minutes() {
-    let (mut rig, party) = (Rig::new(false), Party::new("friends", 2));
+    let mut rig = Rig::new(false);
+    let party = Party::new("friends", 2);
     rig.send("a", vec![entered("ada", Some(&party)), entered("ben", Some(&party)), Update::Left(id("ben"))]);
     rig.send("a", vec![entered("cy", None)]);
     assert_eq!(rig.run(119), []);

@@ -86,7 +86,8 @@ impl WaitingList {
 
     /// Adds a player who is not in the list.
     pub(super) fn insert(&mut self, new: Waiting, now: Instant) -> Result<(), Refusal> {
-        let (player_id, party) = (new.id.player_id.clone(), new.party.clone());
+        let player_id = new.id.player_id.clone();
+        let party = new.party.clone();
         let group = party.as_ref().and_then(|party| self.parties.get(&party.code));
         let mut entries = group.map(|group| group.entries.clone()).unwrap_or_default();
         if entries.len() >= ENTRIES_MAX {

@@ -70,7 +70,8 @@ impl Backtracking {
             sorted.neighbours(first, range, REACH.max(near.len()), near);
             self.shared_steps = self.shared_steps.saturating_sub(near.len());
         }
-        let (teams, share) = (self.teams, self.shared_steps.min(SHARE_MAX));
+        let teams = self.teams;
+        let share = self.shared_steps.min(SHARE_MAX);
         let mut search = Search { sorted, teams, first, range, steps: OWN_STEPS + share };
         let full = teams.players_max;
         let found = search.anywhere(near, full..=full).or_else(|| search.anywhere(near, smallest..=full - 1));
@@ -118,11 +119,14 @@ impl Search<'_> {
 
     /// Searches for a match by sliding a skill window over the tickets `others`, which are ordered nearest first.
     fn among(&mut self, others: &[usize], smallest: &RangeInclusive<usize>) -> Option<Members> {
-        let (sorted, first, range) = (self.sorted, self.first, self.range);
+        let sorted = self.sorted;
+        let first = self.first;
+        let range = self.range;
         // These tickets have equal attributes, so their positions are in skill order.
         let mut by_skill = others.to_vec();
         by_skill.sort_unstable();
-        let (mut counts, mut end) = (vec![0; self.teams.players_max + 1], 0);
+        let mut counts = vec![0; self.teams.players_max + 1];
+        let mut end = 0;
         for start in 0..=by_skill.partition_point(|at| *at < first) {
             let lowest = sorted[by_skill.get(start).map_or(first, |at| first.min(*at))].skill;
             let end_before = end;
@@ -146,11 +150,13 @@ impl Search<'_> {
     /// Plans a match around the ticket `first`, which is in team 0. Chooses how many players each further ticket must
     /// have, and which team the ticket joins. Larger matches are tried before smaller ones.
     fn pack(&mut self, counts: &mut [usize], smallest: &RangeInclusive<usize>) -> Option<Vec<(usize, usize)>> {
-        let (Teams { count: teams, players_max, difference_max, .. }, own) = (self.teams, self.sorted[self.first].size);
+        let Teams { count: teams, players_max, difference_max, .. } = self.teams;
+        let own = self.sorted[self.first].size;
         let players = counts.iter().enumerate().map(|(size, count)| size * count).sum();
         smallest.clone().rev().filter(|least| players + own >= teams * least).find_map(|least| {
             let most = least.saturating_add(difference_max).min(players_max);
-            let (counts, steps) = (&mut *counts, &mut self.steps);
+            let counts = &mut *counts;
+            let steps = &mut self.steps;
             let mut packing = Packing { counts, players, teams, sizes: least..=most, chosen: Vec::new(), steps };
             (own <= most && packing.fill(0, own, most)).then_some(packing.chosen)
         })
@@ -169,7 +175,8 @@ impl Packing<'_> {
     /// Recursively fills `team` and all later teams, and returns whether that succeeded. `players` is the current size
     /// of `team`, and `largest` is the largest ticket size to try.
     fn fill(&mut self, team: usize, players: usize, largest: usize) -> bool {
-        let (least, most) = (*self.sizes.start(), *self.sizes.end());
+        let least = *self.sizes.start();
+        let most = *self.sizes.end();
         let missing = least.saturating_sub(players) + least * (self.teams - team - 1);
         if *self.steps == 0 || missing > self.players {
             return false;

@@ -63,7 +63,8 @@ impl Lineup {
         if !self.add(sorted, first) {
             return;
         }
-        let (mut lowest, mut highest) = (sorted[first].skill, sorted[first].skill);
+        let mut lowest = sorted[first].skill;
+        let mut highest = sorted[first].skill;
         for &at in others {
             if self.is_full() {
                 break;
@@ -160,10 +161,13 @@ impl Team {
 /// skill. Returns `None` if no swap helps.
 fn swap_to_balance(sorted: &SortedTickets, teams: &mut [Team]) -> Option<()> {
     let by_mean = |a: &usize, b: &usize| teams[*a].mean().total_cmp(&teams[*b].mean());
-    let (strongest, weakest) = ((0..teams.len()).max_by(by_mean)?, (0..teams.len()).min_by(by_mean)?);
+    let strongest = (0..teams.len()).max_by(by_mean)?;
+    let weakest = (0..teams.len()).min_by(by_mean)?;
     let [strong, weak] = teams.get_disjoint_mut([strongest, weakest]).ok()?;
-    let (gap, leverage) = (strong.mean() - weak.mean(), 1.0 / count(strong.players) + 1.0 / count(weak.players));
-    let (mut smallest_gap, mut best) = (gap, None);
+    let gap = strong.mean() - weak.mean();
+    let leverage = 1.0 / count(strong.players) + 1.0 / count(weak.players);
+    let mut smallest_gap = gap;
+    let mut best = None;
     for (from_strong, &a) in strong.members.iter().enumerate() {
         for (from_weak, &b) in weak.members.iter().enumerate() {
             let moved = weight(sorted, a) - weight(sorted, b);

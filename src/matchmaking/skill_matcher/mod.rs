@@ -100,10 +100,13 @@ impl SkillMatcher {
         near.sort_by_key(|at| Reverse(sorted[*at].waited));
         let names = [Some(running.server_id.as_str()), Some(&running.server_address), running.region.as_deref()];
         let places: Vec<u64> = names.into_iter().flatten().map(address_key).collect();
-        let (mut sizes, mut free) = (running.team_sizes.clone(), running.free_seats);
-        let (mut chosen, mut allowed) = (Vec::new(), 0);
+        let mut sizes = running.team_sizes.clone();
+        let mut free = running.free_seats;
+        let mut chosen = Vec::new();
+        let mut allowed = 0;
         for at in near {
-            let (accepted, size) = (sorted.places(at), sorted[at].size);
+            let accepted = sorted.places(at);
+            let size = sorted[at].size;
             let is_near = accepted.is_empty()
                 || (running.region.is_none() && !sorted[at].has_round_trips)
                 || accepted.iter().any(|place| places.contains(place));
@@ -129,7 +132,8 @@ impl SkillMatcher {
     fn start(&self, sorted: &mut SortedTickets, first: usize, searches: &mut Searches) -> Option<Match> {
         let Searches { teams: Teams { players_min, players_max, .. }, near, lineup, backtracking } = searches;
         let waited = sorted[first].waited;
-        let (range, accepts_small) = (self.range_after(waited), waited >= self.fill_wait);
+        let range = self.range_after(waited);
+        let accepts_small = waited >= self.fill_wait;
         sorted.neighbours(first, range, sorted.search_max, near);
         lineup.gather(sorted, first, near, range);
         let mut teams = (lineup.is_full() || accepts_small).then(|| lineup.balanced(sorted)).flatten();

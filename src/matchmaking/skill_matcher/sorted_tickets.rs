@@ -115,7 +115,8 @@ impl SortedTickets {
             let entry = self.entries.get(at.checked_sub(1)?).filter(|entry| entry.attributes == attributes)?;
             Some((at, (entry.skill - skill).abs())).filter(|(_, distance)| *distance <= range)
         };
-        let (mut lower, mut upper) = (step(&mut self.below, from.0), step(&mut self.above, from.1));
+        let mut lower = step(&mut self.below, from.0);
+        let mut upper = step(&mut self.above, from.1);
         found.clear();
         while found.len() < most {
             match (lower, upper) {

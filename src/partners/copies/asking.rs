@@ -52,7 +52,8 @@ impl Partners {
         let kind = if holder.attribute().knows_words() { Kind::FetchWithWords } else { Kind::Fetch };
         let mut failed_attempts = 0;
         loop {
-            let (next_attempt, before) = (Instant::now() + ATTEMPT, found.len());
+            let next_attempt = Instant::now() + ATTEMPT;
+            let before = found.len();
             // The dial continues in the background after this timeout.
             let asked = match timeout_at(next_attempt, holder.open(kind)).await {
                 Ok(Ok((send, receive))) => ask(send, receive, wanted, found).await,

@@ -53,7 +53,8 @@ impl Batch {
     }
 
     pub(super) fn encode(self) -> Encoded {
-        let (mut updates, mut compared) = (self.ended, Vec::new());
+        let mut updates = self.ended;
+        let mut compared = Vec::new();
         for (room_id, Change { serial, follows, mut old, mut new, comparisons }) in self.copies {
             if comparisons.is_none() {
                 (old, new) = (copy_as_json(&old), copy_as_json(&new));

@@ -43,7 +43,8 @@ impl Common {
 
 /// Computes the delta from `old` to `new`.
 pub(super) fn between(old: &[u8], new: &[u8]) -> Vec<u8> {
-    let (mut delta, mut done) = (Vec::new(), 0);
+    let mut delta = Vec::new();
+    let mut done = 0;
     for range in (Matcher { old, new, index: None, ranges: Vec::new(), guesses: 0 }).find_all() {
         write_step(&mut delta, &new[done..range.new], range.old, range.length);
         done = range.new_end();
@@ -122,7 +123,8 @@ impl Matcher<'_> {
 
     /// Adds the ranges between changed numbers up to `end`, which are too short for a search.
     fn fill_gap(&mut self, end: usize) {
-        let (mut last, mut misses) = (self.last(), 0);
+        let mut last = self.last();
+        let mut misses = 0;
         while misses < MISSES_MAX
             && let Some(next) = after_number(self.old, &self.new[..end], last).filter(|next| next.length > 0)
         {
@@ -137,7 +139,9 @@ impl Matcher<'_> {
 
     /// Looks for a range that includes all of `guess`, and at least a block more.
     fn longer_than(&mut self, guess: Common) -> Option<Common> {
-        let (old, new, last) = (self.old, self.new, self.last());
+        let old = self.old;
+        let new = self.new;
+        let last = self.last();
         let index = self.index.get_or_insert_with(|| Index::of(old));
         let starts = guess.new_end().saturating_sub(BLOCK / 2).max(guess.new)..guess.new_end() + BLOCK;
         let mut found = starts.filter_map(|at| Some((index.find(old, block_at(new, at)?)?, at)));
@@ -146,7 +150,9 @@ impl Matcher<'_> {
     }
 
     fn search(&mut self) -> Option<Common> {
-        let (old, new, last) = (self.old, self.new, self.last());
+        let old = self.old;
+        let new = self.new;
+        let last = self.last();
         block_at(old, 0).and(block_at(new, last.new_end()))?;
         let index = self.index.get_or_insert_with(|| Index::of(old));
         self.guesses = 0;
@@ -187,7 +193,9 @@ fn number_end(text: &[u8], start: usize) -> Option<usize> {
 pub(super) fn apply(old: &[u8], mut delta: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
     let mut new = Vec::with_capacity(old.len().min(bytes_max));
     while !delta.is_empty() {
-        let (added, start, length) = (read_number(&mut delta)?, read_number(&mut delta)?, read_number(&mut delta)?);
+        let added = read_number(&mut delta)?;
+        let start = read_number(&mut delta)?;
+        let length = read_number(&mut delta)?;
         for part in [delta.split_off(..added)?, old.get(start..)?.get(..length)?] {
             if new.len() + part.len() > bytes_max {
                 return None;
@@ -300,7 +308,8 @@ mod tests {
     #[test]
     fn delta_grows_with_the_changed_numbers_also_if_their_list_shifts() {
         for (first, every) in [(0, 1), (0, 10), (1, 1), (3, 10)] {
-            let (old, new) = (things(0..1000, every, 0.0), things(first..first + 1000, every, 5.0));
+            let old = things(0..1000, every, 0.0);
+            let new = things(first..first + 1000, every, 5.0);
             let delta = between(&old, &new);
             assert!(delta.len() < 1000 / usize::from(every) * 28 + 800, "{first}, {every}: {} bytes", delta.len());
             assert_eq!(apply(&old, &delta, new.len()), Some(new));
@@ -309,7 +318,8 @@ mod tests {
 
     #[test]
     fn unchanged_fields_of_moving_things_are_not_sent_again_after_a_removal() {
-        let (old, new) = (things(0..1000, 1, 0.0), things((0..1000).filter(|id| id % 11 != 0), 1, 5.0));
+        let old = things(0..1000, 1, 0.0);
+        let new = things((0..1000).filter(|id| id % 11 != 0), 1, 5.0);
         let delta = between(&old, &new);
         assert!(delta.len() < 909 * 28, "{} bytes", delta.len());
         assert_eq!(apply(&old, &delta, new.len()), Some(new));
@@ -338,7 +348,8 @@ mod tests {
     #[test]
     fn shuffled_list_takes_one_step_for_each_item() {
         let shuffled = (0..1009_u32).map(|at| u16::try_from(at * 719 % 1009).unwrap());
-        let (old, new) = (things(0..1009, 1, 0.0), things(shuffled, 1, 0.0));
+        let old = things(0..1009, 1, 0.0);
+        let new = things(shuffled, 1, 0.0);
         let delta = between(&old, &new);
         assert!(delta.len() < 1009 * 6, "{} bytes", delta.len());
         assert_eq!(apply(&old, &delta, new.len()), Some(new));

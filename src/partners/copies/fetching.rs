@@ -31,7 +31,8 @@ pub(super) struct Request {
 
 impl Partners {
     pub(super) async fn keep_fetching(self, Requests(mut waiting): Requests) {
-        let (mut requests, mut holders) = (Vec::new(), Vec::new());
+        let mut requests = Vec::new();
+        let mut holders = Vec::new();
         loop {
             let next = waiting.recv_many(&mut requests, ROOMS_MAX);
             let received = if holders.is_empty() { Ok(next.await) } else { timeout(CONNECTIONS_KEPT, next).await };
@@ -58,7 +59,8 @@ impl Partners {
 
     /// Returns the newest copy of each wanted room, searching both the local store and the `holders`.
     async fn newest_copies(&self, holders: &[Partner], wanted: &Wanted) -> Vec<Option<Bytes>> {
-        let (process, offered_at) = (self.inner.endpoint.identity().node_id(), Instant::now());
+        let process = self.inner.endpoint.identity().node_id();
+        let offered_at = Instant::now();
         let own = self.inner.copies.store.lock().take(wanted, process, offered_at);
         let own = own.into_iter().map(|(offer, content)| Found { offer, offered_at, content });
         let others = join_all(holders.iter().map(|holder| self.copies_of(holder, wanted))).await;

@@ -79,7 +79,8 @@ pub(super) struct Requests(mpsc::UnboundedReceiver<Request>);
 impl Copies {
     pub(super) fn new(partners: watch::Receiver<Vec<Partner>>) -> (Arc<Self>, Requests) {
         let (requests, waiting) = mpsc::unbounded_channel();
-        let (outbox, store) = (Mutex::default(), Mutex::new(Store::new(STORE_BYTES_MAX)));
+        let outbox = Mutex::default();
+        let store = Mutex::new(Store::new(STORE_BYTES_MAX));
         let copies = Self {
             refused_at: Mutex::default(),
             partners,

@@ -82,14 +82,16 @@ impl Pair {
     /// die first, because a newly started server always queries its own partners.
     fn new(trouble: Trouble) -> Self {
         let runtime = || Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        let (takers_runtime, standbys_runtime) = (runtime(), runtime());
+        let takers_runtime = runtime();
+        let standbys_runtime = runtime();
         let adapter = takers_runtime.block_on(async { Arc::new(MemoryAdapter::default()) });
         let troubled = |partners| Troubled { partners, trouble, requests: AtomicUsize::new(0) };
         let standby = standbys_runtime.block_on(start_with("standby", &adapter, troubled));
         let taker = takers_runtime.block_on(start("taker", &adapter));
         takers_runtime.block_on(chosen(&taker, &["standby"]));
 
-        let (mut outbox, now) = (Outbox::default(), Instant::now());
+        let mut outbox = Outbox::default();
+        let now = Instant::now();
         for (room_id, content) in rooms() {
             let copy = NewCopy { follows: vec![STORED], content, changed_at: now };
             outbox.put(&RoomEpoch { room_id, epoch: Epoch(1) }, copy);

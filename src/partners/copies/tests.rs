@@ -72,7 +72,8 @@ fn batch_has_only_the_newest_copy_of_each_room() {
 
 #[test]
 fn new_standby_receives_full_copies() {
-    let (mut first, mut second) = (Store::new(10_000), Store::new(10_000));
+    let mut first = Store::new(10_000);
+    let mut second = Store::new(10_000);
     let mut owner = Owner::new(&mut first, 1);
     owner.put("idle", "a state that does not change any more");
     owner.send(&mut first);
@@ -83,7 +84,8 @@ fn new_standby_receives_full_copies() {
 
 #[test]
 fn rejected_copy_is_stored_once_space_is_free() {
-    let (mut store, large) = (Store::new(3_000), "x".repeat(2_000));
+    let mut store = Store::new(3_000);
+    let large = "x".repeat(2_000);
     let mut owner = Owner::new(&mut store, 1);
     owner.put("first", &large);
     owner.put("second", &large);
@@ -117,7 +119,8 @@ fn standby_copy_expires_only_after_the_owner_releases_it_or_disconnects() {
 #[test]
 fn stale_owner_cannot_change_a_newer_copy() {
     let mut store = Store::new(10_000);
-    let (mut former, mut successor) = (Owner::new(&mut store, 1), Owner::new(&mut store, 2));
+    let mut former = Owner::new(&mut store, 1);
+    let mut successor = Owner::new(&mut store, 2);
     successor.put("room", "new");
     successor.send(&mut store);
     former.put("room", "old");

@@ -17,9 +17,12 @@ const SEARCH_EVERY: usize = 7;
 
 /// Computes the delta from `old` to `new`.
 pub(super) fn between(old: &[u8], new: &[u8]) -> Vec<u8> {
-    let (old, new) = (old.as_chunks().0, new.as_chunks().0);
+    let old = old.as_chunks().0;
+    let new = new.as_chunks().0;
     let mut search = Search { old, new, ..Search::default() };
-    let (mut delta, mut from, mut at) = (Vec::new(), 0, 0);
+    let mut delta = Vec::new();
+    let mut from = 0;
+    let mut at = 0;
     write_number(&mut delta, new.len());
     while at < new.len() {
         let equal = common_length(old, from, &new[at..]);
@@ -46,7 +49,9 @@ pub(super) fn between(old: &[u8], new: &[u8]) -> Vec<u8> {
 /// Applies a delta. Returns `None` if it is invalid for `old` or the result would exceed `bytes_max`.
 pub(super) fn apply(old: &[u8], mut delta: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
     let length = read_number(&mut delta).filter(|words| *words <= bytes_max / 4)?;
-    let (old, mut new, mut from) = (old.as_chunks().0, Vec::<Word>::with_capacity(length), 0);
+    let old = old.as_chunks().0;
+    let mut new = Vec::<Word>::with_capacity(length);
+    let mut from = 0;
     while let Some(step) = delta.split_off_first().copied().map(usize::from) {
         let equal = if step >> 2 == MANY { read_number(&mut delta)? } else { step >> 2 };
         let changed = step & CHANGED_MAX;
@@ -85,10 +90,12 @@ impl Search<'_> {
 
     /// Returns an old position from which at least two more words are equal than from `from`.
     fn better_place(&mut self, from: usize, at: usize) -> Option<usize> {
-        let (old, new) = (self.old, &self.new[at..]);
+        let old = self.old;
+        let new = &self.new[at..];
         // The index cannot tell the places of a common pair apart, such as those of two tiles in a map.
         let likely = [at, old.len().wrapping_sub(new.len()), at.wrapping_add(self.former_shift)];
-        let (mut best, mut longest) = (0, 0);
+        let mut best = 0;
+        let mut longest = 0;
         for place in likely.into_iter().chain(self.find(new)).filter(|place| old.get(*place) == new.first()) {
             let length = common_length(old, place, new);
             if length > longest {
@@ -160,7 +167,8 @@ mod tests {
             for (start, length, words) in edits {
                 new.splice(start.min(new.len())..(start + length).min(new.len()), words);
             }
-            let (old, new) = (old.into_flattened(), new.into_flattened());
+            let old = old.into_flattened();
+            let new = new.into_flattened();
             let delta = between(&old, &new);
             prop_assert!(new.is_empty() || apply(&old, &delta, new.len() - 1).is_none());
             prop_assert_eq!(apply(&old, &delta, new.len()), Some(new));

@@ -35,9 +35,11 @@ struct Link {
 
 impl Link {
     fn new(knows_words: bool, bytes_max: usize) -> Self {
-        let (mut outbox, mut store) = (Outbox::default(), Store::new(bytes_max));
+        let mut outbox = Outbox::default();
+        let mut store = Store::new(bytes_max);
         outbox.standby_knows_words = knows_words;
-        let (room, source) = (RoomEpoch { room_id: "room".parse().unwrap(), epoch: Epoch(1) }, store.new_source());
+        let room = RoomEpoch { room_id: "room".parse().unwrap(), epoch: Epoch(1) };
+        let source = store.new_source();
         Self { room, writer: Writer::default(), outbox, store, source, receipts: VecDeque::new(), sent_bytes: 0 }
     }
 
@@ -79,7 +81,8 @@ impl Link {
 
 #[test]
 fn words_that_a_standby_refuses_go_as_json_at_once_and_until_the_next_epoch() {
-    let (mut link, mut last) = (Link::new(true, 5000), Bytes::new());
+    let mut link = Link::new(true, 5000);
+    let mut last = Bytes::new();
     for tile in [10, 11] {
         last = link.put(&vec![tile; 1000], true);
         link.send();
@@ -109,7 +112,9 @@ proptest! {
         steps in vec((0..12, 1..400_usize, proptest::bool::weighted(0.8)), 1..60),
     ) {
         // The longest lists fit in neither form, and the medium ones only as JSON.
-        let (mut link, mut states, mut list) = (Link::new(true, 1800), Vec::new(), Vec::new());
+        let mut link = Link::new(true, 1800);
+        let mut states = Vec::new();
+        let mut list = Vec::new();
         for (step, number, in_words) in steps {
             match step {
                 0..4 => {
@@ -154,8 +159,9 @@ fn thing(random: &mut StdRng) -> Thing {
 /// Returns the bytes of many changes, in percent of those to an older standby, and whether they still go in words.
 fn traffic<T: Serialize + Clone>(first: &T, change: impl Fn(&mut T, &mut StdRng)) -> (usize, bool) {
     let [words, json] = [true, false].map(|knows_words| {
-        let (mut link, mut state, mut random) =
-            (Link::new(knows_words, usize::MAX), first.clone(), StdRng::seed_from_u64(1));
+        let mut link = Link::new(knows_words, usize::MAX);
+        let mut state = first.clone();
+        let mut random = StdRng::seed_from_u64(1);
         for number in 0..50 {
             if number == 30 {
                 link.sent_bytes = 0;

@@ -35,7 +35,8 @@ impl Partners {
     /// Keeps sending this server's crash markers to a partner, until `close` is called. `listen` is as in
     /// [`request_watches`](Self::request_watches).
     pub fn send_crash_markers(&self, listen: SocketAddr) {
-        let (partners, markers) = (self.clone(), Arc::clone(self.inner.manager.crash_markers()));
+        let partners = self.clone();
+        let markers = Arc::clone(self.inner.manager.crash_markers());
         if !self.inner.manager.adapter().internal().is_some_and(InternalRegistry::outlives_process) {
             return;
         }
@@ -50,7 +51,9 @@ impl Partners {
     }
 
     async fn keep_sending(&self, port: &OpenPort) {
-        let (mut chosen, mut failures, mut has_logged) = (self.chosen(), 0_u32, false);
+        let mut chosen = self.chosen();
+        let mut failures = 0_u32;
+        let mut has_logged = false;
         drop(self.inner.manager.registrations().wait_for(Option::is_some).await);
         // Choose the partners now: a restarted server claims rooms at once. After an error, the next read chooses them.
         let _ = self.read_servers().await;
@@ -101,7 +104,8 @@ impl Partners {
             Ok(connection) = connection => connection,
             reason = &mut refusal => return reason.map(Err),
         };
-        let (markers, began) = (self.inner.manager.crash_markers(), Instant::now());
+        let markers = self.inner.manager.crash_markers();
+        let began = Instant::now();
         let stream = connection.0.duplicate().ok();
         let socket = connection.0.writer().ok().map(|writer| PartnerSocket { writer, stream, version });
         let _sending = Sending::start(markers, socket);
@@ -132,7 +136,8 @@ impl Partners {
             Ok(connection) => connection,
             Err(reason) => return stream::write(send, &reason).await,
         };
-        let (mut table, mut stream_ended) = (MarkerTable::default(), pin!(stream::read::<()>(receive)));
+        let mut table = MarkerTable::default();
+        let mut stream_ended = pin!(stream::read::<()>(receive));
         let mut was_closed = false;
         while !table.has_aborted {
             tokio::select! {

@@ -66,7 +66,8 @@ impl Port {
     /// Returns a new nonce and a receiver for the connection that presents it. The nonce is single-use, and expires
     /// when the receiver is dropped.
     pub(super) fn issue(&self) -> (Nonce, oneshot::Receiver<WatchConnection>) {
-        let (mut nonce, (sender, connection)) = (rand::random::<Nonce>(), oneshot::channel());
+        let mut nonce = rand::random::<Nonce>();
+        let (sender, connection) = oneshot::channel();
         nonce[..self.process.len()].copy_from_slice(&self.process);
         let mut issued = self.issued.lock();
         issued.retain(|(_, sender)| !sender.is_closed());
@@ -124,7 +125,8 @@ mod tests {
     };
 
     async fn open() -> (Arc<Port>, String) {
-        let (port, listener) = (Port::new(), SystemTcp.listen("127.0.0.1:0".parse().unwrap()).await.unwrap());
+        let port = Port::new();
+        let listener = SystemTcp.listen("127.0.0.1:0".parse().unwrap()).await.unwrap();
         let address = format!("127.0.0.1:{}", listener.port());
         tokio::spawn(Arc::clone(&port).serve(listener));
         (port, address)
@@ -139,7 +141,8 @@ mod tests {
     #[tokio::test]
     async fn used_or_withdrawn_nonces_are_rejected() {
         let (port, address) = open().await;
-        let ((nonce, _connection), (withdrawn, _)) = (port.issue(), port.issue());
+        let (nonce, _connection) = port.issue();
+        let (withdrawn, _) = port.issue();
         assert_eq!(present(&address, &nonce).await.0, ACCEPTED);
         assert_eq!(present(&address, &nonce).await.0, SAME_PROCESS);
         assert_eq!(present(&address, &withdrawn).await.0, SAME_PROCESS);

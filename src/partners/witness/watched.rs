@@ -89,9 +89,11 @@ impl Partners {
 impl Watched {
     /// Runs one task per partner, and restarts the tasks when this server's epoch changes.
     async fn follow(self: &Arc<Self>, mut chosen: watch::Receiver<Vec<Partner>>) {
-        let (mut registration, mut tasks) = (self.manager.registrations(), BTreeMap::new());
+        let mut registration = self.manager.registrations();
+        let mut tasks = BTreeMap::new();
         loop {
-            let (own, partners) = (registration.borrow_and_update().clone(), chosen.borrow_and_update().clone());
+            let own = registration.borrow_and_update().clone();
+            let partners = chosen.borrow_and_update().clone();
             let mut before = std::mem::take(&mut tasks);
             for (own, partner) in own.iter().flat_map(|own| partners.iter().map(move |partner| (own, partner))) {
                 let key = (own.epoch, partner.server().clone());
@@ -126,7 +128,8 @@ impl Watched {
     /// if the partner could not connect directly.
     async fn request_watch(&self, own: &ServerEpoch, partner: &Partner) -> Result<Duration, QuicError> {
         let (mut send, mut receive) = partner.open(Kind::Witness).await?;
-        let ((nonce, connection), address) = (self.port.issue(), self.address.clone());
+        let (nonce, connection) = self.port.issue();
+        let address = self.address.clone();
         let request = WatchRequest { server: own.clone(), address, nonce, round_trip_us: round_trip_us(partner) };
         stream::write(&mut send, &request).await?;
         let mut said = pin!(stream::expect(&mut receive));
@@ -145,7 +148,8 @@ impl Watched {
             self.log_proxied(partner);
             return Ok(Duration::ZERO);
         }
-        let (_counted, began) = (Counted::new(&self.count), Instant::now());
+        let _counted = Counted::new(&self.count);
+        let began = Instant::now();
         let is_released = tokio::select! {
             biased;
             end = connection.ended() => end == ConnectionEnd::Released,
@@ -171,7 +175,8 @@ impl Watched {
     }
 
     fn log_blocked(&self, witness: &Partner, reason: &str) {
-        let (witness, address) = (&witness.server().server_id, &self.address);
+        let witness = &witness.server().server_id;
+        let address = &self.address;
         if !self.logged_blocked.swap(true, Ordering::Relaxed) {
             warn!(
                 reason,
@@ -182,7 +187,8 @@ impl Watched {
     }
 
     fn log_proxied(&self, witness: &Partner) {
-        let (witness, address) = (&witness.server().server_id, &self.address);
+        let witness = &witness.server().server_id;
+        let address = &self.address;
         if !self.logged_proxied.swap(true, Ordering::Relaxed) {
             warn!(
                 "server {witness} reaches TCP {address} through a proxy, such as a sidecar: exclude that port from it for \
@@ -193,7 +199,8 @@ impl Watched {
 
     /// Logs when this server has enough witnesses, and when it has had too few for a while.
     async fn log_shortages(&self) {
-        let (mut count, mut registration) = (self.count.subscribe(), self.manager.registrations());
+        let mut count = self.count.subscribe();
+        let mut registration = self.manager.registrations();
         let mut logged_enough = None;
         while registration.wait_for(Option::is_some).await.is_ok() {
             let is_enough = timeout(SHORTAGE_MAX, count.wait_for(|count| count.watching >= WITNESSES)).await.is_ok();

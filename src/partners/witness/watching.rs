@@ -125,7 +125,8 @@ async fn check_liveness(
     incoming: impl Stream<Item = ToWitness> + Unpin,
     probe: impl Future<Output = Evidence>,
 ) -> Verdict {
-    let (asked, mut check) = (Instant::now(), LivenessCheck::new(round_trip));
+    let asked = Instant::now();
+    let mut check = LivenessCheck::new(round_trip);
     let answers = incoming.filter(|message| std::future::ready(*message == ToWitness::Alive));
     let mut evidence = pin!(futures_util::stream::select(answers.map(|_| Evidence::Answered), probe.into_stream()));
     loop {

@@ -42,7 +42,8 @@ mod tests {
     #[test]
     fn rooms_pause_only_if_two_witnesses_were_lost_recently() {
         let [one, two] = ["one", "two"].map(|name| ServerId::new(name).unwrap());
-        let (mut count, now) = (WitnessCount::default(), Instant::now());
+        let mut count = WitnessCount::default();
+        let now = Instant::now();
         assert!(!count.lose(&one, now));
         assert!(!count.lose(&one, now));
         assert!(!count.lose(&two, now + TOGETHER * 2));

@@ -56,7 +56,8 @@ pub(crate) enum Start {
 impl RoomActor {
     /// Starts the room. A slow start is a health problem, because players wait for it.
     pub(super) async fn begin(&mut self, start: Start) -> Result<(), Ended> {
-        let (health, core) = (self.shared.health.clone(), self.handle.core_arc().clone());
+        let health = self.shared.health.clone();
+        let core = self.handle.core_arc().clone();
         let problem = || {
             let (kind, message) = if core.awaits_release.load(Ordering::Relaxed) {
                 (ProblemKind::WaitingRoom, "a room waits for a server of the newer release that saved it: start one")
@@ -149,7 +150,8 @@ impl RoomActor {
                 if let Some(former_owner) =
                     self.transfer.former_owner.as_ref().filter(|former_owner| snapshot.version < former_owner.version)
                 {
-                    let (found, offered) = (snapshot.version, former_owner.version);
+                    let found = snapshot.version;
+                    let offered = former_owner.version;
                     return Err(Ended::Failed(format!("its snapshot has version {found}, but {offered} was offered")));
                 }
                 self.context.saves.restored(&snapshot);
@@ -278,7 +280,8 @@ impl RoomActor {
     }
 
     fn mark_live(&self, update: RoomUpdate) -> impl Future<Output = Result<(), Ended>> + use<> {
-        let (adapter, room) = (std::sync::Arc::clone(&self.shared.adapter), self.core().room_epoch());
+        let adapter = std::sync::Arc::clone(&self.shared.adapter);
+        let room = self.core().room_epoch();
         let mut stop = self.receivers.stop.clone();
         async move {
             let declared = tokio::select! {

@@ -48,7 +48,8 @@ impl CopyWriter {
         &mut self,
         write: impl FnOnce(&mut Vec<u8>) -> Result<(), RoomError>,
     ) -> Result<Vec<u8>, RoomError> {
-        let (began, mut bytes) = (Instant::now(), Vec::with_capacity(self.json_bytes + self.json_bytes / 8));
+        let began = Instant::now();
+        let mut bytes = Vec::with_capacity(self.json_bytes + self.json_bytes / 8);
         let written = write(&mut bytes);
         self.note(bytes.len(), began.elapsed());
         written.map(|()| bytes)
@@ -133,7 +134,8 @@ mod tests {
 
     #[test]
     fn state_of_changing_size_is_rarely_written_as_json_and_has_its_size() {
-        let (mut writer, mut samples) = (CopyWriter::default(), 0);
+        let mut writer = CopyWriter::default();
+        let mut samples = 0;
         assert_eq!(copy(&mut writer, &places(10)), (false, true), "too small to judge");
         for count in [600, 2000, 900].repeat(100) {
             let (in_words, wrote_json) = copy(&mut writer, &vec![false; count]);

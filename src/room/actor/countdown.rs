@@ -37,7 +37,8 @@ impl Countdown {
 
     /// Adds the outages since the last call, and returns whether the wait has ended.
     pub(super) fn is_over(&mut self, lease: &LeaseDeadline) -> bool {
-        let (now, outages) = (Instant::now(), lease.outage_time());
+        let now = Instant::now();
+        let outages = lease.outage_time();
         let added = outages.saturating_sub(std::mem::replace(&mut self.outages, outages));
         if !added.is_zero() && self.end + added + LEFT_MIN > now {
             // Outages include the time in which the machine was suspended, and `Instant` may not.

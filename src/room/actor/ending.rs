@@ -91,7 +91,8 @@ impl RoomActor {
             && let Err(error) = self.save_final_state().await
         {
             // Fall back to an older snapshot. If there is no snapshot, the registry refuses to park the room.
-            let (room, snapshot_version) = (&self.core().room_id, self.context.saves.stored_version());
+            let room = &self.core().room_id;
+            let snapshot_version = self.context.saves.stored_version();
             let loss = match snapshot_version {
                 Some(_) => "all changes since its last snapshot are lost, unless its standby has a copy",
                 None => "the room is lost, because it has no snapshot",

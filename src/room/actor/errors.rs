@@ -64,7 +64,8 @@ impl RoomActor {
 
 /// Logs and counts a failure to save the room's state. Use when the state itself is the cause, so retries cannot help.
 pub(super) fn report_unsavable(core: &RoomCore, error: &impl Display) {
-    let (room, room_type) = (&core.room_id, &core.saved_type);
+    let room = &core.room_id;
+    let room_type = &core.saved_type;
     log_limited!(error, %room, %room_type, %error, "a room's state cannot be saved: a crash or a move loses its progress");
     metrics::counter!("roomraft_unsavable_states_total").increment(1);
 }

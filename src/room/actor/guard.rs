@@ -82,7 +82,8 @@ impl Drop for HookTime<'_> {
         metrics::counter!("roomraft_slow_hooks_total", "room_type" => room_type.to_string(), "hook" => hook)
             .increment(1);
         if let Some(left_out) = LIMIT.admit(Instant::now()) {
-            let (ms, computing_ms) = (crate::clock::millis(took), crate::clock::millis(self.computed.unwrap_or(took)));
+            let ms = crate::clock::millis(took);
+            let computing_ms = crate::clock::millis(self.computed.unwrap_or(took));
             let room = current_room().map(tracing::field::display);
             tracing::warn!(room, %room_type, hook, ms, computing_ms, left_out, "a hook took long, or the machine is too busy: its room did nothing else meanwhile");
         }

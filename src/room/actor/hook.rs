@@ -59,7 +59,8 @@ impl RoomActor {
         self.context.acting_player =
             if let Hook::Message(player, ..) = hook { Some(player.id().clone()) } else { None };
         self.context.writes.begin_hook(matches!(hook, Hook::Error(_)));
-        let (room, ctx) = (&mut self.room, &mut self.context);
+        let room = &mut self.room;
+        let ctx = &mut self.context;
         let (name, running) = match hook {
             Hook::Create(options) => ("on_create", room.on_create(ctx, options)),
             Hook::Restore(state) => ("restore", room.roomraft_restore_text(Sealed, ctx, state)),

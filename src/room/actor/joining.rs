@@ -184,7 +184,8 @@ impl RoomActor {
     /// because the code that closes the connection may not know the player's id yet. Call only once per connection,
     /// even if the player reconnects on the same connection.
     pub(super) fn watch_connection(&self, player: &Player, connection: Connection) {
-        let (player_id, closing) = (player.id().clone(), player.closing(connection.clone()));
+        let player_id = player.id().clone();
+        let closing = player.closing(connection.clone());
         self.work.push(Box::pin(async move {
             closing.await;
             Done::Closed { player_id, connection }

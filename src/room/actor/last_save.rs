@@ -29,7 +29,8 @@ impl RoomActor {
             None => {}
         }
         // The room may have arrived from the stopping node a moment ago.
-        let (shared, core) = (&*self.shared, self.handle.core());
+        let shared = &*self.shared;
+        let core = self.handle.core();
         over.run_until_cancelled(retry(|| confirm_restored_seats(shared, core))).await;
         drop(saved);
         match over.run_until_cancelled(wait_for_stop(&mut self.receivers.stop)).await {

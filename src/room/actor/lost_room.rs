@@ -49,7 +49,9 @@ impl RoomActor {
         };
         let players: Vec<ConnectedPlayer> = self.core().players().into_iter().filter_map(connected).collect();
         if !players.is_empty() {
-            let (shared, lost, reason) = (Arc::clone(&self.shared), self.core().room_epoch(), reason.to_owned());
+            let shared = Arc::clone(&self.shared);
+            let lost = self.core().room_epoch();
+            let reason = reason.to_owned();
             let is_side_seat = shared.sessions.is_side_type(&self.core().room_type);
             spawn(async move { notify_players(&shared, &lost, &reason, &players, is_side_seat).await });
         }

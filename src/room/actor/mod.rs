@@ -361,13 +361,15 @@ impl RoomActor {
 
     async fn tick(&mut self) {
         let tick = self.timers.ticks.begin(Instant::now());
-        let (room, room_type) = (self.handle.id(), self.handle.room_type());
+        let room = self.handle.id();
+        let room_type = self.handle.room_type();
         if tick.skipped > 0 {
             metrics::counter!("roomraft_skipped_ticks_total", "room_type" => room_type.to_string())
                 .increment(tick.skipped.into());
         }
         if tick.needs_warning {
-            let (tick_rate, last_ms) = (self.core().config.tick_rate, crate::clock::millis(tick.dt));
+            let tick_rate = self.core().config.tick_rate;
+            let last_ms = crate::clock::millis(tick.dt);
             log_limited!(warn, %room, %room_type, tick_rate, last_ms, "a room skips ticks: its hooks take too long, or the machine is too busy");
         }
         if self.timers.has_slow_ticks() {

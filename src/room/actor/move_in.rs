@@ -67,7 +67,9 @@ pub(crate) async fn leave_to_others(
 /// Offers the room back to its former owner, and parks the room if the offer is not taken.
 async fn give_back(shared: &Shared, core: &RoomCore, former_owner: &FormerOwner, reason: &str) -> Ended {
     log_limited!(warn, room = %core.room_id, from = %former_owner.from, reason, "cannot restore a moved room: offering it back");
-    let (room, target, version) = (core.room_epoch(), former_owner.from.clone(), former_owner.version);
+    let room = core.room_epoch();
+    let target = former_owner.from.clone();
+    let version = former_owner.version;
     let offer = RoomOffer { room, target, version, ttl_ms: millis(OFFER) };
     let deadline = Instant::now() + OFFER;
     let offered = retry_for(OFFER, || shared.adapter.offer_room(offer.clone())).await;
@@ -83,7 +85,8 @@ async fn give_back(shared: &Shared, core: &RoomCore, former_owner: &FormerOwner,
 /// Parks a failed room and records the reason. If `is_final`, the pause before its next try is long. Retries until
 /// the registry answers.
 pub(crate) async fn park_failed(shared: &Shared, core: &RoomCore, reason: String, is_final: bool) -> Ended {
-    let (adapter, room) = (&shared.adapter, core.room_epoch());
+    let adapter = &shared.adapter;
+    let room = core.room_epoch();
     let park =
         || if is_final { adapter.give_up_room(&room, &reason) } else { adapter.park_failed_room(&room, &reason) };
     match retry(park).await {

@@ -13,8 +13,10 @@ impl RoomActor {
     /// Call before another hook changes the state or the recorded cause.
     pub(super) fn report_panic(&mut self, error: &RoomError) {
         let call = self.context.blame.take_panicked_call(error);
-        let (room, room_type) = (self.handle.id(), self.handle.room_type());
-        let (hook, message_type) = (call.hook.as_deref(), call.message_type.as_deref());
+        let room = self.handle.id();
+        let room_type = self.handle.room_type();
+        let hook = call.hook.as_deref();
+        let message_type = call.message_type.as_deref();
         let player = call.player.as_ref().map(|player| display(&player.id));
         log_limited!(error, %room, %room_type, hook, player, message_type, %error, "a hook has panicked");
         metrics::counter!("roomraft_room_panics_total").increment(1);

@@ -59,7 +59,8 @@ impl RoomActor {
         let shared = Arc::clone(&self.shared);
         let freshness = if state.needs_newer_code { Freshness::Current } else { Freshness::Cached };
         let own = shared.registration.borrow().clone();
-        let (Some(own), Ok(servers)) = (own, shared.adapter.server_list(freshness).await) else { return Ok(true) };
+        let Some(own) = own else { return Ok(true) };
+        let Ok(servers) = shared.adapter.server_list(freshness).await else { return Ok(true) };
         let is_newer = |server: &&ServerRegistration| {
             server.room_types.contains_key(&self.core().saved_type)
                 && knows_fields(server.metadata.release(), shared.game_release, state.release)
@@ -93,8 +94,10 @@ impl RoomActor {
 
     /// Offers the stored snapshot to `target`. Returns `Ok` if this server still owns the room.
     async fn offer_unstarted(&mut self, own: &ServerEpoch, target: &ServerId) -> Result<(), Ended> {
-        let (deadline, (reply, _)) = (Instant::now() + OFFER_MAX, oneshot::channel());
-        let (server, awaits_work) = (own.clone(), CancellationToken::new());
+        let deadline = Instant::now() + OFFER_MAX;
+        let (reply, _) = oneshot::channel();
+        let server = own.clone();
+        let awaits_work = CancellationToken::new();
         let order = MoveOrder { server, target: target.clone(), deadline, forced_at: None, awaits_work, reply };
         self.core().set_moving(true);
         let outcome = self.offer_saved(&order, self.context.saves.version()).await;

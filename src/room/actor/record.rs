@@ -48,7 +48,8 @@ impl RoomActor {
         }
         self.record.is_busy = true;
         let update = std::mem::take(&mut self.record.update);
-        let (shared, room) = (Arc::clone(&self.shared), self.core().room_epoch());
+        let shared = Arc::clone(&self.shared);
+        let room = self.core().room_epoch();
         self.work.push(Box::pin(async move {
             let answer = shared.adapter.update_room(&room, update.clone()).await;
             if answer.as_ref().is_err_and(AdapterError::is_temporary) {
@@ -82,7 +83,8 @@ impl RoomActor {
             return;
         }
         self.record.is_busy = true;
-        let (shared, core) = (Arc::clone(&self.shared), Arc::clone(self.handle.core_arc()));
+        let shared = Arc::clone(&self.shared);
+        let core = Arc::clone(self.handle.core_arc());
         let ask = async move { is_vacant(&shared, &core).await };
         self.work.push(Box::pin(async move { Done::Vacant(in_own_task(ask).await) }));
     }

@@ -50,14 +50,16 @@ impl RoomActor {
 
     /// Uses the stored state, because no hook may run any more. `None` if the room was never saved.
     fn as_lost(&self) -> Option<LostRoom> {
-        let (core, (id, content)) = (self.core(), self.context.saves.last_stored()?);
+        let core = self.core();
+        let (id, content) = self.context.saves.last_stored()?;
         let room_type = if core.is_private && !core.saved_type.kind().has_fixed_id() {
             core.room_type.private()?
         } else {
             core.saved_type.clone()
         };
         let spec = RoomTypeSpec { max_players: core.max_players(), metadata: core.metadata(), ..core.config.spec() };
-        let (room_id, players) = (core.room_id.clone(), core.players());
+        let room_id = core.room_id.clone();
+        let players = core.players();
         let token = |player: &Player| Some(SessionToken::parse(&player.session_token()?)?.1.hash());
         let ago = |age| Instant::now().checked_sub(age);
         let of_boot = |time| ago(core.clock.boot().saturating_sub(time));
@@ -90,7 +92,8 @@ impl RoomActor {
 
 /// Keeps the state as a file, and names the room in the log. No rate limit applies, since operators need every name.
 async fn report_unstored(shared: Arc<Shared>, lost: LostRoom, reason: String) {
-    let (room, version) = (lost.snapshot.room_id.clone(), lost.snapshot.version);
+    let room = lost.snapshot.room_id.clone();
+    let version = lost.snapshot.version;
     let kept = shared.lost_rooms.keep(lost).await;
     let file = kept.map_or_else(|error| format!("not written: {error}"), |path| path.display().to_string());
     tracing::error!(%room, version, reason, file, "a room that ran here is not stored again: check whether its last saves are lost");

@@ -60,7 +60,8 @@ impl RoomActor {
     /// Waits in the background for the open requests to finish, then tells their target rooms that no request will be
     /// resent. Call after the registry has removed the room.
     pub(super) fn send_last_receipts(&mut self) {
-        let (mut requests, mut receipts) = (take(&mut self.work.requests), take(&mut self.receipts));
+        let mut requests = take(&mut self.work.requests);
+        let mut receipts = take(&mut self.receipts);
         if requests.is_empty() && receipts.is_empty() {
             return;
         }
@@ -88,8 +89,11 @@ pub(super) fn ask_in_background(
     core: &Arc<RoomCore>,
     open: &OpenRequest,
 ) -> impl Future<Output = Result<Option<Asked>, JoinError>> + use<> {
-    let (shared, core) = (Arc::clone(shared), Arc::clone(core));
-    let (request, timeout, was_sent) = (open.request.clone(), open.timeout, open.is_restored());
+    let shared = Arc::clone(shared);
+    let core = Arc::clone(core);
+    let request = open.request.clone();
+    let timeout = open.timeout;
+    let was_sent = open.is_restored();
     let call = open.call.clone();
     spawn_detached(async move {
         let asking = async {
@@ -102,7 +106,8 @@ pub(super) fn ask_in_background(
             asked = asking => asked,
             () = has_left(&core) => return None,
         };
-        if let (Err(error), Some(_)) = (&asked.outcome, core.ended.get())
+        if let Err(error) = &asked.outcome
+            && core.ended.get().is_some()
             && call.is_none_or(|pending| !pending.is_stored())
         {
             log_limited!(warn, room = %core.room_id, %error, "a request failed after its room had ended");

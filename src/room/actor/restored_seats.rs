@@ -23,7 +23,8 @@ impl RoomActor {
         if self.absent.away.is_empty() {
             return;
         }
-        let (shared, core) = (Arc::clone(&self.shared), Arc::clone(self.handle.core_arc()));
+        let shared = Arc::clone(&self.shared);
+        let core = Arc::clone(self.handle.core_arc());
         spawn(async move {
             sleep(DELAY).await;
             let attempts = retry(|| async {

@@ -40,7 +40,8 @@ impl RunningWork {
     }
 
     pub(super) fn start(&self, HookWork { mut future, mut progress }: HookWork) {
-        let (core, shared) = (Arc::clone(&self.room.core), Arc::clone(&self.shared));
+        let core = Arc::clone(&self.room.core);
+        let shared = Arc::clone(&self.shared);
         progress.start(&shared.work);
         let running = poll_fn(move |context| in_hook(WORK, || future.poll_unpin(context)));
         self.tasks.push(self.room.spawn(Box::pin(async move {

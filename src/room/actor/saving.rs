@@ -164,7 +164,8 @@ impl RoomActor {
     }
 
     fn write_in_background(&self, reason: Reason, unsaved: Box<Unsaved>) {
-        let (shared, core) = (Arc::clone(&self.shared), Arc::clone(self.handle.core_arc()));
+        let shared = Arc::clone(&self.shared);
+        let core = Arc::clone(self.handle.core_arc());
         let logins = Player::logins(&core.players());
         core.stats.lock().state_bytes = Some(unsaved.snapshot.content.bytes());
         let calls = self.context.with_calls(|calls| calls.unstored());
@@ -212,7 +213,8 @@ impl RoomActor {
     pub(super) async fn void_copies(&mut self) -> Result<(), Ended> {
         let Some((version, content)) = self.context.saves.stored_again() else { return Ok(()) };
         let snapshot = snapshot_with(self.core(), content, version);
-        let (adapter, core) = (&*self.shared.adapter, self.handle.core());
+        let adapter = &*self.shared.adapter;
+        let core = self.handle.core();
         let logins = Player::logins(&core.players());
         tokio::select! {
             _ = retry(|| write(adapter, core, &snapshot, &logins)) => Ok(()),
@@ -301,7 +303,8 @@ fn snapshot(core: &RoomCore, state: Option<String>) -> Result<RawSnapshot, RoomE
 }
 
 fn snapshot_with(core: &RoomCore, content: SnapshotContent, version: u64) -> RawSnapshot {
-    let (room_id, room_type) = (core.room_id.clone(), core.saved_type.clone());
+    let room_id = core.room_id.clone();
+    let room_type = core.saved_type.clone();
     RawSnapshot { room_id, room_type, content, version, timestamp: core.clock.wall_ms() }
 }
 

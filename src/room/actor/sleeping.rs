@@ -92,7 +92,8 @@ impl RoomActor {
     /// have succeeded and another server may already have woken the room.
     async fn fall_asleep(&mut self, version: u64) {
         self.send_receipts();
-        let (shared, room) = (Arc::clone(&self.shared), self.core().room_epoch());
+        let shared = Arc::clone(&self.shared);
+        let room = self.core().room_epoch();
         let wakes_at = self.context.next_timer_in().map(|wait| shared.clock.wall_ms().saturating_add(millis(wait)));
         let terms = Sleep::new(wakes_at, self.saving.expire_after.map(millis));
         self.core().is_closing.store(true, Ordering::Release);

@@ -37,7 +37,8 @@ impl RoomActor {
     /// Records that a player has entered. The player need not wait for that, because snapshots record it too.
     pub(super) fn note_entry(&mut self) {
         if self.timers.unused.take().is_some() {
-            let (adapter, core) = (Arc::clone(&self.shared.adapter), Arc::clone(self.handle.core_arc()));
+            let adapter = Arc::clone(&self.shared.adapter);
+            let core = Arc::clone(self.handle.core_arc());
             spawn(async move { _ = core.gone.run_until_cancelled(adapter.set_room_used(&core.room_epoch())).await });
         }
     }

@@ -151,7 +151,8 @@ fn default_hold_ms() -> u64 {
 impl GroupRequest {
     /// Creates a request for seats in any room of a type, with a hold time of 30 s.
     pub fn new(room_type: RoomType, players: Vec<PlayerId>) -> Self {
-        let (options, metadata) = (Value::Null, Metadata::default());
+        let options = Value::Null;
+        let metadata = Metadata::default();
         Self { room_type, players, options, metadata, private: false, hold_ms: default_hold_ms() }
     }
 }

@@ -140,7 +140,8 @@ mod tests {
     use crate::model::RoomRegistration;
 
     fn setback(number: u8) -> Setback {
-        let (room, unavailable) = (RoomRegistration::sample("arena-1", 1), JoinError::Unavailable(String::new()));
+        let room = RoomRegistration::sample("arena-1", 1);
+        let unavailable = JoinError::Unavailable(String::new());
         match number {
             0 => Setback::RoomEnded(unavailable),
             1 => Setback::Moved(Redirect::to(&room, None).into()),
@@ -156,7 +157,10 @@ mod tests {
             kind in proptest::sample::select(&[Kind::Join, Kind::Reconnect, Kind::Return][..]),
             setbacks in proptest::collection::vec(0_u8..5, 0..100),
         ) {
-            let (mut policy, mut repeats, mut follows, mut others) = (Policy::new(kind), 0, 0, 0);
+            let mut policy = Policy::new(kind);
+            let mut repeats = 0;
+            let mut follows = 0;
+            let mut others = 0;
             for number in setbacks {
                 let next = policy.after(setback(number));
                 repeats = if matches!(next, Next::Repeat) { repeats + 1 } else { 0 };

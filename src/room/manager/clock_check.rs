@@ -108,7 +108,9 @@ struct Poll {
 impl Poll {
     /// Collects readings until a majority agrees, so that a dead node causes no delay.
     async fn take(registry: &dyn InternalRegistry, clock: &Clock) -> Option<Self> {
-        let (at, own, deadline) = (clock.boot(), clock.reading()?, Instant::now() + ANSWER_MAX);
+        let at = clock.boot();
+        let own = clock.reading()?;
+        let deadline = Instant::now() + ANSWER_MAX;
         let mut answers: FuturesUnordered<_> = registry.read_other_clocks().into_iter().collect();
         let mut poll = Self { at, own, others: Vec::new(), clocks: answers.len() + 1 };
         while poll.majority_ms().is_none()

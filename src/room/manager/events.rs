@@ -141,7 +141,8 @@ impl Events {
             EventKind::RoomMessage => self.messages.receive(room_id, event),
             EventKind::RoomUpdated if offered_to(event) == Some(own_id.as_str()) => {
                 // A task of its own, since the room is paused.
-                let (events, room_id) = (Arc::clone(self), room_id.clone());
+                let events = Arc::clone(self);
+                let room_id = room_id.clone();
                 spawn(async move {
                     if let Err(error) = events.answer_offer(&room_id).await {
                         tracing::debug!(room = %room_id, %error, "an offered room is left to the next comparison");

@@ -24,7 +24,8 @@ impl DistributedRoomManager {
 
     pub(crate) fn add_service(&self, name: &str, handler: Handler) -> Result<(), InvalidRoomType> {
         let invalid = |problem: &str| InvalidRoomType { room_type: name.to_owned(), problem: problem.to_owned() };
-        let (local, id) = (&self.parts.local, RoomId::new(name).map_err(|error| invalid(&error.to_string()))?);
+        let local = &self.parts.local;
+        let id = RoomId::new(name).map_err(|error| invalid(&error.to_string()))?;
         if local.types.defines_single(&id) {
             return Err(invalid(NAME_TAKEN));
         }

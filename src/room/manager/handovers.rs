@@ -42,7 +42,8 @@ impl Handovers {
         let mut changes = self.changes.subscribe();
         loop {
             changes.mark_unchanged();
-            let (found, now) = (look().await, Instant::now());
+            let found = look().await;
+            let now = Instant::now();
             if is_final(&found) || deadline.is_some_and(|deadline| deadline <= now) {
                 return found;
             }

@@ -102,7 +102,8 @@ async fn ask_until_saved(local: &LocalServer, warning: &Once) -> Result<(), Unan
         async { AdapterResult::Ok((local.adapter.own_events().await?, local.adapter.dependent_servers().await?)) };
     let (events, servers) = timeout(patience, prepare).await.map_err(|_| Unanswered::Unlisted)??;
     let updated = updated_servers(servers, warning);
-    let (peers, request) = (&local.shared.peers, rand::random());
+    let peers = &local.shared.peers;
+    let request = rand::random();
     // The last server to stop takes the majority with it, so a request may still be under way.
     tokio::select! {
         biased;
@@ -175,7 +176,8 @@ impl Pause {
     fn include(&mut self, room: &RoomHandle) {
         let known = self.rooms.insert(room.id().clone(), room.clone());
         if known.is_none_or(|known| !ptr::eq(known.core(), room.core())) {
-            let (room, over) = (room.clone(), self.over.clone());
+            let room = room.clone();
+            let over = self.over.clone();
             spawn(self.saving.track_future(async move { room.save_and_pause(over).await }));
         }
     }

@@ -224,7 +224,8 @@ impl DistributedRoomManager {
             majority_leaves: watch::Sender::new(false),
             cancel: CancellationToken::new(),
         });
-        let (hosting, handovers) = (Arc::new(Hosting::new(Arc::clone(&local))), Arc::<Handovers>::default());
+        let hosting = Arc::new(Hosting::new(Arc::clone(&local)));
+        let handovers = Arc::<Handovers>::default();
         let placement = Arc::new(Placement::new(Arc::clone(&hosting), Arc::clone(&handovers)));
         let parts = Parts {
             drain: Drain::new(Arc::clone(&hosting)),

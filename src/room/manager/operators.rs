@@ -98,7 +98,9 @@ impl DistributedRoomManager {
         let adapter = self.adapter();
         let unknown = || OrderError::RoomUnknown(room_id.clone());
         let record = adapter.room(room_id, Consistency::Linearizable).await?.ok_or_else(unknown)?;
-        if let (None, RoomOrder::Dispose { reason }) = (&record.server_id, order) {
+        if record.server_id.is_none()
+            && let RoomOrder::Dispose { reason } = order
+        {
             return Ok(self.dispose_ownerless(record, reason).await?);
         }
         self.parts.hosting.claim_if_sharing(room_id).await;

@@ -83,7 +83,8 @@ impl ManagerOptions {
     /// # Errors
     /// [`InvalidId`] if the name is not valid.
     pub fn new(server_id: &str, server_address: &str, server_port: u16) -> Result<Self, InvalidId> {
-        let (server_id, server_address) = (ServerId::new(server_id)?, server_address.to_owned());
+        let server_id = ServerId::new(server_id)?;
+        let server_address = server_address.to_owned();
         Ok(Self { server_id, server_address, server_port, ..Self::default() })
     }
 

@@ -28,8 +28,8 @@ impl DistributedRoomManager {
         if servers.iter().all(|server| server.server_id == self.options().server_id) {
             return Ok(());
         }
-        let (peers, request) =
-            (&self.parts.local.shared.peers, LeaveRequest { player_id: player_id.clone(), request: rand::random() });
+        let peers = &self.parts.local.shared.peers;
+        let request = LeaveRequest { player_id: player_id.clone(), request: rand::random() };
         let (mut replies, _awaiting) = peers.replies(Subject::Leave(request.clone()));
         peers.send(None, &PeerMessage::Leave(request)).await?;
         let _ = timeout(RESPONSE_TIMEOUT, replies.recv()).await;

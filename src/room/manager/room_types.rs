@@ -88,7 +88,8 @@ impl RoomTypes {
     /// Wraps `factory`, to read the type's sleep rule from the first room that it makes.
     fn new_definition(&self, config: RoomConfig, factory: Factory) -> Definition {
         let sleep_rule = Arc::new(OnceLock::new());
-        let (known, found) = (Arc::clone(&sleep_rule), Arc::clone(&self.sleep_found));
+        let known = Arc::clone(&sleep_rule);
+        let found = Arc::clone(&self.sleep_found);
         let factory = Arc::new(move || {
             let room = factory();
             if known.get().is_none()

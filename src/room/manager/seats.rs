@@ -153,7 +153,8 @@ impl Seats {
 
     /// Reserves several seats in the registry. Returns the granted seats and the first error.
     pub(crate) async fn take_seats(&self, requests: &[SeatRequest]) -> (Vec<SeatGrant>, Option<AdapterError>) {
-        let (mut grants, mut failure) = (Vec::new(), None);
+        let mut grants = Vec::new();
+        let mut failure = None;
         for requests in requests.chunks(REQUESTS_MAX) {
             for outcome in join_all(requests.iter().map(|request| self.reserve(request.clone()))).await {
                 match outcome {

@@ -53,8 +53,11 @@ impl DistributedRoomManager {
 
     /// Ends a room. Unlike an operator's order, this first wakes or restores it, so that its last hooks run.
     pub(crate) async fn end_room(&self, mut room: RoomRegistration, reason: String) -> Result<(), JoinError> {
-        let (order, deadline) = (json!(RoomOrder::Dispose { reason }), Instant::now() + WAIT_MAX);
-        let (mut round, mut next_order, mut failure) = (0, Instant::now(), None);
+        let order = json!(RoomOrder::Dispose { reason });
+        let deadline = Instant::now() + WAIT_MAX;
+        let mut round = 0;
+        let mut next_order = Instant::now();
+        let mut failure = None;
         while Instant::now() < deadline {
             // An order can be lost, for example while its room falls asleep.
             if failure.is_some() || Instant::now() >= next_order {

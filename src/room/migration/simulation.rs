@@ -55,7 +55,8 @@ fn room_type() -> RoomType {
 impl World {
     fn new() -> Self {
         let room_id = RoomId::new("nowhere").expect("a valid id");
-        let (registry, snapshots) = (Registry::default(), BTreeMap::new());
+        let registry = Registry::default();
+        let snapshots = BTreeMap::new();
         let mut world = Self { registry, time_ms: 1000, hosts: Vec::new(), room_id, snapshots, floor: 0 };
         for number in 0..HOSTS {
             let server_id = ServerId::new(format!("s{number}")).expect("a valid id");
@@ -133,7 +134,8 @@ impl World {
     fn offer(&mut self, host: usize, target: usize) {
         let Copy::Running { epoch, state } = self.hosts[host].copy else { return };
         let Some(version) = self.save(host) else { return };
-        let (room, target) = (self.room(epoch), self.hosts[target].server.server_id.clone());
+        let room = self.room(epoch);
+        let target = self.hosts[target].server.server_id.clone();
         let offer = RoomOffer { room: room.clone(), target, version, ttl_ms: 10_000 };
         if self.apply(Operation::OfferRoom(offer)) == Reply::Done {
             self.hosts[host].copy = Copy::Frozen { offered: room, version, state };
@@ -207,7 +209,9 @@ impl World {
             assert_eq!(reply, Reply::Done, "nobody takes a room from a server that lives");
             return self.start(host, record.epoch, state);
         };
-        let (room, target, version) = (record.room_epoch(), id.from, id.version);
+        let room = record.room_epoch();
+        let target = id.from;
+        let version = id.version;
         let offer = RoomOffer { room: room.clone(), target, version, ttl_ms: 5000 };
         match self.apply(Operation::OfferRoom(offer)) {
             Reply::Done => self.hosts[host].copy = Copy::Returning { room },
@@ -305,7 +309,8 @@ impl World {
     fn check(&self) {
         for host in (0..HOSTS).filter(|host| self.may_act(*host)) {
             if let Copy::Running { epoch, .. } = self.hosts[host].copy {
-                let (record, server_id) = (self.record(), &self.hosts[host].server.server_id);
+                let record = self.record();
+                let server_id = &self.hosts[host].server.server_id;
                 assert_eq!((record.server_id.as_ref(), record.epoch), (Some(server_id), epoch));
             }
         }

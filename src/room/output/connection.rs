@@ -206,8 +206,9 @@ impl Connection {
     fn on(queue: Queue) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(1);
         let id = ConnectionId(NEXT.fetch_add(1, Ordering::Relaxed));
-        let (is_closed, closed, reads_compact) =
-            (AtomicBool::new(false), CancellationToken::new(), AtomicBool::new(false));
+        let is_closed = AtomicBool::new(false);
+        let closed = CancellationToken::new();
+        let reads_compact = AtomicBool::new(false);
         Self(Arc::new(Inner {
             id,
             queue,

@@ -62,7 +62,8 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn deferred_connection_runs_while_a_hook_blocks_the_thread() {
-        let ((stream, written), (socket, sent)) = (oneshot::channel(), std::sync::mpsc::channel());
+        let (stream, written) = oneshot::channel();
+        let (socket, sent) = std::sync::mpsc::channel();
         let room = spawn(async move {
             spawn(async move { socket.send(written.await) });
             tokio::task::yield_now().await;

@@ -12,7 +12,8 @@ use crate::state::SAFE_INTEGER_MAX;
 
 /// Returns a value's JSON text, and whether it contains an integer that JavaScript would round.
 pub(in crate::room) fn to_json(value: &(impl Serialize + ?Sized)) -> Result<(String, bool), Error> {
-    let (mut text, mut detector) = (Vec::with_capacity(128), Detector::default());
+    let mut text = Vec::with_capacity(128);
+    let mut detector = Detector::default();
     value.serialize(&mut Serializer::with_formatter(&mut text, &mut detector))?;
     Ok((String::from_utf8(text).map_err(Error::custom)?, detector.has_found))
 }

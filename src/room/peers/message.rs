@@ -124,7 +124,8 @@ pub(crate) enum Subject {
 impl PeerMessage {
     /// `None` for other events, and for messages of a later release.
     pub(crate) fn of(event: &DistributedEvent) -> Option<Self> {
-        let (EventKind::Custom(kind), EventPayload::Json(payload)) = (&event.kind, &event.payload) else { return None };
+        let EventKind::Custom(kind) = &event.kind else { return None };
+        let EventPayload::Json(payload) = &event.payload else { return None };
         let entry = MapDeserializer::new([(kind.starts_with("roomraft:").then_some(&**kind)?, payload)].into_iter());
         Self::deserialize(MapAccessDeserializer::<MapDeserializer<_, serde_json::Error>>::new(entry)).ok()
     }
@@ -132,7 +133,8 @@ impl PeerMessage {
     pub(super) fn event(&self, sender: ServerId, timestamp: u64) -> DistributedEvent {
         let Value::Object(entry) = json!(self) else { unreachable!("each variant has fields") };
         let (kind, payload) = entry.into_iter().next().unwrap_or_default();
-        let (kind, payload) = (EventKind::from_name(&kind), EventPayload::Json(payload));
+        let kind = EventKind::from_name(&kind);
+        let payload = EventPayload::Json(payload);
         DistributedEvent { kind, server_id: Some(sender), room_id: None, payload, timestamp, revision: None }
     }
 
@@ -164,7 +166,8 @@ mod tests {
 
     #[test]
     fn messages_of_earlier_releases_keep_their_form() {
-        let (address, room) = (json!({ "server": "s1", "ticket": 7 }), json!({ "room_id": "a", "epoch": 3 }));
+        let address = json!({ "server": "s1", "ticket": 7 });
+        let room = json!({ "room_id": "a", "epoch": 3 });
         for (kind, payload) in [
             ("start", json!({ "to": "s2", "question": { "room": room, "needs_save": true, "address": address } })),
             ("answer", json!({ "address": address, "outcome": { "Ok": "1" }, "wantsReceipt": true })),
@@ -176,7 +179,8 @@ mod tests {
             ("export", json!({ "to": "s2", "transfer": 9, "message": "received" })),
             ("health", json!({ "findings": [], "valid_ms": 10 })),
         ] {
-            let (kind, payload) = (EventKind::from_name(&format!("roomraft:{kind}")), EventPayload::Json(payload));
+            let kind = EventKind::from_name(&format!("roomraft:{kind}"));
+            let payload = EventPayload::Json(payload);
             let server_id = ServerId::new("s1").ok();
             let event = DistributedEvent { kind, server_id, room_id: None, payload, timestamp: 1, revision: None };
             let again = PeerMessage::of(&event).map(|message| message.event(ServerId::new("s1").unwrap(), 1));

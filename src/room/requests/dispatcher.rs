@@ -138,7 +138,8 @@ impl Dispatcher {
             attempts == 0 && matches!(last_error, Some(AdapterError::Rejected(Rejection::RoomUnknown(_))));
         // The closure may ignore the error, and so hide that a service's name is misspelled.
         if let Some(room) = message.sender.filter(|_| found_no_room) {
-            let (name, request_type) = (&message.request.target, &message.request.kind);
+            let name = &message.request.target;
+            let request_type = &message.request.kind;
             log_limited!(warn, %room, %name, request_type, "a request is lost: no room or service has this name");
         }
         Asked { found_no_room, ..Asked::unanswered(attempts > 0, last_error.map_or(cause, |error| error.to_string())) }
@@ -160,7 +161,8 @@ impl Dispatcher {
 
     /// Resends the request until the deadline or a permanent error.
     async fn repeat(&self, message: &mut RemoteRequest, deadline: Instant, progress: &Mutex<Progress>) {
-        let (target, mut repetitions) = (message.request.target.clone(), 0);
+        let target = message.request.target.clone();
+        let mut repetitions = 0;
         if let Err(error) = check_target(&target) {
             return progress.lock().last_error = Some(error);
         }

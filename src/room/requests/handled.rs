@@ -95,7 +95,8 @@ impl HandledRequests {
 
     /// Decides whether to handle a request, and marks it as open if so.
     pub(super) fn admit(&mut self, arrival: &Arrival, now: Duration) -> Admission {
-        let (sender, id) = (&arrival.key.sender, arrival.key.id);
+        let sender = &arrival.key.sender;
+        let id = arrival.key.id;
         let is_new = !self.senders.contains_key(sender);
         if is_new && let Err(refusal) = self.add_sender(sender, now) {
             return refusal;

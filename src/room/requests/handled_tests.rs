@@ -70,7 +70,8 @@ fn acknowledged_answers_are_dropped_unless_the_sender_is_a_room() {
 
 #[test]
 fn slow_request_stays_open_while_many_later_requests_are_answered() {
-    let (mut handled, slow) = (HandledRequests::default(), from_player("ada", "a", 1, 1));
+    let mut handled = HandledRequests::default();
+    let slow = from_player("ada", "a", 1, 1);
     assert_eq!(handled.admit(&slow, START), Admission::Handle);
     (2..1_000).for_each(|id| handle(&mut handled, &from_player("ada", "a", id, 1), "1"));
     assert_eq!(handled.admit(&slow, START), Admission::Wait);
@@ -161,7 +162,8 @@ fn saved_ids_are_compatible_with_the_older_format() {
     let written = &serde_json::to_value(&handled).unwrap()[0][1];
     assert_eq!((&written["floor"], &written["ids"]["7"], &written["ids"]["10"]), (&9.into(), &ids["7"], &ids["10"]));
     let admissions = [4, 5, 7, 8, 9, 10].map(|id| handled.admit(&from_player("ada", "a", id, 1), START));
-    let (new, forgotten) = (|| Admission::Handle, || Admission::Forgotten);
+    let new = || Admission::Handle;
+    let forgotten = || Admission::Forgotten;
     assert_eq!(admissions, [forgotten(), new(), repeat("1"), forgotten(), new(), Admission::Wait]);
 }
 
@@ -175,7 +177,8 @@ proptest! {
         steps in prop::collection::vec((0..3_u8, any::<prop::sample::Index>(), 0..100_u8), 0..3_000)
     ) {
         let mut handled = HandledRequests::default();
-        let (mut waiting, mut last_id) = (vec![(1, 0)], 1);
+        let mut waiting = vec![(1, 0)];
+        let mut last_id = 1;
         let sending = |(id, previous)| Arrival { oldest: 1, previous: Some(previous), ..from_room("match", id) };
         for (targets, index, chance) in steps {
             last_id += 1 + u64::from(targets);
@@ -199,7 +202,8 @@ proptest! {
     fn no_request_is_handled_twice_or_gets_the_wrong_answer(
         steps in prop::collection::vec((0..3_u8, 0..600_u64, 0..400_u64, 0..40_000_usize, 0..100_u8), 0..800)
     ) {
-        let (mut handled, mut names) = (HandledRequests::default(), BTreeSet::new());
+        let mut handled = HandledRequests::default();
+        let mut names = BTreeSet::new();
         for (sender, id, oldest, bytes, chance) in steps {
             let oldest = if chance < 2 { oldest } else { 0 };
             let arrival = match sender {

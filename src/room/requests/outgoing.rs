@@ -117,13 +117,14 @@ impl RoomContext {
         if let Some(service) = self.service(&request.target) {
             let content = CallContent::Request(request.kind.clone(), request.data.as_str().into());
             let call = service.new_call(self.id(), wall_ms, content)?;
-            let (cause, has_ended) = (self.acting_player.clone(), self.core.ended.get().is_some());
+            let cause = self.acting_player.clone();
+            let has_ended = self.core.ended.get().is_some();
             let pending = self.with_requests(|requests| requests.calls.add(call, cause, wait, has_ended))?;
             self.save();
             return Ok(OpenRequest { request, timeout: pending.timeout(wall_ms), call: Some(pending), then: None });
         }
-        let (request, timeout) =
-            (Request { cause: self.acting_player.clone(), ..request }, wait.timeout().unwrap_or(TIMEOUT));
+        let request = Request { cause: self.acting_player.clone(), ..request };
+        let timeout = wait.timeout().unwrap_or(TIMEOUT);
         let request = self.with_requests(|requests| requests.sent.add(request, wall_ms + millis(timeout)))?;
         Ok(OpenRequest { request, timeout, call: None, then: None })
     }
@@ -165,7 +166,8 @@ impl RoomContext {
                 self.save();
             }
             let request = Request::unnumbered(pending.call.service.clone(), kind.clone(), data.to_string());
-            let (timeout, call) = (pending.timeout(self.clock().wall_ms()), Some(Arc::clone(pending)));
+            let timeout = pending.timeout(self.clock().wall_ms());
+            let call = Some(Arc::clone(pending));
             self.effects().send(Effect::Request(Box::new(OpenRequest { request, timeout, call, then: None })));
         }
     }
@@ -200,10 +202,11 @@ impl Sent {
         }
         let (client, id) = self.client.get_or_insert_with(|| (new_client(), 0));
         *id += 1;
-        let (client, id) = (client.clone(), *id);
+        let client = client.clone();
+        let id = *id;
         let waiting = || self.requests().filter(|open| open.client == client && open.target == request.target);
-        let (oldest, previous) =
-            (waiting().next().map_or(id, |open| open.id), waiting().last().map_or(0, |open| open.id));
+        let oldest = waiting().next().map_or(id, |open| open.id);
+        let previous = waiting().last().map_or(0, |open| open.id);
         let request = Request { previous: Some(previous), ..request.numbered(client, id, oldest) };
         self.open.push((request.clone(), deadline_ms));
         Ok(request)

@@ -199,7 +199,8 @@ fn panic_disables_saves_and_drops_output() {
 
 #[test]
 fn room_pauses_when_held_output_exceeds_a_limit() {
-    let (mut saves, now) = (Saves::new(0), Instant::now());
+    let mut saves = Saves::new(0);
+    let now = Instant::now();
     assert!(!saves.must_pause(|| now, || usize::MAX));
     saves.taken(Reason::Requested, Ok(snapshot(1)), now);
     assert!(!saves.must_pause(|| now + HELD_MAX, || HELD_BYTES_MAX));
@@ -214,7 +215,8 @@ proptest! {
     fn output_is_sent_in_order_after_its_save(
         events in prop::collection::vec((0_u8..8, 0_u64..2, any::<bool>()), 0..80),
     ) {
-        let (mut room, mut hooks) = (Room::default(), 0);
+        let mut room = Room::default();
+        let mut hooks = 0;
         for (event, number, flag) in events {
             let index = usize::from(flag).min(room.in_flight.len().saturating_sub(1));
             match event {

@@ -168,7 +168,8 @@ impl Caller {
             room.gone.run_until_cancelled(pending.room_is_idle.cancelled()).await;
             sleep(IDLE_WAIT).await;
         };
-        let (mut outcome, timeout) = (pending.outcome.subscribe(), pending.timeout(self.peers.clock.wall_ms()));
+        let mut outcome = pending.outcome.subscribe();
+        let timeout = pending.timeout(self.peers.clock.wall_ms());
         tokio::select! {
             biased;
             _ = outcome.wait_for(Option::is_some) => {}
@@ -183,7 +184,8 @@ impl Caller {
     /// Returns `None` once the call is in the backlog. While the backend has none, calls the service directly.
     async fn store_or_call(&self, pending: &Arc<PendingCall>) -> Option<Outcome> {
         let service = self.table.service(&pending.call.service);
-        let (mut attempt, mut place) = (0, None);
+        let mut attempt = 0;
+        let mut place = None;
         loop {
             attempt += 1;
             let is_reachable = self.store(std::slice::from_ref(pending)).await.is_ok();

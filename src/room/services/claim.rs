@@ -29,7 +29,9 @@ impl Claim {
     pub(super) async fn run(self) -> bool {
         let renewal = CallChange::Renew(claim_ms(self.stored.unfinished));
         if let lost_attempts @ 1.. = self.stored.unfinished.saturating_sub(1) {
-            let (service, room, id) = (&self.service.name, &self.stored.call.sender, &self.stored.call.id);
+            let service = &self.service.name;
+            let room = &self.stored.call.sender;
+            let id = &self.stored.call.id;
             log_limited!(warn, %service, %room, %id, lost_attempts, "a service is called again: its server has ended or stalled");
             self.record(&renewal).await;
         }
@@ -43,7 +45,9 @@ impl Claim {
             Err(error) if error.is_permanent => (error.outcome(), CallChange::Fail(error.text)),
             Err(error) => (None, CallChange::Postpone(self.pause_ms(), error.text)),
         };
-        if let (Some(outcome), Some(server_id)) = (outcome, self.stored.reply_to.clone()) {
+        if let Some(outcome) = outcome
+            && let Some(server_id) = self.stored.reply_to.clone()
+        {
             self.caller
                 .peers
                 .reply(server_id, PeerMessage::ServiceAnswer { id: self.stored.call.id.to_string(), outcome });

@@ -41,7 +41,8 @@ impl ServiceRequest {
             }
         };
         let request_type = call.request_type().to_owned();
-        let (id, sender) = (Arc::clone(&call.id), call.sender.clone());
+        let id = Arc::clone(&call.id);
+        let sender = call.sender.clone();
         Self { id, sender, request_type, data, created_ms: call.created_ms, attempt, dropped: Arc::default() }
     }
 

@@ -141,8 +141,8 @@ impl PendingCalls {
             let problem = format!("a room may have {bytes_max} bytes of unanswered requests to a service");
             return Err(RequestError::NotHandled(problem));
         }
-        let (total_bytes, total_max) =
-            (self.0.iter().map(|pending| pending.call.bytes()).sum::<u64>(), bytes_max + OTHER_SERVICES_BYTES);
+        let total_bytes = self.0.iter().map(|pending| pending.call.bytes()).sum::<u64>();
+        let total_max = bytes_max + OTHER_SERVICES_BYTES;
         if !has_room_ended && total_bytes + call.bytes() > total_max {
             let problem = format!("a room may have {total_max} bytes of unanswered requests to all services");
             return Err(RequestError::NotHandled(problem));

@@ -134,7 +134,8 @@ impl Service {
     }
 
     fn log_dropped(&self, call: &ServiceCall, dropped: &DroppedFields) {
-        let (mut logged, request_type) = (self.logged_fields.lock(), call.request_type());
+        let mut logged = self.logged_fields.lock();
+        let request_type = call.request_type();
         for field in dropped.found.lock().iter() {
             if logged.len() < LOGGED_FIELDS_MAX && logged.insert((request_type.to_owned(), field.clone())) {
                 tracing::warn!(service = %self.name, request_type, field, "a service drops a field of its requests");
@@ -143,7 +144,9 @@ impl Service {
     }
 
     fn log_attempt(&self, call: &ServiceCall, attempt: u32, result: &Result<Outcome, ServiceError>) {
-        let (service, room, id) = (&self.name, &call.sender, &call.id);
+        let service = &self.name;
+        let room = &call.sender;
+        let id = &call.id;
         let outcome = match result {
             Ok(_) => {
                 self.succeeded.notify_waiters();
@@ -167,7 +170,8 @@ impl Service {
     /// Waits for a handler that blocks its thread, so that the call keeps its claim and takes no second thread.
     async fn call_handler(&self, request: ServiceRequest) -> Result<Outcome, ServiceError> {
         let _permit = self.running.acquire().await;
-        let (service, id) = (&self.name, request.id().to_owned());
+        let service = &self.name;
+        let id = request.id().to_owned();
         let called = Box::pin(timeout(ATTEMPT_MAX, self.handler.call(request)));
         // Rust prints the thread's name after a panic or a stack overflow.
         let mut called = pin!(threads::isolated(format!("service {service}, request {id}"), called));

@@ -55,7 +55,9 @@ impl PendingCalls {
         let mut order: Vec<_> = self.0.iter().map(|pending| Risk::of(pending)).enumerate().rev().collect();
         order.sort_by_key(|(_, risk)| *risk);
         let mut listed: Vec<_> = self.0.iter().map(Some).collect();
-        let (mut count, mut ids, mut refused) = (0, crc32fast::Hasher::new(), Vec::new());
+        let mut count = 0;
+        let mut ids = crc32fast::Hasher::new();
+        let mut refused = Vec::new();
         for (index, risk) in order {
             if bytes == 0 || risk > risk_max {
                 break;

@@ -43,7 +43,8 @@ impl Caller {
     /// Starts a worker for each service.
     pub(in crate::room) async fn start(self: &Arc<Self>, health: &Health) {
         for service in self.table.all() {
-            let (caller, health) = (Arc::clone(self), health.clone());
+            let caller = Arc::clone(self);
+            let health = health.clone();
             let (problem, places, first_attempts, retries) = Default::default();
             let worker = Worker { caller, service, health, problem, places, first_attempts, retries };
             spawn(self.tasks.track_future(self.stopped.clone().run_until_cancelled_owned(worker.run())).map(drop));
@@ -121,8 +122,8 @@ impl Worker {
         while let Some(ended) = self.retries.try_join_next() {
             self.note_end(true, ended.unwrap_or(false));
         }
-        let (places, retries_before) =
-            (self.places.free(count(&self.first_attempts), count(&self.retries)), count(&self.retries));
+        let places = self.places.free(count(&self.first_attempts), count(&self.retries));
+        let retries_before = count(&self.retries);
         if places.all == 0 {
             return Ok(true);
         }

@@ -17,7 +17,8 @@ pub(crate) struct DisconnectLog(Mutex<Option<(Instant, u64)>>);
 
 impl DisconnectLog {
     pub(crate) fn write(&self, player: &Player, cause: DisconnectCause) {
-        let (room, player) = (player.room_id(), player.id());
+        let room = player.room_id();
+        let player = player.id();
         if self.count_line() <= LINES_MAX {
             tracing::info!(target: "roomraft::players", %room, %player, %cause, "a player is disconnected");
         } else {

@@ -191,7 +191,8 @@ mod tests {
 
     #[test]
     fn only_the_same_registration_closes_a_gap() {
-        let (clock, seconds) = (Clock::manual(0), Duration::from_secs);
+        let clock = Clock::manual(0);
+        let seconds = Duration::from_secs;
         let lease = LeaseDeadline::new(clock.clone());
         let gap_after = |pause, ends_registration| {
             clock.advance(seconds(pause));
@@ -210,7 +211,8 @@ mod tests {
     #[test]
     fn a_revoked_lease_is_renewed_only_by_a_later_heartbeat() {
         let clock = Clock::manual(10_000);
-        let (lease, sent) = (LeaseDeadline::new(clock.clone()), clock.boot());
+        let lease = LeaseDeadline::new(clock.clone());
+        let sent = clock.boot();
         lease.extend(sent, Duration::from_secs(30));
         clock.advance(Duration::from_millis(1));
         lease.revoke();

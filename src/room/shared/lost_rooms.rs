@@ -49,7 +49,8 @@ impl LostRooms {
     /// Keeps the [finding](Self::finding) up to date. Logs the files of earlier processes once, whatever their age.
     pub(crate) async fn keep_counting(&self) {
         let Some(folder) = &self.folder else { return };
-        let (path, mut is_first) = (folder.lock().await.path.clone(), true);
+        let path = folder.lock().await.path.clone();
+        let mut is_first = true;
         loop {
             let folder = path.clone();
             let ages = spawn_blocking(move || file_ages(&folder)).await.unwrap_or_default();
@@ -88,7 +89,8 @@ impl Folder {
         if needed > BYTES_MAX {
             return Err(io::Error::other(format!("{} is full: remove its files", self.path.display())));
         }
-        let (partial, path) = (self.path.join("partial"), self.path.join(name));
+        let partial = self.path.join("partial");
+        let path = self.path.join(name);
         let mut file = create_file(&partial)?;
         let written = file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&partial, &path));
         written.inspect_err(|_| drop(fs::remove_file(&partial)))?;

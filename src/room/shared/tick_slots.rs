@@ -73,7 +73,9 @@ impl TickSlots {
             FULL.checked_sub(load).unwrap_or(load)
         };
         let number = (first - count + 1..=first).rev().take(CHOICES).min_by_key(rank).unwrap_or(first);
-        let (slots, index, window) = (Arc::clone(self), index_of(number), (0, Duration::MAX));
+        let slots = Arc::clone(self);
+        let index = index_of(number);
+        let window = (0, Duration::MAX);
         loads[index] += COST_MIN;
         let slot = TickSlot {
             slots,
@@ -114,7 +116,8 @@ impl TickSlot {
         let loads = loads.get_mut(&self.period)?;
         loads[self.index] -= self.cost;
         self.cost = fastest.max(if is_slow { OVERFULL } else { COST_MIN });
-        let (from, count) = (self.index, loads.len());
+        let from = self.index;
+        let count = loads.len();
         let must_move = !self.has_moved && loads[from] + self.cost > OVERFULL;
         let emptier = (from..from + count).take(CHOICES).filter(|to| must_move && loads[to % count] < loads[from] / 2);
         let to = emptier.min_by_key(|to| loads[to % count]);
@@ -243,8 +246,11 @@ mod tests {
             rate in prop_oneof![1..70_u32, Just(128), Just(1000)],
             steps in vec((0..99_000_u64, 0..40_usize, 0..4000_u64), 1..100),
         ) {
-            let (period, mut now) = (Duration::from_secs(1) / rate, Instant::now());
-            let (slots, mut rooms, shift_max) = (TickSlots::new(now), Vec::new(), period.min(SPACING * 10));
+            let period = Duration::from_secs(1) / rate;
+            let mut now = Instant::now();
+            let slots = TickSlots::new(now);
+            let mut rooms = Vec::new();
+            let shift_max = period.min(SPACING * 10);
             for (pause, chosen, cost) in steps {
                 now += Duration::from_micros(pause);
                 let (slot, first, advance) = slots.join(period, now);

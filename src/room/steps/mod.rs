@@ -84,7 +84,8 @@ impl Steps {
     #[expect(clippy::cast_precision_loss, reason = "ticks stay below 2^53")]
     pub(crate) fn advance(&mut self, rate: u32) -> Vec<(PlayerId, Step)> {
         self.tick += 1;
-        let (mut due, now) = (Vec::new(), self.tick as f64);
+        let mut due = Vec::new();
+        let now = self.tick as f64;
         let mut queues: Vec<_> = self.queues.iter_mut().collect();
         shuffle(&mut queues, self.tick);
         for (player, queue) in queues {

@@ -105,7 +105,9 @@ proptest! {
     fn applied_inputs_outpace_ticks_only_by_a_bounded_amount(events in events()) {
         // Normally one input is applied per tick. `lead` is the largest excess of applied inputs over elapsed ticks in
         // any period that ends now.
-        let (mut lead, mut applied, mut allowed) = (0, 0, CREDIT);
+        let mut lead = 0;
+        let mut applied = 0;
+        let mut allowed = CREDIT;
         play(&events, |event, room, periods| {
             let now_applied = room.inputs.len() as u64;
             if matches!(event, Event::Crash) {

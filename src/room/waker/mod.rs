@@ -147,7 +147,8 @@ impl Waker {
 
     /// Resends messages in the background, because they arrived while their room was ending or failing to wake.
     pub(super) fn send_again(self: &Arc<Self>, room_id: &RoomId, messages: Vec<Message>) {
-        let (waker, room_id) = (Arc::clone(self), room_id.clone());
+        let waker = Arc::clone(self);
+        let room_id = room_id.clone();
         spawn(async move {
             let deadline = Instant::now() + RETRY_MAX;
             for message in messages {
@@ -250,7 +251,8 @@ impl Waker {
 
     /// Returns `None` if the room has got an owner meanwhile.
     async fn wait_for_place(&self, target: &Target, cause: Cause) -> AdapterResult<Option<Place>> {
-        let (arrived, key) = (Instant::now(), (target.room_type().clone(), cause, target.has_failed()));
+        let arrived = Instant::now();
+        let key = (target.room_type().clone(), cause, target.has_failed());
         let queue = Arc::clone(self.queues.lock().entry(key).or_insert_with(|| Arc::new(Mutex::new(arrived))));
         let mut advanced = queue.lock().await;
         while arrived.max(*advanced).elapsed() < STALL_MAX {

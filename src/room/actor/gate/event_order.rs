@@ -92,7 +92,8 @@ mod tests {
 
     #[test]
     fn slow_state_comparison_delays_the_next_comparison() {
-        let (mut order, now) = (EventOrder::default(), Instant::now());
+        let mut order = EventOrder::default();
+        let now = Instant::now();
         order.compared(now, &StateCheck { has_changed: false, has_new_viewers: false, weight: 1 }, BURST);
         order.released();
         assert!(matches!(order.next_step(now), Step::WaitUntil(_)));

@@ -33,7 +33,8 @@ mod tests {
 
     #[test]
     fn only_excess_polls_cost_markers() {
-        let (mut budget, start) = (Budget::default(), Instant::now());
+        let mut budget = Budget::default();
+        let start = Instant::now();
         let mut lost =
             |second, polls| (0..polls).filter(|_| !budget.admit(start + Duration::from_secs(second))).count();
         assert_eq!([lost(0, POLLS_MAX + 1_000), lost(1, POLLS_MAX)], [10, 0]);

@@ -210,17 +210,18 @@ mod tests {
 
     #[tokio::test]
     async fn former_partner_keeps_no_open_marker() {
-        let (markers, listener) =
-            (CrashMarkers::new(&MemoryAdapter::default()), TcpListener::bind("127.0.0.1:0").unwrap());
-        let (writer, version) =
-            (Box::new(TcpStream::connect(listener.local_addr().unwrap()).unwrap()), StreamVersion::WithAborts);
+        let markers = CrashMarkers::new(&MemoryAdapter::default());
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let writer = Box::new(TcpStream::connect(listener.local_addr().unwrap()).unwrap());
+        let version = StreamVersion::WithAborts;
         markers.send_to(Some(PartnerSocket { writer, stream: None, version }));
         let marker = markers.add(RoomEpoch { room_id: "a".parse().unwrap(), epoch: Epoch(1) }, false).await.unwrap();
         let reference = MarkerRef::default();
         reference.set(&marker);
         let _open = reference.open();
         markers.send_to(None);
-        let (mut table, mut bytes) = (MarkerTable::default(), Vec::new());
+        let mut table = MarkerTable::default();
+        let mut bytes = Vec::new();
         listener.accept().unwrap().0.read_to_end(&mut bytes).unwrap();
         table.receive(version, &bytes);
         assert!(!bytes.is_empty() && table.evidence().is_empty());

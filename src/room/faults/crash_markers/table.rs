@@ -137,7 +137,8 @@ mod tests {
     }
 
     fn evidence(version: StreamVersion, states: &[u8], end: &[u8]) -> Vec<Evidence> {
-        let (mut stream, mut table) = (Vec::new(), MarkerTable::default());
+        let mut stream = Vec::new();
+        let mut table = MarkerTable::default();
         version.push_update(&mut stream, SLOTS_MAX, &entry(State::Open, &run()));
         for (index, state) in (SLOT..).zip(states) {
             version.push_update(&mut stream, index, &entry(State::Closed, &run()));

@@ -71,7 +71,9 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn computing_thread_gains_time() {
-        let (stat, mut time, began) = (ThreadStat::of_this_thread(), OwnTime::default(), std::time::Instant::now());
+        let stat = ThreadStat::of_this_thread();
+        let mut time = OwnTime::default();
+        let began = std::time::Instant::now();
         while time.add(Duration::ZERO, stat.read()).is_zero() {
             assert!(began.elapsed() < Duration::from_secs(30));
         }

@@ -131,7 +131,8 @@ impl Observer {
 }
 
 fn report(room: &WatchedRoom, hook: &'static str) -> ProblemGuard {
-    let (room_id, room_type) = (&room.core.room_id, &room.core.room_type);
+    let room_id = &room.core.room_id;
+    let room_type = &room.core.room_type;
     tracing::warn!(room = %room_id, %room_type, hook, "a hook has blocked its thread for a second, and is still running");
     room.health.report(HealthProblem {
         kind: ProblemKind::BlockedHook,

@@ -63,7 +63,8 @@ impl DistributedRoomManager {
         request: GroupRequest,
         preferences: Vec<Preferences>,
     ) -> Result<GroupSeats, JoinError> {
-        let (groups, request) = (Arc::clone(&self.parts.groups), Public::parse(request)?);
+        let groups = Arc::clone(&self.parts.groups);
+        let request = Public::parse(request)?;
         let seats = spawn_detached(async move { groups.reserve_once(request, &preferences).await });
         seats.await.unwrap_or_else(|error| Err(JoinError::Internal(format!("the task of the group failed: {error}"))))
     }
@@ -99,8 +100,8 @@ impl Groups {
         {
             return Ok(GroupSeats { room_id: room_id.clone(), players });
         }
-        let (issued, servers) =
-            (Tokens::new(), self.placement.servers_for_group(preferences, &request.room_type).await?);
+        let issued = Tokens::new();
+        let servers = self.placement.servers_for_group(preferences, &request.room_type).await?;
         for attempt in 0..ROOMS_TRIED_MAX {
             // Create a new room on a retry. Otherwise, competing groups would pick the same open room again.
             let open = if attempt > 0 { None } else { self.open_room(request, &servers).await? };
@@ -186,7 +187,8 @@ impl Groups {
         hold: Duration,
         issued: &Tokens,
     ) -> Result<Option<Tokens>, JoinError> {
-        let (mut tokens, mut requests) = (Tokens::new(), Vec::new());
+        let mut tokens = Tokens::new();
+        let mut requests = Vec::new();
         for player_id in players {
             let earlier = issued.get(player_id).and_then(|text| SessionToken::parse(text));
             let token = earlier.map_or_else(|| SessionToken::random(SeatId::random()), |(_, token)| token);
@@ -235,6 +237,7 @@ fn check_players(players: &[PlayerId]) -> Result<(), JoinError> {
 }
 
 fn too_large(request: &GroupRequest, room: &RoomRegistration) -> JoinError {
-    let (count, most) = (request.players.len(), room.max_players);
+    let count = request.players.len();
+    let most = room.max_players;
     JoinError::Invalid(format!("the group has {count} players, and the room {most} seats"))
 }

@@ -49,7 +49,8 @@ impl DistributedRoomManager {
         preferences: &[Preferences],
         only: Option<RoomId>,
     ) -> Result<GroupPlan, JoinError> {
-        let (groups, mut players) = (&self.parts.groups, request.players.clone());
+        let groups = &self.parts.groups;
+        let mut players = request.players.clone();
         players.sort_unstable();
         check_players(&players)?;
         limits::hold(request.hold_ms).map_err(|rejection| refusal(rejection.into()))?;
@@ -128,14 +129,17 @@ struct Attempt<'a> {
 impl Attempt<'_> {
     /// Tries `open` and then a series of new rooms, since other players may fill each one first.
     async fn in_any(&self, open: Option<&RoomId>, preferences: &[Preferences]) -> Result<GroupSeats, JoinError> {
-        let (placement, request) = (&self.groups.placement, self.request);
+        let placement = &self.groups.placement;
+        let request = self.request;
         self.groups.local.require_accepting().await?;
         let wanted = |number: usize| Wanted::numbered(request, self.seed.derive(&["room", &number.to_string()]));
         let series = (0..ROOMS_TRIED_MAX).map(wanted).collect::<Result<Vec<_>, _>>()?;
         let placed = try_join_all(series.iter().map(|wanted| placement.find_placed(wanted))).await.map_err(refusal)?;
         // Go on where earlier attempts have stopped.
         let reached = placed.iter().rposition(Option::is_some);
-        if let (None, Some(open)) = (reached, open) {
+        if reached.is_none()
+            && let Some(open) = open
+        {
             match self.in_existing(open).await {
                 Ok(Some(seats)) => return Ok(seats),
                 Ok(None) | Err(JoinError::Refused { .. }) => {}
@@ -179,8 +183,10 @@ impl Attempt<'_> {
     }
 
     async fn take_seats(&self, room_id: &RoomId) -> Result<Option<Tokens>, JoinError> {
-        let (Groups { local, hosting, seats, .. }, GroupRequest { players, hold_ms, .. }) = (self.groups, self.request);
-        let (caller, mut outcomes) = (local.require_accepting().await?, Vec::new());
+        let Groups { local, hosting, seats, .. } = self.groups;
+        let GroupRequest { players, hold_ms, .. } = self.request;
+        let caller = local.require_accepting().await?;
+        let mut outcomes = Vec::new();
         for players in players.chunks(REQUESTS_MAX) {
             let requests = players.iter().map(|player_id| {
                 let token = self.token(room_id, player_id);
@@ -196,8 +202,8 @@ impl Attempt<'_> {
             });
             outcomes.extend(join_all(requests).await);
         }
-        let (mut grants, running): (Vec<_>, _) =
-            (outcomes.iter().flatten().cloned().collect(), hosting.table.room(room_id));
+        let mut grants: Vec<_> = outcomes.iter().flatten().cloned().collect();
+        let running = hosting.table.room(room_id);
         grants.retain(|grant| running.as_ref().is_none_or(|room| room.player(&grant.seat.player_id).is_none()));
         // The registry marks local seats as joined at once. Mark them as away until their players connect.
         for grant in grants.iter().filter(|grant| is_joined_here(grant, &caller)) {

@@ -49,7 +49,8 @@ impl DistributedRoomManager {
     }
 
     async fn registry_findings(&self) -> AdapterResult<Vec<HealthFinding>> {
-        let (adapter, options) = (self.adapter().as_ref(), self.options());
+        let adapter = self.adapter().as_ref();
+        let options = self.options();
         let servers = adapter.server_list(Freshness::Cached);
         let Some(registry) = adapter.internal() else {
             let (servers, totals) = try_join(servers, adapter.totals(&options.server_id)).await?;

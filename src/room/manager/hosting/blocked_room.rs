@@ -49,7 +49,8 @@ impl Supervisor for RoomSupervisor {
     }
 
     fn hook_blocks(&self, hook: &'static str, blocked_for: Duration) {
-        let (core, stop) = (self.room.core(), self.room.requested_stop());
+        let core = self.room.core();
+        let stop = self.room.requested_stop();
         let Some(hosting) = self.hosting.upgrade().filter(|_| !self.room.has_ended()) else { return };
         let is_due = blocked_for >= limit(stop.as_ref(), hosting.local.options.migration_timeout);
         let Some(mailbox) = self.mailbox.lock().take_if(|_| is_due) else { return };
@@ -61,10 +62,11 @@ impl Supervisor for RoomSupervisor {
         });
         core.outbox.close();
         self.room.stop(Stop::Abandon(reason));
-        let (exit, ended) =
-            (ExitGuard { table: Arc::clone(&hosting.table), core: Arc::clone(self.room.core_arc()) }, ended.clone());
+        let exit = ExitGuard { table: Arc::clone(&hosting.table), core: Arc::clone(self.room.core_arc()) };
+        let ended = ended.clone();
         spawn(async move {
-            let (shared, core) = (&hosting.local.shared, &exit.core);
+            let shared = &hosting.local.shared;
+            let core = &exit.core;
             tracing::error!(room = %core.room_id, hook, %ended, "a room is ended although its hook is still running");
             update_registry(shared, core, &ended).await;
             if let Some(mailbox) = mailbox.upgrade() {

@@ -99,7 +99,8 @@ impl Hosting {
         let (effects_sender, effects) = mpsc::unbounded_channel();
         let (stop_sender, stop) = watch::channel(None);
         let outbox = Arc::new(Outbox::new(Arc::clone(&shared.lease)));
-        let (clock, values) = (shared.clock.clone(), Arc::clone(&shared.values));
+        let clock = shared.clock.clone();
+        let values = Arc::clone(&shared.values);
         let core = RoomCore::new(&launch.record, definition.config, clock, values, outbox, effects_sender);
         let bytes_max = shared.adapter.snapshot_bytes_max();
         *core.save_health.lock() = SaveHealth::new(shared.health.clone(), bytes_max);
@@ -112,7 +113,8 @@ impl Hosting {
         let closed = self.local.types.check_creation(&launch.record.room_type).err();
         let admitted = Box::pin(launch.admit(Arc::clone(&shared), Arc::clone(&core), closed));
         let exit = ExitGuard { table: Arc::clone(&self.table), core };
-        let (task_handle, task_watched) = (handle.clone(), Arc::clone(&watched));
+        let task_handle = handle.clone();
+        let task_watched = Arc::clone(&watched);
         let factory = definition.factory;
         let hosting = Arc::downgrade(self);
         let task = async move {

@@ -65,7 +65,8 @@ impl Hosting {
         metrics::histogram!("roomraft_room_move_seconds").record(frozen);
         // Wait for the local room to end, which happens after its players are redirected.
         timeout_at(deadline + MARGIN, room.wait_until_ended()).await.map_err(|_| too_late())?;
-        let (room_id, room_type) = (room.id().clone(), room.room_type().clone());
+        let room_id = room.id().clone();
+        let room_type = room.room_type().clone();
         Ok(RoomMoved { room_id, room_type, to: target.clone(), players, frozen })
     }
 

@@ -51,7 +51,8 @@ pub(crate) struct Hosting {
 impl Hosting {
     pub(super) fn new(local: Arc<LocalServer>) -> Self {
         let table = Arc::<RoomTable>::default();
-        let (server_id, lease) = (local.options.server_id.clone(), Arc::clone(&local.shared.lease));
+        let server_id = local.options.server_id.clone();
+        let lease = Arc::clone(&local.shared.lease);
         let acceptance: Arc<dyn Recipient> = Arc::new(Acceptance { server_id, lease, table: Arc::clone(&table) });
         local.adapter.add_recipient(&acceptance);
         Self {

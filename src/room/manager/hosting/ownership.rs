@@ -74,7 +74,8 @@ impl Hosting {
             let full = format!("no server has the capacity to restore room {}: try again", record.room_id);
             return Err(JoinError::Unavailable(full));
         };
-        let (server_id, server_address) = (Some(other.server_id.clone()), other.player_address());
+        let server_id = Some(other.server_id.clone());
+        let server_address = other.player_address();
         Ok(Some(Owner::Elsewhere(RoomRegistration { server_id, server_address, ..record })))
     }
 

@@ -46,7 +46,8 @@ pub(super) async fn admit(
 }
 
 async fn park(shared: &Shared, record: &RoomRegistration, verdict: Verdict) -> Ended {
-    let (room, run) = (&record.room_id, record.room_epoch());
+    let room = &record.room_id;
+    let run = record.room_epoch();
     let reason = match verdict {
         Verdict::Aborts => format!(
             "a server probably crashed in the code of room {room}: look for endless recursion, an abort or a huge \

@@ -64,7 +64,8 @@ struct Differences {
 
 /// Compares the rooms that the registry lists for this server with the running rooms. `running` must be sorted by id.
 fn compare(listed: Vec<RoomRegistration>, running: Vec<RoomEpoch>) -> Differences {
-    let (mut start, mut is_listed) = (Vec::new(), vec![false; running.len()]);
+    let mut start = Vec::new();
+    let mut is_listed = vec![false; running.len()];
     for record in listed {
         match running.binary_search_by(|room| room.room_id.cmp(&record.room_id)) {
             Ok(index) if running[index].epoch >= record.epoch => is_listed[index] = true,
@@ -93,7 +94,8 @@ impl Reconciler {
     }
 
     pub(crate) async fn run(mut self) {
-        let (mut due, cancel) = (Some(Work::Comparison), self.local.cancel.clone());
+        let mut due = Some(Work::Comparison);
+        let cancel = self.local.cancel.clone();
         while let Some(work) = due {
             if let Err(error) = self.do_work(work).await {
                 self.local.check_registration_after(&error);

@@ -47,8 +47,11 @@ impl Hosting {
         milestone: Milestone,
     ) -> Result<(), JoinError> {
         let (address, mut answers, _awaiting) = self.local.shared.peers.return_address();
-        let (room_id, began) = (&room.room_id, Instant::now());
-        let (mut record, mut is_gone, mut round) = (room.clone(), false, 0);
+        let room_id = &room.room_id;
+        let began = Instant::now();
+        let mut record = room.clone();
+        let mut is_gone = false;
+        let mut round = 0;
         while began.elapsed() < START_MAX {
             if record.state == RoomState::Live
                 && (milestone == Milestone::Created

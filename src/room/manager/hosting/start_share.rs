@@ -36,7 +36,8 @@ pub(super) struct Sharing {
 impl Hosting {
     /// Call after the registration, before the first claim and the first event.
     pub(crate) async fn begin_sharing(self: &Arc<Self>) {
-        let (adapter, server_id) = (&self.local.adapter, &self.local.options.server_id);
+        let adapter = &self.local.adapter;
+        let server_id = &self.local.options.server_id;
         if adapter.internal().map_or(0, InternalRegistry::member_count) < 2
             || !adapter.totals(server_id).await.is_ok_and(|totals| totals.rooms > 0)
         {
@@ -105,7 +106,8 @@ impl Hosting {
 
     /// Returns how many rooms this server may have after it has claimed ownerless ones.
     pub(super) async fn rooms_max(&self, room_types: &[RoomType]) -> AdapterResult<usize> {
-        let (adapter, sharing) = (&self.local.adapter, self.sharing.lock().clone());
+        let adapter = &self.local.adapter;
+        let sharing = self.sharing.lock().clone();
         let Some((Sharing { started, awaits_absent }, registry)) = sharing.zip(adapter.internal()) else {
             return Ok(usize::MAX);
         };
@@ -147,7 +149,8 @@ fn share(
         let waiting = survey.orphaned.count + survey.parked.count + survey.failed.count;
         survey.asleep.count + if room_types.contains(&survey.room_type) { 0 } else { waiting }
     });
-    let (mut rooms, mut takers) = (rooms.saturating_sub(needless.sum()), members);
+    let mut rooms = rooms.saturating_sub(needless.sum());
+    let mut takers = members;
     for server in online {
         let serves_some = room_types.iter().any(|room_type| server.room_types.contains_key(room_type));
         if !serves_some || server.room_count >= server.capacity {

@@ -71,7 +71,8 @@ impl Waitlist {
         seat: &SeatRequest,
         room: &RoomHandle,
     ) -> Result<Found, JoinError> {
-        let (began, closed) = (Instant::now(), || room_not_open(room.id()));
+        let began = Instant::now();
+        let closed = || room_not_open(room.id());
         let mut progress = timeout_at(began + WAIT_MAX, self.queue.lock()).await.map_err(|_| closed())?;
         while began.elapsed() < WAIT_MAX {
             match self.is_closed(room) {

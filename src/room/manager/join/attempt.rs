@@ -108,7 +108,8 @@ impl Joins {
             address_hash: join.request.address_hash,
         };
         let mut found = self.find_seat(&seat, join).await;
-        if let (Err(JoinError::NotFound(_)), JoinTarget::Room(room_id)) = (&found, &join.request.target)
+        if let Err(JoinError::NotFound(_)) = &found
+            && let JoinTarget::Room(room_id) = &join.request.target
             && let Some(room) = self.hosting.table.room(room_id)
         {
             // Box these rarely used futures to keep the join future small.
@@ -134,7 +135,8 @@ impl Joins {
             return Err(error.into());
         }
         // Use the ids from the grant: a seat that was held earlier keeps its original seat id and player id.
-        let (player_id, token) = (grant.seat.player_id.clone(), token.on_seat(grant.seat.seat_id));
+        let player_id = grant.seat.player_id.clone();
+        let token = token.on_seat(grant.seat.seat_id);
         if player_id != seat.player_id && self.local.shared.sessions.room(&player_id).is_some() {
             self.seats.give_back(grant.room.room_id, grant.seat.seat_id);
             return Err(in_a_room(&player_id).into());
@@ -142,7 +144,8 @@ impl Joins {
         let mut attempt = room_ended(ENDED);
         if let Some(room) = self.hosting.ensure_running(&round.server, &grant.room)? {
             let _pending = self.hosting.table.waitlist(room.id()).map(PendingJoin::new);
-            let (player_id, data) = (player_id.clone(), join.request.player_data.clone());
+            let player_id = player_id.clone();
+            let data = join.request.player_data.clone();
             let command = |entry| RoomCommand::Join(Box::new(PlayerJoin { player_id, data, entry }));
             attempt = self.enter_room(&room, player, token.clone(), command, ENDED).await;
         }
@@ -183,7 +186,8 @@ impl Joins {
             Owner::Here(record) => record,
         };
         let Some(room) = self.hosting.ensure_running(server, &record)? else { return room_ended(ENDED) };
-        let (player_id, data) = (join.request.player_id.clone(), join.request.player_data.clone());
+        let player_id = join.request.player_id.clone();
+        let data = join.request.player_data.clone();
         let command = |entry| RoomCommand::Watch(Box::new(PlayerJoin { player_id, data, entry }));
         self.enter_room(&room, player, SessionToken::random(SeatId::random()), command, ENDED).await
     }

@@ -100,7 +100,8 @@ impl DistributedRoomManager {
         };
         let entered = self.parts.joins.enter(request, &mut NoGateway).await?;
         // A token does not name its player, who is known only now.
-        if let (Some(room), Entered::Seated(joined, _)) = (reserved_in, &entered)
+        if let Some(room) = reserved_in
+            && let Entered::Seated(joined, _) = &entered
             && let Err(ban) = self.check_ban(&joined.player_id).await
         {
             room.remove_player_and_wait(&joined.player_id, Leaver::Anybody, "banned").await;
@@ -149,7 +150,9 @@ impl Joins {
     }
 
     async fn enter(&self, mut request: EntryRequest, gateway: &mut dyn PlayerGateway) -> Result<Entered, JoinError> {
-        let (mut policy, mut round, began) = (Policy::new(request.kind()), None, Instant::now());
+        let mut policy = Policy::new(request.kind());
+        let mut round = None;
+        let began = Instant::now();
         loop {
             let setback = match self.attempt(&mut request, &mut round, gateway).await {
                 Ok(entered) => return Ok(entered),
@@ -158,7 +161,8 @@ impl Joins {
             if let Setback::Moved(redirect) | Setback::NotReached(redirect) = &setback {
                 request.aim_at(redirect.room_id.clone(), redirect.reservation);
             }
-            let (next, room_id) = (policy.after(setback), request.room_id());
+            let next = policy.after(setback);
+            let room_id = request.room_id();
             if let Some(round) = round.take_if(|_| !matches!(next, Next::Repeat)) {
                 self.end_round(round, false).await;
             }
@@ -202,7 +206,8 @@ impl Joins {
         {
             return attempt;
         }
-        if let (Some(former), Goal::Reconnect { token, .. }) = (request.moved_from.take(), &mut request.goal)
+        if let Some(former) = request.moved_from.take()
+            && let Goal::Reconnect { token, .. } = &mut request.goal
             && let Some(redirect) = self.redirect_after_move(token, &former).await
         {
             return gateway.relay(&mut request.goal, redirect).await;
@@ -264,8 +269,9 @@ impl Joins {
         command: impl FnOnce(SeatEntry) -> RoomCommand,
         ended: &str,
     ) -> Attempt {
-        let (shared, connection, (reply, answer)) =
-            (Arc::clone(&player.respond), &player.connection, oneshot::channel());
+        let shared = Arc::clone(&player.respond);
+        let connection = &player.connection;
+        let (reply, answer) = oneshot::channel();
         let respond: Responder = Box::new(move |joined| {
             let respond = shared.lock().take()?;
             respond(joined)
@@ -302,7 +308,8 @@ impl Joins {
         };
         let Goal::Join(join) = goal else { return Ok(round(self.local.require_serving().await?, None, false)) };
         let server = self.local.require_accepting().await?;
-        let (player_id, named) = (&join.request.player_id, join.request.target.room_id());
+        let player_id = &join.request.player_id;
+        let named = join.request.target.room_id();
         let excludes_others = match join.is_side_seat.take() {
             _ if join.request.watches => false,
             Some(is_side_seat) => !is_side_seat,
@@ -320,8 +327,8 @@ impl Joins {
                 Ok(round(server, None, true))
             }
             Err(Occupied::InRoom(_)) => {
-                if let (Some(room), Some(seat_id)) =
-                    (named.and_then(|id| self.hosting.table.room(id)), join.request.reservation)
+                if let Some(room) = named.and_then(|id| self.hosting.table.room(id))
+                    && let Some(seat_id) = join.request.reservation
                 {
                     self.seats.free_held_seat(&room, seat_id).await;
                 }

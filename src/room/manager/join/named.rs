@@ -42,7 +42,8 @@ impl Joins {
         let servers = self.local.server_list(Freshness::Cached).await?;
         let serving = servers.iter().filter(|server| server.room_types.contains_key(&room_type));
         let server = serving.min_by_key(|server| server.room_count).ok_or_else(|| room_not_open(room_id))?;
-        let (server_id, address) = (Some(server.server_id.clone()), server.player_address());
+        let server_id = Some(server.server_id.clone());
+        let address = server.player_address();
         Ok(Redirect { server_id, address, room_type, room_id: room_id.clone(), reservation: None, session_token: None })
     }
 }

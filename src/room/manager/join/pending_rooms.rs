@@ -34,7 +34,8 @@ impl PendingRooms {
         bursts.retain(|burst| burst.strong_count() > 0);
         let is_same = |burst: &Arc<Burst>| burst.room_type == *room_type && burst.metadata == *metadata;
         bursts.iter().filter_map(Weak::upgrade).find(is_same).unwrap_or_else(|| {
-            let (room_type, metadata) = (room_type.clone(), metadata.clone());
+            let room_type = room_type.clone();
+            let metadata = metadata.clone();
             let burst = Arc::new(Burst { room_type, metadata, last_group: Mutex::default() });
             bursts.push(Arc::downgrade(&burst));
             burst

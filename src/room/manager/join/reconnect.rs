@@ -108,7 +108,8 @@ impl Joins {
             Ok(RoomLocation::Elsewhere(redirect)) => Some(redirect.address.as_str()) != unreachable,
             found => !matches!(found, Err(JoinError::Unavailable(_))),
         };
-        let (deadline, find) = (round.began + TAKEOVER_WAIT, || self.find_room(&round.server, &room_id));
+        let deadline = round.began + TAKEOVER_WAIT;
+        let find = || self.find_room(&round.server, &room_id);
         let unavailable = |problem: &str| Err(JoinError::Unavailable(problem.to_owned()).into());
         let found = tokio::select! {
             found = self.handovers.wait(Some(deadline), find, is_final) => found?,

@@ -172,7 +172,9 @@ pub(super) fn seat_target(target: &JoinTarget) -> SeatTarget {
     match target {
         JoinTarget::Room(room_id) => SeatTarget::Room(room_id.clone()),
         JoinTarget::Type { room_type, options, metadata } | JoinTarget::Private { room_type, options, metadata } => {
-            let (room_type, metadata, options) = (room_type.clone(), metadata.clone(), options_text(options));
+            let room_type = room_type.clone();
+            let metadata = metadata.clone();
+            let options = options_text(options);
             SeatTarget::Type { room_type, metadata, candidates: Vec::new(), options }
         }
     }

@@ -206,7 +206,8 @@ impl LeaseKeeper {
         }
         let own = self.local.options.registration();
         let other = self.local.adapter.server(&own.server_id).await.ok()??;
-        let (here, there) = (own.player_address(), other.player_address());
+        let here = own.player_address();
+        let there = other.player_address();
         (other.status != ServerStatus::Offline && here != there).then(|| {
             format!(
                 "the processes at {here} and {there} have the same server id, and this one waits until the other stops: give \

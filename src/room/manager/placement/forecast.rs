@@ -102,7 +102,8 @@ mod tests {
 
     #[test]
     fn pending_joins_never_make_a_server_look_full() {
-        let (mut forecast, servers) = (Forecast::default(), two_servers());
+        let mut forecast = Forecast::default();
+        let servers = two_servers();
         let joins: Vec<_> = (0..30).map(|_| forecast.begin(&servers[0].server_id, 3)).collect();
         assert_eq!((forecast.turn(), forecast.expected(&servers, 3)[0].room_count), (10, 2));
         for join in &joins {
@@ -113,7 +114,8 @@ mod tests {
 
     #[test]
     fn forecast_includes_new_room_until_server_list_is_refreshed() {
-        let (mut forecast, cached) = (Forecast::default(), two_servers());
+        let mut forecast = Forecast::default();
+        let cached = two_servers();
         forecast.expected(&cached, 4);
         let join = forecast.begin(&cached[0].server_id, 4);
         forecast.finish(&join, Some(cached[1].server_id.clone()));

@@ -186,7 +186,8 @@ impl Placement {
     }
 
     fn call_router(&self, mut request: RoutingRequest, servers: &[ServerRegistration], turn: u64) -> Plan {
-        let (router, own) = (&self.local.options.router, &self.local.options.server_id);
+        let router = &self.local.options.router;
+        let own = &self.local.options.server_id;
         if request.preferences.round_trips.is_empty() && router.wants_round_trips() {
             request.preferences.round_trips = self.own_round_trips();
         }

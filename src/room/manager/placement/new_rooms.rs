@@ -177,7 +177,8 @@ impl Placement {
     /// Removes a room that was placed but not used. Retries in the background while the backend is unavailable, because
     /// a public room that nobody has joined never ends by itself.
     pub(crate) async fn remove_unused_room(&self, room: &RoomRegistration) {
-        let (adapter, room) = (Arc::clone(&self.local.adapter), room.room_epoch());
+        let adapter = Arc::clone(&self.local.adapter);
+        let room = room.room_epoch();
         if adapter.unregister_room(&room, "nobody came").await.is_err_and(|error| error.is_temporary()) {
             self.local.spawn_until_stopped(async move {
                 let remove = || async {

@@ -10,7 +10,8 @@ use crate::{
 impl DistributedRoomManager {
     /// Returns where a player should go. Nothing is reserved, so the seat may be taken when the player arrives.
     pub async fn route(&self, request: &RoutingRequest) -> AdapterResult<RoutingResult> {
-        let (adapter, own) = (self.adapter(), &self.options().server_id);
+        let adapter = self.adapter();
+        let own = &self.options().server_id;
         if let Some(room_id) = &request.room_id {
             let room = adapter.room(room_id, Consistency::Linearizable).await?;
             return Ok(room.map_or_else(|| unavailable("the room does not exist"), |room| route_to_room(&room, own)));

@@ -57,7 +57,8 @@ impl DistributedRoomManager {
 
         let present = local.adapter.room(&room_id, Consistency::Linearizable).await?;
         if let Some(other) = present.as_ref().filter(|present| present.room_type != room_type) {
-            let (other, fix) = (&other.room_type, "choose another id with --as, or dispose of that room first");
+            let other = &other.room_type;
+            let fix = "choose another id with --as, or dispose of that room first";
             return Err(invalid(format!("room {room_id} exists with the type {other}: {fix}")));
         }
         let version = present.as_ref().and_then(|room| room.snapshot_version).unwrap_or(0).saturating_add(VERSION_GAP);

@@ -30,7 +30,8 @@ pub(super) async fn fetch(hosting: &Arc<Hosting>, owner: &ServerId, room: &RoomE
         return take(hosting, room).await;
     }
     let mut transfer = Transfer::open(&hosting.local.shared.peers, owner.clone(), rand::random());
-    let (mut message, mut text) = (ExportStep::Request(room.clone()), String::new());
+    let mut message = ExportStep::Request(room.clone());
+    let mut text = String::new();
     loop {
         match transfer.exchange(message).await? {
             ExportStep::Part(part) => text.push_str(&part),

@@ -43,7 +43,8 @@ impl DistributedRoomManager {
 /// does not end in a code.
 fn split(typed: &str) -> Option<(String, String)> {
     let (start, _) = typed.char_indices().rev().filter(|(_, letter)| !is_separator(*letter)).nth(LENGTH - 1)?;
-    let (prefix, code) = (&typed[..start], normalized(&typed[start..]));
+    let prefix = &typed[..start];
+    let code = normalized(&typed[start..]);
     let is_code =
         (prefix.is_empty() || prefix.ends_with(is_separator)) && code.bytes().all(|byte| ALPHABET.contains(&byte));
     is_code.then(|| (normalized(prefix), code))
