@@ -95,7 +95,8 @@ impl CertificateFile {
 
     /// Returns a warning if the file has certificates that could not be read.
     pub(crate) fn skipped(&self) -> Option<String> {
-        let (read, present) = (self.certificates().len(), pem::certificate_count(self.pem()));
+        let read = self.certificates().len();
+        let present = pem::certificate_count(self.pem());
         (read < present).then(|| {
             format!(
                 "{self}: only {read} of {present} certificates are used: each must be complete and begin with the line \
@@ -143,7 +144,8 @@ impl CertificateFile {
             Usage::Server => KeyUsage::server_auth(),
             Usage::Client => KeyUsage::client_auth(),
         };
-        let (algorithms, intermediates) = (provider().signature_verification_algorithms.all, &self.certificates()[1..]);
+        let algorithms = provider().signature_verification_algorithms.all;
+        let intermediates = &self.certificates()[1..];
         self.leaf()?.verify_for_usage(algorithms, &anchors, intermediates, time, usage, None, None).map(drop)
     }
 

@@ -38,7 +38,8 @@ fn describe(problem: &Value) -> String {
         ("on", names("servers")),
     ];
     let facts = facts.iter().filter(|(_, value)| !value.is_empty()).map(|(label, value)| format!(" [{label} {value}]"));
-    let (kind, message) = (output::cell(&problem["kind"]), output::cell(&problem["message"]));
+    let kind = output::cell(&problem["kind"]);
+    let message = output::cell(&problem["message"]);
     format!("{kind}{}: {message}", facts.collect::<Vec<_>>().concat())
 }
 

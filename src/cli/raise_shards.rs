@@ -31,7 +31,8 @@ pub(super) struct Arguments {
 pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let (options, warnings) = arguments.redis.options().map_err(|error| Failure::Configuration(error.to_string()))?;
     output::warnings(&warnings);
-    let (shards, spinner) = (arguments.shards, ProgressBar::new_spinner());
+    let shards = arguments.shards;
+    let spinner = ProgressBar::new_spinner();
     let progress = |rooms: &MovedRooms| spinner.set_message(format!("named rooms moved: {}", rooms.moved));
     let outcome = super::runtime()?.block_on(raise_shards(options, shards, &progress));
     spinner.finish_and_clear();

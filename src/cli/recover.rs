@@ -52,7 +52,9 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
 }
 
 fn explain(RecoveryReport { plan, last_leader, damaged_rooms }: &RecoveryReport) {
-    let (kept, term, index) = (described(&plan.contents), plan.last_term, plan.last_index);
+    let kept = described(&plan.contents);
+    let term = plan.last_term;
+    let index = plan.last_index;
     output::line(&format!(
         "kept: {kept}; the log ends in term {term}, at entry {index}, written by leader {last_leader}"
     ));

@@ -58,7 +58,8 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
 
 /// Formats a message that explains why a room could not be restored and how to fix the problem.
 fn failure(room: &Value) -> String {
-    let (room_id, failure) = (output::cell(&room["roomId"]), &room["failure"]);
+    let room_id = output::cell(&room["roomId"]);
+    let failure = &room["failure"];
     let reason = failure["reason"].as_str().filter(|reason| !reason.is_empty());
     let reason = printable::line(reason.unwrap_or("each server ended while it tried"));
     // A retry resets the count.

@@ -61,10 +61,13 @@ fn print(status: &Value) {
 
 fn print_counts(status: &Value) {
     for count in ["rooms", "players"] {
-        let (total, local) = (&status[count]["total"], &status[count]["local"]);
+        let total = &status[count]["total"];
+        let local = &status[count]["local"];
         output::line(&format!("{count}: {total} in all, {local} on this server"));
     }
-    if let (Some(bytes), Some(quota)) = (status["store"]["bytes"].as_u64(), status["store"]["quota_bytes"].as_u64()) {
+    if let Some(bytes) = status["store"]["bytes"].as_u64()
+        && let Some(quota) = status["store"]["quota_bytes"].as_u64()
+    {
         output::line(&format!("store: {} of {} MB", bytes / 1_000_000, quota / 1_000_000));
     }
     if let Some(relayed) = status["players"]["relayed"].as_u64().filter(|relayed| *relayed > 0) {

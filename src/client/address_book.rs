@@ -30,13 +30,15 @@ pub(super) struct AddressBook {
 
 impl AddressBook {
     pub(super) fn new(addresses: impl IntoIterator<Item = String>) -> Result<Self, ClientError> {
-        let (mut secure, mut urls) = (None, Vec::new());
+        let mut secure = None;
+        let mut urls = Vec::new();
         for address in addresses {
             let url = address::url(&address, secure.unwrap_or(false))?;
             secure.get_or_insert(address::is_secure(&url));
             urls.push(url);
         }
-        let (is_secure, given) = (secure.ok_or(ClientError::NoAddresses)?, distinct(urls));
+        let is_secure = secure.ok_or(ClientError::NoAddresses)?;
+        let given = distinct(urls);
         Ok(Self { is_secure, used: given.clone(), given, learned: Vec::new(), failed: Vec::new() })
     }
 

@@ -52,7 +52,8 @@ impl Context {
     pub(super) fn run(&self, mut advance: impl FnMut(&Turn<'_>) -> bool + Send + 'static) {
         let context = self.clone();
         self.network.run(Box::new(move |waker| {
-            let (reads, next) = (Cell::new(true), Cell::new(Duration::MAX));
+            let reads = Cell::new(true);
+            let next = Cell::new(Duration::MAX);
             let turn = Turn { context: &context, now: context.network.now(), waker, reads, next };
             advance(&turn).then(|| turn.next.get())
         }));
@@ -156,7 +157,8 @@ mod tests {
         let _logging =
             tracing::subscriber::set_default(tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish());
         let from = "wss://a/?token=secret";
-        let (network, addresses) = (Arc::new(System::current().unwrap()), AddressBook::new([from.to_owned()]).unwrap());
+        let network = Arc::new(System::current().unwrap());
+        let addresses = AddressBook::new([from.to_owned()]).unwrap();
         let context = Context::new(network, addresses, ClientConfig::default(), Handle::Client);
         let targets = ["b", "ws://c", "ws://d"].map(|address| context.redirect_target(address, from).unwrap());
         assert_eq!(targets, ["wss://b/?token=secret", "ws://c/", "ws://d/"]);

@@ -194,7 +194,8 @@ impl Driver {
             Report::Ended(reason) => self.close(reason),
             Report::Removed { .. } => self.session.requests.fail_all(&ClientError::NotInRoom),
             Report::Exceeded(text) => {
-                let (message_type, data) = (message::ERROR.to_owned(), json!({ "message": text }));
+                let message_type = message::ERROR.to_owned();
+                let data = json!({ "message": text });
                 self.events.push(Event::Message { message_type, data });
             }
             Report::RolledBack => self.events.push(Event::RolledBack),

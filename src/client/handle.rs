@@ -79,8 +79,10 @@ impl Client {
     ) -> Result<(Self, Events), ClientError> {
         let (commands, received) = mpsc::channel(COMMANDS_WAITING_MAX);
         let (sender, events) = mpsc::channel(config.event_capacity.clamp(1, tokio::sync::Semaphore::MAX_PERMITS));
-        let ((reply, connected), (alive, mut dropped)) = (oneshot::channel(), oneshot::channel());
-        let (addresses, system) = (AddressBook::new(addresses)?, Arc::new(System::current()?));
+        let (reply, connected) = oneshot::channel();
+        let (alive, mut dropped) = oneshot::channel();
+        let addresses = AddressBook::new(addresses)?;
+        let system = Arc::new(System::current()?);
         let context = Context::new(system.clone(), addresses, config, Handle::Client);
         let mut driver = Driver::new(Session::new(&context), received, EventQueue::new(sender), reply);
         let timers = Arc::clone(&driver.timers);
@@ -126,7 +128,8 @@ impl Client {
         if self.shared.commands.is_closed() {
             return Err(ClientError::Closed);
         }
-        let (urls, config) = (self.shared.context.memory.lock().addresses.used().to_vec(), self.config().clone());
+        let urls = self.shared.context.memory.lock().addresses.used().to_vec();
+        let config = self.config().clone();
         let measured = self.shared.system.spawn(async move { measure::round_trips(urls, &config, limit).await });
         measured.await.map_err(|_| ClientError::Closed)
     }
@@ -181,7 +184,8 @@ impl Client {
         let Ok(_open) = self.shared.seat.try_read() else {
             return Err(RequestError::unanswered(false, ClientError::NotInRoom.to_string()));
         };
-        let (was_sent, (reply, answer)) = (Arc::new(OnceLock::new()), oneshot::channel());
+        let was_sent = Arc::new(OnceLock::new());
+        let (reply, answer) = oneshot::channel();
         let message = Message::new(request_type, &data);
         let request = RoomRequest { message, was_sent: Arc::clone(&was_sent), reply, timeout: None };
         let answered = async {

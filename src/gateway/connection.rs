@@ -57,7 +57,8 @@ pub(super) async fn serve(socket: Box<PlayerSocket>, visitor: Visitor, user: Opt
     let (connection, queue) = Connection::with_bytes(config.send_queue, config.send_queue_bytes);
     let info = ConnectionInfo { id: connection.id(), remote: visitor.remote };
     connection.set_direct(socket.get_ref().direct());
-    let (state, room_lost) = (Arc::new(ConnectionState::new()), Arc::new(AtomicBool::new(false)));
+    let state = Arc::new(ConnectionState::new());
+    let room_lost = Arc::new(AtomicBool::new(false));
     connection.set_pinger(Arc::<ConnectionState>::downgrade(&state));
     shared.connected(info, OpenConnection { connection: connection.clone(), state: Arc::clone(&state) });
 

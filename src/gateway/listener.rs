@@ -125,9 +125,12 @@ impl BoundGateway {
         let address_limit = Arc::new(AddressLimit::new(config.connections_per_address));
         let call_budget = CallBudget::new(config.connections_per_address);
         let room_lists = RoomLists::new(config.connections_per_address);
-        let (open, tasks, bound_here) = (Mutex::default(), TaskTracker::new(), TaskTracker::new());
+        let open = Mutex::default();
+        let tasks = TaskTracker::new();
+        let bound_here = TaskTracker::new();
         let endings = Semaphore::new(ENDINGS_MAX);
-        let (stopping, other_servers) = (CancellationToken::new(), OtherServers::default());
+        let stopping = CancellationToken::new();
+        let other_servers = OtherServers::default();
         // Track other servers' addresses for clients, unless redirects are disabled. Without redirects, one address
         // serves the whole cluster.
         if config.redirect != RedirectPolicy::Never {

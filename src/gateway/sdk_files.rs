@@ -90,7 +90,8 @@ const CSHARP_CLIENT: &str = csharp_file![
 ];
 
 static FILES: LazyLock<[File; 5]> = LazyLock::new(|| {
-    let (script, types) = ("text/javascript; charset=utf-8", "application/typescript; charset=utf-8");
+    let script = "text/javascript; charset=utf-8";
+    let types = "application/typescript; charset=utf-8";
     [
         File::new("/roomraft.js", script, CLIENT),
         File::new("/roomraft.d.ts", types, include_str!("web/roomraft.d.ts")),

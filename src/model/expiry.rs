@@ -14,7 +14,8 @@ pub(crate) const UNCLAIMED: &str = "no server took it over in time";
 impl DistributedEvent {
     /// Returns the reason if this event reports that a room has expired.
     pub(crate) fn expiry_reason(&self) -> Option<&str> {
-        let (EventKind::RoomDisposed, EventPayload::Reason(reason)) = (&self.kind, &self.payload) else { return None };
+        let EventKind::RoomDisposed = &self.kind else { return None };
+        let EventPayload::Reason(reason) = &self.payload else { return None };
         [SLEEP_OVER, SNAPSHOT_OVER, ROOM_OVER, UNCLAIMED].into_iter().find(|known| known == reason)
     }
 }

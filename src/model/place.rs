@@ -50,7 +50,8 @@ impl Coordinates {
     /// "Virtues of the Haversine", Sky and Telescope 68, 1984). The error is at most 0.5 %, since the Earth is not a
     /// perfect sphere.
     pub fn distance_km(self, other: Self) -> f64 {
-        let (here, there) = (self.latitude.to_radians(), other.latitude.to_radians());
+        let here = self.latitude.to_radians();
+        let there = other.latitude.to_radians();
         let half_sine = |degrees: f64| (degrees.to_radians() / 2.0).sin().powi(2);
         let across = half_sine(other.longitude - self.longitude);
         let haversine = half_sine(other.latitude - self.latitude) + here.cos() * there.cos() * across;
@@ -153,7 +154,8 @@ mod tests {
         let distance = tokyo.distance_km(frankfurt);
         assert!((9_300.0..9_400.0).contains(&distance), "{distance} km");
         // Two points on either side of the date line are near each other.
-        let (west, east) = (Coordinates::new(0.0, 179.9), Coordinates::new(0.0, -179.9));
+        let west = Coordinates::new(0.0, 179.9);
+        let east = Coordinates::new(0.0, -179.9);
         assert!(west.expect("a place").distance_km(east.expect("a place")) < 25.0);
     }
 
@@ -172,7 +174,8 @@ mod tests {
     proptest! {
         #[test]
         fn distance_is_symmetric_and_bounded(a in -90.0..=90.0, b in -180.0..=180.0, c in -90.0..=90.0, d in -180.0..=180.0) {
-            let (here, there) = (Coordinates::new(a, b).expect("a place"), Coordinates::new(c, d).expect("a place"));
+            let here = Coordinates::new(a, b).expect("a place");
+            let there = Coordinates::new(c, d).expect("a place");
             let distance = here.distance_km(there);
             prop_assert!((0.0..=20_016.0).contains(&distance), "{}", distance);
             prop_assert!((distance - there.distance_km(here)).abs() < 1e-6);

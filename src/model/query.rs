@@ -29,7 +29,9 @@ pub struct RoomQuery {
 impl RoomQuery {
     /// Returns a query for public rooms that have these attributes and can be joined now.
     pub(crate) fn open(room_type: RoomType, metadata: Metadata) -> Self {
-        let (has_space, not_locked, is_private) = (Some(true), Some(true), Some(false));
+        let has_space = Some(true);
+        let not_locked = Some(true);
+        let is_private = Some(false);
         Self { room_type: Some(room_type), has_space, not_locked, is_private, metadata, ..Self::default() }
     }
 

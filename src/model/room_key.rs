@@ -83,7 +83,8 @@ mod tests {
 
     #[test]
     fn longest_type_and_key_fit_in_an_id() {
-        let (name, key) = ("t".repeat(TYPE_BYTES_MAX), "\u{72d0}".repeat(KEY_BYTES_MAX / 3));
+        let name = "t".repeat(TYPE_BYTES_MAX);
+        let key = "\u{72d0}".repeat(KEY_BYTES_MAX / 3);
         assert!(RoomId::named(&name, &key).is_ok());
         assert!(RoomId::named(&name, &format!("{key}a")).is_err());
     }

@@ -41,7 +41,9 @@ pub(super) fn define(server: &Server, specs: &Specs, mut queues: Vec<(String, Qu
 }
 
 pub(super) fn define_type(server: &Server, room_type: &RoomType, spec: &RoomSpec) -> Result<(), InvalidRoomType> {
-    let (name, config, saving) = (room_type.as_str(), spec.config.clone(), spec.saving);
+    let name = room_type.as_str();
+    let config = spec.config.clone();
+    let saving = spec.saving;
     server.manager().set_clients_may_create(room_type.clone(), spec.clients_may_create);
     match (&spec.kind, config.tick_rate) {
         (BuiltIn::Relay, _) => server.define(name, config, move || RelayRoom::new(saving)),
@@ -85,7 +87,8 @@ fn room_kind(spec: &RoomSpec) -> RoomKind {
 
 /// The queue that `match_size` adds.
 fn own_queue(name: &str, spec: &RoomSpec) -> Option<(String, Queue)> {
-    let (size, teams) = (spec.match_size.as_ref()?, spec.teams.unwrap_or(1) as usize);
+    let size = spec.match_size.as_ref()?;
+    let teams = spec.teams.unwrap_or(1) as usize;
     let team_size = *size.start() as usize / teams..=*size.end() as usize / teams;
     Some((name.to_owned(), Queue::new(name).teams(teams, team_size).team_difference_max(1)))
 }

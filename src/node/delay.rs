@@ -52,7 +52,8 @@ async fn connect(player: TcpStream, gateway: SocketAddr, dev: Dev) -> io::Result
     player.set_nodelay(true)?;
     gateway.set_nodelay(true)?;
     // Dropping a write half shuts down only that direction of the connection.
-    let ((from_player, to_player), (from_gateway, to_gateway)) = (player.into_split(), gateway.into_split());
+    let (from_player, to_player) = player.into_split();
+    let (from_gateway, to_gateway) = gateway.into_split();
     tokio::join!(carry(from_player, to_gateway, dev), carry(from_gateway, to_player, dev));
     Ok(())
 }
@@ -95,7 +96,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn proxy_adds_one_way_delay_and_preserves_order() {
-        let ((mut player, from), (to, mut gateway)) = (duplex(1024), duplex(1024));
+        let (mut player, from) = duplex(1024);
+        let (to, mut gateway) = duplex(1024);
         let dev = Dev { latency: Duration::from_millis(200), jitter: Duration::from_millis(100) };
         let began = Instant::now();
         let send = async move {

@@ -178,7 +178,8 @@ impl Game {
 
     /// Like `run`, but leaves error logging to the caller and returns the log format to use.
     pub(crate) fn run_without_error_log(self) -> Result<(), (GameError, LogFormat)> {
-        let (arguments, mut format) = (self.arguments.clone(), None);
+        let arguments = self.arguments.clone();
+        let mut format = None;
         let outcome = self.run_on_own_threads(|config, began| {
             format = Some(config.log_format);
             start_logs(config, began)

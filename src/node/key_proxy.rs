@@ -23,7 +23,8 @@ pub(super) fn proxy_for(url: &str, variable: &dyn Fn(&str) -> Option<String>) ->
     if let Some(username) = proxy.username() {
         builder = builder.username(username).password(proxy.password().unwrap_or_default());
     }
-    let (address, exceptions) = (address_of(url), EXCEPTION_VARIABLES.into_iter().find_map(value).unwrap_or_default());
+    let address = address_of(url);
+    let exceptions = EXCEPTION_VARIABLES.into_iter().find_map(value).unwrap_or_default();
     for name in exceptions.split([',', ' ']).map(|name| name.trim_matches('.')).filter(|name| !name.is_empty()) {
         builder = match (name.parse::<AddressRange>(), address) {
             (Ok(range), Some(address)) if range.contains(address) => builder.no_proxy(&address.to_string()),

@@ -42,7 +42,8 @@ async fn run<F: Future<Output = bool>>(
     mut has_succeeded: bool,
     mut download: impl FnMut() -> F,
 ) {
-    let (mut due, mut refuses_until) = (next_download(has_succeeded), Instant::now());
+    let mut due = next_download(has_succeeded);
+    let mut refuses_until = Instant::now();
     loop {
         let request = tokio::select! {
             biased;
@@ -78,9 +79,11 @@ mod tests {
     /// Starts a refresh task with a fake download. `fails` receives a download's start time in seconds, and decides
     /// whether the download fails. The returned receiver yields the start time of each finished download.
     fn start(has_keys: bool, fails: fn(u64) -> bool) -> (KeyRefresh, mpsc::UnboundedReceiver<u64>) {
-        let (began, (log, downloads)) = (Instant::now(), mpsc::unbounded_channel());
+        let began = Instant::now();
+        let (log, downloads) = mpsc::unbounded_channel();
         let (refresh, task) = KeyRefresh::new(has_keys, move || {
-            let (log, second) = (log.clone(), began.elapsed().as_secs());
+            let log = log.clone();
+            let second = began.elapsed().as_secs();
             async move {
                 sleep(DOWNLOAD).await;
                 log.send(second).is_ok() && !fails(second)

@@ -106,7 +106,8 @@ async fn run(config: NodeConfig, setup: Setup, mut signals: StopSignals) -> Resu
 /// Monitors the certificates for Redis. The future never returns.
 fn report_expiry(config: &NodeConfig, server: &Server) -> impl Future<Output = ()> + use<> {
     let monitors: Vec<_> = config.findings.redis_certificates.iter().map(ExpiryMonitor::start).collect();
-    let (health, mut listed) = (server.manager().own_health().clone(), None);
+    let health = server.manager().own_health().clone();
+    let mut listed = None;
     async move {
         loop {
             health.update(
@@ -157,7 +158,8 @@ impl Node {
     async fn serve(&self, config: &NodeConfig) -> Result<Duration, NodeFault> {
         self.server.start().await?;
         secret_check::remember(config);
-        let (server_id, gateway) = (&config.manager.server_id, self.gateway_address);
+        let server_id = &config.manager.server_id;
+        let gateway = self.gateway_address;
         let ops = self.server.ops_address().unwrap_or(config.ops);
         if config.dev.is_some() {
             tracing::info!("look at the rooms on http://{ops}/");
@@ -208,7 +210,9 @@ async fn server(
         .distributed(manager);
     if let Some(relay) = config.relay.clone() {
         builder = builder.relay(relay);
-        if let (Backend::Redis(redis, _), false) = (&config.backend, config.states_own_address) {
+        if let Backend::Redis(redis, _) = &config.backend
+            && !config.states_own_address
+        {
             builder = builder.relay_towards(redis.hosts());
         }
     }

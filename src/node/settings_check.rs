@@ -23,7 +23,9 @@ pub(super) async fn check(config: &NodeConfig) -> Result<(), NodeFault> {
     let serious = config.findings.flaws.iter().find(|flaw| flaw.stops_new_node(&config.backend));
     let refusal = serious.map(SettingFlaw::refusal).or_else(|| cluster_certificate_flaw(config));
     let may_start = if refusal.is_some() { secret_check::may_have_run(&config.backend).await } else { Ok(true) };
-    if let (Some(refusal), Ok(false)) = (&refusal, &may_start) {
+    if let Some(refusal) = &refusal
+        && let Ok(false) = &may_start
+    {
         return Err(ConfigError::new(refusal).into());
     }
     // Log flawed settings first, since they may explain a Redis error in `may_start`. Certificate flaws are logged by

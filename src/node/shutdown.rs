@@ -79,7 +79,8 @@ async fn stalled(raft: &RaftAdapter) {
 
 async fn progress(raft: &RaftAdapter) {
     let applied = || raft.status().map(|status| status.last_applied);
-    let (before, began) = (applied(), Instant::now());
+    let before = applied();
+    let began = Instant::now();
     while applied() == before {
         // Count a successful probe write as progress. A follower with a hung disk applies no entries, but can still
         // save its rooms through the leader.

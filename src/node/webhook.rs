@@ -47,7 +47,9 @@ impl Webhook {
             "roomId": request.sender(),
             "data": request.data(),
         });
-        let (id, seconds, body) = (request.id(), self.clock.wall_ms() / 1000, body.to_string());
+        let id = request.id();
+        let seconds = self.clock.wall_ms() / 1000;
+        let body = body.to_string();
         let signed = format!("{id}.{seconds}.{body}");
         let sign = |key| format!("v1,{}", STANDARD.encode(hmac::sign(key, signed.as_bytes())));
         let mut post = self.agent.post(&self.config.url);

@@ -166,7 +166,8 @@ async fn act(state: &OpsState, action: &str, details: Details, body: Body) -> Re
 }
 
 async fn act_on_backlog(state: &OpsState, verb: &str, service: &str, details: &Details) -> Result<Reply, Refused> {
-    let (request, request_type) = (details.request.as_deref(), details.request_type.as_deref());
+    let request = details.request.as_deref();
+    let request_type = details.request_type.as_deref();
     let selection = backlog::Selection { service, request, request_type };
     let listed = match (verb, details.after.as_deref()) {
         ("service-retry", _) => return changed(backlog::retry(state, &selection).await),
@@ -201,7 +202,10 @@ async fn leave(state: &OpsState) -> Result<Reply, Refused> {
 }
 
 fn drained(report: &DrainReport, warning: Option<String>) -> Reply {
-    let (moved, parked, disposed, stayed) = (report.moved(), report.parked(), report.disposed(), report.stayed());
+    let moved = report.moved();
+    let parked = report.parked();
+    let disposed = report.disposed();
+    let stayed = report.stayed();
     let result = format!("{moved} rooms moved, {parked} parked, {disposed} disposed of, {stayed} stayed");
     Reply::Json(
         with_warning(json!(report), warning),

@@ -56,7 +56,8 @@ pub(super) async fn services(State(state): State<OpsState>) -> Response {
 
 /// Lists the requests that are due first.
 pub(super) async fn first(state: &OpsState, service: &str) -> AdapterResult<Value> {
-    let (registry, service) = (registry(state)?, RoomId::new(service)?);
+    let registry = registry(state)?;
+    let service = RoomId::new(service)?;
     let mut lists = json!({});
     for (name, failed) in [("waiting", false), ("failed", true)] {
         lists[name] = registry.list_calls(&service, failed, CALL_PAGE).await?.iter().map(describe).collect();
@@ -66,8 +67,10 @@ pub(super) async fn first(state: &OpsState, service: &str) -> AdapterResult<Valu
 
 /// Lists about a page of requests, and in `next` the value of `after` for the following ones.
 pub(super) async fn page(state: &OpsState, selection: &Selection<'_>, after: &str) -> AdapterResult<Value> {
-    let (registry, service) = (registry(state)?, RoomId::new(selection.service)?);
-    let (mut requests, mut next) = (Vec::new(), Some(Position::parse(after, selection.states())?));
+    let registry = registry(state)?;
+    let service = RoomId::new(selection.service)?;
+    let mut requests = Vec::new();
+    let mut next = Some(Position::parse(after, selection.states())?);
     while let Some(position) = next.take_if(|_| requests.len() < CALL_PAGE as usize) {
         let (calls, cursor) = registry.scan_calls(&service, position.failed, &position.cursor).await?;
         requests.extend(calls.iter().filter(|stored| selection.has(stored)).map(describe));
@@ -94,9 +97,11 @@ async fn change_all(
     selection: &Selection<'_>,
     change: fn(&StoredCall) -> CallChange,
 ) -> AdapterResult<usize> {
-    let (registry, service) = (registry(state)?, RoomId::new(selection.service)?);
+    let registry = registry(state)?;
+    let service = RoomId::new(selection.service)?;
     // A retried request may fail again at once, and so be found twice.
-    let (mut changed, mut next) = (BTreeSet::new(), Some(Position::first(selection.states())));
+    let mut changed = BTreeSet::new();
+    let mut next = Some(Position::first(selection.states()));
     while let Some(position) = next {
         let (calls, cursor) = registry.scan_calls(&service, position.failed, &position.cursor).await?;
         let updates = calls.iter().filter(|stored| selection.has(stored)).map(|stored| stored.update(change(stored)));

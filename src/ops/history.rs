@@ -85,7 +85,8 @@ fn sums(text: &str) -> Sums {
 fn sample(at: u64, connections: f64, before: Sums, now: Sums) -> Sample {
     let seconds = PERIOD.as_secs_f64();
     let mean_ms = |sum: f64, count: f64| if count > 0.0 { 1000.0 * sum / count } else { 0.0 };
-    let (joins, commits) = (now.joins - before.joins, now.commits - before.commits);
+    let joins = now.joins - before.joins;
+    let commits = now.commits - before.commits;
     Sample {
         at,
         connections,

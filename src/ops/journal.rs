@@ -95,7 +95,8 @@ impl Journal {
             let cluster = node.cluster().await;
             if let Some(leader) = cluster.leader.filter(|leader| known.as_ref() != Some(leader)) {
                 known = Some(leader.clone());
-                let (at, detail) = (Clock::system().wall_ms(), format!("term {}", cluster.term));
+                let at = Clock::system().wall_ms();
+                let detail = format!("term {}", cluster.term);
                 self.note(Entry { at, kind: "leader", server_id: Some(leader), room_id: None, detail, count: 1 });
             } else if cluster.role == Role::None && cluster.quorum {
                 return;
@@ -122,7 +123,8 @@ fn entry(event: &DistributedEvent) -> Option<Entry> {
         (EventKind::RoomDisposed, _) => (EXPIRED, event.expiry_reason()?.to_owned()),
         _ => return None,
     };
-    let (server_id, room_id) = (event.server_id.clone(), event.room_id.clone());
+    let server_id = event.server_id.clone();
+    let room_id = event.room_id.clone();
     Some(Entry { at: event.timestamp, kind, server_id, room_id, detail, count: 1 })
 }
 

@@ -59,7 +59,8 @@ impl OpsListener {
 
     /// Serves requests until `stop` is cancelled, then waits up to 1 s for in-flight responses.
     pub async fn serve(self, state: OpsState, stop: CancellationToken) {
-        let (journal, history) = (Arc::new(Journal::default()), Arc::new(History::default()));
+        let journal = Arc::new(Journal::default());
+        let history = Arc::new(History::default());
         let _work = [
             spawn(Arc::clone(&journal).follow_events(Arc::clone(state.manager.adapter()))),
             spawn(Arc::clone(&journal).follow_leader(Arc::clone(&state.node))),
@@ -71,7 +72,8 @@ impl OpsListener {
 
     /// Serves `router`. At `connections_max`, a new connection evicts the one that has been idle longest.
     async fn serve_router(self, router: Router, connections_max: usize, stop: CancellationToken) {
-        let (connections, resting) = (Arc::new(Semaphore::new(connections_max)), Arc::new(IdleConnections::default()));
+        let connections = Arc::new(Semaphore::new(connections_max));
+        let resting = Arc::new(IdleConnections::default());
         let tasks = TaskTracker::new();
         let accept = async {
             loop {

@@ -113,7 +113,8 @@ async fn refresh_sleeping(state: &OpsState) {
 /// Updates the gauges of problems, servers, rooms and players. The last three keep their values if the registry cannot
 /// be read.
 async fn refresh_counts(state: &OpsState) {
-    let (adapter, server_id) = (state.manager.adapter().as_ref(), &state.manager.options().server_id);
+    let adapter = state.manager.adapter().as_ref();
+    let server_id = &state.manager.options().server_id;
     let read = try_join(adapter.server_list(Freshness::Cached), adapter.totals(server_id));
     let (read, problems) = tokio::join!(timeout(READ_TIMEOUT, read), state.manager.health_within(READ_TIMEOUT));
     for kind in ProblemKind::ALL {

@@ -19,7 +19,8 @@ pub(super) async fn index(State(state): State<OpsState>, headers: HeaderMap) -> 
     if accepted.is_some_and(|accepted| accepted.contains("text/html")) {
         return file("text/html; charset=utf-8", include_str!("page/index.html"));
     }
-    let (version, server_id) = (env!("CARGO_PKG_VERSION"), &state.manager.options().server_id);
+    let version = env!("CARGO_PKG_VERSION");
+    let server_id = &state.manager.options().server_id;
     format!(
         "roomraft {version}, server {server_id}\n\n/healthz\n/readyz\n/status\n/rooms\n/services\n/events\n/history\n/metrics\n"
     )

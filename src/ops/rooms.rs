@@ -69,7 +69,8 @@ pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<Roo
 /// name, whether or not a server runs them.
 async fn read_rooms(adapter: &dyn DistributedAdapter, query: &RoomQuery) -> AdapterResult<Vec<RoomRegistration>> {
     let Some(name) = &query.room_type else { return adapter.rooms(query, Consistency::Local).await };
-    let (skipped, mut rooms) = (query.offset.unwrap_or(0), Vec::new());
+    let skipped = query.offset.unwrap_or(0);
+    let mut rooms = Vec::new();
     let limit = query.limit.map(|limit| limit.saturating_add(skipped));
     for form in name.registered_forms() {
         let of_form = RoomQuery { room_type: Some(form), limit, offset: None, ..query.clone() };

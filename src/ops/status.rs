@@ -137,7 +137,8 @@ struct Players {
 }
 
 pub(super) async fn status(State(state): State<OpsState>) -> Response {
-    let (adapter, server_id) = (state.manager.adapter(), &state.manager.options().server_id);
+    let adapter = state.manager.adapter();
+    let server_id = &state.manager.options().server_id;
     let read = try_join(adapter.servers(Consistency::Local), adapter.totals(server_id));
     let (cluster, read, problems) =
         tokio::join!(state.node.cluster(), timeout(READ_TIMEOUT, read), state.manager.health_within(READ_TIMEOUT));

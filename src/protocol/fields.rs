@@ -116,7 +116,8 @@ mod tests {
             place: Place { region: Some("eu".to_owned()), ..Place::default() },
             round_trips: [("s1".to_owned(), Duration::from_millis(5))].into_iter().collect(),
         };
-        let (room_type, room_id) = ("arena".try_into().unwrap(), RoomId::new("arena-1").unwrap());
+        let room_type = "arena".try_into().unwrap();
+        let room_id = RoomId::new("arena-1").unwrap();
         let join = JoinRoomInput {
             room_type: Some(room_type),
             room_id: Some(room_id.clone()),
@@ -141,7 +142,8 @@ mod tests {
         };
         check(call::LIST_ROOMS, &list);
         let text = || "x".to_owned();
-        let (reservations, compact_state) = (true, true);
+        let reservations = true;
+        let compact_state = true;
         let reconnect =
             ReconnectRoomInput { session_token: text(), unreachable: Some(text()), reservations, compact_state };
         check(call::RECONNECT_ROOM, &reconnect);

@@ -34,7 +34,8 @@ fn without_lone_surrogates(text: &[u8]) -> Vec<u8> {
         let digits = text.get(at..at + ESCAPE_BYTES)?.strip_prefix(b"\\u")?;
         u16::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()
     };
-    let (mut repaired, mut at) = (text.to_vec(), 0);
+    let mut repaired = text.to_vec();
+    let mut at = 0;
     while let Some(offset) = text.get(at..).and_then(|rest| rest.iter().position(|byte| *byte == b'\\')) {
         at += offset;
         at += match (code_unit(at), code_unit(at + ESCAPE_BYTES)) {
@@ -65,7 +66,8 @@ pub(crate) fn read_with<T>(
     depth: usize,
     deserialize: impl Fn(&Value) -> Result<T, Error<serde_json::Error>>,
 ) -> Result<T, String> {
-    let (mut last_field, mut problem) = (None, String::new());
+    let mut last_field = None;
+    let mut problem = String::new();
     for _ in 0..=REPAIRS_MAX {
         let error = match deserialize(value) {
             Ok(read) => return Ok(read),

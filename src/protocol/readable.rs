@@ -23,7 +23,8 @@ pub(crate) struct Shape {
 impl Shape {
     /// Measures `text`. For invalid JSON, the result covers at least the part that a parser would read.
     pub(crate) fn of(text: &[u8]) -> Self {
-        let (mut depth, mut shape) = (0_usize, Self { depth: 0, values: 1 });
+        let mut depth = 0_usize;
+        let mut shape = Self { depth: 0, values: 1 };
         let mut bytes = text.iter();
         while let Some(byte) = bytes.next() {
             match byte {

@@ -121,7 +121,9 @@ mod tests {
         fn delivery_is_exactly_once_unless_owner_is_lost(
             steps in prop::collection::vec(step(), 0..200)
         ) {
-            let (mut backlog, mut said, mut lost) = (Backlog::new(), 0, Vec::new());
+            let mut backlog = Backlog::new();
+            let mut said = 0;
+            let mut lost = Vec::new();
             let mut owners = Owners { sent: VecDeque::new(), count: 0, handled: Vec::new() };
             for step in steps.into_iter().chain([Step::Move]) {
                 match step {

@@ -166,8 +166,11 @@ impl Relay {
             Some(host) => format!("{host}:{port}"),
             None => SocketAddr::new(bound.ip(), port).to_string(),
         };
-        let (peers, room_streams, streams) = (Mutex::default(), Mutex::default(), TaskTracker::new());
-        let (address, partners) = (Mutex::new(address), OnceLock::new());
+        let peers = Mutex::default();
+        let room_streams = Mutex::default();
+        let streams = TaskTracker::new();
+        let address = Mutex::new(address);
+        let partners = OnceLock::new();
         let inner = Arc::new(Inner { endpoint, address, public, peers, room_streams, streams, partners });
         let relay = Arc::downgrade(&inner);
         spawn(async move {
@@ -188,7 +191,8 @@ impl Relay {
 
     /// Adds the relay and partner addresses to a server's attributes.
     pub(crate) fn publish(&self, metadata: &Metadata) -> Metadata {
-        let (address, public) = (self.inner.address.lock().clone(), self.inner.public);
+        let address = self.inner.address.lock().clone();
+        let public = self.inner.public;
         let own = serde_json::json!(Attribute { address: address.clone(), version: VERSION, public, rejoins: true });
         partners::Attribute::publish(&address, machine_name(), metadata).with(RELAY, Some(own))
     }
@@ -293,8 +297,9 @@ impl Relay {
             }
             let (stream, to_send) = RoomStream::new();
             room_streams.insert(key.clone(), Arc::clone(&stream));
-            let (inner, KnownPeer { peer, ended, .. }, key) =
-                (Arc::clone(&self.inner), self.inner.peer(host), key.clone());
+            let inner = Arc::clone(&self.inner);
+            let KnownPeer { peer, ended, .. } = self.inner.peer(host);
+            let key = key.clone();
             let version = host.version();
             self.inner.streams.spawn(boxed(async move {
                 stream.run(&peer, &key.0, version, to_send, &ended).await;
@@ -402,13 +407,15 @@ mod tests {
     async fn streams_close_at_once_when_a_witness_reports_the_peer_dead() {
         let relay = relay();
         let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
-        let (host, (connection, _queue)) = (host_at(silent.local_addr().unwrap().to_string()), Connection::new(8));
+        let host = host_at(silent.local_addr().unwrap().to_string());
+        let (connection, _queue) = Connection::new(8);
         let session = relay.add_player(&host, &RoomId::new("arena-1").unwrap(), &connection);
         let (events, received) = broadcast::channel(1);
         tokio::spawn(follow_deaths(Arc::downgrade(&relay.inner), received));
 
         for (reason, ends) in [("unregistered", false), (WITNESSED, true)] {
-            let (kind, payload) = (EventKind::ServerOffline, EventPayload::Reason(reason.to_owned()));
+            let kind = EventKind::ServerOffline;
+            let payload = EventPayload::Reason(reason.to_owned());
             let server_id = Some(host.server_id.clone());
             let event = DistributedEvent { kind, server_id, room_id: None, payload, timestamp: 0, revision: None };
             events.send(EventItem::Event(event.into())).unwrap();

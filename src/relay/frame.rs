@@ -61,11 +61,13 @@ impl Entry {
             Goal::Join(join) => &join.request,
             Goal::Reconnect { token, .. } => return Self::Return { session_token: token.clone() },
         };
-        let (room_id, player_id) = (redirect.room_id.clone(), request.player_id.clone());
+        let room_id = redirect.room_id.clone();
+        let player_id = request.player_id.clone();
         if request.watches {
             return Self::Watch { room_id, player_id };
         }
-        let (player_data, address_hash) = (request.player_data.to_string(), request.address_hash);
+        let player_data = request.player_data.to_string();
+        let address_hash = request.address_hash;
         Self::Join { room_id, reservation: redirect.reservation, player_id, player_data, address_hash }
     }
 }
@@ -152,7 +154,8 @@ mod tests {
 
     #[test]
     fn length_prefixed_frames_round_trip() {
-        let (text, binary) = (Outgoing::Text("[9]".into()), Outgoing::Binary(vec![0, 255].into()));
+        let text = Outgoing::Text("[9]".into());
+        let binary = Outgoing::Binary(vec![0, 255].into());
         let frames = [text, binary].map(|message| ToGateway::Message { players: vec![1, 70_000], message });
         let mut buffer = Vec::new();
         assert!(frames.iter().all(|frame| append(frame, &mut buffer)));

@@ -225,7 +225,9 @@ mod tests {
 
     #[test]
     fn broadcast_to_several_players_is_queued_as_one_frame() {
-        let (mut waiting, all, binary) = (Waiting::default(), text("all"), Outgoing::Binary(vec![1].into()));
+        let mut waiting = Waiting::default();
+        let all = text("all");
+        let binary = Outgoing::Binary(vec![1].into());
         for message in [&all, &binary] {
             for player in 1..=3 {
                 assert!(waiting.add_message(player, message.clone()));
@@ -241,7 +243,8 @@ mod tests {
 
     #[test]
     fn overflow_closes_and_clears_the_queue() {
-        let (mut waiting, half) = (Waiting::default(), "x".repeat(WAITING_BYTES_MAX / 2));
+        let mut waiting = Waiting::default();
+        let half = "x".repeat(WAITING_BYTES_MAX / 2);
         assert!(waiting.add_message(1, text(&half)));
         assert!(!waiting.add_message(1, text(&half)), "the frames themselves take memory too");
         assert!(!waiting.add_message(2, text("small")));
@@ -264,7 +267,9 @@ mod tests {
 
     #[test]
     fn writing_frees_queue_capacity() {
-        let (mut waiting, all, mut buffer) = (Waiting::default(), text(&"x".repeat(BATCH_BYTES)), Vec::new());
+        let mut waiting = Waiting::default();
+        let all = text(&"x".repeat(BATCH_BYTES));
+        let mut buffer = Vec::new();
         waiting.handled.insert(7, 3);
         for player in 1..=3 {
             waiting.add_message(player, all.clone());

@@ -46,9 +46,12 @@ impl StreamHandler for Host {
     boxed!(
         Host,
         async fn handle(&self, from: Hello, send: SendStream, receive: RecvStream) {
-            let (mut send, mut receive) = (send, receive);
+            let mut send = send;
+            let mut receive = receive;
             let Ok(Some(Opening { version })) = read_message(&mut receive).await else { return };
-            if let (Some(kind), Some(partners)) = (Kind::from_number(version), &self.partners) {
+            if let Some(kind) = Kind::from_number(version)
+                && let Some(partners) = &self.partners
+            {
                 return partners.serve(kind, from, send, receive).await;
             }
             let _open = self.streams.token();
@@ -155,8 +158,9 @@ impl RemotePlayers<'_> {
             }
             self.queue.set_players(present.len());
         }
-        let (manager, leaves_first, queue) =
-            (self.host.manager.clone(), self.host.leaves_first, Arc::clone(&self.queue));
+        let manager = self.host.manager.clone();
+        let leaves_first = self.host.leaves_first;
+        let queue = Arc::clone(&self.queue);
         spawn(async move {
             // Box the join future, so that its memory is freed as soon as the join completes.
             let entered = Box::pin(enter(&manager, entry, call, &remote, leaves_first)).await;
@@ -204,7 +208,8 @@ impl RemotePlayer {
     /// separately, the stream could fail after the response. The client would then see a successful join, but the
     /// gateway would see a failed one.
     fn responder(&self, call: Option<CallId>) -> Responder {
-        let (connection, queue) = (self.connection.clone(), Arc::clone(&self.queue));
+        let connection = self.connection.clone();
+        let queue = Arc::clone(&self.queue);
         Box::new(move |joined| {
             if let Some(call) = call {
                 connection.send(joined_response(call, joined, true));
@@ -252,7 +257,8 @@ async fn enter(
 ) -> Result<Entered, JoinError> {
     let malformed = |error: serde_json::Error| JoinError::Internal(format!("a gateway sent no JSON: {error}"));
     let call: Option<CallId> = call.map(|call| serde_json::from_str(&call)).transpose().map_err(malformed)?;
-    let (connection, respond) = (&remote.connection, remote.responder(call));
+    let connection = &remote.connection;
+    let respond = remote.responder(call);
     let request = match entry {
         Entry::Return { session_token } => EntryRequest::reconnect(session_token, None, connection.clone(), respond),
         Entry::Watch { room_id, player_id } => {

@@ -27,7 +27,9 @@ impl RelayedSession {
     /// first. An automatic reconnect (no `call`) continues after a disconnect, so that the player's remaining messages
     /// are still delivered.
     pub(super) async fn enter(&self, entry: Entry, call: Option<String>) -> Option<Answer> {
-        let (player, has_call, (reply, answer)) = (self.number, call.is_some(), oneshot::channel());
+        let player = self.number;
+        let has_call = call.is_some();
+        let (reply, answer) = oneshot::channel();
         *self.player.reply.lock() = Some(reply);
         let connection = &self.player.connection;
         self.stream.send(match self.version {

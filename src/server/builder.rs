@@ -208,8 +208,8 @@ impl ServerBuilder {
             Some(options) => Some((bind_ops(options.listen).await?, options)),
             None => None,
         };
-        let (security, waits_for_cluster) =
-            (self.relay.as_ref().map(|relay| relay.security.clone()), self.waits_for_cluster);
+        let security = self.relay.as_ref().map(|relay| relay.security.clone());
+        let waits_for_cluster = self.waits_for_cluster;
         let parts = Arc::new(self.build_parts().await?);
         let operators = ops.map(|(bound, options)| Operators::start(bound, options, security.as_ref(), &parts));
         Ok(Server { parts, operators, waits_for_cluster })

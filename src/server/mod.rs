@@ -203,7 +203,8 @@ impl Server {
             self.parts.register().await?;
         }
         let checks = std::mem::take(&mut *self.parts.saved_checks.lock());
-        let (adapter, release) = (self.parts.manager.adapter().as_ref(), self.parts.manager.options().release);
+        let adapter = self.parts.manager.adapter().as_ref();
+        let release = self.parts.manager.options().release;
         join_all(checks.iter().map(|check| check.run(adapter, release))).await;
         Ok(())
     }
@@ -387,7 +388,8 @@ impl Parts {
         let mut state = self.gateway.lock();
         match std::mem::replace(&mut *state, GatewayState::Closed) {
             GatewayState::Bound(bound) => {
-                let (manager, hooks) = (self.manager.clone(), self.hooks.clone());
+                let manager = self.manager.clone();
+                let hooks = self.hooks.clone();
                 let bound = bound.with_routes(self.routes.lock().take());
                 *state = GatewayState::Open(Arc::new(bound.serve(manager, Arc::clone(&self.authenticator), hooks)));
                 Ok(())

@@ -74,7 +74,8 @@ mod tests {
             reachable: number < reachable,
             lag: None,
         };
-        let (leader, members) = (ServerId::new("s1").ok(), (0..5).map(member).collect());
+        let leader = ServerId::new("s1").ok();
+        let members = (0..5).map(member).collect();
         let status = ClusterStatus { role, leader, quorum, members, ..ClusterStatus::default() };
         let status = without_stale_leader(status, holds_lease);
         (status.role, status.leader.is_some(), status.quorum)

@@ -44,7 +44,8 @@ impl ChangingFiles {
         let mut last = None;
         loop {
             sleep(self.interval).await;
-            let (paths, bytes_max) = (Arc::clone(&self.paths), self.bytes_max);
+            let paths = Arc::clone(&self.paths);
+            let bytes_max = self.bytes_max;
             // This only fails while the runtime shuts down.
             let Ok(found) = threads::blocking(move || contents(&paths, bytes_max)).await else { continue };
             if found != self.known && last.as_ref() == Some(&found) {

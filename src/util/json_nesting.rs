@@ -20,7 +20,8 @@ pub(crate) fn depth_of(text: &[u8]) -> usize {
 /// Finds the first list or object that directly follows `prefix` in the outermost one. Returns it, and `text` with null
 /// in its place. If there is none, `text` is unchanged, and a parser has to find the value.
 pub(crate) fn cut_after<'a>(text: &'a str, prefix: &str) -> (Option<&'a str>, Cow<'a, str>) {
-    let (mut start, mut previous) = (None, 0);
+    let mut start = None;
+    let mut previous = 0;
     let found = visit_brackets(text.as_bytes(), |at, depth| {
         match (std::mem::replace(&mut previous, depth), depth, start) {
             (1, 2, _) if text[..at].ends_with(prefix) => start = Some(at),
@@ -38,7 +39,9 @@ fn visit_brackets<T>(text: &[u8], mut visit: impl FnMut(usize, usize) -> Control
     let (words, rest) = text.as_chunks::<8>();
     let mut last = [0; 8];
     last[..rest.len()].copy_from_slice(rest);
-    let (mut depth, mut in_string, mut is_escaped) = (0_usize, 0, false);
+    let mut depth = 0_usize;
+    let mut in_string = 0;
+    let mut is_escaped = false;
     for (index, word) in words.iter().chain([&last]).enumerate() {
         let word = without_escaped(*word, &mut is_escaped);
         // The product has in each byte the number of quotes so far, which is odd inside a string.
@@ -77,7 +80,8 @@ fn without_escaped(mut bytes: [u8; 8], is_escaped: &mut bool) -> u64 {
 /// Returns 1 in each byte of `word` that equals `byte`, and 0 in the others.
 #[inline]
 fn bytes_equal(word: u64, byte: u8) -> u64 {
-    let (difference, low_bits) = (word ^ (ONES * u64::from(byte)), ONES * 0x7f);
+    let difference = word ^ (ONES * u64::from(byte));
+    let low_bits = ONES * 0x7f;
     (!(((difference & low_bits) + low_bits) | difference) >> 7) & ONES
 }
 
@@ -118,7 +122,8 @@ mod tests {
         #[test]
         fn only_the_outermost_member_is_cut(other in values(), state in values()) {
             let with = |state: &Value| json!({ ",\"state": other, "state": state, "z": other }).to_string();
-            let (text, cut) = (with(&state), state.to_string());
+            let text = with(&state);
+            let cut = state.to_string();
             let (cut, rest) = if depth(&state) > 0 { (Some(&*cut), with(&Value::Null)) } else { (None, text.clone()) };
             prop_assert_eq!(cut_after(&text, STATE), (cut, rest.into()));
         }

@@ -89,7 +89,10 @@ pub(crate) fn have_same_keys(one: &[u8], other: &[u8]) -> bool {
 
 /// Sums the hashes of the paths of all keys.
 fn key_checksum(text: &[u8]) -> u64 {
-    let (mut at, mut parents, mut path, mut sum) = (0, Vec::new(), 0, 0_u64);
+    let mut at = 0;
+    let mut parents = Vec::new();
+    let mut path = 0;
+    let mut sum = 0_u64;
     while let Some(token) = next_token(text, &mut at) {
         match token {
             Token::Open => parents.push(path),

@@ -58,7 +58,8 @@ mod tests {
 
     #[test]
     fn next_log_line_reports_how_many_lines_were_suppressed() {
-        let (limit, start) = (LineLimit::every(PAUSE), Instant::now());
+        let limit = LineLimit::every(PAUSE);
+        let start = Instant::now();
         assert_eq!(limit.admit(start), Some(0));
         assert_eq!((0..40_000).filter_map(|_| limit.admit(start + PAUSE / 2)).count(), 0);
         assert_eq!(limit.admit(start + PAUSE), Some(40_000));

@@ -134,8 +134,10 @@ impl Session {
     /// Writes to the room and handles events until `stop` is cancelled or the seat is lost. Returns whether the bot is
     /// still connected.
     async fn stay(&mut self, bot: usize, written: &mut u64, board: &Board, stop: &CancellationToken) -> bool {
-        let (key, room_id) = (format!("bot-{bot}"), self.room_id.to_string());
-        let (mut connected, mut is_rolled_back) = (true, false);
+        let key = format!("bot-{bot}");
+        let room_id = self.room_id.to_string();
+        let mut connected = true;
+        let mut is_rolled_back = false;
         let mut beat = interval(WRITE_TIME);
         beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {

@@ -145,7 +145,8 @@ async fn play(gateways: Vec<String>, mut turns: watch::Receiver<u32>) -> PlayerI
         Ok(joined) => joined,
         Err(error) => return PlayerImpact { lost: Some(format!("a player did not get in: {error}")), ..impact },
     };
-    let (mut last, mut silence) = (Instant::now(), Silence::default());
+    let mut last = Instant::now();
+    let mut silence = Silence::default();
     let mut is_calm = true;
     for number in 1.. {
         match turns.has_changed() {

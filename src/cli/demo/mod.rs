@@ -64,7 +64,8 @@ async fn demo(arguments: &Arguments) -> Result<(), String> {
         return show_deployment(cluster, arguments, signals).await;
     }
     let page = Page::open().await.map_err(|error| format!("cannot listen for browsers on loopback ({error})"))?;
-    let (players, play_time) = (arguments.players.unwrap_or(24).into(), Duration::from_secs(arguments.seconds.into()));
+    let players = arguments.players.unwrap_or(24).into();
+    let play_time = Duration::from_secs(arguments.seconds.into());
     let played = tokio::select! {
         report = play(&mut cluster, &page, arguments.nodes.into(), players, play_time) => report,
         signal = signals.next() => Err(format!("the demo was stopped by {signal}")),

@@ -46,7 +46,8 @@ struct Shared {
 impl Page {
     pub(super) async fn open() -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let (address, shared) = (listener.local_addr()?, Arc::new(Shared::default()));
+        let address = listener.local_addr()?;
+        let shared = Arc::new(Shared::default());
         let script = ([(header::CONTENT_TYPE, "text/javascript")], BROWSER_CLIENT);
         let routes = Router::new()
             .route("/", get(Html(include_str!("page.html"))))
@@ -79,7 +80,9 @@ impl Page {
 
 async fn view(State(shared): State<Arc<Shared>>) -> Json<Value> {
     let places = shared.places.lock().clone();
-    let (mut leader, mut rooms, mut living) = (None, Vec::new(), Vec::new());
+    let mut leader = None;
+    let mut rooms = Vec::new();
+    let mut living = Vec::new();
     for place in &places {
         let status = watch::get(&place.ops, "/status").await;
         living.push(status.is_ok());

@@ -208,7 +208,8 @@ async fn eventually(is_so: impl Fn() -> bool) -> bool {
 async fn joins_through_all(gateways: &[String], room_type: &RoomType, killed: Instant) -> Option<Duration> {
     let mut probes = JoinSet::new();
     for gateway in gateways {
-        let (gateway, options) = (gateway.clone(), JoinOptions::room_type(room_type.clone()));
+        let gateway = gateway.clone();
+        let options = JoinOptions::room_type(room_type.clone());
         probes.spawn(boxed(async move {
             while killed.elapsed() < WAIT_MAX {
                 if let Ok(session) = Session::join(vec![gateway.clone()], options.clone()).await {
@@ -253,7 +254,8 @@ async fn fate(ops: &str, dead: &str, before: &BTreeMap<String, RoomSeen>) -> Res
 /// Reads each room's state as a new player and checks that no acknowledged write is missing. Skips the dead server's
 /// rooms, which lose the writes made after their last standby copy.
 async fn read_back(mut bots: JoinSet<Option<Session>>, board: &Board, exempt: &BTreeSet<String>, report: &mut Report) {
-    let (mut rooms, mut others) = (BTreeMap::new(), Vec::new());
+    let mut rooms = BTreeMap::new();
+    let mut others = Vec::new();
     while let Some(ended) = bots.join_next().await {
         match ended {
             Ok(Some(session)) if exempt.contains(session.room_id().as_str()) => others.push(session),

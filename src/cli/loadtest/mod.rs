@@ -149,7 +149,8 @@ async fn measure(
             stop: stop.clone(),
             message_bytes: usize::try_from(arguments.message_bytes).unwrap_or(usize::MAX),
         });
-        let (own, began) = (cpu_time(), Instant::now());
+        let own = cpu_time();
+        let began = Instant::now();
         let work = match phase {
             Phase::Joins => boxed(phase::joins(callers, Arc::clone(&task))),
             Phase::Messages => boxed(phase::messages(callers, Arc::clone(&task))),

@@ -174,7 +174,8 @@ impl Caller {
     /// Sends one message after another; the two players take turns.
     async fn exchange(&mut self, task: &Task, began: Instant, text: &str, number: &mut u64) -> Result<(), Trouble> {
         let [first, second] = self.players.as_mut_slice() else { return Ok(()) };
-        let (mut sender, mut receiver) = (first, second);
+        let mut sender = first;
+        let mut receiver = second;
         loop {
             sender.pace(1).await;
             if !task.is_running(began) {

@@ -93,7 +93,8 @@ impl Player {
     /// Joins a room, following any redirects.
     pub(super) async fn join(&mut self, input: JoinRoomInput) -> Result<Joined, Trouble> {
         let reservations = self.common.follows_redirects;
-        let (mut address, mut input) = (self.home.clone(), JoinRoomInput { reservations, ..input });
+        let mut address = self.home.clone();
+        let mut input = JoinRoomInput { reservations, ..input };
         let began = Instant::now();
         self.connecting = Duration::ZERO;
         for hops in 0..=HOPS_MAX {
@@ -217,7 +218,8 @@ impl Player {
             if self.sockets.len() >= SOCKETS_MAX {
                 self.sockets.clear();
             }
-            let (began, limit) = (Instant::now(), self.common.client.connect_timeout);
+            let began = Instant::now();
+            let limit = self.common.client.connect_timeout;
             let connecting = timeout(limit, Socket::connect(address, &self.common.client, &[])).await;
             let late = |_| Err(format!("{address} does not take the connection within {limit:?}"));
             match connecting.unwrap_or_else(late) {

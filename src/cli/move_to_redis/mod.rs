@@ -157,7 +157,8 @@ async fn warn_of_unserved_types(
     let unserved =
         rooms.iter().filter(|room| !servers.iter().any(|server| server.room_types.contains_key(&room.room_type)));
     let types: BTreeSet<_> = unserved.map(|room| room.room_type.defined()).gather();
-    let (prefix, ttl) = (&options.prefix, options.snapshots.ttl);
+    let prefix = &options.prefix;
+    let ttl = options.snapshots.ttl;
     let limit = if ttl.is_zero() {
         String::new()
     } else {

@@ -69,7 +69,8 @@ impl Dialer {
 
     /// Advances all handshakes, and returns the outcome of `dial` once it has one.
     pub(super) fn poll(&mut self, dial: Option<&Dial>, turn: &Turn<'_>) -> Option<Result<Link, NoConnection>> {
-        let (mut place, mut failure) = (0, None);
+        let mut place = 0;
+        let mut failure = None;
         while let Some(link) = self.attempts.get_mut(place) {
             let is_accepted = dial.is_some_and(|dial| dial.accepted.iter().any(|url| url == link.url()));
             match advance(link, is_accepted, turn) {

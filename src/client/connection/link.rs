@@ -195,7 +195,8 @@ impl Link {
                 Verdict::Wait => {}
                 Verdict::Send => self.send_heartbeat(turn.now),
                 Verdict::Silent => {
-                    let (server, age) = (address::without_query(&self.url), self.heartbeat.age);
+                    let server = address::without_query(&self.url);
+                    let age = self.heartbeat.age;
                     let problem = format!("{server} has been silent for {age} s");
                     return Some(Heard::Closed(Closure { is_silent: true, ..problem.into() }));
                 }
@@ -266,7 +267,8 @@ impl Link {
 
     /// The server would close the connection, and lose the following messages too.
     fn check_size(&self, packet: &str) -> Result<(), ClientError> {
-        let (bytes, limit) = (packet.len(), self.bytes_max);
+        let bytes = packet.len();
+        let limit = self.bytes_max;
         if bytes > limit { Err(ClientError::TooLarge { bytes, limit }) } else { Ok(()) }
     }
 }

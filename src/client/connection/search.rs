@@ -226,7 +226,8 @@ impl Search {
                 (Stage::Starting, ..) => self.start_attempt(turn),
                 (Stage::Pausing(until), ..) if turn.is_due(*until) => self.start_attempt(turn),
                 (Stage::Dialing(dial, redirect), Some(dialed), _) => {
-                    let (url, redirect) = (mem::take(&mut dial.url), redirect.take());
+                    let url = mem::take(&mut dial.url);
+                    let redirect = redirect.take();
                     match dialed {
                         Ok(link) => self.on_connected(link, redirect.as_ref(), turn),
                         Err(cause) => self.on_not_connected(&url, cause, redirect.as_ref(), turn),
@@ -383,7 +384,8 @@ impl Search {
 
     /// Returns the offer that holds after this redirect. One that was just accepted in vain does not count.
     fn offer_after(&mut self, redirect: &Value) -> Option<Offer> {
-        let (earlier, offered) = (self.offer.take(), &redirect[RELAY_OFFER]);
+        let earlier = self.offer.take();
+        let offered = &redirect[RELAY_OFFER];
         if offered.is_null() || *offered == self.input[RELAY_OFFER] {
             return earlier;
         }

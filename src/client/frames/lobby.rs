@@ -177,8 +177,9 @@ impl Lobby {
         mut read: impl FnMut(&Value) -> Result<Result<T, Value>, ClientError> + Send + 'static,
     ) -> Pending<Result<T, ClientError>> {
         let (reply, outcome) = oneshot::channel();
-        let (mut reply, mut call, mut search) =
-            (Some(reply), Call { name: Some(name), input, login: Login::Required }, None);
+        let mut reply = Some(reply);
+        let mut call = Call { name: Some(name), input, login: Login::Required };
+        let mut search = None;
         self.context.run(move |turn| {
             let ended = loop {
                 let begin = || Search::new(call.clone(), turn.context.config.join_deadline, turn);

@@ -81,8 +81,8 @@ pub struct Waiting {
 impl Waiting {
     /// Reads the data of a `$waiting`.
     pub(super) fn read(data: &Value) -> Self {
-        let (time, count) =
-            (|ms: &Value| ms.as_u64().map(Duration::from_millis), |count| usize::deserialize(count).ok());
+        let time = |ms: &Value| ms.as_u64().map(Duration::from_millis);
+        let count = |count| usize::deserialize(count).ok();
         Self {
             waited: time(&data["waitedMs"]).unwrap_or_default(),
             expected: time(&data["expectedMs"]),

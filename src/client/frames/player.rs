@@ -110,7 +110,9 @@ impl Player {
     }
 
     pub(super) fn send_step(&mut self, data: Vec<Value>) {
-        if let (Leave::No | Leave::Wanted, Some(link)) = (&self.leave, self.session.link()) {
+        if let Leave::No | Leave::Wanted = &self.leave
+            && let Some(link) = self.session.link()
+        {
             link.send_step(data);
         }
     }

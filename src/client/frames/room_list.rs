@@ -42,7 +42,8 @@ impl RoomList {
             json!({ "type": room_type, "hasSpace": has_space, "notLocked": not_locked, "metadata": metadata });
         input[WANTS_ADDRESSES] = true.into();
         let call = Call { name: Some(call::WATCH_ROOMS), input, login: Login::Required };
-        let (latest, (alive, mut dropped)) = (Latest::default(), oneshot::channel());
+        let latest = Latest::default();
+        let (alive, mut dropped) = oneshot::channel();
         let stage = Stage::Pausing(Duration::ZERO);
         let first_list = Some(Countdown::new(context.config.join_deadline));
         let mut watch =
@@ -143,7 +144,8 @@ impl Watch {
         };
         let is_over = self.first_list.as_mut().is_some_and(|time| time.is_over(turn, is_transferring));
         if is_over {
-            let (after, problem) = (turn.context.config.join_deadline, "no server sent the list in time".to_owned());
+            let after = turn.context.config.join_deadline;
+            let problem = "no server sent the list in time".to_owned();
             *self.latest.lock() = Some(Err(ClientError::DeadlinePassed { after, problem }));
         }
         is_over

@@ -44,7 +44,8 @@ impl Searches {
     pub(super) fn claim(&mut self, queue: &str) -> u64 {
         self.end(|claim| claim.queue == queue);
         self.last_id += 1;
-        let (id, waker) = (self.last_id, Waker::noop().clone());
+        let id = self.last_id;
+        let waker = Waker::noop().clone();
         self.claims.push(Claim { id, queue: queue.to_owned(), is_joining: false, waker });
         id
     }

@@ -72,7 +72,8 @@ impl<S: DeserializeOwned, O: DeserializeOwned> Seat<S, O> {
             return vec![SeatEvent::Left(self.error.clone())];
         }
         let (facts, events, ticks) = self.shared.mailbox.lock().take();
-        let (mut events, versions) = (Vec::from(events), self.versions());
+        let mut events = Vec::from(events);
+        let versions = self.versions();
         let last = events.pop_if(|event| matches!(event, SeatEvent::Left(_)));
         self.facts = facts;
         self.steps.timeline.lock().ping = self.ping();
@@ -131,7 +132,8 @@ impl<S: DeserializeOwned, O: DeserializeOwned> Seat<S, O> {
 
 impl<S, O> Seat<S, O> {
     pub(super) fn new(shared: Arc<Shared>, context: Context) -> Self {
-        let (owner, player) = (shared.player.lock().owner, Arc::clone(&shared));
+        let owner = shared.player.lock().owner;
+        let player = Arc::clone(&shared);
         let send = move |data| player.player.lock().send_step(data);
         Self {
             steps: Arc::new(Steps::new(Arc::clone(&context.network), Box::new(send))),

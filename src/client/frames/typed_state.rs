@@ -37,7 +37,8 @@ impl<T: DeserializeOwned> TypedState<T> {
         if mem::replace(&mut self.version, version) == version {
             return;
         }
-        let (was_unreadable, inexact) = (mem::take(&mut self.reports.is_unreadable), Inexact::default());
+        let was_unreadable = mem::take(&mut self.reports.is_unreadable);
+        let inexact = Inexact::default();
         let Some(tree) = tree else { return self.value = None };
         let reader = TreeReader::new(tree, &inexact);
         match T::deserialize(reader) {

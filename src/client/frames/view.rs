@@ -57,7 +57,8 @@ impl View {
     }
 
     fn apply(&mut self, change: Change) -> Result<(), Malformed> {
-        let (is_own, States { shared, own, versions }) = (change.is_own(), &mut self.states);
+        let is_own = change.is_own();
+        let States { shared, own, versions } = &mut self.states;
         let (state, version) = if is_own { (&mut *own, &mut versions.1) } else { (shared, &mut versions.0) };
         let (changed, is_whole) = change.apply(state.clone().unwrap_or_default()).ok_or(Malformed)?;
         (*state, *version) = (Some(changed), *version + 1);

@@ -96,8 +96,10 @@ impl Network for System {
     }
 
     fn open(&self, url: &str, WireOptions { config, roots }: WireOptions) -> Box<dyn Wire> {
-        let ((outgoing, to_send), (received, incoming)) = (mpsc::unbounded_channel(), mpsc::channel(READ_AHEAD));
-        let (url, unwritten) = (url.to_owned(), Arc::default());
+        let (outgoing, to_send) = mpsc::unbounded_channel();
+        let (received, incoming) = mpsc::channel(READ_AHEAD);
+        let url = url.to_owned();
+        let unwritten = Arc::default();
         let wire = SystemWire { outgoing, incoming, unwritten: Arc::clone(&unwritten) };
         self.runtime.spawn(boxed(async move {
             let connected = tokio::select! {
@@ -143,7 +145,8 @@ async fn carry(
     received: &mpsc::Sender<WireEvent>,
     unwritten: &Unwritten,
 ) -> Result<(), Closure> {
-    let (mut event, mut queued) = (Some(WireEvent::opened()), 0);
+    let mut event = Some(WireEvent::opened());
+    let mut queued = 0;
     loop {
         event = event.and_then(|event| received.try_send(event).err()).map(TrySendError::into_inner);
         tokio::select! {

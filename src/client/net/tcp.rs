@@ -28,7 +28,8 @@ fn alternating(mut addresses: VecDeque<SocketAddr>) -> Vec<SocketAddr> {
 
 /// Earlier attempts continue, since the network may only be slow. If all fail, returns the last error.
 async fn first_to_open(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
-    let (mut waiting, mut attempts) = (addresses.into_iter(), FuturesUnordered::new());
+    let mut waiting = addresses.into_iter();
+    let mut attempts = FuturesUnordered::new();
     let mut failure = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
     loop {
         attempts.extend(waiting.next().map(TcpStream::connect));
@@ -82,7 +83,9 @@ mod tests {
 
     #[tokio::test]
     async fn next_address_starts_after_the_head_start_of_a_silent_one() {
-        let (silent, refusing, working) = (silent().await, bound(), listening());
+        let silent = silent().await;
+        let refusing = bound();
+        let working = listening();
         let started = Instant::now();
         assert_eq!(winner(&[silent.1, refusing.1, working.1]).await.unwrap(), working.1);
         assert!(started.elapsed() >= HEAD_START);
@@ -90,7 +93,9 @@ mod tests {
 
     #[tokio::test]
     async fn slow_address_still_wins_after_later_ones_have_started() {
-        let (slow, refusing, silent) = (silent().await, bound(), silent().await);
+        let slow = silent().await;
+        let refusing = bound();
+        let silent = silent().await;
         let addresses = [slow.1, refusing.1, silent.1];
         // The first attempt is ignored, and the system repeats it after a second.
         let (winner, _) = tokio::join!(biased; winner(&addresses), slow.0.accept());
@@ -99,7 +104,8 @@ mod tests {
 
     #[tokio::test]
     async fn refusal_is_reported_if_no_address_is_left() {
-        let (first, second) = (bound(), bound());
+        let first = bound();
+        let second = bound();
         assert_eq!(winner(&[first.1, second.1]).await.unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
     }
 

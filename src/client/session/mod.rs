@@ -315,7 +315,8 @@ impl Session {
 
     /// Follows a redirect to the server that now has the player's room.
     fn follow(&mut self, redirect: &Value, turn: &Turn<'_>) {
-        let (Connection::Open(link), Some(seat)) = (&self.connection, &mut self.seat) else { return };
+        let Connection::Open(link) = &self.connection else { return };
+        let Some(seat) = &mut self.seat else { return };
         let Some(address) = redirect["address"].as_str() else { return };
         if let Some(token) = redirect["sessionToken"].as_str() {
             token.clone_into(&mut seat.session_token);

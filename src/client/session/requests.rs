@@ -106,7 +106,8 @@ impl Requests {
         for (_, (request, _)) in self.pending.extract_if(.., is_over) {
             request.fail("no answer in time");
         }
-        let (Some(link), Some(&oldest)) = (link, self.pending.keys().next()) else { return };
+        let Some(link) = link else { return };
+        let Some(&oldest) = self.pending.keys().next() else { return };
         let is_due = |_: &u64, (_, due): &mut (_, Duration)| due.is_zero() || (turn.is_due(*due) && !is_transferring);
         for (id, (request, _)) in self.pending.extract_if(.., is_due).collect::<Vec<_>>() {
             let content = Content { client: &self.client, id, oldest, message: &request.message };

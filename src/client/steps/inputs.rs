@@ -56,8 +56,10 @@ impl Inputs {
     /// A lower `buffer_max` is sent at once.
     pub(super) fn add(&mut self, input: &Value, seen: Option<f64>, rate: u32, now: f64, buffer_max: u32) -> StepData {
         self.last_number += 1;
-        let (number, rounded) = (self.last_number, seen.map(|seen| round(seen * 100.0) / 100.0));
-        let (input, is_rolled_back) = (input.clone(), false);
+        let number = self.last_number;
+        let rounded = seen.map(|seen| round(seen * 100.0) / 100.0);
+        let input = input.clone();
+        let is_rolled_back = false;
         self.kept.push_back(Entry {
             number,
             input: input.clone(),
@@ -101,7 +103,8 @@ impl Inputs {
     /// Takes the room's report, and returns the steps to send again. Returns `None` if the kept inputs do not continue
     /// the room's: after an old snapshot, or in a new process. They are then dropped.
     pub(super) fn on_report(&mut self, applied: u64, waiting: u32, now: f64) -> Option<Vec<StepData>> {
-        let (received, must_repeat) = (applied + u64::from(waiting), mem::take(&mut self.must_repeat));
+        let received = applied + u64::from(waiting);
+        let must_repeat = mem::take(&mut self.must_repeat);
         self.applied = applied;
         if mem::take(&mut self.is_after_rollback) {
             self.kept.iter_mut().for_each(|entry| entry.is_rolled_back = true);

@@ -73,7 +73,8 @@ impl<T: Clone + Serialize + DeserializeOwned + Send + 'static> Interpolation<T> 
 
 impl<T: Clone + Send + 'static> Interpolation<T> {
     pub(in crate::client) fn new(steps: Arc<Steps>, first: Option<T>, mixer: Box<dyn Mixer<T>>) -> Self {
-        let (id, never) = (steps.timeline.lock().new_id(), f64::NEG_INFINITY);
+        let id = steps.timeline.lock().new_id();
+        let never = f64::NEG_INFINITY;
         let interpolator = Interpolator {
             steps,
             id,
@@ -155,7 +156,8 @@ impl<T: Clone> Interpolator<T> {
     }
 
     fn advance(&mut self) {
-        let (now, mut timeline) = (self.steps.now_ms(), self.steps.timeline.lock());
+        let now = self.steps.now_ms();
+        let mut timeline = self.steps.timeline.lock();
         timeline.clock.on_frame(now, None);
         let clock = &timeline.clock;
         if let Some(due) = clock.arriving(now - self.delay_ms(clock)) {
@@ -186,7 +188,8 @@ impl<T: Clone> Interpolator<T> {
 
 impl<T: Clone + Send> Follow<T> for Interpolator<T> {
     fn needs_state(&self, later: &[Tick]) -> bool {
-        let (now, timeline) = (self.steps.now_ms(), self.steps.timeline.lock());
+        let now = self.steps.now_ms();
+        let timeline = self.steps.timeline.lock();
         let due = timeline.clock.arriving(now - self.delay_ms(&timeline.clock));
         let may_bridge = self.delay_ms.is_none() && later.len() == 1;
         may_bridge || later.first().zip(due).is_none_or(|(next, due)| next.number > due)
@@ -194,7 +197,9 @@ impl<T: Clone + Send> Follow<T> for Interpolator<T> {
 
     fn on_state(&mut self, read: &dyn Fn() -> Option<T>, tick: Option<&Tick>) {
         let timeline = self.steps.timeline.lock();
-        let (era, tick_ms, delay_ms) = (timeline.clock.era, timeline.clock.tick_ms(), self.delay_ms(&timeline.clock));
+        let era = timeline.clock.era;
+        let tick_ms = timeline.clock.tick_ms();
+        let delay_ms = self.delay_ms(&timeline.clock);
         drop(timeline);
         let Some(&Tick { number, at_ms, .. }) = tick else {
             // Without ticks, it follows the state.

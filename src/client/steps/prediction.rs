@@ -78,7 +78,8 @@ impl<T: Clone + Send + 'static, I: Serialize + DeserializeOwned + 'static> Predi
         step: Step<T, I>,
         mixer: Box<dyn Mixer<T>>,
     ) -> Self {
-        let (id, first) = (steps.timeline.lock().new_id(), Sample::from(first));
+        let id = steps.timeline.lock().new_id();
+        let first = Sample::from(first);
         steps.timeline.lock().prediction = id;
         Self(Arc::new(Mutex::new(Predictor {
             steps,
@@ -138,11 +139,14 @@ impl<T: Clone + Send, I: Serialize + DeserializeOwned> Predictor<T, I> {
 
     fn advance(&mut self, input: &mut dyn FnMut(Option<&T>) -> I) {
         let Some(advanced_at) = self.advanced_at.filter(|_| !self.is_stopped()) else { return };
-        let (now, mut timeline) = (self.steps.now_ms(), self.steps.timeline.lock());
+        let now = self.steps.now_ms();
+        let mut timeline = self.steps.timeline.lock();
         timeline.clock.on_frame(now, Some(advanced_at));
-        let (tick_ms, buffer_max) = (timeline.clock.tick_ms(), self.pace.buffer(&timeline.clock, now));
+        let tick_ms = timeline.clock.tick_ms();
+        let buffer_max = self.pace.buffer(&timeline.clock, now);
         drop(timeline);
-        let (passed_ms, step_ms) = (now - advanced_at, tick_ms * self.pace.step_ticks);
+        let passed_ms = now - advanced_at;
+        let step_ms = tick_ms * self.pace.step_ticks;
         self.phase += passed_ms.min(CATCH_UP_MS.max(step_ms)) / step_ms;
         self.advanced_at = Some(now);
         while self.phase >= 1.0 {
@@ -160,7 +164,8 @@ impl<T: Clone + Send, I: Serialize + DeserializeOwned> Predictor<T, I> {
         let input = serde_json::to_string(input).and_then(|text| serde_json::from_str(&text)).unwrap_or_default();
         let data = {
             let mut timeline = self.steps.timeline.lock();
-            let (seen, rate) = (timeline.seen(), timeline.clock.rate);
+            let seen = timeline.seen();
+            let rate = timeline.clock.rate;
             timeline.inputs.add(&input, seen, rate, now, buffer_max)
         };
         (self.steps.send)(data);
@@ -169,7 +174,10 @@ impl<T: Clone + Send, I: Serialize + DeserializeOwned> Predictor<T, I> {
     }
 
     fn apply(&self, mut value: Option<T>, input: &Value) -> Option<T> {
-        if let (Some(value), false, Ok(input)) = (&mut value, input.is_null(), I::deserialize(input)) {
+        if let Some(value) = &mut value
+            && !input.is_null()
+            && let Ok(input) = I::deserialize(input)
+        {
             (self.step)(value, &input);
         }
         value

@@ -81,7 +81,8 @@ mod tests {
     fn address_at_its_limit_is_rejected() {
         let address_limit = Arc::new(AddressLimit::new(2));
         let enter = |address: &str| address_limit.enter(address.parse().unwrap());
-        let (first, _second) = (enter("5.5.5.5").unwrap(), enter("::ffff:5.5.5.5").unwrap());
+        let first = enter("5.5.5.5").unwrap();
+        let _second = enter("::ffff:5.5.5.5").unwrap();
         assert!(enter("5.5.5.5").unwrap_err().contains('2'));
         assert!(enter("5.5.5.6").is_ok(), "another address");
         drop(first);

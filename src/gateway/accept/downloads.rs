@@ -152,7 +152,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn download_stalls_only_when_it_takes_no_more_data() {
-        let (progress, pieces) = (Progress::default(), stream::repeat(Ok::<_, std::convert::Infallible>("piece")));
+        let progress = Progress::default();
+        let pieces = stream::repeat(Ok::<_, std::convert::Infallible>("piece"));
         let mut body = progress.follow(Response::new(Body::from_stream(pieces))).into_body().into_data_stream();
         for _ in 0..3 {
             assert!(timeout(STALL_MAX * 9 / 10, progress.stalled()).await.is_err());

@@ -84,7 +84,9 @@ pub(super) async fn accept_all(
                 count_refused();
                 continue;
             };
-            let (router, certificate, shared) = (router.clone(), certificate.clone(), Arc::clone(&shared));
+            let router = router.clone();
+            let certificate = certificate.clone();
+            let shared = Arc::clone(&shared);
             spawn(async move {
                 // An error before the upgrade affects only this connection.
                 let _ = answer(stream, certificate, router, accepted, &shared).await;

@@ -85,7 +85,8 @@ impl Accepted {
         {
             return Some(Arc::clone(permit));
         }
-        let (patience, players_free) = (shared.config.handshake_timeout, shared.permits.available_permits());
+        let patience = shared.config.handshake_timeout;
+        let players_free = shared.permits.available_permits();
         let permit = Arc::new(downloads.permit_within(address, patience, players_free).await?);
         *self.place.lock() = Place::Download(Arc::clone(&permit));
         Some(permit)

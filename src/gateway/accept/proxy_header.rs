@@ -71,7 +71,9 @@ pub(in crate::gateway) fn source_in_line(line: &[u8]) -> io::Result<Option<Socke
 }
 
 pub(in crate::gateway) fn source_in_binary(head: [u8; 16], rest: &[u8]) -> io::Result<Option<SocketAddr>> {
-    let (version, command, family) = (head[12] >> 4, head[12] & 15, head[13] >> 4);
+    let version = head[12] >> 4;
+    let command = head[12] & 15;
+    let family = head[13] >> 4;
     if head[..12] != BINARY_START || version != 2 || command > 1 {
         return Err(malformed());
     }

@@ -104,8 +104,10 @@ mod tests {
 
     #[test]
     fn budget_allows_bursts_and_limits_sustained_rate() {
-        let (budget, start) = (CallBudget::new(1000), Instant::now());
-        let (school, greedy) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
+        let budget = CallBudget::new(1000);
+        let start = Instant::now();
+        let school = IpAddr::from([192, 0, 2, 1]);
+        let greedy = IpAddr::from([192, 0, 2, 2]);
         let spend =
             |address, points, now| budget.check(address, now).map(|()| budget.charge(address, points, now)).is_ok();
         let mut guesses = 0;

@@ -27,12 +27,15 @@ pub(super) enum Fallback {
 impl Caller {
     /// Asks the server that an offer names. Ends early with its registration, so that a failover is not delayed.
     pub(super) async fn check_offer(&self, offer: Option<ServerEpoch>) -> Fallback {
-        let (manager, relay) = (&self.shared.manager, &self.shared.relay);
+        let manager = &self.shared.manager;
+        let relay = &self.shared.relay;
         // A load balancer may have taken the player to that very server.
         let offer = offer.filter(|server| server.server_id != manager.options().server_id);
-        let (Some(server), Some(relay), RedirectPolicy::Auto) = (offer, relay, self.shared.config.redirect) else {
+        let Some(server) = offer else { return Fallback::None };
+        let Some(relay) = relay else { return Fallback::None };
+        if self.shared.config.redirect != RedirectPolicy::Auto {
             return Fallback::None;
-        };
+        }
         let answers = async {
             let record = manager.adapter().server_record(&server.server_id).await.ok()??;
             let host = RelayHost::of(&record).filter(|_| record.is_registered_as(&server))?;

@@ -59,7 +59,8 @@ impl Caller {
             Err((code, problem)) => return self.fail(id, code, &problem),
         };
         let before = self.set_seat_aside(input.room_id.as_ref()).filter(|_| was_in_room);
-        let (names_room, watches) = (input.room_id.is_some(), input.watch);
+        let names_room = input.room_id.is_some();
+        let watches = input.watch;
         let wanted_room = input.room_id.clone().or_else(|| input.room_type.as_ref().map(RoomType::as_room_id));
         self.connection.set_reads_list_shifts(extras.list_shifts);
         let outcome = self.enter_within_quota(&id, input, displaces, &fallback).await;
@@ -92,9 +93,11 @@ impl Caller {
 
     /// Checks whether the player may join, and releases any conflicting seat. The error is sent to the player.
     async fn admit(&mut self, input: &JoinRoomInput) -> Result<Admitted, (ErrorCode, String)> {
-        let (manager, config) = (&self.shared.manager, &self.shared.config);
+        let manager = &self.shared.manager;
+        let config = &self.shared.config;
         check_size(input, config.player_data_bytes_max).map_err(|problem| (ErrorCode::InvalidRequest, problem))?;
-        let (room_id, room_type) = (input.room_id.as_ref(), input.room_type.as_ref());
+        let room_id = input.room_id.as_ref();
+        let room_type = input.room_type.as_ref();
         let refusal = |error: JoinError| (code_of(&error), error.to_string());
         let displaces = !input.watch && !manager.gives_side_seat(room_id, room_type).await.map_err(refusal)?;
         let was_in_room = if displaces { self.is_in_room() } else { self.has_seat() };
@@ -103,7 +106,9 @@ impl Caller {
             JoinCheck::Allow => {}
             JoinCheck::LeaveFirst => self.leave_other_room(input, displaces).await,
             JoinCheck::InRoom => {
-                if let (Some(room_id), Some(seat_id)) = (&input.room_id, input.reservation) {
+                if let Some(room_id) = &input.room_id
+                    && let Some(seat_id) = input.reservation
+                {
                     manager.free_held_seat(room_id, seat_id).await;
                 }
                 return Err((ErrorCode::InvalidRequest, "you are in a room already: leave it first".to_owned()));
@@ -163,7 +168,8 @@ impl Caller {
         let fallback = Box::pin(self.check_offer(extras.offer)).await;
         self.set_follows_redirects(input.reservations || input.unreachable.is_some(), &fallback);
         let unreachable = input.unreachable.filter(|_| !matches!(fallback, Fallback::Relay(_)));
-        let (connection, respond) = (self.connection.clone(), responder(id.clone()));
+        let connection = self.connection.clone();
+        let respond = responder(id.clone());
         let mut request = EntryRequest::reconnect(input.session_token, unreachable, connection, respond);
         request.began = matches!(fallback, Fallback::ServerLost).then_some(began);
         let before = self.set_seat_aside(request.room_id().as_ref());
@@ -185,7 +191,8 @@ impl Caller {
     /// room quota. The reservation may have expired. The other server could then create a replacement room without
     /// checking the quota.
     async fn drop_risky_reservation(&self, input: &mut JoinRoomInput, budget: &RoomBudget) {
-        if let (Some(room_id), Some(seat_id)) = (&input.room_id, input.reservation)
+        if let Some(room_id) = &input.room_id
+            && let Some(seat_id) = input.reservation
             && budget.check().is_err()
             && seat_id.team().is_none()
             && self.shared.manager.redirect_to_owner(room_id).await.is_some()
@@ -214,7 +221,8 @@ impl Caller {
             before.set_reentering(false);
             return self.seat = Some(before);
         };
-        let (old, new) = (&before.joined, &seat.joined);
+        let old = &before.joined;
+        let new = &seat.joined;
         if !old.is_watching() && old.room_id == new.room_id && old.player_id == new.player_id {
             seat.resend(before.drain().await, &self.shared.manager).await;
         } else {
@@ -251,7 +259,8 @@ impl Caller {
         let address_hash = if is_known { self.visitor.address_hash } else { self.visitor.client_hash };
         let query = input.query.unwrap_or_default();
         let by_type = input.room_type.map(|room_type| {
-            let (options, metadata) = (input.options, query.metadata);
+            let options = input.options;
+            let metadata = query.metadata;
             if input.private {
                 JoinTarget::Private { room_type, options, metadata }
             } else {
@@ -328,8 +337,9 @@ impl Caller {
     }
 
     fn redirect(&self, id: CallId, Referral { redirect, offer }: Referral) {
-        let (address, room_id, reservation) =
-            (redirect.address.clone(), redirect.room_id.clone(), redirect.reservation);
+        let address = redirect.address.clone();
+        let room_id = redirect.room_id.clone();
+        let reservation = redirect.reservation;
         self.send_redirect(redirect);
         let mut response = json!(JoinRoomOutput::Redirect { redirect: address, room_id, reservation });
         if let Some(server) = offer {
@@ -360,7 +370,8 @@ fn code_of(error: &JoinError) -> ErrorCode {
 /// Checks the size of the data that a join would store, before any request to the cluster.
 fn check_size(input: &JoinRoomInput, player_data_bytes_max: usize) -> Result<(), String> {
     check_stored_size("playerData", &input.player_data, player_data_bytes_max)?;
-    let (count, most) = (values(&input.player_data), player_data_bytes_max / PLAYER_DATA_VALUE_BYTES);
+    let count = values(&input.player_data);
+    let most = player_data_bytes_max / PLAYER_DATA_VALUE_BYTES;
     if count > most {
         return Err(format!("playerData has {count} values, at most {most} are allowed: send less, or a text"));
     }

@@ -93,7 +93,9 @@ impl Caller {
         match call {
             Call::Join { id, input, extras, .. } => {
                 let mut input = input.into_inner();
-                if let (Some(typed), None) = (&input.room_id, input.reservation) {
+                if let Some(typed) = &input.room_id
+                    && input.reservation.is_none()
+                {
                     match self.shared.manager.resolve_code(typed).await {
                         Ok(room_id) => input.room_id = Some(room_id),
                         Err(failure) => return self.fail(id, ErrorCode::Unavailable, &failure.to_string()),

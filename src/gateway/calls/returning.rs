@@ -41,7 +41,8 @@ impl Caller {
     }
 
     async fn return_to_room(&mut self, lost: Option<RelayHost>, mut former: Seat) {
-        let (connection, manager) = (self.connection.clone(), self.shared.manager.clone());
+        let connection = self.connection.clone();
+        let manager = self.shared.manager.clone();
         let owner = former.host.as_ref().map_or(&manager.options().server_id, |host| &host.server_id);
         let moved_from = lost.is_none().then(|| owner.clone());
         let unhandled = former.end_session();

@@ -19,7 +19,8 @@ pub(in crate::gateway) async fn room_info(
     manager: &DistributedRoomManager,
     room_id: &RoomId,
 ) -> AdapterResult<Option<RoomInfo>> {
-    let (adapter, running) = (manager.adapter(), manager.room(room_id));
+    let adapter = manager.adapter();
+    let running = manager.room(room_id);
     // A local read may miss a join or a leave that another server has already acknowledged.
     let consistency = if running.is_some() { Consistency::Local } else { Consistency::Linearizable };
     let Some(record) = read(manager, room_id, consistency).await? else { return Ok(None) };

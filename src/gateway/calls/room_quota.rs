@@ -258,7 +258,9 @@ impl Drop for Granted {
 
 impl Drop for Admission {
     fn drop(&mut self) {
-        if let (Some(granted), RoomBudget::Counted(created)) = (&self.granted, &self.budget) {
+        if let Some(granted) = &self.granted
+            && let RoomBudget::Counted(created) = &self.budget
+        {
             granted.account.usage.lock().rooms.extend(created.lock().drain(..));
         }
     }

@@ -113,7 +113,8 @@ impl<'c> Route<'c> {
     /// if `lost` is `None`.
     async fn wait_for_owner(&self, room_id: &RoomId, lost: Option<RelayHost>) {
         let shared = &self.caller.shared;
-        let (Some(host), Some(relay)) = (lost, &shared.relay) else { return };
+        let Some(host) = lost else { return };
+        let Some(relay) = &shared.relay else { return };
         tokio::select! {
             () = shared.manager.wait_for_other_owner(room_id, &host.server_id) => {}
             () = relay.wait_until_reached(&host) => {}
@@ -151,7 +152,8 @@ impl PlayerGateway for Route<'_> {
                     return Ok(Entered::Redirected(redirect));
                 }
             };
-            let (entry, call) = (Entry::of(goal, &redirect), self.call.map(|call| json!(call).to_string()));
+            let entry = Entry::of(goal, &redirect);
+            let call = self.call.map(|call| json!(call).to_string());
             let attempt = relay.enter(&host, redirect, entry, call, &self.caller.connection).await;
             match attempt {
                 Err(Setback::NotReached(redirect)) if self.call.is_some() && self.caller.follows_redirects => {

@@ -52,7 +52,8 @@ impl Seat {
     /// Sends a message to the room. Returns `false` if the session has ended.
     pub(in crate::gateway) async fn send(&mut self, message: PlayerMessage, manager: &DistributedRoomManager) -> bool {
         let Some(session) = &self.session else {
-            let (player_id, RoomMessage { message_type, data }) = (self.joined.player_id.clone(), message.content);
+            let player_id = self.joined.player_id.clone();
+            let RoomMessage { message_type, data } = message.content;
             self.forward(Forwarded::Message { player_id, message_type, data }, manager).await;
             return true;
         };

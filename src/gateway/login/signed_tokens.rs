@@ -217,7 +217,8 @@ mod tests {
 
     #[test]
     fn valid_token_yields_player_id_and_claims() {
-        let (tokens, end) = (SignedTokens::new(SECRET).expect("a key"), get_current_timestamp() + 60);
+        let tokens = SignedTokens::new(SECRET).expect("a key");
+        let end = get_current_timestamp() + 60;
         let claims = json!({ "sub": "ada", "exp": end, "name": "Ada", "aud": "game" });
         let user = tokens.user(&signed(&claims)).expect("she may come in");
         assert_eq!((user.player_id.as_str(), user.profile), ("ada", claims));
@@ -225,7 +226,8 @@ mod tests {
 
     #[test]
     fn invalid_tokens_are_rejected_with_a_reason() {
-        let (tokens, now) = (SignedTokens::new(SECRET).expect("a key"), get_current_timestamp());
+        let tokens = SignedTokens::new(SECRET).expect("a key");
+        let now = get_current_timestamp();
         let unsigned = "eyJhbGciOiJub25lIn0.eyJzdWIiOiJhZGEiLCJleHAiOjk5OTk5OTk5OTl9.";
         let foreign = encode(
             &Header::new(HS256),

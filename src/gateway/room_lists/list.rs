@@ -56,7 +56,8 @@ fn without_largest(rooms: Vec<RoomInfo>) -> Vec<RoomInfo> {
     let size = |room| json_bytes(room).map_or(BYTES_MAX, |bytes| bytes + 1);
     let mut sizes: Vec<(usize, usize)> = rooms.iter().map(size).zip(0..).collect();
     sizes.sort_unstable();
-    let (mut is_kept, mut total) = (vec![false; rooms.len()], 0);
+    let mut is_kept = vec![false; rooms.len()];
+    let mut total = 0;
     for (bytes, position) in sizes {
         total += bytes;
         is_kept[position] = total <= BYTES_MAX;

@@ -79,7 +79,8 @@ impl RoomLists {
         query: RoomQuery,
         address: IpAddr,
     ) -> Result<Subscription, String> {
-        let (mut types, key) = (self.types.lock(), serde_json::json!(query).to_string());
+        let mut types = self.types.lock();
+        let key = serde_json::json!(query).to_string();
         let known = types.get(&query.room_type).and_then(|lists| lists.get(&key));
         if let Some(list) = known.filter(|list| !list.versions.is_closed()) {
             return Ok(Subscription(list.versions.subscribe()));
@@ -119,7 +120,8 @@ impl RoomLists {
 
     /// Removes unwatched lists and returns the rest, or `None` if the type has none left.
     fn watched(&self, room_type: Option<&RoomType>) -> Option<Vec<List>> {
-        let (mut types, key) = (self.types.lock(), room_type.cloned());
+        let mut types = self.types.lock();
+        let key = room_type.cloned();
         let lists = types.get_mut(&key)?;
         lists.retain(|_, list| !list.versions.is_closed());
         if lists.is_empty() {

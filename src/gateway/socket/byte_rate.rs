@@ -47,7 +47,8 @@ mod tests {
 
     #[test]
     fn only_traffic_above_the_limit_is_throttled() {
-        let (config, start) = (GatewayConfig::default(), Instant::now());
+        let config = GatewayConfig::default();
+        let start = Instant::now();
         let mut rate = ByteRate::new(&config);
         let seconds = |number| Duration::from_secs(number);
         assert!((0..2).all(|_| rate.take(MIB, start).is_none()), "half of what may wait for a player");

@@ -24,7 +24,8 @@ pub(in crate::gateway) struct PacketRate {
 
 impl PacketRate {
     pub(in crate::gateway) fn new(config: &GatewayConfig) -> Self {
-        let (per_second, burst) = (config.packets_per_second.max(1), config.packets_burst.max(1));
+        let per_second = config.packets_per_second.max(1);
+        let burst = config.packets_burst.max(1);
         Self { budget: Budget::default(), per_second, burst, last_drop: None }
     }
 
@@ -40,7 +41,9 @@ impl PacketRate {
 
     /// Builds the error reply, if any, to a packet over the rate limit. Only the start of the packet is parsed.
     pub(in crate::gateway) fn refusal(&mut self, text: &[u8], now: Instant) -> Option<Packet> {
-        let (per_second, burst, code) = (self.per_second, self.burst, ErrorCode::RateLimited);
+        let per_second = self.per_second;
+        let burst = self.burst;
+        let code = ErrorCode::RateLimited;
         let problem = |rest| format!("too many packets, at most {per_second} a second and {burst} at once: {rest}");
         if let Some(id) = call_id(text) {
             return Some(Packet::Error { id, code, message: problem("slow down, then try again") });

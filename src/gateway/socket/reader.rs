@@ -70,7 +70,8 @@ impl Reader {
         state: Arc<ConnectionState>,
     ) -> Self {
         let sorter = Sorter::new(shared.config.malformed_max);
-        let (packet_rate, byte_rate) = (PacketRate::new(&shared.config), ByteRate::new(&shared.config));
+        let packet_rate = PacketRate::new(&shared.config);
+        let byte_rate = ByteRate::new(&shared.config);
         let memory = Arc::new(Semaphore::new(WAITING_BYTES_MAX));
         Self { shared, connection, calls, state, sorter, packet_rate, byte_rate, memory }
     }

@@ -88,7 +88,8 @@ impl ConnectionState {
     /// Waits until data has arrived in several check intervals. One is not enough: after a partition heals, old data
     /// arrives in a single burst even if the player has left.
     async fn sustained_traffic(&self) {
-        let (mut last, mut times) = (self.heard(), 0);
+        let mut last = self.heard();
+        let mut times = 0;
         while times < TRAFFIC_CHECKS {
             sleep(TRAFFIC_CHECK_INTERVAL).await;
             let heard = self.heard();

@@ -82,7 +82,8 @@ impl Transfers {
 
     pub(in crate::gateway) fn record_write(&self, bytes: usize) {
         if bytes >= LARGE_BYTES {
-            let (now, mut downloads) = (Instant::now(), self.downloads.lock());
+            let now = Instant::now();
+            let mut downloads = self.downloads.lock();
             let backlog = downloads.deadline.saturating_duration_since(now) + self.download_time(bytes);
             let backlog = backlog.min(self.download_time(bytes.max(BACKLOG_BYTES_MAX)));
             downloads.deadline = downloads.deadline.max(now + backlog);
@@ -166,7 +167,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn pong_timeout_is_extended_only_by_data_sent_before_the_ping() {
-        let (transfers, now) = (Transfers::new(Duration::from_secs(10)), Instant::now());
+        let transfers = Transfers::new(Duration::from_secs(10));
+        let now = Instant::now();
         let seconds = || (transfers.silence_deadline(now) - now).as_secs();
         transfers.record_write(400_000);
         transfers.ping();

@@ -63,7 +63,8 @@ impl From<DevArguments> for NodeArguments {
 
 /// Merges the flags with the configuration file, and replaces cluster settings with local ones.
 pub(super) fn settings(mut flags: NodeArguments, warnings: &mut Vec<String>) -> Result<NodeArguments, ConfigError> {
-    let (dev, data_dir) = (flags.dev, flags.data_dir.take());
+    let dev = flags.dev;
+    let data_dir = flags.data_dir.take();
     let (given, ignored) = file::without(&file::merge_named(flags)?, &IGNORED)?;
     if !ignored.is_empty() {
         warnings.push(format!("dev runs alone, and ignores --{}", ignored.join(", --")));
@@ -123,7 +124,8 @@ mod tests {
     #[test]
     fn each_program_gets_its_own_data_directory_under_cargo_target() {
         let target = tempfile::tempdir().unwrap();
-        let (debug, data) = (target.path().join("debug"), target.path().join("roomraft-dev"));
+        let debug = target.path().join("debug");
+        let data = target.path().join("roomraft-dev");
         fs::create_dir(&debug).unwrap();
         assert_eq!(own_data_dir(None, &debug.join("installed")), Path::new("target/roomraft-dev/installed"));
         fs::write(debug.join(".cargo-lock"), "").unwrap();

@@ -83,7 +83,8 @@ fn without_passwords(text: &str) -> String {
 
 /// The environment variable that a bad value came from, if any.
 fn variable((flag, value): (&ContextValue, &ContextValue)) -> Option<String> {
-    let (ContextValue::String(flag), ContextValue::String(value)) = (flag, value) else { return None };
+    let ContextValue::String(flag) = flag else { return None };
+    let ContextValue::String(value) = value else { return None };
     let name = flag.trim_start_matches('-').split([' ', '=']).next()?;
     let variable = variable_of(name);
     let from_it = std::env::var(&variable).is_ok_and(|found| found.split([',', ';']).any(|part| part == value));

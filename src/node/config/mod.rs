@@ -151,7 +151,8 @@ impl NodeConfig {
     /// Merges the flags with the `--config` file, if any, and validates the result. `seats` is the capacity of the
     /// game's largest room type, or 0 if the program defines no room types.
     pub(crate) fn load(flags: NodeArguments, seats: u32) -> Result<Self, ConfigError> {
-        let (mut findings, file) = (Findings::new(&flags), flags.config.clone());
+        let mut findings = Findings::new(&flags);
+        let file = flags.config.clone();
         let given = if flags.dev.is_some() { dev::settings(flags, &mut findings.warnings) } else { merged(flags) };
         let config = given.and_then(|given| {
             findings.check_merged(&given);
@@ -293,7 +294,8 @@ fn server_id(given: Option<&str>) -> Result<ServerId, ConfigError> {
 }
 
 fn gateway(given: &NodeArguments) -> Result<GatewayConfig, ConfigError> {
-    let (cert, key) = (given.gateway_tls_cert.as_ref(), given.gateway_tls_key.as_ref());
+    let cert = given.gateway_tls_cert.as_ref();
+    let key = given.gateway_tls_key.as_ref();
     let tls = pair("gateway-tls-cert", cert, "gateway-tls-key", key)?;
     let mut config = GatewayConfig {
         tls: tls.map(|(certificate, key)| GatewayTls { certificate, key }),
@@ -314,7 +316,8 @@ fn gateway(given: &NodeArguments) -> Result<GatewayConfig, ConfigError> {
     config.player_data_bytes_max = number("player-data-bytes-max", data, config.player_data_bytes_max, 64..=16 << 20)?;
     let queued = given.send_queue_bytes;
     config.send_queue_bytes = number("send-queue-bytes", queued, config.send_queue_bytes, 1024..=1 << 30)?;
-    let (rate, burst) = (given.packets_per_second, given.packets_burst);
+    let rate = given.packets_per_second;
+    let burst = given.packets_burst;
     config.packets_per_second = number("packets-per-second", rate, config.packets_per_second, 1..=1_000_000)?;
     config.packets_burst = number("packets-burst", burst, config.packets_burst, 1..=1_000_000)?;
     config.send_queue = number("send-queue", given.send_queue, config.send_queue, 1..=1_000_000)?;

@@ -197,7 +197,8 @@ impl RoomSpec {
         let Some(size) = &self.match_size else {
             return self.teams.map_or(Ok(()), |_| Err(flaw("only a queue makes teams", "give match_size too")));
         };
-        let (teams, max_players) = (self.teams.unwrap_or(1), self.config.max_players);
+        let teams = self.teams.unwrap_or(1);
+        let max_players = self.config.max_players;
         if self.is_named {
             Err(flaw("a queue makes no named rooms", "leave out match_size or named"))
         } else if *size.end() > max_players {

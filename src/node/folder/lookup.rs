@@ -73,7 +73,8 @@ pub(super) fn find(root: &Path, url_path: &str, accepted: &str, tags: &Tags) -> 
 
 /// Whether a request could get `path` or what is in it, now or once it exists.
 pub(in crate::node) fn would_serve(root: &Path, path: &Path) -> io::Result<bool> {
-    let (root, mut resolved) = (root.canonicalize()?, PathBuf::new());
+    let root = root.canonicalize()?;
+    let mut resolved = PathBuf::new();
     for part in std::path::absolute(path)?.components() {
         match part {
             Component::ParentDir => _ = resolved.pop(),

@@ -56,10 +56,11 @@ async fn answer(State(folder): State<Arc<Folder>>, request: Request) -> Response
 }
 
 async fn try_to_answer(folder: Arc<Folder>, request: Request) -> io::Result<Response> {
-    let (path, encodings) =
-        (request.uri().path().to_owned(), text(request.headers(), &header::ACCEPT_ENCODING).to_owned());
+    let path = request.uri().path().to_owned();
+    let encodings = text(request.headers(), &header::ACCEPT_ENCODING).to_owned();
     let found = {
-        let (_turn, folder) = (folder.lookups.acquire().await, Arc::clone(&folder));
+        let _turn = folder.lookups.acquire().await;
+        let folder = Arc::clone(&folder);
         threads::blocking(move || lookup::find(&folder.root, &path, &encodings, &folder.tags)).await??
     };
     match found {

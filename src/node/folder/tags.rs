@@ -36,13 +36,15 @@ impl Tags {
 
     fn read(&self, path: &Path, stamp: Stamp) -> io::Result<u32> {
         let is_settled = stamp.1.elapsed().unwrap_or_else(|ahead| ahead.duration()) > TIME_STEP_MAX;
-        let (mut file, mut hasher) = (BufReader::with_capacity(64 * 1024, File::open(path)?), crc32fast::Hasher::new());
+        let mut file = BufReader::with_capacity(64 * 1024, File::open(path)?);
+        let mut hasher = crc32fast::Hasher::new();
         while let bytes @ [_, ..] = file.fill_buf()? {
             hasher.update(bytes);
             let length = bytes.len();
             file.consume(length);
         }
-        let (checksum, mut known) = (hasher.finalize(), self.0.lock());
+        let checksum = hasher.finalize();
+        let mut known = self.0.lock();
         if known.len() >= KNOWN_MAX {
             known.clear();
         }
@@ -59,12 +61,14 @@ mod tests {
 
     #[test]
     fn known_checksum_is_used_until_the_file_changes_even_with_its_size_and_time() {
-        let (file, tags) = (tempfile::NamedTempFile::new().unwrap(), Tags::default());
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let tags = Tags::default();
         let write = |text| {
             fs::write(&file, text).and_then(|()| file.as_file().set_modified(SystemTime::UNIX_EPOCH)).unwrap();
             (3, files::changed_at(&file.path().metadata().unwrap()).unwrap())
         };
-        let (stamp, tag) = (write("one"), || tags.of(file.path(), &file.path().metadata().unwrap()).unwrap());
+        let stamp = write("one");
+        let tag = || tags.of(file.path(), &file.path().metadata().unwrap()).unwrap();
         tags.0.lock().insert(file.path().to_owned(), (stamp, 7));
         assert_eq!(tag(), "3-00000007");
         // Until the file system's clock has moved.

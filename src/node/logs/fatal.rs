@@ -40,7 +40,8 @@ pub(super) fn log_panics(format: LogFormat) {
     // The first `take_hook` returns the current hook and installs the default hook. The second call therefore returns
     // the default hook. Comparing the two pointers may mistake the default hook for a custom one. In that case, panics
     // keep their default format.
-    let (current, default) = (panic::take_hook(), panic::take_hook());
+    let current = panic::take_hook();
+    let default = panic::take_hook();
     let is_default = std::ptr::eq(current.as_ref(), default.as_ref());
     panic::set_hook(if is_default { Box::new(move |panic| log_panic(panic, format)) } else { current });
 }

@@ -114,7 +114,8 @@ mod tests {
     }
 
     fn queue(capacity: usize) -> (Arc<LineQueue>, mpsc::Receiver<Vec<u8>>, mpsc::Receiver<u64>) {
-        let ((sender, lines), (report, reports)) = (mpsc::sync_channel(capacity), mpsc::channel());
+        let (sender, lines) = mpsc::sync_channel(capacity);
+        let (report, reports) = mpsc::channel();
         (LineQueue::start(Reader(sender), move |count| report.send(count).unwrap()).unwrap(), lines, reports)
     }
 
@@ -137,7 +138,8 @@ mod tests {
     #[test]
     fn every_line_for_a_stalled_reader_arrives_in_order_or_is_counted() {
         let (queue, lines, reports) = queue(0);
-        let (line, began) = (|number: u32| format!("{number:1024}").into_bytes(), Instant::now());
+        let line = |number: u32| format!("{number:1024}").into_bytes();
+        let began = Instant::now();
         let kept: Vec<_> = (0..5_000).filter(|number| queue.add(line(*number))).collect();
         assert!(began.elapsed() < WAIT_MAX * 1_000, "each call has waited");
         assert!((1_024..=1_025).contains(&kept.len()) && !queue.flush(WAIT_MAX), "{}", kept.len());

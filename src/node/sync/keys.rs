@@ -39,11 +39,13 @@ struct Size {
 impl Keys {
     /// Checks a write against the limit. One that does not grow the space passes, since a limit may have been lowered.
     pub(super) fn check(&self, changes: Entries, bytes_max: usize) -> Result<Checked, String> {
-        let (mut size, mut bytes) = (self.size, 0);
+        let mut size = self.size;
+        let mut bytes = 0;
         for (key, value) in &changes {
             check_name(key)?;
             check_depth(value)?;
-            let (added, freed) = (Size::of_entry(key, value), Size::of_entry(key, self.value(key)));
+            let added = Size::of_entry(key, value);
+            let freed = Size::of_entry(key, self.value(key));
             size.bytes = size.bytes + added.bytes - freed.bytes;
             size.values = size.values + added.values - freed.values;
             bytes += added.bytes;
@@ -107,7 +109,8 @@ impl Size {
     }
 
     fn check(self, bytes_max: usize) -> Result<(), String> {
-        let (Self { bytes, values }, values_max) = (self, bytes_max / BYTES_PER_VALUE);
+        let Self { bytes, values } = self;
+        let values_max = bytes_max / BYTES_PER_VALUE;
         if bytes > bytes_max {
             return Err(format!("{bytes} bytes of JSON are too many, the limit is {bytes_max}"));
         }

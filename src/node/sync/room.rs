@@ -155,10 +155,12 @@ impl<const STEPS: bool> Room for SyncRoom<STEPS> {
 
     fn view(&self) -> impl Serialize {
         let players = self.roster.members.iter().map(|(id, member)| {
-            let (connected, keys) = (member.is_connected, self.spaces.mine.get(id));
+            let connected = member.is_connected;
+            let keys = self.spaces.mine.get(id);
             (id, PlayerView { connected, data: &member.data, keys, order: member.order, team: member.team })
         });
-        let (host, shared) = (self.roster.host.as_ref(), &self.spaces.shared);
+        let host = self.roster.host.as_ref();
+        let shared = &self.spaces.shared;
         View { host, locked: self.locked, players: players.collect(), shared, timer: self.timer }
     }
 
@@ -201,7 +203,8 @@ impl<const STEPS: bool> SyncRoom<STEPS> {
         {
             return Ok(false);
         }
-        let (is_host, needs_host) = (self.roster.is_host(sender), timer.is_some() || !cleared.is_empty());
+        let is_host = self.roster.is_host(sender);
+        let needs_host = timer.is_some() || !cleared.is_empty();
         if needs_host && !is_host {
             return Err(format!("clear, setTimer and cancelTimer: {ONLY_THE_HOST}"));
         }
@@ -272,7 +275,8 @@ impl<const STEPS: bool> SyncRoom<STEPS> {
     }
 
     fn replace_silent_host(&mut self, ctx: &mut RoomContext) {
-        let (Some(host), successor) = (self.roster.host.clone(), self.roster.successor()) else { return };
+        let Some(host) = self.roster.host.clone() else { return };
+        let successor = self.roster.successor();
         // No hook tells of its next packet, so a connected host stays unless somebody can follow.
         if successor.is_none() && self.roster.is_connected(&host) {
             return self.watch_host(ctx);

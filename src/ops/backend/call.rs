@@ -56,7 +56,8 @@ impl FromRequest<OpsState> for Call {
             ::metrics::counter!("roomraft_ops_refused_total").increment(1);
             return Err(Reply::error(status, format!("{problem}: name that or ROOMRAFT_BACKEND_KEY")));
         }
-        let (key, path) = (key_hash(headers), request.uri().path().to_owned());
+        let key = key_hash(headers);
+        let path = request.uri().path().to_owned();
         // Read the body only after authorization, and with a timeout.
         let late = |_| Reply::error(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time: send it again");
         let mut body = timeout(ANSWER_TIME, read_body(request)).await.map_err(late)?.map_err(bad)?;

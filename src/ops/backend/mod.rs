@@ -67,14 +67,16 @@ pub(super) async fn openapi() -> impl IntoResponse {
 
 pub(super) async fn reserve(mut call: Call) -> Reply {
     detached(async move {
-        let (request, Destination { room_id, preferences }) = (call.read::<GroupRequest>()?, call.read()?);
+        let request = call.read::<GroupRequest>()?;
+        let Destination { room_id, preferences } = call.read()?;
         let not_in_request = call.ignored_by::<GroupRequest>();
         let is_unknown =
             |field: &String| not_in_request.iter().any(|other| Some(other.as_str()) == field.split('.').next());
         log_ignored("reserve", &call.ignored_by::<Destination>().into_iter().filter(is_unknown).collect::<Vec<_>>());
         // Earlier releases ignore the key, so an update must not begin to refuse it.
         call.ignore_unsupported_key().await?;
-        let (manager, preferences) = (&call.state.manager, preferences.unwrap_or_default());
+        let manager = &call.state.manager;
+        let preferences = preferences.unwrap_or_default();
         // Some encoders write an unset string as an empty one.
         let only = match room_id.filter(|name| !name.is_empty()) {
             Some(name) => Some(resolve(&call, &name).await?),
@@ -94,8 +96,8 @@ pub(super) async fn create(mut call: Call) -> Reply {
         let Create { room_type, options, metadata, private, preferences } = call.read()?;
         log_ignored("create", &call.ignored_by::<Create>());
         let request = GroupRequest { options, metadata, private, ..GroupRequest::new(room_type, Vec::new()) };
-        let (request, preferences) =
-            (Public::parse(request).map_err(JoinError::from)?, preferences.unwrap_or_default());
+        let request = Public::parse(request).map_err(JoinError::from)?;
+        let preferences = preferences.unwrap_or_default();
         let plan = call.begin(GroupPlan::New).await?;
         let created = call.state.manager.seat_as_planned(&request, &preferences, plan, call.has_key()).await;
         call.finish(created.map(|created| json!({ "roomId": created.room_id }))).await
@@ -106,7 +108,8 @@ pub(super) async fn create(mut call: Call) -> Reply {
 pub(super) async fn request(mut call: Call) -> Reply {
     detached(async move {
         let Ask { room_id, r#type, data } = call.read()?;
-        let (manager, room_id) = (&call.state.manager, resolve(&call, &room_id).await?);
+        let manager = &call.state.manager;
+        let room_id = resolve(&call, &room_id).await?;
         let room = if call.has_key() { record(&call, &room_id).await? } else { None };
         let present = room.map(|room| room.created_at);
         let (meant, seed) = call.begin(present).await?;
@@ -143,8 +146,8 @@ pub(super) async fn end(mut call: Call) -> Reply {
         let room = record(&call, &room_id).await?;
         // The time of creation tells the room from a later one of the same name.
         let (meant, _) = call.begin(room.as_ref().map(|room| room.created_at)).await?;
-        let (meant, reason) =
-            (meant.ok_or_else(|| no_room(&room_id))?, reason.unwrap_or_else(|| "ended by the backend".to_owned()));
+        let meant = meant.ok_or_else(|| no_room(&room_id))?;
+        let reason = reason.unwrap_or_else(|| "ended by the backend".to_owned());
         let ended = match room.filter(|room| room.created_at == meant) {
             Some(room) => call.state.manager.end_room(room, reason).await,
             None => Ok(()),

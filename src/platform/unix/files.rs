@@ -58,7 +58,10 @@ pub(crate) fn is_stream_name(path: &Path) -> bool {
 
 /// Whether standard output goes to this file or pipe. Devices such as `/dev/null` do not count.
 pub(crate) fn is_standard_output(path: &Path) -> bool {
-    let (Ok(named), Ok(output)) = (fs::metadata(path), duplicate(io::stdout()).and_then(|file| file.metadata())) else {
+    let Ok(named) = fs::metadata(path) else {
+        return false;
+    };
+    let Ok(output) = duplicate(io::stdout()).and_then(|file| file.metadata()) else {
         return false;
     };
     // On macOS, `/dev/fd` entries can report a different device number than the underlying files.

@@ -131,7 +131,8 @@ proptest! {
     fn record_gives_the_same_json_as_its_value(versions in vec(values(), 1..4)) {
         let mut writer = Writer::default();
         for value in versions {
-            let (record, mut json) = (writer.list(|list| list.add(&value)).unwrap(), Vec::new());
+            let record = writer.list(|list| list.add(&value)).unwrap();
+            let mut json = Vec::new();
             write_short_json(&[&value], &mut json)?;
             prop_assert_eq!(to_json(&record, json.len() - 1), None);
             prop_assert_eq!(to_json(&record, json.len()).map(String::from_utf8), Some(String::from_utf8(json)));

@@ -40,7 +40,8 @@ fn pem_by_id(object: &Map<String, Value>) -> Option<Result<KeyFile, String>> {
 
 /// Builds a key set. Skips unusable keys (RFC 7517, section 5), because providers also list their encryption keys.
 fn set(entries: impl Iterator<Item = Result<Key, String>>) -> Result<KeyFile, String> {
-    let (mut keys, mut problem) = (Vec::new(), None);
+    let mut keys = Vec::new();
+    let mut problem = None;
     for entry in entries {
         match entry {
             Ok(key) => keys.push(key),
