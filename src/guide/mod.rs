@@ -1,7 +1,7 @@
 //! The manual. `src/guide/book/build` makes a book with search of the same pages.
 //!
 //! - **Start:** [`html_game`], [`typescript`], [`first_game`], [`three_machines`], [`going_public`], [`how_it_works`]
-//! - **Write:** [`sync`], [`scripts`], [`rooms`], [`lasting_rooms`], [`requests`], [`databases`], [`matchmaking`], [`steps`], [`logins`], [`testing`]
+//! - **Write:** [`sync`], [`scripts`], [`script_types`], [`rooms`], [`lasting_rooms`], [`requests`], [`databases`], [`matchmaking`], [`steps`], [`logins`], [`testing`]
 //! - **Connect:** [`browser`], [`rust`], [`csharp`], [`godot`]
 //! - **Embed:** [`embedding`], [`own_adapter`]
 //! - **Run:** [`deployment`], [`redis`], [`sizing`], [`operation`], [`troubleshooting`], [`emergencies`], [`upgrades`]
@@ -25,7 +25,7 @@ macro_rules! pages {
 pages! {
     browser commands csharp databases deployment earlier_releases embedding emergencies fast_failover first_game godot
     going_public how_it_works html_game lasting_rooms limits logins matchmaking metrics operation own_adapter problems
-    rare_cases redis requests rooms routes rust scripts settings sizing steps sync testing three_machines
+    rare_cases redis requests rooms routes rust script_types scripts settings sizing steps sync testing three_machines
     troubleshooting typescript upgrades
 }
 
