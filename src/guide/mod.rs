@@ -1,11 +1,11 @@
-//! The manual. `src/guide/book/build` makes a book with search of the same pages.
+//! The manual. `src/guide/book/build` makes a searchable book of the same pages, and [`contents`] describes each.
 //!
 //! - **Start:** [`html_game`], [`typescript`], [`first_game`], [`three_machines`], [`going_public`], [`how_it_works`]
-//! - **Write:** [`sync`], [`scripts`], [`script_types`], [`rooms`], [`lasting_rooms`], [`requests`], [`databases`], [`matchmaking`], [`steps`], [`logins`], [`testing`]
+//! - **Write:** [`sync`], [`sync_settings`], [`scripts`], [`script_types`], [`rooms`], [`lasting_rooms`], [`requests`], [`databases`], [`matchmaking`], [`steps`], [`logins`], [`testing`]
 //! - **Connect:** [`browser`], [`rust`], [`csharp`], [`godot`]
 //! - **Embed:** [`embedding`], [`own_adapter`]
 //! - **Run:** [`deployment`], [`redis`], [`sizing`], [`operation`], [`troubleshooting`], [`emergencies`], [`upgrades`]
-//! - **Look up:** [`limits`], [`fast_failover`], [`rare_cases`], [`earlier_releases`], [`settings`], [`commands`], [`metrics`], [`problems`], [`routes`]
+//! - **Look up:** [`limits`], [`failures`], [`fast_failover`], [`rare_cases`], [`earlier_releases`], [`settings`], [`commands`], [`metrics`], [`problems`], [`routes`]
 //!
 #![doc = include_str!("overview.svg")]
 
@@ -23,10 +23,10 @@ macro_rules! pages {
 }
 
 pages! {
-    browser commands csharp databases deployment earlier_releases embedding emergencies fast_failover first_game godot
-    going_public how_it_works html_game lasting_rooms limits logins matchmaking metrics operation own_adapter problems
-    rare_cases redis requests rooms routes rust script_types scripts settings sizing steps sync testing three_machines
-    troubleshooting typescript upgrades
+    browser commands contents csharp databases deployment earlier_releases embedding emergencies failures fast_failover
+    first_game godot going_public how_it_works html_game lasting_rooms limits logins matchmaking metrics operation
+    own_adapter problems rare_cases redis requests rooms routes rust script_types scripts settings sizing steps sync
+    sync_settings testing three_machines troubleshooting typescript upgrades
 }
 
 /// Keeps the names of pages that have moved.

@@ -177,12 +177,19 @@ fn samples_have_no_hidden_lines() {
 }
 
 #[test]
-fn every_page_is_listed_in_the_readme_and_the_guide_module() {
+fn every_page_is_listed_in_the_contents_and_the_guide_module() {
     let pages = files("src/guide", "md");
     let names = || pages.iter().filter_map(|page| page.file_stem()?.to_str());
-    let (readme, module) = (read("README.md"), read("src/guide/mod.rs"));
-    assert_same(names(), between(&readme, "](src/guide/", ")").filter_map(|file| file.strip_suffix(".md")));
+    let contents = read("src/guide/contents.md");
+    let listed = between(&contents, "][", "]").filter(|label| *label != "protocol");
+    assert_same(names(), listed.chain(["contents"]));
+    let module = read("src/guide/mod.rs");
     assert_same(names(), between(&module, "\npages! {", "}").flat_map(str::split_whitespace));
+}
+
+#[test]
+fn readme_is_short() {
+    let readme = read("README.md");
     assert!(readme.len() <= 7500, "the README has {} bytes: move details to a page", readme.len());
 }
 

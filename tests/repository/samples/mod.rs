@@ -16,7 +16,8 @@ use self::{
 use crate::manual::between;
 
 /// For each program that ends by itself: words of its code, and what it prints.
-const OUTPUTS: [(&str, &[&str]); 3] = [
+const OUTPUTS: [(&str, &[&str]); 4] = [
+    ("room.id()", &["created chat"]),
     ("handle_message", &[r#""greeting":"hello""#]),
     ("acquire_lock", &["only one server pays out", "room:created"]),
     ("LoadBalancedRouter", &["s1 has 4 rooms", "s2 has 4 rooms", "s3 has 4 rooms"]),
