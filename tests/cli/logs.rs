@@ -108,6 +108,20 @@ async fn stopping_a_whole_cluster_logs_no_error() {
     }
 }
 
+#[tokio::test]
+#[cfg(target_os = "linux")]
+async fn only_a_log_with_a_reader_has_a_thread() {
+    let has_thread = |node: &Node| {
+        let tasks = fs::read_dir(format!("/proc/{}/task", node.process().expect("a process"))).expect("its threads");
+        let mut names = tasks.filter_map(|task| fs::read_to_string(task.ok()?.path().join("comm")).ok());
+        names.any(|name| name == "roomraft-log\n")
+    };
+    let folder = tempfile::tempdir().expect("a directory");
+    let to_file = started(Node::new(folder.path(), "s0").with(&["--adapter", "memory"])).await;
+    let (to_pipe, _reader) = with_unread_log(folder.path()).await;
+    assert_eq!([has_thread(&to_file), has_thread(&to_pipe)], [false, true]);
+}
+
 /// Starts a node whose standard error is a pipe, and logs far more than that holds.
 async fn with_unread_log(folder: &std::path::Path) -> (Node, fs::File) {
     let pipe = folder.join("log");

@@ -7,15 +7,20 @@ use std::{
 };
 
 use super::queue::LineQueue;
+use crate::platform::files;
 
 /// How long the end of the process waits for the reader.
 const FLUSH_MAX: Duration = Duration::from_secs(1);
 
-/// Empty unless a node writes the log.
+/// Empty unless a node writes the log to a pipe, a socket or a terminal.
 static QUEUE: OnceLock<Arc<LineQueue>> = OnceLock::new();
 
 /// From now on, a reader that stalls blocks no writer of [`LogOutput`].
 pub(super) fn start_queue() {
+    // A file has no reader that could stall, and the handover to a thread costs more than the write.
+    if files::duplicate(io::stderr()).and_then(|file| file.metadata()).is_ok_and(|file| file.is_file()) {
+        return;
+    }
     let report = |lines| tracing::warn!(lines, "log lines were dropped, because standard error was not read");
     match LineQueue::start(io::stderr(), report) {
         Ok(queue) => _ = QUEUE.set(queue),
@@ -34,7 +39,8 @@ pub(super) struct LogOutput;
 impl Write for LogOutput {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
         match QUEUE.get() {
-            None => io::stderr().write_all(lines)?,
+            // A failure, as on a full disk, has nowhere to go.
+            None => _ = io::stderr().write_all(lines),
             Some(queue) if queue.add(lines.to_vec()) => {}
             Some(_) => metrics::counter!("roomraft_log_lines_dropped_total").increment(1),
         }
