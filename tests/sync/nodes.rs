@@ -157,6 +157,57 @@ async fn an_invalid_choice_of_seats_is_ignored_with_a_warning() {
     until("the warning", async || cluster.any().log().contains(warning).then_some(()).ok_or("not logged")).await;
 }
 
+/// Two players ask for two seats at the same moment, at different servers.
+async fn assert_pairs_meet(cluster: &Cluster) {
+    for table in 0..10 {
+        let input = json!({ "roomType": "quiz", "options": { "maxPlayers": 2 }, "metadata": { "table": table } });
+        let began = Instant::now();
+        let joins = [table, table + 1].map(|number| Guest::join(&cluster.nodes[number % 3], input.clone()));
+        let pair = try_join_all(joins).await.expect("a seat for each");
+        // A server waits for another one's room for at most a second.
+        assert!(pair[0].place.room_id == pair[1].place.room_id || began.elapsed() > Duration::from_millis(900));
+        for guest in pair {
+            guest.leave().await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn pairs_that_choose_their_seats_meet_on_raft() {
+    assert_pairs_meet(&Cluster::started(3, &["--room", "quiz=sync"]).await).await;
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn pairs_that_choose_their_seats_meet_on_redis() {
+    let redis = RedisServer::start(&[]);
+    assert_pairs_meet(&Cluster::started(3, &["--room", "quiz=sync", "--redis-url", &redis.url()]).await).await;
+}
+
+#[tokio::test]
+async fn players_who_choose_their_seats_stay_in_their_region() {
+    let regions = ["europe", "europe", "asia"];
+    let mut cluster = Cluster::new(3, &["--room", "quiz=sync,max_players=8", "--strategy", "geo"]);
+    for (node, region) in cluster.nodes.iter_mut().zip(regions) {
+        node.set_variable("ROOMRAFT_REGION", region);
+    }
+    cluster.start().await;
+    for seats in [4, 8] {
+        let input = |region| {
+            let options = json!({ "maxPlayers": seats });
+            json!({ "roomType": "quiz", "options": options, "metadata": options, "place": { "region": region } })
+        };
+        let joins = cluster.nodes.iter().zip(regions).map(|(node, region)| Guest::join(node, input(region)));
+        let mut guests = Vec::new();
+        for join in joins {
+            guests.push(join.await.expect("a seat"));
+        }
+        assert_eq!(guests[0].place.room_id, guests[1].place.room_id);
+        assert_eq!(cluster.nodes[2].runs(&guests[0].place.room_id).await, Ok(false));
+        assert_eq!(cluster.nodes[2].runs(&guests[2].place.room_id).await, Ok(true));
+    }
+}
+
 async fn choose_fewer_seats(mut cluster: Cluster) {
     let input = |seats: Value| json!({ "roomType": "quiz", "options": { "maxPlayers": seats } });
     let joins = (0..24).map(|number| Guest::join(&cluster.nodes[number % 3], input(json!(2.0))));
@@ -364,21 +415,32 @@ async fn nodes_of_the_last_release_pass_players_on_and_never_get_the_room() {
     assert_eq!(cluster.nodes[3 - owner].runs(&ada.place.room_id).await, Ok(true));
 }
 
+const IN_WORDS: Range<usize> = 12_000..15_000;
+const AS_JSON: Range<usize> = 18_000..21_000;
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
-async fn a_copy_is_in_words_between_updated_nodes_and_survives_a_kill_in_any_mix() {
+async fn a_copy_is_in_words_beside_the_last_release_and_survives_a_kill_in_any_mix() {
+    copies_survive_in_any_mix(Release::Last, &IN_WORDS).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the programs of older releases"]
+async fn a_copy_is_json_beside_a_release_without_words_and_survives_a_kill_in_any_mix() {
+    copies_survive_in_any_mix(Release::BeforeLast, &AS_JSON).await;
+}
+
+/// `mixed` is the size of a copy if its owner or its standby runs `release`.
+async fn copies_survive_in_any_mix(release: Release, mixed: &Range<usize>) {
     // The hash of the server ids makes node 2 the standby of node 0.
     let (owner, taker, standby) = (0, 1, 2);
     let flags = json!(vec![false; 3000]);
-    let (in_words, as_json) = (12_000..15_000, 18_000..21_000);
-    for (older, bytes) in
-        [(None, &in_words), (Some(taker), &in_words), (Some(standby), &as_json), (Some(owner), &as_json)]
-    {
+    for (older, bytes) in [(None, &IN_WORDS), (Some(taker), &IN_WORDS), (Some(standby), mixed), (Some(owner), mixed)] {
         let mut cluster = Cluster::new(3, &["--room", "quiz=sync,snapshot_interval_ms=0", "--redirect", "never"]);
         let node = cluster.nodes.remove(standby).with(&["--enable-failover", "false"]);
         cluster.nodes.push(node);
         if let Some(older) = older {
-            cluster.nodes[older].program = Some(Release::Last.program());
+            cluster.nodes[older].program = Some(release.program());
         }
         cluster.start().await;
         let room = json!({ "roomType": "quiz", "private": true, "preferredServerId": cluster.nodes[owner].server_id });

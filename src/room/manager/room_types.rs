@@ -141,8 +141,8 @@ impl RoomTypes {
         Ok(())
     }
 
-    /// Returns the number of seats that `options` choose for a new room, if they do. An invalid choice refuses no
-    /// join, since a game may use the name for something else.
+    /// Returns the number of seats that `options` choose for a new room, if that is fewer than its type has. An
+    /// invalid choice refuses no join, since a game may use the name for something else.
     pub(super) fn chosen_seats(&self, room_type: &RoomType, options: &Value) -> Option<u32> {
         let chosen = &options["maxPlayers"];
         if chosen.is_null() || !self.with_seat_choice.read().contains(&room_type.defined()) {
@@ -157,7 +157,7 @@ impl RoomTypes {
                 "options.maxPlayers is ignored: it must be a whole number from 1 to {seats_max}, without quotes"
             );
         }
-        seats
+        seats.filter(|seats| *seats < seats_max)
     }
 
     /// Returns the registry settings of every room type that this server runs, including the types of private rooms.

@@ -37,6 +37,13 @@ impl Found {
         }
         Self::Elsewhere(Redirect::to(&grant.room, Some(grant.seat.seat_id)))
     }
+
+    pub(crate) fn room_id(&self) -> &RoomId {
+        match self {
+            Self::Here(grant) => &grant.room.room_id,
+            Self::Elsewhere(redirect) => &redirect.room_id,
+        }
+    }
 }
 
 pub(crate) fn is_joined_here(grant: &SeatGrant, caller: &ServerEpoch) -> bool {

@@ -1,14 +1,14 @@
 //! Groups the joins that found no open room, so that each group creates one room and fills it.
 
-use std::sync::{Arc, Weak};
+use std::sync::{
+    Arc, Weak,
+    atomic::{AtomicU32, Ordering},
+};
 
 use parking_lot::Mutex;
 use tokio::{sync::OnceCell, time::Instant};
 
 use crate::model::{Metadata, RoomId, RoomType};
-
-/// A group's room, and when it was registered. The first join registers it; if that fails or is dropped, the next does.
-type SharedRoom = Arc<OnceCell<(RoomId, Instant)>>;
 
 /// The rooms that this server's joins are creating.
 #[derive(Default)]
@@ -18,13 +18,15 @@ pub(super) struct PendingRooms(Mutex<Vec<Weak<Burst>>>);
 pub(super) struct Burst {
     room_type: RoomType,
     metadata: Metadata,
-    last_group: Mutex<Group>,
+    last_group: Mutex<Arc<Group>>,
 }
 
+/// The joins that will share one room.
 #[derive(Default)]
-struct Group {
-    free_seats: u32,
-    room: SharedRoom,
+pub(super) struct Group {
+    free_seats: AtomicU32,
+    /// The room, and when it was registered or found. The first join sets it; if that fails or is dropped, the next does.
+    pub(super) room: OnceCell<(RoomId, Instant)>,
 }
 
 impl PendingRooms {
@@ -45,18 +47,25 @@ impl PendingRooms {
 
 impl Burst {
     /// Adds a join to the last group, or to a new group of `seats`.
-    pub(super) fn share_room(&self, seats: u32, search_began: Instant) -> SharedRoom {
+    pub(super) fn join_group(&self, seats: u32, search_began: Instant) -> Arc<Group> {
         let mut group = self.last_group.lock();
         let is_over = match group.room.get() {
             // The search would have found this room if it were open.
             Some((_, registered)) => *registered <= search_began,
             // All of its joins have failed.
-            None => Arc::strong_count(&group.room) == 1,
+            None => Arc::strong_count(&group) == 1,
         };
-        if is_over || group.free_seats == 0 {
-            *group = Group { free_seats: seats, room: Arc::default() };
+        if is_over || group.is_full() {
+            *group = Arc::new(Group { free_seats: seats.into(), room: OnceCell::new() });
         }
-        group.free_seats = group.free_seats.saturating_sub(1);
-        Arc::clone(&group.room)
+        group.free_seats.fetch_sub(1, Ordering::Relaxed);
+        Arc::clone(&group)
+    }
+}
+
+impl Group {
+    /// Whether these joins fill a new room by themselves.
+    pub(super) fn is_full(&self) -> bool {
+        self.free_seats.load(Ordering::Relaxed) == 0
     }
 }

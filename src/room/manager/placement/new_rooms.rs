@@ -17,6 +17,7 @@ use crate::{
         manager::{hosting::launch::options_text, refusal::refusal},
     },
     routing::{Plan, best_for_group},
+    util::task::join_all,
 };
 
 /// Maximum number of open rooms considered for a group.
@@ -80,6 +81,30 @@ impl Placement {
         rooms.retain(|room| room.server_id.is_some() && fits(room) && is_wanted(room));
         let own = rooms.iter().position(|room| room.server_id.as_ref() == Some(&self.local.options.server_id));
         Ok((!rooms.is_empty()).then(|| rooms.swap_remove(own.unwrap_or(0))))
+    }
+
+    /// Returns the open rooms on the servers that are nearest to a player: local ones first, then the oldest. Returns
+    /// `None` if the router ignores distance, or no server has capacity; then any open room is better than a new one.
+    pub(crate) async fn nearest_open_rooms(
+        &self,
+        request: RoutingRequest,
+        room_type: &RoomType,
+        metadata: &Metadata,
+        consistency: Consistency,
+    ) -> Result<Option<Vec<RoomId>>, JoinError> {
+        let servers = self.local.server_list(Freshness::Cached).await?;
+        let Plan::Nearest(tiers) = self.plan(request, &servers) else { return Ok(None) };
+        let Some(nearest) = tiers.into_iter().find(|tier| !tier.is_empty()) else { return Ok(None) };
+        let open = RoomQuery { limit: Some(ROOMS_MAX), ..RoomQuery::open(room_type.clone(), metadata.clone()) };
+        // One query for each server reads only that server's rooms.
+        let queries: Vec<_> = nearest.into_iter().map(|id| RoomQuery { server_id: Some(id), ..open.clone() }).collect();
+        self.local.adapter.fetch_batch().await;
+        let mut rooms = Vec::new();
+        for answer in join_all(queries.iter().map(|query| self.local.adapter.rooms(query, consistency))).await {
+            rooms.extend(answer.map_err(refusal)?);
+        }
+        rooms.sort_by_key(|room| (room.server_id.as_ref() != Some(&self.local.options.server_id), room.created_at));
+        Ok(Some(rooms.into_iter().map(|room| room.room_id).collect()))
     }
 
     /// Registers a new room on the best server that can take it. Nobody has a seat in it yet.
