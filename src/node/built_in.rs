@@ -50,7 +50,7 @@ pub(super) fn define_type(server: &Server, room_type: &RoomType, spec: &RoomSpec
         (BuiltIn::Sync(_), 0) => define_sync::<SyncRoom<false>>(server, name, config, spec),
         (BuiltIn::Sync(_), rate) => define_sync::<SyncRoom<true>>(server, name, config.patch_rate(rate), spec),
         (BuiltIn::Script(script), _) => {
-            let definition = script_definition(spec, script);
+            let definition = script_definition(room_type, spec, script);
             server.manager().set_beside_other_seats(room_type.clone(), script.is_beside_other_seats);
             server.check_saved_at_start(name, Arc::clone(&definition));
             define_as(server.manager(), name, room_kind(spec), config, definition)
@@ -58,7 +58,11 @@ pub(super) fn define_type(server: &Server, room_type: &RoomType, spec: &RoomSpec
     }
 }
 
-pub(super) fn script_definition(spec: &RoomSpec, script: &ScriptSpec) -> Arc<dyn Definition<ScriptRoom>> {
+pub(super) fn script_definition(
+    room_type: &RoomType,
+    spec: &RoomSpec,
+    script: &ScriptSpec,
+) -> Arc<dyn Definition<ScriptRoom>> {
     let settings = Settings {
         saving: spec.saving,
         has_steps: script.has_steps,
@@ -67,7 +71,7 @@ pub(super) fn script_definition(spec: &RoomSpec, script: &ScriptSpec) -> Arc<dyn
         shown_timers: script.shown_timers.iter().map(|name| &*name.clone().leak()).collect::<Vec<_>>().leak(),
         versions: Versions::of(&spec.config),
     };
-    script.script.definition(settings, script.decimals)
+    script.script.definition(room_type.clone(), settings, script.decimals)
 }
 
 fn define_sync<R: Room>(

@@ -40,7 +40,9 @@ async fn reload(server: &Server, first: &RoomSpec, text: String) -> Result<(), S
         return Err("start dev again to change named, matchSize or teams".to_owned());
     }
     define_type(server, &room_type, &spec).map_err(|error| error.to_string())?;
-    let Some(definition) = spec.script().map(|script| script_definition(&spec, script)) else { return Ok(()) };
+    let Some(definition) = spec.script().map(|script| script_definition(&room_type, &spec, script)) else {
+        return Ok(());
+    };
     let rooms = server.manager().rooms_by_type(&room_type);
     join_all(rooms.iter().map(|room| restart(server, room, &spec, hosted_as(definition.clone())))).await;
     Ok(())

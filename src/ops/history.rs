@@ -7,7 +7,10 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use serde::Serialize;
 
-use super::metrics::rendered;
+use super::{
+    metrics::rendered,
+    script_figures::{ScriptFigures, script_figures},
+};
 use crate::clock::Clock;
 
 /// Time between two samples.
@@ -44,12 +47,20 @@ struct Sums {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct History(Mutex<VecDeque<Sample>>);
+pub(super) struct History {
+    samples: Mutex<VecDeque<Sample>>,
+    scripts: Mutex<Vec<ScriptFigures>>,
+}
 
 impl History {
     /// The samples, the oldest first.
     pub(super) fn samples(&self) -> Vec<Sample> {
-        self.0.lock().iter().copied().collect()
+        self.samples.lock().iter().copied().collect()
+    }
+
+    /// Returns the figures of each script at the last sample.
+    pub(super) fn scripts(&self) -> Vec<ScriptFigures> {
+        self.scripts.lock().clone()
     }
 
     /// Samples the metrics once per `PERIOD`. Never returns.
@@ -59,9 +70,10 @@ impl History {
         loop {
             periods.tick().await;
             let text = rendered();
+            *self.scripts.lock() = script_figures(&text);
             let now = sums(&text);
             if let Some(before) = before.replace(now) {
-                let mut samples = self.0.lock();
+                let mut samples = self.samples.lock();
                 if samples.len() == SAMPLES_MAX {
                     samples.pop_front();
                 }

@@ -47,7 +47,7 @@ pub(super) const COUNTERS: [(&str, &str); 27] = [
 ];
 
 /// Counters that are exported only after their first increment.
-pub(super) const OTHER_COUNTERS: [(&str, &str); 8] = [
+pub(super) const OTHER_COUNTERS: [(&str, &str); 9] = [
     (
         "roomraft_admissions_total",
         "Calls of `admit`, by `room_type` and `outcome`: `admitted`, `refused`, `failed`, `cancelled`",
@@ -67,13 +67,17 @@ pub(super) const OTHER_COUNTERS: [(&str, &str); 8] = [
     ),
     ("roomraft_queue_matches_total", "Matches that got their seats, by `queue` and `kind`: `new`, `filled`"),
     (
+        "roomraft_script_exceptions_total",
+        "Calls of scripts that threw or exceeded a limit, by `room_type` and `hook`. All inputs count as `inputs`, and refusals do not count",
+    ),
+    (
         "roomraft_skipped_ticks_total",
         "Ticks that rooms had no time for, by `room_type`; a room with steps may run them late",
     ),
     ("roomraft_slow_hooks_total", "Hooks that took over 100 ms, by `room_type` and `hook`"),
 ];
 
-pub(super) const GAUGES: [(&str, &str); 27] = [
+pub(super) const GAUGES: [(&str, &str); 28] = [
     ("roomraft_gateway_connections", "Open connections"),
     ("roomraft_gateway_players", "Players in rooms, by `way`: `direct`, `relayed`"),
     ("roomraft_service_requests", "The whole cluster's backlog, by `service` and `state`: `waiting` or `failed`"),
@@ -89,6 +93,7 @@ pub(super) const GAUGES: [(&str, &str); 27] = [
         "roomraft_standby_lag_seconds",
         "Longest time, within the last second, from a change of a room here until the standby confirmed it. It grows while no partner is reached, and is 0 without partners",
     ),
+    ("roomraft_script_memory_bytes", "Memory of the scripts' engines on this server, by `room_type`"),
     ("roomraft_standby_bytes", "Memory for the copies of other servers' rooms"),
     (
         "roomraft_tasks",

@@ -23,6 +23,7 @@ mod resting;
 mod room_files;
 mod rooms;
 mod route_names;
+mod script_figures;
 mod status;
 mod token;
 mod tolerance;
@@ -138,7 +139,10 @@ fn router(state: OpsState, journal: Arc<Journal>, history: Arc<History>) -> Rout
         .route("/page.js", get(page::script))
         .route("/page.css", get(page::style))
         .route("/events", get(|| async move { Json(json!({ "events": journal.entries() })) }))
-        .route("/history", get(|| async move { Json(json!({ "samples": history.samples() })) }))
+        .route(
+            "/history",
+            get(|| async move { Json(json!({ "samples": history.samples(), "scripts": history.scripts() })) }),
+        )
         .route("/healthz", get(|| async { Json(json!({ "healthy": true })) }))
         .route("/readyz", get(readiness))
         .route("/status", get(status::status))

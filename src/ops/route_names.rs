@@ -27,7 +27,7 @@ pub(super) const ROUTES: [(&str, &str); 15] = [
         "GET /events",
         "The journal of recent events, with up to 100 expired rooms; on Redis with more than 16 servers it lists only this server's room moves and expiries",
     ),
-    ("GET /history", "Figures of the last 15 minutes"),
+    ("GET /history", "Figures of the last 15 minutes, and the memory and exceptions of scripts"),
     (
         "GET /metrics",
         "Prometheus text. If the registry cannot be read within 1 s, the counts of servers, rooms and players keep their last values",

@@ -2,7 +2,7 @@
 //!
 //! The engine's functions cannot borrow, so the room's context is moved to them while a hook runs.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use rquickjs::{Ctx, Exception, IntoJs, Result, Value};
@@ -11,6 +11,7 @@ use serde_json::value::RawValue;
 use super::{
     fault::FaultKind,
     limits::HookUsage,
+    memory::Memory,
     walk::{self, Mode},
 };
 use crate::{
@@ -28,6 +29,7 @@ const RECEIVER_BYTES: usize = 8;
 pub(super) struct HookScope {
     context: Mutex<Option<RoomContext>>,
     pub(super) usage: Mutex<HookUsage>,
+    pub(super) memory: Arc<Memory>,
 }
 
 /// Gives the context back, also after a panic.
@@ -37,6 +39,11 @@ pub(super) struct Loan<'a> {
 }
 
 impl HookScope {
+    /// Whether the running hook has exceeded a limit.
+    pub(super) fn must_stop(&self) -> bool {
+        self.memory.must_stop() || self.usage.lock().must_stop()
+    }
+
     pub(super) fn borrow<'a>(&'a self, owner: &'a mut RoomContext) -> Loan<'a> {
         *self.context.lock() = Some(owner.take());
         Loan { scope: self, owner }

@@ -3,8 +3,7 @@
 use std::{cell::Cell, sync::Arc};
 
 use rquickjs::{
-    Context, Ctx, Exception, Function, IntoJs, Module, Object, Runtime, Value, allocator::RustAllocator,
-    function::Rest, loader::bundle::Bundle,
+    Context, Ctx, Exception, Function, IntoJs, Module, Object, Runtime, Value, function::Rest, loader::bundle::Bundle,
 };
 use serde::Serializer;
 use tracing::Level;
@@ -12,7 +11,8 @@ use tracing::Level;
 use super::{
     calls::HookScope,
     fault::{Fault, FaultKind, INTERRUPTED, OrFault},
-    limits::{HookUsage, MEMORY_BYTES_MAX, STACK_BYTES_MAX},
+    limits::{HookUsage, STACK_BYTES_MAX},
+    memory::Counting,
     program::{GLOBALS, HOST, Program, RULES},
     walk::{self, Mode},
 };
@@ -110,10 +110,15 @@ impl Engine {
         }
         *self.scope.usage.lock() = HookUsage::begin();
         let outcome = self.context.with(|js| action(&js));
-        self.is_out_of_memory.set(outcome.as_ref().is_err_and(|fault| fault.kind == FaultKind::OutOfMemory));
-        let Some(limit) = self.scope.usage.lock().exceeded else { return outcome };
-        let stack = outcome.err().map(|fault| fault.stack).unwrap_or_default();
-        Err(Fault { stack, ..Fault::new(FaultKind::Stopped, limit) })
+        let is_out_of_memory = outcome.as_ref().is_err_and(|fault| fault.kind == FaultKind::OutOfMemory)
+            || self.scope.memory.is_used_up(self.context.runtime());
+        self.is_out_of_memory.set(is_out_of_memory);
+        let fault = match self.scope.usage.lock().exceeded {
+            _ if is_out_of_memory => Fault::out_of_memory(),
+            Some(limit) => Fault::new(FaultKind::Stopped, limit),
+            None => return outcome,
+        };
+        Err(Fault { stack: outcome.err().map(|fault| fault.stack).unwrap_or_default(), ..fault })
     }
 
     fn load<'js>(&self, js: &Ctx<'js>) -> rquickjs::Result<()> {
@@ -125,8 +130,7 @@ impl Engine {
             walk::text(text).map(|text| program.log.console(level.parse().unwrap_or(Level::INFO), room.as_ref(), &text))
         };
         let check_time = move |js: Ctx<'js>| {
-            let must_stop = scope.usage.lock().must_stop();
-            if must_stop { Err(Exception::throw_internal(&js, INTERRUPTED)) } else { Ok(()) }
+            if scope.must_stop() { Err(Exception::throw_internal(&js, INTERRUPTED)) } else { Ok(()) }
         };
         let random = Function::new(js.clone(), rand::random::<f64>)?;
         let functions = (Function::new(js.clone(), log)?, random, Function::new(js.clone(), check_time)?);
@@ -155,14 +159,11 @@ impl<'js> IntoJs<'js> for Argument<'_> {
 }
 
 fn new_context(program: &Program, scope: Arc<HookScope>) -> rquickjs::Result<Context> {
-    let runtime = Runtime::new_with_alloc(RustAllocator)?;
-    // rquickjs documents this as without effect for our allocator, but QuickJS counts before it allocates. A test
-    // depends on that.
-    runtime.set_memory_limit(MEMORY_BYTES_MAX);
+    let runtime = Runtime::new_with_alloc(Counting(Arc::clone(&scope.memory)))?;
     runtime.set_max_stack_size(STACK_BYTES_MAX);
     runtime.set_loader(Bundle(program.modules), Bundle(program.modules));
     let context = Context::full(&runtime)?;
-    runtime.set_interrupt_handler(Some(Box::new(move || scope.usage.lock().must_stop())));
+    runtime.set_interrupt_handler(Some(Box::new(move || scope.must_stop())));
     Ok(context)
 }
 

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::hook::Hook;
 
-/// Names a call into a script in errors and in the log.
+/// Names a call into a script in errors, the log and metrics.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Entry<'a> {
     Hook(Hook),
@@ -23,6 +23,15 @@ impl Entry<'_> {
             Self::Input(_) | Self::Hook(CheckCreate | OnCreate | CheckJoin | OnJoin | OnStep | OnRemoteRequest)
         )
     }
+
+    /// Returns the call's name in metrics. It never contains text from a player.
+    pub(super) fn label(self) -> &'static str {
+        match self {
+            Self::Hook(hook) => hook.name(),
+            Self::Input(_) => "inputs",
+            Self::Saving => "saving",
+        }
+    }
 }
 
 impl From<Hook> for Entry<'_> {
@@ -34,9 +43,8 @@ impl From<Hook> for Entry<'_> {
 impl fmt::Display for Entry<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Hook(hook) => f.write_str(hook.name()),
             Self::Input(name) => write!(f, "inputs.{name}"),
-            Self::Saving => f.write_str("saving"),
+            _ => f.write_str(self.label()),
         }
     }
 }

@@ -15,17 +15,20 @@ mod fault;
 mod hook;
 mod limits;
 mod log;
+mod memory;
 mod outline;
 mod program;
 mod room;
 mod room_type;
 mod rules;
 mod source_map;
+mod type_metrics;
 mod walk;
 
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use self::{
@@ -40,19 +43,25 @@ pub(crate) use self::{
     outline::{Kind, Outline},
     room::ScriptRoom,
 };
-use crate::game::definition::{Definition, Settings};
+use crate::{
+    game::definition::{Definition, Settings},
+    model::RoomType,
+    platform::process::thread_cpu_time,
+};
 
 /// A script that has been compiled, and has run once.
 #[derive(Debug, Clone)]
 pub(crate) struct Script {
     program: Arc<Program>,
     outline: Arc<Outline>,
+    load_time: Duration,
 }
 
 impl Script {
     /// The error names the file, and the line if there is one.
     pub(crate) fn load(path: &Path, is_dev: bool) -> Result<Self, String> {
         let program = Arc::new(Program::compile(path, is_dev)?);
+        let began = thread_cpu_time();
         let outline = Engine::start(&program, None).and_then(|engine| {
             let outline = engine.answer("outline", &[], "the script")?;
             engine.state_text()?;
@@ -60,7 +69,8 @@ impl Script {
                 .map(Arc::new)
                 .map_err(|error| Fault::new(FaultKind::NotData, error.to_string()))
         });
-        Ok(Self { outline: outline.map_err(|fault| program.explain(&fault))?, program })
+        let load_time = thread_cpu_time().saturating_sub(began);
+        Ok(Self { outline: outline.map_err(|fault| program.explain(&fault))?, program, load_time })
     }
 
     /// The script and its source map.
@@ -72,8 +82,18 @@ impl Script {
         &self.outline
     }
 
-    pub(crate) fn definition(&self, settings: Settings, decimals: Option<u8>) -> Arc<dyn Definition<ScriptRoom>> {
-        let rules = Arc::new(Rules::new(Arc::clone(&self.program), &self.outline, decimals));
+    /// The CPU time that each room needs to start its engine.
+    pub(crate) fn load_time(&self) -> Duration {
+        self.load_time
+    }
+
+    pub(crate) fn definition(
+        &self,
+        room_type: RoomType,
+        settings: Settings,
+        decimals: Option<u8>,
+    ) -> Arc<dyn Definition<ScriptRoom>> {
+        let rules = Arc::new(Rules::new(room_type, Arc::clone(&self.program), &self.outline, decimals));
         Arc::new(ScriptType { rules, settings })
     }
 }

@@ -15,6 +15,7 @@ use super::{
     hook::Hook,
     limits::{DEPTH_MAX, from_player},
     rules::Rules,
+    type_metrics::MemoryShare,
 };
 use crate::{
     adapter::AdapterError,
@@ -34,6 +35,8 @@ pub(crate) struct ScriptRoom {
     pub(super) rules: Option<Arc<Rules>>,
     #[serde(skip)]
     engine: Option<Engine>,
+    #[serde(skip)]
+    memory: Option<MemoryShare>,
 }
 
 #[derive(Default, Clone, Serialize, Deserialize)]
@@ -132,6 +135,9 @@ impl Room for ScriptRoom {
     }
 
     fn on_tick(&mut self, ctx: &mut RoomContext, dt: f32) {
+        if !self.has(Hook::OnTick) {
+            return self.check_state(ctx, Hook::OnStep.into());
+        }
         // A page that predicts computes the fixed step as a double.
         let dt = if ctx.tick() > 0 { 1.0 / f64::from(ctx.tick_rate()) } else { dt.into() };
         self.hook(ctx, Hook::OnTick, &[Number(dt)]);
@@ -171,6 +177,7 @@ impl ScriptRoom {
         let rules = self.rules.as_ref().ok_or(RoomError::Ended)?;
         let engine = Engine::start(&rules.program, Some(ctx.id().clone()));
         self.engine = Some(engine.map_err(|fault| rules.report(Some(ctx.id()), hook.into(), fault))?);
+        self.memory = Some(rules.metrics.memory_share());
         self.saved.fields.clone_from(&rules.fields);
         Ok(())
     }
@@ -210,10 +217,23 @@ impl ScriptRoom {
         call: impl FnOnce(&Engine) -> Result<T, Fault>,
     ) -> Result<T, RoomError> {
         self.remove_absent_players(ctx, entry)?;
-        self.with_engine(entry, |engine, _| {
+        let outcome = self.with_engine(entry, |engine, _| {
             let _loan = engine.scope.borrow(ctx);
             call(engine)
-        })
+        });
+        // Steps are checked together, after their tick. No save follows the room's end, or the `onError` of a panic.
+        if !matches!(entry, Entry::Hook(Hook::OnStep | Hook::OnMissedStep | Hook::OnError | Hook::OnDispose)) {
+            self.check_state(ctx, entry);
+        }
+        outcome
+    }
+
+    /// After a recent panic, makes the hook panic that has left a value which cannot be saved. Otherwise the next save
+    /// would panic, and be charged to the sender of another input.
+    fn check_state(&self, ctx: &mut RoomContext, entry: Entry) {
+        if ctx.blame.has_recent_panic() {
+            _ = self.with_engine(entry, |engine, _| engine.state_text());
+        }
     }
 
     /// There is no `on_leave` for a refused player, nor for one whose leave has caused panics.
@@ -232,7 +252,11 @@ impl ScriptRoom {
         call: impl FnOnce(&Engine, &Rules) -> Result<T, Fault>,
     ) -> Result<T, RoomError> {
         let (engine, rules) = self.engine.as_ref().zip(self.rules.as_ref()).ok_or(RoomError::Ended)?;
-        call(engine, rules).map_err(|fault| rules.report_or_panic(engine.room.as_ref(), entry, fault))
+        let outcome = call(engine, rules);
+        if let Some(memory) = &self.memory {
+            memory.set(engine.scope.memory.bytes());
+        }
+        outcome.map_err(|fault| rules.report_or_panic(engine.room.as_ref(), entry, fault))
     }
 }
 

@@ -8,9 +8,13 @@ use super::{
     hook::Hook,
     outline::Outline,
     program::Program,
+    type_metrics::TypeMetrics,
     walk::Mode,
 };
-use crate::{model::RoomId, room::RoomError};
+use crate::{
+    model::{RoomId, RoomType},
+    room::RoomError,
+};
 
 #[derive(Debug)]
 pub(super) struct Rules {
@@ -19,24 +23,31 @@ pub(super) struct Rules {
     /// The top-level names of what `state()` returns.
     pub(super) fields: BTreeSet<String>,
     pub(super) view_mode: Mode,
+    pub(super) metrics: TypeMetrics,
 }
 
 impl Rules {
-    pub(super) fn new(program: Arc<Program>, outline: &Outline, decimals: Option<u8>) -> Self {
-        let hooks = Hook::ALL.into_iter().filter(|hook| outline.has(*hook)).collect();
+    pub(super) fn new(room_type: RoomType, program: Arc<Program>, outline: &Outline, decimals: Option<u8>) -> Self {
+        let hooks: BTreeSet<_> = Hook::ALL.into_iter().filter(|hook| outline.has(*hook)).collect();
+        // What `state` throws is an error of `onCreate` or `onRestore`.
+        let entries = hooks.iter().filter(|hook| **hook != Hook::State).map(|hook| Entry::Hook(*hook));
+        let metrics = TypeMetrics::new(room_type, entries.chain([Entry::Input("")]));
         let fields = outline.fields.clone();
-        Self { program, hooks, fields, view_mode: decimals.map_or(Mode::Exact, Mode::Rounded) }
+        Self { program, hooks, fields, view_mode: decimals.map_or(Mode::Exact, Mode::Rounded), metrics }
     }
 
     pub(super) fn has(&self, hook: Hook) -> bool {
         self.hooks.contains(&hook)
     }
 
-    /// Logs a fault unless it is an ordinary refusal, and returns it as the hook's error.
+    /// Logs and counts a fault unless it is an ordinary refusal, and returns it as the hook's error.
     pub(super) fn report(&self, room: Option<&RoomId>, entry: Entry, fault: Fault) -> RoomError {
         let has_sender = entry.has_sender();
         if has_sender && fault.kind == FaultKind::Refused {
             return fault.message.into();
+        }
+        if fault.kind != FaultKind::Refused {
+            self.metrics.exceptions(entry).increment(1);
         }
         self.program.log.fault(room, entry, &fault);
         // An exception may quote what the sender must not see.

@@ -7,6 +7,7 @@ mod outline;
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use serde::{Deserialize, Serialize};
@@ -15,9 +16,12 @@ pub(crate) use self::{
     hook::Hook,
     outline::{Kind, Outline},
 };
-use crate::game::{
-    Room,
-    definition::{Definition, Settings},
+use crate::{
+    game::{
+        Room,
+        definition::{Definition, Settings},
+    },
+    model::RoomType,
 };
 
 /// Never runs, since there is never a `Script`.
@@ -45,7 +49,11 @@ impl Script {
         match *self {}
     }
 
-    pub(crate) fn definition(&self, _: Settings, _: Option<u8>) -> Arc<dyn Definition<ScriptRoom>> {
+    pub(crate) fn load_time(&self) -> Duration {
+        match *self {}
+    }
+
+    pub(crate) fn definition(&self, _: RoomType, _: Settings, _: Option<u8>) -> Arc<dyn Definition<ScriptRoom>> {
         match *self {}
     }
 }

@@ -192,3 +192,15 @@ fn files_have_no_import_cycles() {
     let names: Vec<String> = imports.keys().map(|module| module.join("::")).collect();
     assert!(names.is_empty(), "these files import each other; move what they share into one of them: {names:#?}");
 }
+
+/// `deny` can be overridden by an attribute, unlike `forbid`.
+#[test]
+fn only_the_allocator_of_scripts_may_be_unsafe() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    assert!(include_str!("../../Cargo.toml").contains("\nunsafe_code = \"deny\"\n"));
+    let files = ["src", "examples", "bench", "tests"].into_iter().flat_map(|folder| source_files(&root.join(folder)));
+    let names_lint = |file: &PathBuf| fs::read_to_string(file).expect("readable").contains("unsafe_code");
+    let is_checked = |file: &PathBuf| !file.ends_with(file!()) && !file.starts_with(root.join("tests/simulation"));
+    let exceptions: Vec<_> = files.filter(is_checked).filter(names_lint).collect();
+    assert_eq!(exceptions, [root.join("src/script/memory.rs")]);
+}

@@ -53,6 +53,12 @@ pub(crate) async fn logged(node: &Node, text: &str) {
     until(text, async || if node.log().contains(text) { Ok(()) } else { Err(node.log_tail()) }).await;
 }
 
+/// Returns the value of a series, which is given with its labels.
+pub(crate) async fn metric(node: &Node, series: &str) -> Option<u64> {
+    let text = node.http("/metrics").await.expect("the metrics");
+    text.as_str()?.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok())
+}
+
 pub(crate) async fn owner(cluster: &Cluster, room: &RoomId) -> usize {
     until("the room's server", async || {
         for (index, node) in cluster.nodes.iter().enumerate() {

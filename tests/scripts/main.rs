@@ -6,5 +6,6 @@ mod dev;
 mod fixture;
 mod hooks;
 mod loading;
+mod memory;
 mod releases;
 mod sequences;

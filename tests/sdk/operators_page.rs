@@ -1,8 +1,11 @@
-//! Tests the operators' web page while the cluster loses its leader.
+//! Tests the operators' web page.
 
 use roomraft::quic::ClusterSecret;
 use serde_json::json;
-use test_support::{player::Player, process::Cluster};
+use test_support::{
+    player::Player,
+    process::{Cluster, Node},
+};
 
 use crate::chromium::Browser;
 
@@ -34,4 +37,23 @@ async fn page_in_chromium_shows_a_failover_and_can_lock_a_room() {
     page.click("Lock").await;
     page.until("document.querySelector('#rooms').innerText.includes('live, locked')", text).await;
     assert_eq!(page.run("document.querySelector('#room-players').innerText.includes('Kick')").await, Ok(true.into()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium"]
+async fn page_in_chromium_shows_a_scripts_exceptions_and_its_own_state_first() {
+    let folder = tempfile::tempdir().expect("a throwaway folder");
+    let rooms = concat!("probe=", env!("CARGO_MANIFEST_DIR"), "/tests/scripts/probe.js");
+    let mut node = Node::dev(folder.path()).with(&["--room", rooms]);
+    node.start();
+    node.ready().await;
+    let (mut player, place) = Player::join(&node.gateway, "probe").await.expect("a seat");
+    player.say("run", json!("room.state = { gold: 7, ...state }; missing()")).await.expect("sent");
+    let browser = Browser::start();
+    let mut page = browser.open(&format!("http://{}/", node.ops)).await;
+    let text = "document.body.innerText";
+    page.until(r"/probe\s+0\.\d MiB\s+inputs: 1$/.test(document.querySelector('#scripts').innerText.trim())", text)
+        .await;
+    page.click(&place.room_id).await;
+    page.until(r#"/^{\s+"gold": 7[^]*stateVersion/.test(document.querySelector('#room-live').innerText)"#, text).await;
 }

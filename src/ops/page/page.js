@@ -277,6 +277,15 @@ function showCharts(samples) {
   }));
 }
 
+/** @param {Item[]} scripts */
+function showScripts(scripts) {
+  at("scripts-section").hidden = scripts.length === 0;
+  fill("scripts", scripts.map(({ roomType, memoryBytes, exceptions }) => {
+    const counts = Object.entries(exceptions).map(([hook, count]) => `${hook}: ${count}`).join(", ");
+    return [make("td", roomType), make("td", `${(memoryBytes / 2 ** 20).toFixed(1)} MiB`), make("td", counts || "none", counts ? "warn long" : "")];
+  }), "");
+}
+
 /** @param {string} id */
 async function openRoom(id) {
   view.room = id;
@@ -312,17 +321,20 @@ async function showRoom() {
   if (live) replace("room-live", [live.error ?? stateText(live.state)]);
 }
 
-/** Indents a saved state, including that of a script, which is saved as one string.
- * @param {unknown} state */
-function stateText(state) {
-  return JSON.stringify(state, (key, value) => {
+/** Indents a saved state. A script's own state is saved as one string, and comes first.
+ * @param {unknown} saved */
+function stateText(saved) {
+  let own = "";
+  const rest = JSON.stringify(saved, (key, value) => {
     if (key !== "state" || !value?.fields || typeof value.json !== "string") return value;
     try {
-      return { ...value, json: JSON.parse(value.json) };
+      own = JSON.stringify(JSON.parse(value.json), null, 2);
+      return { ...value, json: undefined };
     } catch {
       return value;
     }
   }, 2);
+  return own ? `${own}\n\nSaved with it:\n${rest}` : rest;
 }
 
 /** What an operator can do with a room.
@@ -361,6 +373,7 @@ async function refresh() {
     const [events, history] = await Promise.all([ask("events"), ask("history"), ask("status").then(showStatus), rooms]);
     showEvents(events?.["events"]);
     showCharts(history?.["samples"]);
+    showScripts(history?.["scripts"] ?? []);
     if (/** @type {HTMLDialogElement} */ (at("room")).open) await showRoom().catch((error) => (at("room-problem").textContent = error.message));
   } catch (error) {
     at("health").className = "bad";

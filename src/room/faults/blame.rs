@@ -63,8 +63,7 @@ impl Blame {
         widest: Refusal,
         input: &dyn Fn() -> Input,
     ) -> Result<(), RoomError> {
-        self.history.take_if(|history| !history.retain_recent(Instant::now()));
-        let input = self.history.as_ref().map(|_| input());
+        let input = self.has_recent_panic().then(input);
         if let Some((history, input)) = self.history.as_ref().zip(input) {
             let sender = origin.sender(history);
             if history.refuses(&sender, input, widest) {
@@ -79,6 +78,12 @@ impl Blame {
             self.cause = Some(Cause { origin, input, kind, leave_work: None });
         }
         Ok(())
+    }
+
+    /// Whether the room has panicked within the last ten minutes.
+    pub(crate) fn has_recent_panic(&mut self) -> bool {
+        self.history.take_if(|history| !history.retain_recent(Instant::now()));
+        self.history.is_some()
     }
 
     /// Makes the player's leave wait for the work of the next hook.
