@@ -128,6 +128,10 @@ pub enum ProblemKind {
     ///
     /// Repair what it asks; the log has its errors.
     FailingAdmission,
+    /// A room's shared view has not worked since its restore, and a player is connected. The room refuses new players.
+    ///
+    /// Fix the view, or roll the release back.
+    FailingView,
     /// A server with a newer roomraft reports a kind that this one does not know.
     ///
     /// Follow the message.
@@ -165,6 +169,7 @@ impl ProblemKind {
         Self::NoWitnesses,
         Self::ExpiringCertificate,
         Self::FailingAdmission,
+        Self::FailingView,
         Self::Other,
     ];
 }

@@ -1,9 +1,9 @@
 //! Derives the cluster's health from one node's `/status`. Compatible with the responses of older releases.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{Failure, output};
-use crate::util::printable;
+use crate::{health::ProblemKind, util::printable};
 
 /// Fails if the cluster is unavailable or degraded.
 pub(super) fn check(status: &Value) -> Result<(), Failure> {
@@ -15,14 +15,20 @@ pub(super) fn check(status: &Value) -> Result<(), Failure> {
         return Err(Failure::Fault("unavailable: no server takes players".to_owned()));
     }
     let members = list(status, "members").filter_map(|member| member_problem(member, status));
-    let problems: Vec<_> = members.chain(problems(status)).collect();
+    // The remedy for a failing view is a rollback, which waits for this check after each node.
+    let problems = problems_except(status, Some(ProblemKind::FailingView));
+    let problems: Vec<_> = members.chain(problems).collect();
     if problems.is_empty() { Ok(()) } else { Err(Failure::Degraded(format!("degraded: {}", problems.join("; ")))) }
 }
 
 /// Describes the problems of rooms and servers, one line each.
 pub(super) fn problems(status: &Value) -> Vec<String> {
+    problems_except(status, None)
+}
+
+fn problems_except(status: &Value, ignored: Option<ProblemKind>) -> Vec<String> {
     if status["problems"].is_array() {
-        return list(status, "problems").map(describe).collect();
+        return list(status, "problems").filter(|problem| problem["kind"] != json!(ignored)).map(describe).collect();
     }
     let failed = status["failed_rooms"].as_u64().filter(|count| *count > 0);
     failed.map(|count| format!("{count} rooms could not be restored")).into_iter().collect()
@@ -85,8 +91,6 @@ fn list<'a>(status: &'a Value, field: &str) -> impl Iterator<Item = &'a Value> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     fn with(pointer: &str, value: Value) -> Result<(), Failure> {

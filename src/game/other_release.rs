@@ -36,6 +36,11 @@ pub(super) fn restore<R: Room>(
     let origin = Origin::of(saved)?;
     let versions = definition.settings().versions;
     let release = origin.release.unwrap_or(0).max(own);
+    if versions.state_version < origin.readable_by {
+        // A snapshot that this release can read must stay, or a rollback would find nothing to restore.
+        let snapshot = ctx.release.behind_copy.as_deref();
+        ctx.release.must_store_copy = snapshot.is_some_and(|text| is_too_new(text, versions.state_version));
+    }
     let may_defer = release > own && ctx.release.may_defer;
     let mut defer = |saved: &Value, needs_newer_code| {
         ctx.release.deferred =
@@ -59,6 +64,12 @@ pub(super) fn restore<R: Room>(
     };
     report_dropped(ctx, &dropped, origin);
     Ok(Some(room))
+}
+
+/// Whether a saved state says that `own_version` cannot read it.
+fn is_too_new(text: &str, own_version: u32) -> bool {
+    let origin = serde_json::from_str(text).ok().and_then(|saved| Origin::of(&saved).ok());
+    origin.is_some_and(|origin| own_version < origin.readable_by)
 }
 
 /// Whether the state is known to come from older code. Different builds may have the same release number.

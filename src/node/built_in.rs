@@ -51,6 +51,7 @@ pub(super) fn define_type(server: &Server, room_type: &RoomType, spec: &RoomSpec
         (BuiltIn::Sync(_), rate) => define_sync::<SyncRoom<true>>(server, name, config.patch_rate(rate), spec),
         (BuiltIn::Script(script), _) => {
             let definition = script_definition(room_type, spec, script);
+            server.manager().set_script_type(room_type.clone(), script.script.load_time());
             server.manager().set_beside_other_seats(room_type.clone(), script.is_beside_other_seats);
             server.check_saved_at_start(name, Arc::clone(&definition));
             define_as(server.manager(), name, room_kind(spec), config, definition)

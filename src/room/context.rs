@@ -69,6 +69,8 @@ pub struct RoomContext {
     pub(crate) acting_player: Option<PlayerId>,
     /// The player to whom the current hook has sent a whole state, so that the response to its join can announce it.
     pub(super) state_sent_to: Option<PlayerId>,
+    /// Whether the last attempt to show the state has failed at the view that all players share.
+    pub(crate) has_failed_shared_view: bool,
     pub(crate) blame: Blame,
     pub(crate) writes: HookWrites,
 }
@@ -92,6 +94,7 @@ impl RoomContext {
             orders_steps_by_id: false,
             acting_player: None,
             state_sent_to: None,
+            has_failed_shared_view: false,
             blame: Blame::default(),
             writes: HookWrites::default(),
         }

@@ -14,6 +14,10 @@ pub(crate) struct GameRelease {
     /// Whether `restore` may set `deferred`. Cleared when no newer server has taken the room.
     pub(crate) may_defer: bool,
     pub(crate) carried: Option<Box<CarriedFields>>,
+    /// The state of the snapshot, while the room is being restored from a newer copy.
+    pub(crate) behind_copy: Option<Arc<str>>,
+    /// Set by a `restore` hook whose state version can read neither the copy nor that snapshot.
+    pub(crate) must_store_copy: bool,
 }
 
 /// A saved state with fields that only a newer release knows.

@@ -13,6 +13,7 @@ mod crowds;
 mod disposal;
 mod draining;
 mod event_order;
+mod failing_views;
 mod faults;
 mod first_day;
 mod fixtures;

@@ -6,6 +6,8 @@ mod dev;
 mod fixture;
 mod hooks;
 mod loading;
+mod loops;
 mod memory;
 mod releases;
 mod sequences;
+mod views;

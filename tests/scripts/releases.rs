@@ -9,7 +9,7 @@ use std::{
 use nix::sys::signal::Signal;
 use roomraft::client::JoinOptions;
 use serde_json::{Value, json};
-use test_support::{process::Cluster, redis::RedisServer, wait::until};
+use test_support::{process::Cluster, redis::RedisServer, standby::standby_bytes, wait::until};
 
 use crate::fixture::{Guest, PROBE, game, in_memory, logged, new_room, nodes, operate, owner, write_script};
 
@@ -82,6 +82,58 @@ async fn neither_an_older_script_nor_a_failing_one_damages_a_room() {
     }
     update(&mut cluster, 0, &with_bonus(UPGRADE), ",named=true,state_version=2", 4).await;
     assert_eq!(run(&cluster, "[state.gold, state.upgrades, 'bonus' in state]").await, json!([2, [1], false]));
+}
+
+/// Starts three nodes and a match on the first, which has this state version. The second has version 1 in the newest
+/// file, and the third is only the first one's standby.
+async fn beside_a_stale_script(version: u32) -> (Cluster, Guest) {
+    let mut cluster = nodes(3, PROBE, ",snapshot_interval_ms=0", &[]);
+    cluster.nodes[0]
+        .set_variable("ROOMRAFT_ROOM", &format!("game=game.js,snapshot_interval_ms=0,state_version={version}"));
+    cluster.nodes[1].set_variable("ROOMRAFT_GAME_RELEASE", "99999999999");
+    cluster.nodes[2].set_variable("ROOMRAFT_ROOM", "relay=relay");
+    cluster.start().await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    ada.run("state.moves = 1; room.save()").await;
+    move_to_first(&cluster, &ada).await;
+    (cluster, ada)
+}
+
+async fn move_to_first(cluster: &Cluster, guest: &Guest) {
+    if owner(cluster, &guest.seat.room_id).await != 0 {
+        let moved = operate(cluster, &["move", guest.seat.room_id.as_str(), &cluster.nodes[0].server_id]);
+        assert_eq!(moved.code, Some(0), "{}", moved.stderr);
+    }
+}
+
+async fn kill_after_a_copied_move(cluster: &mut Cluster, guest: &Guest) {
+    guest.run("state.moves++; state.drawing = 'x'.repeat(50000); 0").await;
+    until("a copy", async || match standby_bytes(&cluster.nodes[2]).await? {
+        50_000.. => Ok(()),
+        bytes => Err(bytes.to_string()),
+    })
+    .await;
+    cluster.nodes[0].kill();
+}
+
+#[tokio::test]
+async fn a_stale_script_keeps_the_copy_that_it_cannot_read() {
+    let (mut cluster, ada) = beside_a_stale_script(2).await;
+    ada.run("room.save()").await;
+    kill_after_a_copied_move(&mut cluster, &ada).await;
+    logged(&cluster.nodes[1], "it is kept, parked").await;
+    cluster.start().await;
+    operate(&cluster, &["retry", "--all"]);
+    assert_eq!(ada.run("state.moves").await, 2);
+}
+
+#[tokio::test]
+async fn a_rollback_finds_the_snapshot_that_it_can_read() {
+    let (mut cluster, ada) = beside_a_stale_script(1).await;
+    update(&mut cluster, 0, PROBE, ",snapshot_interval_ms=0,state_version=2", 0).await;
+    move_to_first(&cluster, &ada).await;
+    kill_after_a_copied_move(&mut cluster, &ada).await;
+    assert_eq!(ada.run("state.moves").await, 1);
 }
 
 #[tokio::test]

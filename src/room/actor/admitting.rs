@@ -26,6 +26,11 @@ use crate::{
 impl RoomActor {
     /// Lets a player or spectator enter, after the check if the room has one.
     pub(super) async fn admit(&mut self, join: PlayerJoin, way: Way) {
+        if let Some(refusal) = self.refusal_for_view(&join.entry, way) {
+            self.free(join.entry.seat_id);
+            let _ = join.entry.reply.send(Err(refusal));
+            return;
+        }
         let check = match self.create_check(&join, way) {
             Ok(Some(check)) => check,
             Ok(None) => return self.enter(join, way, Value::Null).await,

@@ -1,6 +1,10 @@
 //! Starts a room: creates it, or restores it from its snapshot.
 
-use std::{pin::pin, sync::atomic::Ordering, time::Duration};
+use std::{
+    pin::pin,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use serde_json::Value;
@@ -16,7 +20,7 @@ use crate::{
     room::{
         RoomError,
         core::{Ended, RoomCore},
-        shared::restore_queue::Turn,
+        shared::restore_queue::{Turn, bytes_for},
     },
     util::crash_point::crash_point,
 };
@@ -166,9 +170,11 @@ impl RoomActor {
                 let may_use_copy = is_first_attempt && may_have_lost_changes && former_owner.is_none();
                 let copy = if may_use_copy { self.fetch_copy(&snapshot).await } else { None };
                 let _turn = self.wait_for_turn(copy.as_ref().map_or(snapshot.content.bytes(), Bytes::len)).await?;
-                let (content, logins) =
-                    copy.and_then(|copy| self.accept_copy(&copy)).unwrap_or((snapshot.content, logins));
+                let copy = copy.and_then(|copy| self.accept_copy(&copy));
+                self.context.release.behind_copy = copy.is_some().then(|| Arc::clone(&snapshot.content.state));
+                let (content, logins) = copy.unwrap_or((snapshot.content, logins));
                 self.expect_players(&content, &logins)?;
+                self.expect_view_after_restore();
                 // A locked room does not wait for a first player, since nobody could join it.
                 self.keep_while_empty(keeps_empty && !self.core().was_joined() && !self.core().is_locked());
                 if may_have_lost_changes {
@@ -176,7 +182,12 @@ impl RoomActor {
                 }
                 self.context.blame.history = self.shared.restarts.history(&self.core().room_id);
                 self.context.is_after_panic = self.shared.restarts.take_admission(&self.core().room_id);
-                self.restore(&content.state).await
+                let restored = self.restore(&content.state).await;
+                self.context.release.behind_copy = None;
+                if self.context.release.must_store_copy && matches!(restored, Err(Ended::Failed(_) | Ended::Parked)) {
+                    Box::pin(self.store_unreadable_copy(&content.state)).await;
+                }
+                restored
             }
         }
     }
@@ -187,7 +198,8 @@ impl RoomActor {
         if self.transfer.former_owner.is_some() {
             core.awaited.notify_one();
         }
-        Ok(self.shared.restore_queue.turn(bytes, until_awaited(core)).await)
+        let load_time = self.script.as_ref().map(|script| script.of_type.load_time).unwrap_or_default();
+        Ok(self.shared.restore_queue.turn(bytes + bytes_for(load_time), until_awaited(core)).await)
     }
 
     /// Restores the room here, unless a server of a newer release takes it.
@@ -215,7 +227,7 @@ impl RoomActor {
     }
 
     async fn load(&mut self) -> Result<(RawSnapshot, SavedLogins), Ended> {
-        let adapter = std::sync::Arc::clone(&self.shared.adapter);
+        let adapter = Arc::clone(&self.shared.adapter);
         let room_id = self.core().room_id.clone();
         match retry_for(BEGIN_LIMIT, || adapter.load_raw(&room_id)).await {
             Ok(Some(snapshot)) => Ok(snapshot),
@@ -280,7 +292,7 @@ impl RoomActor {
     }
 
     fn mark_live(&self, update: RoomUpdate) -> impl Future<Output = Result<(), Ended>> + use<> {
-        let adapter = std::sync::Arc::clone(&self.shared.adapter);
+        let adapter = Arc::clone(&self.shared.adapter);
         let room = self.core().room_epoch();
         let mut stop = self.receivers.stop.clone();
         async move {

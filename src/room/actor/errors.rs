@@ -25,7 +25,10 @@ impl RoomActor {
     async fn handle_error(&mut self, error: RoomError) {
         if error.is_fatal() {
             self.context.saves.end();
-            self.report_panic(&error);
+            // The report has the room's state.
+            if let Some(_permit) = self.wait_for_permit("save").await {
+                self.report_panic(&error);
+            }
         }
         let handled = self.run_hook(Hook::Error(&error)).await.unwrap_or(Ok(()));
         let fatal = [Some(&error), handled.as_ref().err()].into_iter().flatten().find(|error| error.is_fatal());

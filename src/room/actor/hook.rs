@@ -39,12 +39,38 @@ pub(super) enum Hook<'a> {
     Dispose,
 }
 
+impl Hook<'_> {
+    /// Returns the hook's name in the log, in metrics and for the watchdog.
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Create(_) => "on_create",
+            Self::Restore(_) => "restore",
+            Self::Join(_) => "on_join",
+            Self::Disconnected(_) => "on_player_disconnected",
+            Self::Reconnected(_) => "on_player_reconnected",
+            Self::Leave(..) => "on_leave",
+            Self::Message(..) => "on_message",
+            Self::RemoteMessage(..) => "on_remote_message",
+            Self::Tick(_) => "on_tick",
+            Self::Timer(..) => "on_timer",
+            Self::WorkDone(_) => "on_work_done",
+            Self::Error(_) => "on_error",
+            Self::Dispose => "on_dispose",
+        }
+    }
+}
+
 impl RoomActor {
-    /// Waits for a valid lease, then runs a hook with the gate closed. Returns `None` if this server loses the room
-    /// while waiting; the room then ends after the current [`Item`](super::Item). Also returns `None` if the room
-    /// has no state for the hook.
+    /// Waits for a permit and a valid lease, then runs a hook with the gate closed. Returns `None` if this server loses
+    /// the room while waiting; the room then ends after the current [`Item`](super::Item). Also returns `None` if the
+    /// room has no state for the hook.
     pub(super) async fn run_hook(&mut self, hook: Hook<'_>) -> Option<Result<(), RoomError>> {
-        if !self.has_state_for(&hook) || !self.is_still_owner().await {
+        if !self.has_state_for(&hook) {
+            return None;
+        }
+        let name = hook.name();
+        let _permit = self.wait_for_permit(name).await?;
+        if !self.is_still_owner().await {
             return None;
         }
         self.gate.close();
@@ -61,22 +87,20 @@ impl RoomActor {
         self.context.writes.begin_hook(matches!(hook, Hook::Error(_)));
         let room = &mut self.room;
         let ctx = &mut self.context;
-        let (name, running) = match hook {
-            Hook::Create(options) => ("on_create", room.on_create(ctx, options)),
-            Hook::Restore(state) => ("restore", room.roomraft_restore_text(Sealed, ctx, state)),
-            Hook::Join(player) => ("on_join", room.on_join(ctx, player)),
-            Hook::Disconnected(player) => ("on_player_disconnected", room.on_player_disconnected(ctx, player)),
-            Hook::Reconnected(player) => ("on_player_reconnected", room.on_player_reconnected(ctx, player)),
-            Hook::Leave(player, reason) => ("on_leave", room.on_leave(ctx, player, reason)),
-            Hook::Message(player, kind, data) => ("on_message", room.on_message(ctx, player, kind, data)),
-            Hook::RemoteMessage(kind, data, from) => {
-                ("on_remote_message", room.on_remote_message(ctx, kind, data, from))
-            }
-            Hook::Tick(dt) => ("on_tick", room.on_tick(ctx, dt)),
-            Hook::Timer(name, data) => ("on_timer", async move { room.fire_timer(ctx, name, data) }.boxed()),
-            Hook::WorkDone(outcome) => ("on_work_done", async move { room.on_work_done(ctx, outcome) }.boxed()),
-            Hook::Error(error) => ("on_error", async move { room.on_error(ctx, error).await }.map(Ok).boxed()),
-            Hook::Dispose => ("on_dispose", room.on_dispose(ctx)),
+        let running = match hook {
+            Hook::Create(options) => room.on_create(ctx, options),
+            Hook::Restore(state) => room.roomraft_restore_text(Sealed, ctx, state),
+            Hook::Join(player) => room.on_join(ctx, player),
+            Hook::Disconnected(player) => room.on_player_disconnected(ctx, player),
+            Hook::Reconnected(player) => room.on_player_reconnected(ctx, player),
+            Hook::Leave(player, reason) => room.on_leave(ctx, player, reason),
+            Hook::Message(player, kind, data) => room.on_message(ctx, player, kind, data),
+            Hook::RemoteMessage(kind, data, from) => room.on_remote_message(ctx, kind, data, from),
+            Hook::Tick(dt) => room.on_tick(ctx, dt),
+            Hook::Timer(name, data) => async move { room.fire_timer(ctx, name, data) }.boxed(),
+            Hook::WorkDone(outcome) => async move { room.on_work_done(ctx, outcome) }.boxed(),
+            Hook::Error(error) => async move { room.on_error(ctx, error).await }.map(Ok).boxed(),
+            Hook::Dispose => room.on_dispose(ctx),
         };
         let outcome = guard(HookOf(self.handle.room_type(), name), limit, running).await;
         self.context.blame.hook_ended(name, &outcome);

@@ -1,6 +1,7 @@
 //! Handles joins and reconnects in the room's task.
 
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::{
     Hook, KeepEmpty, PlayerJoin, RoomActor, SeatEntry,
@@ -33,6 +34,7 @@ impl RoomActor {
         player.set_admission(None);
         match outcome {
             Ok(()) => {
+                self.view_health.joined(Instant::now());
                 if self.context.saves.is_small() {
                     self.timers.save_soon();
                 }

@@ -26,6 +26,7 @@ mod disposal;
 mod ended_room;
 mod ending;
 mod errors;
+mod failing_view;
 mod game_timers;
 mod gate;
 mod guard;
@@ -41,6 +42,7 @@ mod move_out;
 mod paced_write;
 mod panic_report;
 mod pass_on;
+mod permits;
 mod record;
 mod recovery;
 mod requests;
@@ -55,6 +57,7 @@ mod spectators;
 mod ticks;
 mod timers;
 mod unused;
+mod view_health;
 
 use std::{
     any::Any,
@@ -85,10 +88,12 @@ use hook::Hook;
 use lease::{wait_for, wait_for_abandon, wait_for_stop};
 pub(crate) use mailbox::{Mailbox, WeakMailbox};
 pub(crate) use move_in::{FormerOwner, leave_to_others, park_failed};
+use permits::Scripted;
 use record::Record;
 use running_work::{RunningWork, WorkOutput};
 use saving::Purpose;
 use timers::{Timer, Timers};
+use view_health::ViewHealth;
 
 use super::{
     RoomContext, RoomError, RoomHandle, RoomHooks, SaveConfig, Way,
@@ -103,6 +108,7 @@ use super::{
 };
 use crate::{
     adapter::RunOrigin,
+    health::ProblemGuard,
     model::{PlayerId, SeatId},
     protocol::{RoomMessage, message::REQUEST},
     room::effect::{Effect, Problem},
@@ -133,6 +139,9 @@ pub(crate) struct RoomActor {
     work: Background,
     receipts: Receipts,
     saving: SaveConfig,
+    script: Option<Scripted>,
+    view_health: ViewHealth,
+    view_problem: Option<ProblemGuard>,
     /// Whether `on_create` or `restore` has succeeded. Until then, `room` is only what its factory has returned.
     has_state: bool,
     ending: Option<Ended>,
@@ -218,6 +227,9 @@ impl RoomActor {
             transfer: Transfer::default(),
             work: Background::new(RunningWork::new(watched, Arc::clone(&shared))),
             receipts: Receipts::default(),
+            script: shared.script_types.get(handle.room_type()).map(Scripted::new),
+            view_health: ViewHealth::default(),
+            view_problem: None,
             has_state: false,
             ending: None,
             saving,
@@ -376,6 +388,7 @@ impl RoomActor {
             wake_another_worker();
         }
         self.gate.ticked();
+        self.view_health.ticked();
         self.call_hook(Hook::Tick(tick.dt.as_secs_f32())).await;
         let took = self.timers.ticks.end(Instant::now());
         self.core().stats.lock().tick_ms = Some(took.as_secs_f64() * 1000.0);

@@ -92,6 +92,14 @@ impl RoomActor {
             || (state.needs_newer_code && self.context.save_state(Some(state.saved.to_string())).await.is_ok())
     }
 
+    /// Makes the copy the room's snapshot, for the next owner. The standby has deleted it, and this release can read
+    /// neither of the two.
+    pub(super) async fn store_unreadable_copy(&mut self, state: &str) {
+        if let Err(error) = self.context.save_state(Some(state.to_owned())).await {
+            log_limited!(warn, room = %self.core().room_id, %error, "a copy that this release cannot read was not saved");
+        }
+    }
+
     /// Offers the stored snapshot to `target`. Returns `Ok` if this server still owns the room.
     async fn offer_unstarted(&mut self, own: &ServerEpoch, target: &ServerId) -> Result<(), Ended> {
         let deadline = Instant::now() + OFFER_MAX;

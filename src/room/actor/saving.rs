@@ -50,10 +50,16 @@ pub(super) enum Purpose {
 
 impl RoomActor {
     pub(super) async fn perform(&mut self, steps: Vec<Step>) {
+        // Kept for the later steps, since the report of a panic in `save` needs it too.
+        let mut permit;
         let mut steps = VecDeque::from(steps);
         while let Some(step) = steps.pop_front() {
             match step {
                 Step::Take(reason) => {
+                    permit = self.wait_for_permit_and_lease("save").await;
+                    if permit.is_none() {
+                        return;
+                    }
                     let snapshot = self.take_snapshot(Risk::Answer);
                     let next = self.context.saves.taken(reason, snapshot, Instant::now());
                     if next.iter().all(|step| matches!(step, Step::Release | Step::Report(Ok(())))) {
@@ -187,7 +193,9 @@ impl RoomActor {
 
     /// Writes a snapshot and waits until the backend has stored it.
     pub(super) async fn save_now(&mut self, purpose: Purpose) -> Result<u64, RoomError> {
+        let permit = self.wait_for_permit("save").await.ok_or(RoomError::Ended)?;
         let snapshot = self.take_snapshot(if purpose == Purpose::Handover { Risk::Nothing } else { Risk::Answer });
+        drop(permit);
         // The pace is that of Raft's log. A stalled Redis shard would keep the turns from the others.
         let paced_by = (purpose == Purpose::Stop && !self.shared.adapter.is_remote()).then_some(&*self.shared);
         let version = self.context.save_snapshot(snapshot, paced_by).await?;

@@ -37,6 +37,12 @@ impl DistributedRoomManager {
         }
     }
 
+    /// Marks a type as one whose rooms each load a script, which takes `load_time`.
+    #[cfg(feature = "cli")]
+    pub(crate) fn set_script_type(&self, room_type: RoomType, load_time: std::time::Duration) {
+        self.parts.local.shared.script_types.insert(room_type, load_time);
+    }
+
     /// In a new room of these types, the option `maxPlayers` lowers the number of seats.
     #[cfg(feature = "cli")]
     pub(crate) fn let_creators_choose_seats(&self, room_types: std::collections::BTreeSet<RoomType>) {

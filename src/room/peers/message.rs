@@ -109,6 +109,9 @@ pub(crate) enum ExportStep {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct HealthReport {
     pub(crate) findings: Vec<HealthFinding>,
+    /// Apart, because a server that does not know this kind would fail `status --check`, and stall a rollback.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) failing_views: Vec<HealthFinding>,
     pub(crate) valid_ms: u64,
 }
 

@@ -11,6 +11,7 @@ pub(super) mod lost_rooms;
 mod outages;
 pub(super) mod restore_queue;
 pub(super) mod rollout;
+pub(super) mod script_types;
 pub(super) mod seat_releases;
 pub(super) mod seated;
 pub(super) mod shared_values;
@@ -70,6 +71,7 @@ pub(crate) struct Shared {
     pub(crate) turns: Turns,
     pub(crate) last_saves: LastSaves,
     pub(crate) restore_queue: RestoreQueue,
+    pub(crate) script_types: script_types::ScriptTypes,
     pub(crate) restarts: Restarts,
     pub(crate) lost_rooms: lost_rooms::LostRooms,
     pub(crate) panic_reports: PanicReports,

@@ -22,14 +22,20 @@ use tokio::{
 
 use crate::util::task::spawn;
 
-/// The state that each thread restores between two looks at its sockets: about 10 ms of work.
+/// The state that each thread restores between two looks at its sockets, and about how long that takes.
 const TURN_BYTES: u32 = 512 * 1024;
+const TURN_TIME: Duration = Duration::from_millis(10);
 /// Minimum size charged for a room.
 const ROOM_BYTES_MIN: usize = 1024;
 /// A restore that takes longer goes on, but no longer keeps others waiting.
 const TURN_MAX: Duration = Duration::from_millis(20);
 /// How long restored rooms wait for others, so that one commit marks them all as live.
 const BATCH_TIME: Duration = Duration::from_millis(50);
+
+/// Returns the size of a state whose restore takes this long.
+pub(crate) fn bytes_for(work: Duration) -> usize {
+    usize::try_from(work.min(TURN_TIME).as_micros() * u128::from(TURN_BYTES) / TURN_TIME.as_micros()).unwrap_or(0)
+}
 
 #[derive(Debug)]
 pub(crate) struct RestoreQueue {
@@ -85,5 +91,25 @@ impl RestoreQueue {
         let mut end = self.batch_end.lock();
         end.take_if(|end| *end <= now);
         *end.get_or_insert(now + BATCH_TIME)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::{FutureExt, future::pending};
+
+    use super::*;
+
+    /// Counts the restores that one thread begins before it looks at its sockets.
+    fn restores_in_a_turn(load_time: Duration) -> usize {
+        let queue = RestoreQueue::default();
+        let turn = || tokio::task::unconstrained(queue.turn(2048 + bytes_for(load_time), pending())).now_or_never();
+        std::iter::from_fn(turn).count()
+    }
+
+    #[tokio::test]
+    async fn time_to_load_a_script_shortens_a_turn() {
+        let counts = [0, 100, 1_000, 30_000].map(|micros| restores_in_a_turn(Duration::from_micros(micros)));
+        assert_eq!(counts, [256, 71, 9, 2]);
     }
 }

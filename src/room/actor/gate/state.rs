@@ -25,6 +25,7 @@ impl RoomActor {
             // Send no patch while a save is pending. This function runs again when the save completes.
             return self.gate.outbox.set_awaiting_state(true);
         }
+        let Some(_permit) = self.wait_for_permit_and_lease("view").await else { return };
         let now = Instant::now();
         if !self.gate.has_had_player && self.core().player_count() > 0 {
             // A room shows its state when it starts, just before the player who has created or woken it enters.
@@ -98,9 +99,13 @@ impl RoomActor {
     }
 
     async fn show_now(&mut self) {
+        let Some(_permit) = self.wait_for_permit_and_lease("view").await else { return };
         let anew = std::mem::take(&mut self.gate.needs_full_state);
         let shown =
             guard_call(HookOf(self.handle.room_type(), "view"), || self.room.show_state(&mut self.context, anew));
+        if let Ok(shown) = &shown {
+            self.note_view(shown);
+        }
         self.release_events();
         self.check_once(Problem::View, shown.and_then(|shown| shown)).await;
     }

@@ -27,7 +27,7 @@ use tokio::{
 use self::{own_time::ThreadStat, slow_hooks::SlowHooks};
 use crate::{
     health::Health,
-    model::RoomId,
+    model::{RoomId, RoomType},
     room::{
         core::RoomCore,
         output::write_batch::{self, Batch},
@@ -107,6 +107,11 @@ impl WatchedRoom {
     fn is_multi_threaded(&self) -> bool {
         self.runtime.runtime_flavor() == RuntimeFlavor::MultiThread
     }
+}
+
+/// Whether the next call of a hook would get a thread of its own.
+pub(in crate::room) fn is_slow(room_type: &RoomType, hook: &str) -> bool {
+    SlowHooks::of(room_type).is_marked(hook)
 }
 
 /// Runs one call or poll of a hook under the hook's name.

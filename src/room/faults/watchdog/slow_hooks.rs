@@ -24,6 +24,10 @@ impl SlowHooks {
         self.remaining(hook).store(ISOLATED_CALLS, Ordering::Relaxed);
     }
 
+    pub(super) fn is_marked(&self, hook: &str) -> bool {
+        self.remaining(hook).load(Ordering::Relaxed) > 0
+    }
+
     /// Whether the next call of the hook must be isolated. Counts that call.
     pub(super) fn take_isolation(&self, hook: &str) -> bool {
         self.remaining(hook).fetch_update(Ordering::Relaxed, Ordering::Relaxed, |calls| calls.checked_sub(1)).is_ok()

@@ -43,7 +43,8 @@ impl HealthReports {
 
     pub(super) fn current(&self) -> Vec<HealthFinding> {
         let reports = self.0.lock();
-        reports.values().filter(|received| is_valid(received)).flat_map(|(_, report)| report.findings.clone()).collect()
+        let valid = reports.values().filter(|received| is_valid(received));
+        valid.flat_map(|(_, report)| report.findings.iter().chain(&report.failing_views)).cloned().collect()
     }
 }
 
@@ -56,8 +57,10 @@ pub(crate) async fn publish_problems(local: Arc<LocalServer>) {
     let mut was_degraded = false;
     loop {
         let period = local.adapter.comparison_interval().max(PERIOD);
-        let report = HealthReport { findings: own(&local), valid_ms: millis(2 * period + MARGIN) };
-        let has_problems = !report.findings.is_empty();
+        let own = own(&local);
+        let has_problems = !own.is_empty();
+        let (failing_views, findings) = own.into_iter().partition(|finding| finding.kind == ProblemKind::FailingView);
+        let report = HealthReport { findings, failing_views, valid_ms: millis(2 * period + MARGIN) };
         // When a large cluster loses its leader, all servers have a problem. They must not all connect to each other.
         let is_cut_off = local.adapter.is_batched() && !local.shared.lease.may_act();
         if (has_problems || was_degraded)

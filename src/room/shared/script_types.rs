@@ -1,0 +1,39 @@
+//! What a server must know about the room types that run a script, to share its threads with other types.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use parking_lot::RwLock;
+use tokio::{runtime::Handle, sync::Semaphore};
+
+use crate::model::RoomType;
+
+/// How many slow calls of one type may run at once, for each worker thread.
+const SLOW_CALLS_PER_WORKER: usize = 4;
+
+#[derive(Debug, Default)]
+pub(crate) struct ScriptTypes(RwLock<BTreeMap<RoomType, Arc<ScriptType>>>);
+
+#[derive(Debug)]
+pub(crate) struct ScriptType {
+    /// How long each room takes to load the script.
+    pub(crate) load_time: Duration,
+    /// Each slow hook has a thread of its own, so hundreds of endless loops would take the cores from the workers. Hooks
+    /// in Rust need no permit, since they may block without computing.
+    pub(crate) slow_hooks: Arc<Semaphore>,
+    /// The same for `check_create`, which always has a thread of its own.
+    pub(crate) creation_checks: Arc<Semaphore>,
+}
+
+impl ScriptTypes {
+    /// Call this on the rooms' runtime.
+    #[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only a node runs scripts"))]
+    pub(crate) fn insert(&self, room_type: RoomType, load_time: Duration) {
+        let permits = || Arc::new(Semaphore::new(SLOW_CALLS_PER_WORKER * Handle::current().metrics().num_workers()));
+        let script = ScriptType { load_time, slow_hooks: permits(), creation_checks: permits() };
+        self.0.write().insert(room_type, Arc::new(script));
+    }
+
+    pub(crate) fn get(&self, room_type: &RoomType) -> Option<Arc<ScriptType>> {
+        self.0.read().get(&room_type.defined()).cloned()
+    }
+}
