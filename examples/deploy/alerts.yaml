@@ -48,7 +48,7 @@ groups:
           action: "roomraft status has the rooms and the reason. After a bad release: take it back, then roomraft retry --all"
       - alert: RoomraftDegraded
         # Every node reports the problems of the whole cluster.
-        expr: max by (kind) (roomraft_problems{kind!~"failed_room|filling_store|small_disk|faulty_storage|failing_service|lost_data|lost_rooms|unsafe_redis|waiting_server|refused_peer|short_timeouts|no_standby|no_witnesses|expiring_certificate"}) > 0
+        expr: max by (kind) (roomraft_problems{kind!~"failed_room|filling_store|small_disk|faulty_storage|failing_service|failing_view|lost_data|lost_rooms|unsafe_redis|waiting_server|refused_peer|short_timeouts|no_standby|no_witnesses|expiring_certificate"}) > 0
         for: 1m
         labels: { severity: page }
         annotations:
@@ -75,6 +75,13 @@ groups:
         annotations:
           summary: "Requests to a service of the game wait, are refused, or have failed for good"
           action: "roomraft status names the service. roomraft backlog SERVICE shows the errors"
+      - alert: RoomraftFailingView
+        expr: max(roomraft_problems{kind="failing_view"}) > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "The players of {{ $value }} rooms see a frozen game: the view has failed since a restore"
+          action: "roomraft status names the rooms and the error. After a bad release: take it back"
       - alert: RoomraftLostData
         expr: max(roomraft_problems{kind="lost_data"}) > 0
         labels: { severity: page }
@@ -118,6 +125,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the game's code has panicked; the rooms went back to their last snapshots"
           action: "The log has the message and the type of the room. After the fourth time in ten minutes a room is closed"
+      - alert: RoomraftScriptExceptions
+        # Nobody gets an error from these hooks, so no player reports one.
+        expr: sum by (room_type, hook) (increase(roomraft_script_exceptions_total{hook=~"view|viewFor|onTick|onTimer"}[10m])) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.hook }} of the script {{ $labels.room_type }} throws"
+          action: "The log has the room, the error and its stack"
+      - alert: RoomraftScriptMemory
+        # Half of the memory limit in kubernetes.yaml. Adapt it to your machines.
+        expr: sum by (instance) (roomraft_script_memory_bytes) > 1024 * 1024 * 1024
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: the scripts of its rooms hold {{ $value | humanize1024 }}B"
+          action: "The operators' page names the room type. Look for a module variable that grows, or lower --capacity"
       - alert: RoomraftRegistrationLost
         expr: increase(roomraft_registrations_lost_total[10m]) > 0
         labels: { severity: ticket }

@@ -110,7 +110,8 @@ async fn generate_metrics(cluster: &Cluster) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs prometheus"]
 async fn prometheus_evaluates_every_alert_and_panel() {
-    let arguments = ["--snapshot-interval-ms", "100", "--room", "arena=relay,max_players=1000", "--fast-failover"];
+    let rooms = concat!("arena=relay,max_players=1000;probe=", env!("CARGO_MANIFEST_DIR"), "/tests/scripts/probe.js");
+    let arguments = ["--snapshot-interval-ms", "100", "--room", rooms, "--fast-failover"];
     let mut cluster = Cluster::started(3, &arguments).await;
     let prometheus = Prometheus::watching(&cluster);
     let dashboard = fs::read(format!("{FILES}/dashboard.json")).expect("the example");
@@ -144,6 +145,7 @@ async fn prometheus_evaluates_every_alert_and_panel() {
     assert!(alerts.iter().all(|alert| alert["health"] == "ok"), "{alerts:?}");
 
     let alerts = ["RoomraftNoSpareNode", "RoomraftNodeDown"];
+    let script_alert = ["RoomraftScriptExceptions"];
     let until_active = async |alerts: &[&str], active: bool| {
         for alert in alerts {
             until(&format!("{alert} to say {active}"), || async {
@@ -153,6 +155,11 @@ async fn prometheus_evaluates_every_alert_and_panel() {
             .await;
         }
     };
+    until_active(&script_alert, false).await;
+    let (mut player, _) = Player::join(&cluster.nodes[0].gateway, "probe").await.expect("a seat");
+    player.say("run", json!("state.on.onTimer = 'missing()'; room.setTimer('soon', 0)")).await.expect("sent");
+    until_active(&script_alert, true).await;
+
     until_active(&alerts, false).await;
     cluster.nodes[2].kill();
     until_active(&alerts, true).await;

@@ -3,9 +3,9 @@
 use nix::sys::signal::Signal;
 use roomraft::client::Event;
 use serde_json::{Value, json};
-use test_support::web_backend::post;
+use test_support::{manual::snippet, web_backend::post};
 
-use crate::fixture::{Guest, PROBE, TOKEN, in_memory, logged, new_room};
+use crate::fixture::{Guest, PROBE, TOKEN, in_memory, logged, metric, new_room};
 
 #[tokio::test]
 async fn an_exception_undoes_nothing_and_tells_the_sender_nothing() {
@@ -42,6 +42,61 @@ async fn an_exception_undoes_nothing_and_tells_the_sender_nothing() {
 }
 
 #[tokio::test]
+async fn exceptions_are_counted_by_hook_and_refusals_are_not() {
+    let cluster = in_memory(PROBE, "").await;
+    let count = async |hook: &str| {
+        metric(cluster.any(), &format!(r#"roomraft_script_exceptions_total{{room_type="game",hook="{hook}"}}"#)).await
+    };
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    ada.error_of("room.refuse('no')").await;
+    ada.ask("invented", Value::Null).await.expect_err("no such input");
+    ada.run("state.on.onTimer = `room.refuse('late')`; room.setTimer('soon', 0)").await;
+    logged(cluster.any(), "onTimer has refused").await;
+    assert_eq!([count("inputs").await, count("onTimer").await, count("view").await], [Some(0); 3]);
+
+    ada.ask("Run", json!("missing()")).await.expect_err("an exception");
+    ada.run("state.on.onTimer = 'missing()'; room.setTimer('soon', 0)").await;
+    logged(cluster.any(), "onTimer has failed").await;
+    assert_eq!([count("inputs").await, count("onTimer").await, count("view").await], [Some(1), Some(1), Some(0)]);
+    let metrics = cluster.any().http("/metrics").await.expect("the metrics").to_string();
+    assert!(!metrics.contains("invented") && !metrics.contains("Run"));
+}
+
+#[tokio::test]
+async fn a_value_that_cannot_be_saved_gets_only_its_sender_refused() {
+    let cluster = in_memory(PROBE, ",snapshot_interval_ms=0").await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    let bob = Guest::join(&cluster, "bob", ada.room()).await;
+    let saved_move = "room.save(); ++state.moves";
+    let chat = "state.at = new Date(); 0";
+    bob.run("state.moves = 0; room.save()").await;
+    // Nothing looks at a healthy room's state, so the first fault shows at the next save, which Bob's client repeats.
+    ada.run(chat).await;
+    assert_eq!(bob.run(saved_move).await, 1);
+    for moves in 2..=3 {
+        assert_eq!(ada.run("state.at = Date.now(); 0").await, 0);
+        ada.error_of(chat).await;
+        assert_eq!(bob.run(saved_move).await, moves);
+    }
+    assert!(ada.error_of(chat).await.contains("refused for ten minutes"));
+    logged(cluster.any(), "inputs.run has failed: state.at is a Date").await;
+}
+
+#[tokio::test]
+async fn the_manuals_protections_keep_a_match_from_a_slow_word_filter() {
+    let filter = "const filterWords = (text) => { while (text.length > 100); return text };";
+    let script = filter.to_owned() + &snippet("src/guide/scripts.md", "Exceeding a limit", "js");
+    let cluster = in_memory(&script, ",snapshot_interval_ms=0").await;
+    let mut ada = Guest::join(&cluster, "ada", new_room()).await;
+    ada.ask("move", Value::Null).await.expect("a move");
+    assert!(ada.ask("chat", json!("la ".repeat(200))).await.is_err_and(|error| error.contains("too long")));
+    ada.client.send("chat", json!("la ".repeat(40))).await.expect("sent");
+    ada.until(|event| *event == Event::RolledBack).await;
+    ada.ask("move", Value::Null).await.expect("a move");
+    ada.sees(&json!({ "moves": 2 })).await;
+}
+
+#[tokio::test]
 async fn an_exception_refuses_a_join_and_removes_a_new_room() {
     let cluster = in_memory(PROBE, "").await;
     let failed = Guest::try_join(&cluster, "ada", new_room().options(json!({ "code": "null.secret" }))).await;
@@ -65,11 +120,13 @@ async fn an_exceeded_limit_takes_only_its_room_back_to_its_snapshot() {
         ("const list = Array.from(Array(2e4).keys()); for (;;) try { list.sort() } catch {}", "more than 1 s"),
         ("/(a+)+b/.test('a'.repeat(99))", "more than 1 s"),
         ("for (const all = [];;) all.push(new ArrayBuffer(1 << 20))", "used up its memory"),
-        ("for (let all = [new ArrayBuffer(31 << 20)];;) all = { all }", "used up its memory"),
+        ("for (let all = [new ArrayBuffer(62 << 20)];;) all = { all }", "used up its memory"),
         (
             "const text = 'x'.repeat(1 << 20); for (let n = 0; n < 40; n++) try { room.kick('x', text) } catch {}",
             "32 MiB",
         ),
+        ("for (const all = [new ArrayBuffer(62 << 20)];;) all.push(Math.abs.bind(all))", "used up its memory"),
+        ("try { new ArrayBuffer(70 << 20) } catch {}", "used up its memory"),
         ("void (async () => new ArrayBuffer(1e9))()", "used up its memory"),
         ("state.shown.seen = [new Map()]", "view.seen[0] is a Map"),
         ("state.hands[player.id] = new (class Hand {})()", "viewFor is a Hand"),
