@@ -39,7 +39,7 @@ module.exports = [
   { files: ["examples/database/*.js"], languageOptions: { sourceType: "commonjs", globals: globals.node } },
   {
     // These run in QuickJS.
-    files: ["src/script/**/*.js", "tests/scripts/**/*.js"],
+    files: ["src/script/**/*.js", "tests/{scripts,cluster}/**/*.js"],
     languageOptions: { ecmaVersion: 2023, globals: { console: false, structuredClone: false } },
   },
   {

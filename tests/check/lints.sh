@@ -20,7 +20,7 @@ check_types() { tsc --project "$1"; }
 
 quick_lint_eslint() {
   with npm eslint --config .config/eslint.config.cjs \
-    src/sdk/js src/script tests/{sdk,scripts} examples/{tag,shooter,database,typescript} \
+    src/sdk/js src/script tests/{sdk,scripts,cluster} examples/{tag,shooter,database,typescript} \
     bench/{packet_loss,rooms,state} bench/traffic/bun_relay.mjs &&
     with npm lint_page_script examples/coins.html
 }

@@ -214,7 +214,7 @@ async fn rooms_of_a_removed_member_fail_over_and_it_can_return() {
 async fn leader_of_an_older_release_removes_nobody() {
     let mut cluster = Cluster::new(3, &PATIENT);
     for node in &mut cluster.nodes {
-        node.program = Some(Release::BeforeLast.program());
+        node.program = Some(Release::Oldest.program());
     }
     cluster.start().await;
     add(&mut cluster, "n1").await;

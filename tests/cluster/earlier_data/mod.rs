@@ -29,6 +29,7 @@ use test_support::{
 use crate::relay::comes_back;
 
 const ARENA: [&str; 2] = ["--room", "arena=relay,max_players=4,reconnect_grace_ms=600000"];
+const QUIZ: [&str; 2] = ["--room", concat!("quiz=", env!("CARGO_MANIFEST_DIR"), "/tests/cluster/earlier_data/quiz.js")];
 const DIARY_KEY: &str = "F\u{fc}chse";
 
 #[test]
@@ -85,13 +86,17 @@ fn serve() {
 }
 
 async fn assert_whole(store: &Store, contents: &Contents) {
-    let mut cluster = store.cluster(&ARENA);
+    let mut cluster = store.cluster(&[ARENA, QUIZ].concat());
     cluster.start().await;
     for arena in &contents.arenas {
         assert_arena(cluster.any(), arena).await;
     }
+    if let Some(quiz) = &contents.quiz {
+        assert_quiz(cluster.any(), quiz).await;
+    }
     let rooms = cluster.any().rooms().await.expect("a list");
-    assert_eq!(rooms.iter().filter(|room| room["key"] != DIARY_KEY).count(), contents.arenas.len(), "{rooms:?}");
+    let recorded = contents.arenas.len() + usize::from(contents.quiz.is_some());
+    assert_eq!(rooms.iter().filter(|room| room["key"] != DIARY_KEY).count(), recorded, "{rooms:?}");
 
     let Some(diary) = &contents.diary else { return };
     stop(&mut cluster.nodes[0]).await;
@@ -120,9 +125,34 @@ async fn assert_arena(node: &Node, arena: &Arena) {
     }
 }
 
+async fn assert_quiz(node: &Node, quiz: &Quiz) {
+    for (player_id, session_token) in quiz.seats.iter().cloned() {
+        let place = Place { room_id: quiz.id.clone(), player_id, session_token };
+        let mut player = comes_back(&node.gateway, &place).await;
+        assert_eq!(ask(&mut player, 10, "describe").await, quiz.description);
+    }
+}
+
+/// Sends a request with this id, and returns its answer.
+async fn ask(player: &mut Player, id: u64, input: &str) -> Value {
+    player.say("$request", json!({ "id": id, "oldest": id, "type": input })).await.expect("a connection");
+    player.heard("$response").await.expect("an answer")["data"].take()
+}
+
+/// A room of `quiz.js`.
+#[derive(Serialize, Deserialize)]
+struct Quiz {
+    id: String,
+    /// Its answer to `describe`.
+    description: Value,
+    seats: Vec<(String, String)>,
+}
+
 #[derive(Serialize, Deserialize)]
 struct Contents {
     arenas: Vec<Arena>,
+    /// `None` if the release has no scripts.
+    quiz: Option<Quiz>,
     /// The id of a named room that sleeps after one visit, if the release has such rooms.
     diary: Option<String>,
 }

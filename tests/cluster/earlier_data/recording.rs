@@ -8,7 +8,7 @@ use std::{env, fs, path::PathBuf, process::Command};
 use serde_json::{Value, json};
 use test_support::{player::Player, process::Cluster, redis::RedisServer, snapshots::until_saved, wait::until};
 
-use super::{ARENA, Arena, Contents, Store, join, stop, until_diary_sleeps, visit_diary};
+use super::{ARENA, Arena, Contents, QUIZ, Quiz, Store, ask, join, stop, until_diary_sleeps, visit_diary};
 
 const TOKEN: &str = "a token of these tests alone";
 const SAVING: [&str; 6] = ["--snapshot-interval-ms", "100", "--snapshot-log-bytes", "65536", "--log-entries-kept", "0"];
@@ -54,19 +54,22 @@ fn binary() -> PathBuf {
 /// Fills a store, and writes `contents.json` beside it. Returns the running node and its players.
 async fn play(store: &Store) -> (Cluster, Vec<Player>) {
     let diary = leave_diary_asleep(store).await;
-    let (mut cluster, mut players) = (store.cluster(&[&ARENA[..], &SAVING].concat()), Vec::new());
+    let has_scripts = env::var_os("RECORD_SCRIPT").is_some();
+    let mut cluster = store.cluster(&[&ARENA[..], if has_scripts { &QUIZ } else { &[] }, &SAVING].concat());
+    let mut players = Vec::new();
     cluster.nodes[0].program = Some(binary());
     cluster.nodes[0].set_variable("ROOMRAFT_OPS_TOKEN", TOKEN);
     cluster.start().await;
     let public = open_arena(&cluster, &mut players, 1, false).await;
     let private = open_arena(&cluster, &mut players, 2, true).await;
+    let quiz = if has_scripts { Some(open_quiz(&cluster, &mut players).await) } else { None };
     if store.redis_url.is_none() {
         cause_raft_snapshot(&cluster).await;
     }
     let before = raft_snapshots(&cluster);
     let late = open_arena(&cluster, &mut players, 3, false).await;
     assert_eq!(raft_snapshots(&cluster), before, "the last room must be in the log after the snapshot");
-    let contents = Contents { arenas: vec![public, private, late], diary };
+    let contents = Contents { arenas: vec![public, private, late], quiz, diary };
     fs::write(store.data_dir.with_file_name("contents.json"), json!(contents).to_string()).expect("a file");
     (cluster, players)
 }
@@ -95,6 +98,22 @@ async fn open_arena(cluster: &Cluster, players: &mut Vec<Player>, table: u32, pr
     players.extend([host, guest]);
     let seats = [first, second].map(|place| (place.player_id, place.session_token)).into();
     Arena { id, private, metadata, state, seats }
+}
+
+/// Seats two players in a room of the script, and lets it set its timers and save.
+async fn open_quiz(cluster: &Cluster, players: &mut Vec<Player>) -> Quiz {
+    let (mut host, first) =
+        join(cluster.any(), json!({ "roomType": "quiz", "playerData": { "name": "Zo\u{eb}" } })).await;
+    let (guest, second) = join(cluster.any(), json!({ "roomId": first.room_id, "playerData": { "level": 3 } })).await;
+    ask(&mut host, 1, "begin").await;
+    let description = ask(&mut host, 2, "describe").await;
+    assert!(
+        description.as_str().is_some_and(|text| text.ends_with(r#""hasSeason":true,"hasRound":true}"#)),
+        "{description}"
+    );
+    players.extend([host, guest]);
+    let id = first.room_id.clone();
+    Quiz { id, description, seats: [first, second].map(|place| (place.player_id, place.session_token)).into() }
 }
 
 /// Fills the log from another room. That room ends after the snapshot, and must not return.
