@@ -15,7 +15,10 @@ use quinn::SendStream;
 use tokio::{sync::Notify, time::timeout};
 
 use super::frame::{ToGateway, append};
-use crate::room::{Outgoing, Pinger, SharedQueue, gathering};
+use crate::{
+    room::{Outgoing, Pinger, SharedQueue, gathering},
+    util::lifo_slot,
+};
 
 /// Size limit of a gateway's send queue, unless the player count raises it. Gateways never stop reading, so an overflow
 /// means a network failure.
@@ -189,7 +192,7 @@ impl GatewayQueue {
                 return;
             }
             if gathers {
-                gathering::defer_woken_task();
+                lifo_slot::defer_woken_task();
             }
             buffer.clear();
             buffer.shrink_to(BATCH_BYTES);

@@ -14,6 +14,7 @@ pub(crate) mod gather;
 pub(crate) mod ignored_fields;
 pub(crate) mod json_nesting;
 pub(crate) mod json_text;
+pub(crate) mod lifo_slot;
 pub(crate) mod log_limit;
 #[cfg(any(feature = "raft", feature = "gateway"))]
 pub(crate) mod open_files;

@@ -94,7 +94,7 @@ use super::{
     RoomContext, RoomError, RoomHandle, RoomHooks, SaveConfig, Way,
     core::{Ended, RoomCore},
     error::is_loss,
-    faults::watchdog::{WatchedRoom, wake_another_worker},
+    faults::watchdog::WatchedRoom,
     output::write_batch,
     requests::Receipts,
     reserved::REMOTE_REQUEST,
@@ -106,7 +106,7 @@ use crate::{
     model::{PlayerId, SeatId},
     protocol::{RoomMessage, message::REQUEST},
     room::effect::{Effect, Problem},
-    util::log_limit::log_limited,
+    util::{lifo_slot, log_limit::log_limited},
 };
 
 /// The receiving ends of a room's channels.
@@ -373,7 +373,7 @@ impl RoomActor {
             log_limited!(warn, %room, %room_type, tick_rate, last_ms, "a room skips ticks: its hooks take too long, or the machine is too busy");
         }
         if self.timers.has_slow_ticks() {
-            wake_another_worker();
+            lifo_slot::wake_another_worker();
         }
         self.gate.ticked();
         self.call_hook(Hook::Tick(tick.dt.as_secs_f32())).await;

@@ -1,12 +1,10 @@
 //! Lets the rooms of a tick slot share datagrams to a gateway.
 //!
-//! A write to a QUIC stream wakes the connection's task, and Tokio runs the task that was woken last next. So each room
-//! would send its own datagram. Behind the other ready tasks, it sends the frames of all. No buffer or timer holds them,
-//! and if a hook blocks this thread, another one takes the task over.
+//! A write to a QUIC stream wakes the connection's task, which would run next and send one datagram for each room. If
+//! the writer defers it (`util::lifo_slot`), it sends the frames of all ready rooms together. No buffer or timer holds
+//! them, and if a hook blocks this thread, another one takes the task over.
 
 use tokio::runtime::Handle;
-
-use crate::util::task::spawn;
 
 tokio::task_local! {
     static IS_ALLOWED: bool;
@@ -22,57 +20,11 @@ pub(crate) fn is_allowed() -> bool {
     IS_ALLOWED.try_with(|is_allowed| *is_allowed).unwrap_or_default()
 }
 
-/// Moves the task that was woken last to the end of this thread's queue, by waking an empty one.
-pub(crate) fn defer_woken_task() {
-    drop(spawn(async {}));
-}
-
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use tokio::{
-        runtime::Builder,
-        sync::{mpsc::unbounded_channel, oneshot},
-    };
+    use tokio::runtime::Builder;
 
     use super::*;
-
-    /// Returns how many of five rooms' frames the connection's task finds when it first runs.
-    async fn frames_in_first_datagram(gathers: bool) -> usize {
-        let (stream, mut written) = unbounded_channel();
-        let connection = spawn(async move { written.recv_many(&mut Vec::new(), 10).await });
-        tokio::task::yield_now().await;
-        for stream in vec![stream; 5] {
-            spawn(async move {
-                if stream.send(()).is_ok() && gathers {
-                    defer_woken_task();
-                }
-            });
-        }
-        connection.await.unwrap()
-    }
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn deferred_connection_runs_after_all_ready_rooms() {
-        for (gathers, frames) in [(false, 1), (true, 5)] {
-            assert_eq!(spawn(frames_in_first_datagram(gathers)).await.unwrap(), frames);
-        }
-    }
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn deferred_connection_runs_while_a_hook_blocks_the_thread() {
-        let (stream, written) = oneshot::channel();
-        let (socket, sent) = std::sync::mpsc::channel();
-        let room = spawn(async move {
-            spawn(async move { socket.send(written.await) });
-            tokio::task::yield_now().await;
-            stream.send("patch").unwrap();
-            defer_woken_task();
-            sent.recv_timeout(Duration::from_secs(30))
-        });
-        assert_eq!(room.await.unwrap(), Ok(Ok("patch")));
-    }
 
     #[test]
     fn only_a_quick_group_on_several_threads_gathers() {

@@ -8,7 +8,7 @@
 //! | timers and sockets, if all other workers sleep | the sampler spawns a task; a room with slow ticks wakes a worker first |
 //! | batched socket writes | that task flushes them |
 //! | rooms that have yielded | the sampler wakes all rooms |
-//! | the task that was woken last | an empty task takes its place, before hooks that are not [`FREQUENT`] |
+//! | the task that was woken last | `util::lifo_slot` defers it, before hooks that are not [`FREQUENT`] |
 //! | all of these, and the thread itself | `block_in_place`, once the hook is known to be slow (`slow_hooks`) |
 
 mod own_time;
@@ -32,7 +32,7 @@ use crate::{
         core::RoomCore,
         output::write_batch::{self, Batch},
     },
-    util::{task::spawn, threads},
+    util::{lifo_slot, task::spawn, threads},
 };
 
 /// A hook that takes longer than this is slow.
@@ -124,11 +124,6 @@ pub(in crate::room) fn in_hook<T>(hook: &'static str, call: impl FnOnce() -> T) 
     })
 }
 
-/// Makes a sleeping worker watch the timers and sockets. Tokio wakes none while this one has only one task to run next.
-pub(in crate::room) fn wake_another_worker() {
-    drop([spawn(async {}), spawn(async {})]);
-}
-
 /// Replaces the room that this thread publishes, until dropped.
 struct RoomSwap(Option<Arc<WatchedRoom>>);
 
@@ -191,7 +186,7 @@ impl HookGuard {
         let isolation = isolation.flatten();
         match isolation {
             Some(true) => write_batch::write(),
-            Some(false) if !FREQUENT.contains(&hook) => drop(spawn(async {})),
+            Some(false) if !FREQUENT.contains(&hook) => lifo_slot::defer_woken_task(),
             _ => {}
         }
         Self { is_isolated: isolation == Some(true) }
@@ -225,25 +220,4 @@ impl Activity {
 
 fn with_activity<T>(change: impl FnOnce(&mut Activity) -> T) -> Option<T> {
     WORKER.try_with(|worker| Some(change(&mut worker.get()?.activity.lock()))).ok().flatten()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn woken_worker_runs_timers_while_this_one_blocks() {
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-        let (fired, has_fired) = std::sync::mpsc::channel();
-        runtime.spawn(async move {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-            fired.send(())
-        });
-        let blocking = runtime.spawn(async move {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-            wake_another_worker();
-            has_fired.recv_timeout(Duration::from_secs(30))
-        });
-        assert_eq!(runtime.block_on(blocking).unwrap(), Ok(()));
-    }
 }
