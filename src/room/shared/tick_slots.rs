@@ -24,6 +24,8 @@ const WINDOW: u32 = 16;
 const SLOW_TICKS_MIN: u32 = 3;
 /// Each slow tick keeps the count for this many times its duration.
 const SLOW_FACTOR: u32 = 1000;
+/// The longest that the count outlasts the last slow tick. Otherwise a busy minute would count for an hour.
+const SLOW_EXPIRY_MAX: Duration = Duration::from_mins(2);
 
 #[derive(Debug)]
 pub(crate) struct TickSlots {
@@ -139,7 +141,7 @@ impl SlowTicks {
         }
         if hooks >= OVERFULL {
             self.count = self.count.saturating_add(1);
-            self.expires_in = self.expires_in.saturating_add(hooks.saturating_mul(SLOW_FACTOR));
+            self.expires_in = self.expires_in.saturating_add(hooks.saturating_mul(SLOW_FACTOR)).min(SLOW_EXPIRY_MAX);
         }
         self.count >= SLOW_TICKS_MIN
     }
@@ -228,6 +230,17 @@ mod tests {
             slow_tick(room, CHEAP, seconds * 10);
             assert!(!room.is_slow());
         }
+    }
+
+    #[test]
+    fn room_is_slow_for_two_minutes_after_a_busy_minute() {
+        let mut room = start(&TickSlots::new(Instant::now()), 1).remove(0);
+        let hooks = Duration::from_millis(3);
+        (0..60 * 20).for_each(|_| _ = room.record(hooks, hooks));
+        slow_tick(&mut room, CHEAP, 119);
+        assert!(room.is_slow());
+        slow_tick(&mut room, CHEAP, 2);
+        assert!(!room.is_slow());
     }
 
     #[test]
