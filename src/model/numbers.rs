@@ -2,8 +2,7 @@
 
 use serde_json::Value;
 
-/// JavaScript's `Number.MAX_SAFE_INTEGER`. A larger float may be a rounded integer.
-pub(crate) const SAFE_INTEGER_MAX: u64 = (1 << 53) - 1;
+pub(crate) use crate::util::json_text::SAFE_INTEGER_MAX;
 
 /// Converts a number such as `3` or `3.0` to an integer. Returns `None` for fractions, and outside the range in which
 /// floats are exact.

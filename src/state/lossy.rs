@@ -3,7 +3,7 @@
 use super::tape::{Node, Tape};
 
 /// The largest integer that JavaScript holds exactly.
-pub(crate) const SAFE_INTEGER_MAX: u128 = crate::model::SAFE_INTEGER_MAX as u128;
+pub(super) const SAFE_INTEGER_MAX: u128 = crate::model::SAFE_INTEGER_MAX as u128;
 
 impl Tape {
     /// Whether the tape has an integer that JavaScript would round.

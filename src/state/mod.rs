@@ -34,7 +34,6 @@ mod tree_reader;
 pub(crate) use compact_reader::Compact;
 pub(crate) use json::{NullFields, Patch};
 pub(crate) use key::Key;
-pub(crate) use lossy::SAFE_INTEGER_MAX;
 pub use rounding::{hundredths, rounded, tenths};
 pub use tape::{Tape, Unwritable};
 #[cfg(feature = "client")]

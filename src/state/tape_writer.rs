@@ -14,7 +14,7 @@ use serde::{
 };
 
 use super::{
-    SAFE_INTEGER_MAX,
+    lossy::SAFE_INTEGER_MAX,
     rounding::{HUNDREDTHS, Rounding, TENTHS},
     tape::{INT, LARGE, Node, Number, Tape, Unwritable},
 };

@@ -6,9 +6,11 @@ use std::{
     ops::Range,
 };
 
-use serde::Serialize;
+use serde::{Serialize, ser::Error as _};
 use serde_json::ser::{CompactFormatter, Formatter};
 
+/// JavaScript's `Number.MAX_SAFE_INTEGER`. A larger float may be a rounded integer.
+pub(crate) const SAFE_INTEGER_MAX: u64 = (1 << 53) - 1;
 /// The only `f32`, with its negative, whose shortest text gives another number if it is read through an `f64`.
 const ROUNDED_TWICE: f32 = 7.038_531e-26;
 
@@ -20,8 +22,22 @@ pub(crate) struct Written {
     pub(crate) has_null: bool,
     /// Whether the text has raw JSON or an integer above 64 bits, which a `Value` would change or refuse.
     pub(crate) differs_from_value: bool,
+    /// Whether the text has an integer that JavaScript would round. Keys do not count, since they are strings.
+    has_unsafe_integer: bool,
     is_in_key: bool,
-    shortens_f32: bool,
+    f32_text: F32Text,
+}
+
+/// How an `f32` is written.
+#[derive(Debug, Default, Clone, Copy)]
+enum F32Text {
+    /// As the equal `f64`, which is what a `Value` holds.
+    #[default]
+    Exact,
+    /// With the fewest digits that restore it, also through an `f64`.
+    Restorable,
+    /// With the fewest digits, as `serde_json` writes it.
+    Shortest,
 }
 
 /// Appends the same JSON as `serde_json::to_value` would produce, apart from the order of keys.
@@ -32,12 +48,26 @@ pub(crate) fn write_json(value: &impl Serialize, bytes: &mut Vec<u8>) -> serde_j
 /// Like [`write_json`], but writes an `f32` with the fewest digits that restore it. Read as an `f64`, that text is a
 /// slightly different number.
 pub(crate) fn write_short_json(value: &impl Serialize, bytes: &mut Vec<u8>) -> serde_json::Result<Written> {
-    write(value, bytes, Written { shortens_f32: true, ..Written::default() })
+    write(value, bytes, Written { f32_text: F32Text::Restorable, ..Written::default() })
 }
 
-fn write(value: &impl Serialize, bytes: &mut Vec<u8>, mut written: Written) -> serde_json::Result<Written> {
+/// Returns the text that `serde_json::to_string` would, and whether it has an integer that JavaScript would round.
+pub(crate) fn message_json(value: &(impl Serialize + ?Sized)) -> serde_json::Result<(String, bool)> {
+    let mut bytes = Vec::with_capacity(128);
+    let written = write(value, &mut bytes, Written { f32_text: F32Text::Shortest, ..Written::default() })?;
+    Ok((String::from_utf8(bytes).map_err(serde_json::Error::custom)?, written.has_unsafe_integer))
+}
+
+fn write(value: &(impl Serialize + ?Sized), bytes: &mut Vec<u8>, mut written: Written) -> serde_json::Result<Written> {
     value.serialize(&mut serde_json::Serializer::with_formatter(bytes, &mut written))?;
     Ok(written)
+}
+
+impl Written {
+    #[inline]
+    fn note_integer(&mut self, magnitude: u128) {
+        self.has_unsafe_integer |= !self.is_in_key && magnitude > SAFE_INTEGER_MAX.into();
+    }
 }
 
 impl Formatter for &mut Written {
@@ -56,22 +86,38 @@ impl Formatter for &mut Written {
         Ok(())
     }
 
-    /// Writes an `f32` as an `f64`. The reader parses `f64`, so the shorter `f32` text would yield a different value.
-    /// A key is a string, and has the shorter text in a `Value` too. So has a copy, which is read into the game's `f32`.
     fn write_f32<W: ?Sized + Write>(&mut self, writer: &mut W, value: f32) -> io::Result<()> {
-        if self.is_in_key || (self.shortens_f32 && value.abs().to_bits() != ROUNDED_TWICE.to_bits()) {
+        let is_short = match self.f32_text {
+            F32Text::Exact => false,
+            F32Text::Restorable => value.abs().to_bits() != ROUNDED_TWICE.to_bits(),
+            F32Text::Shortest => true,
+        };
+        // A key is a string, and has the short text in a `Value` too.
+        if is_short || self.is_in_key {
             CompactFormatter.write_f32(writer, value)
         } else {
             self.write_f64(writer, value.into())
         }
     }
 
+    fn write_i64<W: ?Sized + Write>(&mut self, writer: &mut W, value: i64) -> io::Result<()> {
+        self.note_integer(value.unsigned_abs().into());
+        CompactFormatter.write_i64(writer, value)
+    }
+
+    fn write_u64<W: ?Sized + Write>(&mut self, writer: &mut W, value: u64) -> io::Result<()> {
+        self.note_integer(value.into());
+        CompactFormatter.write_u64(writer, value)
+    }
+
     fn write_i128<W: ?Sized + Write>(&mut self, writer: &mut W, value: i128) -> io::Result<()> {
+        self.note_integer(value.unsigned_abs());
         self.differs_from_value |= i64::try_from(value).is_err();
         write!(writer, "{value}")
     }
 
     fn write_u128<W: ?Sized + Write>(&mut self, writer: &mut W, value: u128) -> io::Result<()> {
+        self.note_integer(value);
         self.differs_from_value |= u64::try_from(value).is_err();
         write!(writer, "{value}")
     }
@@ -196,6 +242,19 @@ mod tests {
         let mut text = Vec::new();
         write_json(&Weights, &mut text).unwrap();
         assert_eq!(String::from_utf8(text).unwrap(), json!(Weights).to_string());
+    }
+
+    #[test]
+    fn message_has_the_usual_text_and_reports_unsafe_integers() {
+        fn check(value: &impl Serialize, is_unsafe: bool) {
+            assert_eq!(message_json(value).unwrap(), (serde_json::to_string(value).unwrap(), is_unsafe));
+        }
+        check(&(0.1_f32, ROUNDED_TWICE, SAFE_INTEGER_MAX, -i128::from(SAFE_INTEGER_MAX)), false);
+        check(&std::collections::BTreeMap::from([(u64::MAX, 1)]), false);
+        check(&(SAFE_INTEGER_MAX + 1), true);
+        check(&i64::MIN, true);
+        check(&i128::MIN, true);
+        check(&u128::MAX, true);
     }
 
     #[test]

@@ -6,5 +6,4 @@ pub(crate) mod gathering;
 pub(super) mod join_output;
 pub(super) mod outbox;
 pub(super) mod packets;
-pub(super) mod unsafe_integers;
 pub(super) mod write_batch;

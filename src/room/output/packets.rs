@@ -4,7 +4,6 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::unsafe_integers;
 #[cfg(feature = "gateway")]
 use crate::protocol::{CallId, JoinRoomOutput};
 #[cfg(feature = "gateway")]
@@ -20,6 +19,7 @@ use crate::{
         effect::{Effects, Problem},
     },
     state::Patch,
+    util::json_text::message_json,
 };
 
 /// Size limit of a message to a relayed player: the relay's frame limit minus space for the recipient list.
@@ -31,7 +31,7 @@ pub(crate) fn game_message(effects: &Effects, message_type: &str, data: &(impl S
         let name = short_name(message_type);
         effects.report(Problem::Message(name.clone()), || format!("message {name:?} {problem}"));
     };
-    let (data, has_unsafe_integer) = unsafe_integers::to_json(data).unwrap_or_else(|error| {
+    let (data, has_unsafe_integer) = message_json(data).unwrap_or_else(|error| {
         report(format!("is sent with null, since its data cannot be written as JSON: {error}"));
         ("null".to_owned(), false)
     });

@@ -19,11 +19,10 @@ use crate::{
         not_handled,
     },
     room::{
-        Effect, Outgoing, Player, Problem, RoomContext, RoomError,
-        faults::panic_history,
-        output::{packets::written_message, unsafe_integers},
+        Effect, Outgoing, Player, Problem, RoomContext, RoomError, faults::panic_history,
+        output::packets::written_message,
     },
-    util::log_limit::log_limited,
+    util::{json_text::message_json, log_limit::log_limited},
 };
 
 const CLIENT_BYTES_MAX: usize = 32;
@@ -243,7 +242,7 @@ impl RoomContext {
             error => RequestError::Refused(error.to_string()),
         })?;
         let (text, has_unsafe_integer) =
-            unsafe_integers::to_json(&answer).map_err(|error| RequestError::BadAnswer(error.to_string()))?;
+            message_json(&answer).map_err(|error| RequestError::BadAnswer(error.to_string()))?;
         if has_unsafe_integer && key.sender.0.is_some() {
             self.effects().report_unsafe_integer(|| "the answer to a request".to_owned());
         }
