@@ -6,7 +6,9 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use roomraft::{
     adapter::{Consistency, EventFilter, EventItem, EventStream},
-    model::{EventKind, EventPayload, Revision, RoomQuery, RoutingRequest, ServerId, ServerRegistration},
+    model::{
+        EventKind, EventPayload, Revision, RoomQuery, RoutingRequest, RoutingResult, ServerId, ServerRegistration,
+    },
     redis::RedisOptions,
     room::{DistributedRoomManager, ManagerOptions},
     routing::{Draw, LoadBalancedRouter, Router},
@@ -117,6 +119,18 @@ impl Router for Recording {
     fn candidates(&self, _: &RoutingRequest, all: &[ServerRegistration], local: &ServerId, _: Draw) -> Vec<ServerId> {
         *self.0.lock() = all.to_vec();
         vec![local.clone()]
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn route_tells_an_undefined_type_from_a_full_fleet() {
+    let redis = RedisServer::start(&[]);
+    let fleet = fleet(1, &[redis.url()], DEADLINE, &ManagerOptions { capacity: 0, ..ManagerOptions::default() }).await;
+    for (room_type, cause) in [("arena", "no server has capacity"), ("other", "defines the room type other")] {
+        let request = RoutingRequest::new("ada".parse().unwrap());
+        let route = fleet[0].route(&RoutingRequest { room_type: room_type.parse().ok(), ..request }).await.unwrap();
+        assert!(matches!(&route, RoutingResult::Unavailable { reason } if reason.contains(cause)), "{route:?}");
     }
 }
 

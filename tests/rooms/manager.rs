@@ -103,11 +103,30 @@ async fn route_reflects_room_location_and_capacity() {
     let elsewhere = RoutingResult::Redirect { server_address: "s1.example:3000".to_owned(), room_id: None };
     assert_eq!(second.route(&request).await.expect("connected"), elsewhere, "it is full, the other is not");
     first.stop(true).await.expect("connected");
-    let none = second.route(&request).await.expect("connected");
-    assert!(matches!(none, RoutingResult::Unavailable { .. }), "{none:?}");
+    let reason = "no room is open, and no server has capacity for a new one".to_owned();
+    assert_eq!(second.route(&request).await.expect("connected"), RoutingResult::Unavailable { reason });
     let missing = RoutingRequest { room_id: Some("probe-zzz".try_into().expect("a valid id")), ..request };
     let none = second.route(&missing).await.expect("connected");
     assert!(matches!(none, RoutingResult::Unavailable { .. }), "{none:?}");
+}
+
+#[tokio::test]
+async fn route_names_a_type_that_it_cannot_create() {
+    let backend = backend();
+    let server = bare(&backend, "s1", |_| {});
+    let script = Script::default();
+    server.define_single("lobby", seats(1), move || Probe::new(&script)).expect("a valid name");
+    server.start().await.expect("connected");
+    let cases = [
+        ("arena", "no server that is online defines the room type arena"),
+        ("lobby", "lobby is a single or named room: route by its id"),
+    ];
+    for (room_type, reason) in cases {
+        let request = RoutingRequest::new(PlayerId::new("ann").expect("a valid id"));
+        let request = RoutingRequest { room_type: room_type.parse().ok(), ..request };
+        let expected = RoutingResult::Unavailable { reason: reason.to_owned() };
+        assert_eq!(server.route(&request).await.expect("connected"), expected);
+    }
 }
 
 #[tokio::test]

@@ -142,15 +142,18 @@ impl Placement {
 
     /// The error for a failed placement: no server has a place now, or none serves the type.
     fn no_server(&self, request: &RoutingRequest, room_type: RoomType, servers: &[ServerRegistration]) -> JoinError {
-        let registered = request.room_type.as_ref().unwrap_or(&room_type);
-        // The list lacks this server if it has just stopped or lost its lease.
-        let is_unlisted = servers.iter().all(|server| server.server_id != self.local.options.server_id);
-        if servers.iter().any(|server| server.room_types.contains_key(registered))
-            || (is_unlisted && self.local.types.definition(registered).is_some())
-        {
+        if self.is_defined(request.room_type.as_ref().unwrap_or(&room_type), servers) {
             return refusal(Rejection::NoCapacity(room_type).into());
         }
         JoinError::NotFound(format!("room type {room_type} is not served by any server"))
+    }
+
+    /// Whether one of `servers`, or this server, defines the type.
+    fn is_defined(&self, room_type: &RoomType, servers: &[ServerRegistration]) -> bool {
+        // The list lacks this server if it has just stopped or lost its lease.
+        let is_unlisted = servers.iter().all(|server| server.server_id != self.local.options.server_id);
+        servers.iter().any(|server| server.room_types.contains_key(room_type))
+            || (is_unlisted && self.local.types.definition(room_type).is_some())
     }
 
     /// Builds this server's record from local state; `None` while it accepts no new rooms.

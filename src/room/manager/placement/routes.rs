@@ -2,7 +2,7 @@
 
 use crate::{
     adapter::{AdapterResult, Consistency, Freshness},
-    model::{RoomQuery, RoomRegistration, RoutingRequest, RoutingResult, ServerId, ServerRegistration},
+    model::{RoomQuery, RoomRegistration, RoomType, RoutingRequest, RoutingResult, ServerId, ServerRegistration},
     room::manager::DistributedRoomManager,
     routing::Plan,
 };
@@ -26,12 +26,13 @@ impl DistributedRoomManager {
         };
         adapter.fetch_batch().await;
         let rooms = adapter.rooms(&query, Consistency::Local).await?;
-        if room_type.is_none() {
+        let Some(room_type) = room_type else {
             let open = route_to_open_room(&rooms, own);
             return Ok(open.unwrap_or_else(|| unavailable("no room is open, and the request has no room type")));
-        }
+        };
         let servers = adapter.server_list(Freshness::Cached).await?;
-        let tiers = match self.parts.placement.plan(RoutingRequest { room_type, ..request.clone() }, &servers) {
+        let request = RoutingRequest { room_type: Some(room_type.clone()), ..request.clone() };
+        let tiers = match self.parts.placement.plan(request, &servers) {
             Plan::Nearest(tiers) => tiers,
             Plan::Anywhere(candidates) => match route_to_open_room(&rooms, own) {
                 Some(open) => return Ok(open),
@@ -42,7 +43,19 @@ impl DistributedRoomManager {
         if matches!(found, Some(RoutingResult::Create | RoutingResult::Redirect { room_id: None, .. })) {
             self.parts.placement.forecast.lock().advance_turn();
         }
-        Ok(found.or_else(|| route_to_open_room(&rooms, own)).unwrap_or_else(|| route_to_new_room(None, own)))
+        Ok(found.or_else(|| route_to_open_room(&rooms, own)).unwrap_or_else(|| self.no_route(&room_type, &servers)))
+    }
+
+    /// Names the reason why no server can create a room of this type.
+    fn no_route(&self, room_type: &RoomType, servers: &[ServerRegistration]) -> RoutingResult {
+        let has_fixed_id = |other: &RoomType| other.kind().has_fixed_id() && other.defined() == *room_type;
+        if self.parts.placement.is_defined(room_type, servers) {
+            unavailable("no room is open, and no server has capacity for a new one")
+        } else if servers.iter().any(|server| server.room_types.keys().any(has_fixed_id)) {
+            unavailable(&format!("{room_type} is a single or named room: route by its id"))
+        } else {
+            unavailable(&format!("no server that is online defines the room type {room_type}"))
+        }
     }
 }
 
@@ -56,7 +69,7 @@ fn route_to_tier(
     let is_there = |room: &&RoomRegistration| room.server_id.as_ref().is_some_and(|owner| tier.contains(owner));
     let rooms: Vec<RoomRegistration> = rooms.iter().filter(is_there).cloned().collect();
     let best = tier.iter().find_map(|server_id| servers.iter().find(|server| server.server_id == *server_id));
-    route_to_open_room(&rooms, own).or_else(|| best.map(|server| route_to_new_room(Some(server), own)))
+    route_to_open_room(&rooms, own).or_else(|| best.map(|server| route_to_new_room(server, own)))
 }
 
 fn route_to_room(room: &RoomRegistration, own: &ServerId) -> RoutingResult {
@@ -75,11 +88,11 @@ fn route_to_open_room(rooms: &[RoomRegistration], own: &ServerId) -> Option<Rout
     here.or_else(|| rooms.iter().find(|room| room.server_id.is_some())).map(|room| route_to_room(room, own))
 }
 
-fn route_to_new_room(best: Option<&ServerRegistration>, own: &ServerId) -> RoutingResult {
-    match best {
-        Some(server) if server.server_id == *own => RoutingResult::Create,
-        Some(server) => RoutingResult::Redirect { server_address: server.player_address(), room_id: None },
-        None => unavailable("no room is open, and no server has capacity for a new one"),
+fn route_to_new_room(server: &ServerRegistration, own: &ServerId) -> RoutingResult {
+    if server.server_id == *own {
+        RoutingResult::Create
+    } else {
+        RoutingResult::Redirect { server_address: server.player_address(), room_id: None }
     }
 }
 
