@@ -23,7 +23,7 @@ pub const EVENT_BYTES_KEPT: usize = 64 * 1024 * 1024;
 /// Which events a subscriber wants.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EventFilter {
-    /// Every event; the pattern `*`.
+    /// Every event, including the servers' [internal ones](crate::adapter#internal-events); the pattern `*`.
     All,
     /// Events of one kind. A name that ends in `*` matches every kind that starts with the text before the `*`.
     Kind(EventKind),

@@ -398,6 +398,9 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     /// Subscribes to events from now on, or to those after `since`. If these are no longer kept, the stream begins
     /// with `Lagged`. Events from shortly before the call may arrive too. Dropping the stream unsubscribes.
     ///
+    /// The pattern `*` also yields the servers' [internal events](crate::adapter#internal-events), which a game should
+    /// ignore: kinds that begin with `roomraft:`, and `room:message` events of reserved types such as `$order`.
+    ///
     /// On Redis, if the filter matches room or player changes, this adapter receives all events of the cluster until a
     /// minute after the stream is dropped. In a large cluster, only a few processes should use such a filter.
     async fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> AdapterResult<EventStream>;

@@ -378,7 +378,7 @@ impl DistributedRoomManager {
 
     /// Returns the local room that a player is in. A seat that is
     /// [held in addition to others](Self::set_beside_other_seats) is considered only if the player has no ordinary
-    /// seat.
+    /// seat. A player of a restored room is found only after it has reconnected.
     pub fn player_room(&self, player_id: &PlayerId) -> Option<RoomHandle> {
         self.sessions().room(player_id).or_else(|| self.sessions().side_rooms(player_id).pop())
     }

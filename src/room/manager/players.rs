@@ -46,6 +46,9 @@ impl DistributedRoomManager {
     /// Removes a player from its room, and returns when `on_leave` has run. Also waits up to 2 s for the work that
     /// this hook has started. Does nothing if the player is in no local room.
     ///
+    /// It also does nothing for a player of a restored room who has not reconnected yet. That player keeps its seat
+    /// until its time to reconnect ends, and `on_leave` runs then. To remove it at once, use [`kick`](Self::kick).
+    ///
     /// The registry is updated within about 50 ms. A join by id on this server waits for that update.
     pub async fn leave(&self, player_id: &PlayerId, reason: &str) {
         if let Some(room) = self.player_room(player_id) {

@@ -38,6 +38,8 @@ impl DistributedRoomManager {
 
     /// Saves the current state of a room of this server. Returns the snapshot's version once the backend has it.
     ///
+    /// The call is not forwarded. For a room of another server it saves nothing, and fails as for a room that has ended.
+    ///
     /// # Errors
     /// [`RoomError::Ended`] if the room does not run here, [`RoomError::NothingToSave`], [`RoomError::Save`].
     pub async fn save_snapshot(&self, room_id: &RoomId) -> Result<u64, RoomError> {
