@@ -153,7 +153,9 @@ impl Driver {
         }
         for mut call in mem::take(&mut self.calls) {
             let Some(outcome) = call.answer.take() else {
-                self.calls.extend((!call.reply.is_closed()).then_some(call));
+                if !call.reply.is_closed() {
+                    self.calls.push(call);
+                }
                 continue;
             };
             match (&outcome, call.login) {

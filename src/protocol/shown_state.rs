@@ -118,7 +118,10 @@ fn set_null(value: &mut Value, mut path: Vec<String>) {
 
 /// Applies a merge patch (RFC 7396). Without `is_deep`, top-level fields are replaced instead of merged.
 fn merge(value: &mut Value, patch: Value, is_deep: bool) {
-    let Value::Object(patch) = patch else { return *value = patch };
+    let Value::Object(patch) = patch else {
+        *value = patch;
+        return;
+    };
     if !value.is_object() {
         *value = Value::Object(Map::new());
     }

@@ -50,8 +50,9 @@ impl Tape {
         self.patch(old, own, false)
     }
 
-    /// Like [`compact_changes`](Self::compact_changes), for clients that ask for `listShifts`. If the items of a list
-    /// have shifted, the patch removes and inserts items where that takes fewer bytes than changing each in place.
+    /// Encodes a patch like [`compact_changes`](Self::compact_changes), for clients that ask for `listShifts`. If the
+    /// items of a list have shifted, the patch removes and inserts items where that takes fewer bytes than changing
+    /// each in place.
     pub fn compact_changes_with_shifts(&self, old: &Self, own: bool) -> Option<Vec<u8>> {
         self.patch(old, own, true)
     }
@@ -315,7 +316,10 @@ impl<'a> Encoder<'a> {
     fn inner(&mut self, level: &mut Level, old_at: usize, new_at: usize) {
         let pattern = self.changed_scalars(old_at, new_at);
         match pattern {
-            Some(Pattern::UNCHANGED) => return level.skipped += 1,
+            Some(Pattern::UNCHANGED) => {
+                level.skipped += 1;
+                return;
+            }
             Some(_) if pattern == level.pattern => return self.count(level, AGAIN, 0),
             _ => {}
         }

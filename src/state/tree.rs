@@ -22,7 +22,10 @@ pub(crate) enum Tree {
 impl Tree {
     /// Applies a merge patch (RFC 7396). Without `is_deep`, top-level fields are replaced instead of merged.
     pub(crate) fn merge(&mut self, patch: Value, is_deep: bool) {
-        let Value::Object(mut patch) = patch else { return *self = patch.into() };
+        let Value::Object(mut patch) = patch else {
+            *self = patch.into();
+            return;
+        };
         let change = |field: &mut Self, change: Value| {
             let is_kept = !change.is_null();
             if is_deep {
@@ -64,13 +67,17 @@ impl Tree {
                     field.find(&format!("{path}{dot}{key}"), matches, found);
                 }
             }
-            _ => found.extend(matches(self).then(|| path.to_owned())),
+            _ if matches(self) => found.push(path.to_owned()),
+            _ => {}
         }
     }
 
     /// Sets the field at this path to null, which a merge patch cannot express.
     pub(crate) fn set_null(&mut self, path: &[String]) {
-        let Some((name, rest)) = path.split_first() else { return *self = Self::Null };
+        let Some((name, rest)) = path.split_first() else {
+            *self = Self::Null;
+            return;
+        };
         let Self::Object(fields) = self else { return };
         let fields = Arc::make_mut(fields);
         match fields.iter_mut().find(|(key, _)| **key == **name) {

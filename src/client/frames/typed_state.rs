@@ -39,7 +39,10 @@ impl<T: DeserializeOwned> TypedState<T> {
         }
         let was_unreadable = mem::take(&mut self.reports.is_unreadable);
         let inexact = Inexact::default();
-        let Some(tree) = tree else { return self.value = None };
+        let Some(tree) = tree else {
+            self.value = None;
+            return;
+        };
         let reader = TreeReader::new(tree, &inexact);
         match T::deserialize(reader) {
             Ok(value) => {

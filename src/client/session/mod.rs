@@ -187,7 +187,9 @@ impl Session {
         }
         self.reports.push_back(Report::Interrupted { cause, is_move: target.is_some() });
         let uncertain = self.disconnect();
-        self.reports.extend((!uncertain.is_empty()).then_some(Report::Uncertain(uncertain)));
+        if !uncertain.is_empty() {
+            self.reports.push_back(Report::Uncertain(uncertain));
+        }
         self.connection = Connection::Returning(Box::new(search));
     }
 
@@ -299,14 +301,19 @@ impl Session {
             message::UNCERTAIN => {
                 let messages = serde_json::from_str(&data["messages"].to_string()).unwrap_or_default();
                 let uncertain = without_repeated(messages);
-                return self.reports.extend((!uncertain.is_empty()).then_some(Report::Uncertain(uncertain)));
+                if !uncertain.is_empty() {
+                    self.reports.push_back(Report::Uncertain(uncertain));
+                }
+                return;
             }
             message::SAVED => self.has_unsaved = false,
             message::RESTORED => {
                 self.requests.repeat_now();
                 let epoch = data["epoch"].as_u64();
                 let is_known = mem::replace(&mut self.restored_epoch, epoch) == epoch && epoch.is_some();
-                self.reports.extend((self.has_unsaved && !is_known).then_some(Report::RolledBack));
+                if self.has_unsaved && !is_known {
+                    self.reports.push_back(Report::RolledBack);
+                }
             }
             _ => {}
         }
@@ -351,7 +358,9 @@ impl Session {
                 if self.oversize_streak == OVERSIZE_STREAK_MAX {
                     return self.reports.push_back(Report::Ended(error));
                 }
-                self.reports.extend((self.oversize_streak == 1).then(|| Report::Exceeded(exceeded.to_string())));
+                if self.oversize_streak == 1 {
+                    self.reports.push_back(Report::Exceeded(exceeded.to_string()));
+                }
             }
             _ => self.reports.push_back(Report::Exceeded(exceeded.to_string())),
         }

@@ -219,7 +219,8 @@ impl Caller {
         let Some(mut before) = before else { return };
         let Some(seat) = &mut self.seat else {
             before.set_reentering(false);
-            return self.seat = Some(before);
+            self.seat = Some(before);
+            return;
         };
         let old = &before.joined;
         let new = &seat.joined;

@@ -48,7 +48,9 @@ impl Tags {
         if known.len() >= KNOWN_MAX {
             known.clear();
         }
-        known.extend(is_settled.then(|| (path.to_owned(), (stamp, checksum))));
+        if is_settled {
+            known.insert(path.to_owned(), (stamp, checksum));
+        }
         Ok(checksum)
     }
 }

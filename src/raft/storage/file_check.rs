@@ -59,7 +59,7 @@ enum Expected {
 }
 
 impl FileCheck {
-    /// Does no I/O, and does not keep the directory locked.
+    /// Prepares the check of this storage. It does no I/O, and does not keep the directory locked.
     pub fn new(storage: &Storage) -> Self {
         let node = storage.identity().node_id;
         let log = storage.log();
@@ -129,7 +129,9 @@ impl FileCheck {
             (dir.join(identity::FILE), Expected::Identity),
             (dir.join(packs::FOLDER), Expected::Present),
         ]);
-        files.extend(self.had_binding.then(|| (dir.join(binding::FILE), Expected::Binding)));
+        if self.had_binding {
+            files.insert(dir.join(binding::FILE), Expected::Binding);
+        }
         files.extend(self.registry.snapshots.status().current.map(|file| (file.path, Expected::Present)));
         files.extend(self.log_files().into_iter().map(|path| (path, Expected::Open)));
         files

@@ -149,7 +149,9 @@ impl Listener {
         let has_all = self.needs_all();
         let channels = &self.core.channels;
         let mut names = vec![&channels.fleet, &channels.messages, &channels.rooms];
-        names.extend(has_all.then_some(&channels.all));
+        if has_all {
+            names.push(&channels.all);
+        }
         self.access.in_time(sink.subscribe(names)).await?;
         Ok(Subscription { sink, stream, has_all })
     }

@@ -47,7 +47,9 @@ impl EncodedCall {
             argv.push(object(call.members().filter(|member| !shared.contains(member))));
             argv.push(call.attachment.clone());
         }
-        argv.extend((calls.len() > 1).then(|| object(shared)));
+        if calls.len() > 1 {
+            argv.push(object(shared));
+        }
         argv
     }
 

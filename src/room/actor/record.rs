@@ -75,7 +75,8 @@ impl RoomActor {
     /// Asks the registry whether every seat is free.
     pub(super) fn ask_vacancy(&mut self) {
         if let Some(end) = self.keep_empty.waits_until(&self.shared.lease) {
-            return self.timers.vacancy = Some(end);
+            self.timers.vacancy = Some(end);
+            return;
         }
         self.timers.vacancy = Some(Instant::now() + VACANCY_RETRY);
         self.context.with_calls(|calls| calls.set_room_idle());

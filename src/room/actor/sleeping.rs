@@ -49,7 +49,8 @@ impl RoomActor {
         // Stay awake while there are spectators. Restart the timer to check again, because this task is not notified
         // when a spectator leaves.
         if !self.core().spectators().is_empty() {
-            return self.timers.sleep_at = None;
+            self.timers.sleep_at = None;
+            return;
         }
         self.timers.sleep_at = Some(Instant::now() + LINGER);
         let shared = Arc::clone(&self.shared);

@@ -164,7 +164,8 @@ impl Dispatcher {
         let target = message.request.target.clone();
         let mut repetitions = 0;
         if let Err(error) = check_target(&target) {
-            return progress.lock().last_error = Some(error);
+            progress.lock().last_error = Some(error);
+            return;
         }
         let cause = if message.request.is_for_existing { Cause::RequestToExisting } else { Cause::Request };
         let mut has_just_started = false;

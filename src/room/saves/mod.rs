@@ -235,7 +235,9 @@ impl Saves {
         let must_write = reason == Reason::Requested && self.is_copied();
         let changed = unsaved.map(|unsaved| (must_write || self.stored_as(&unsaved).is_none()).then_some(unsaved));
         let begins_batch = reason == Reason::Requested && !self.is_holding() && !matches!(changed, Ok(None));
-        self.held.extend(begins_batch.then_some(now));
+        if begins_batch {
+            self.held.push_back(now);
+        }
         self.is_fresh |= reason == Reason::Requested && changed.is_ok();
         let step = match (reason, changed) {
             (_, Ok(Some(unsaved))) => {

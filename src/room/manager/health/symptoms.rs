@@ -28,12 +28,14 @@ const OVERDUE: &str = "sleeping rooms are not woken for their timers: add capaci
 pub(super) fn of_rooms(survey: &RoomSurvey, servers: &[ServerRegistration], has_failover: bool) -> Vec<HealthFinding> {
     let mut findings = Vec::new();
     let mut add = |kind, group: &RoomGroup, message: &str| {
-        findings.extend((group.count > 0).then(|| HealthFinding {
-            room_type: Some(survey.room_type.defined()),
-            count: group.count as u64,
-            rooms: group.named.clone(),
-            ..HealthFinding::new(kind, message.to_owned())
-        }));
+        if group.count > 0 {
+            findings.push(HealthFinding {
+                room_type: Some(survey.room_type.defined()),
+                count: group.count as u64,
+                rooms: group.named.clone(),
+                ..HealthFinding::new(kind, message.to_owned())
+            });
+        }
     };
     add(ProblemKind::FailedRoom, &survey.failed, &failure_message(&survey.failure));
     if !servers.is_empty() && serving(servers, &survey.room_type).next().is_none() {
