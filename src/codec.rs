@@ -83,7 +83,7 @@ pub fn encode_version<T: Serialize>(version: u8, value: &T) -> Result<Vec<u8>, C
     Ok(bytes)
 }
 
-/// Like [`encode`], but writes directly to `writer`, without a buffer of its own.
+/// Encodes a value like [`encode`], directly into `writer` and without a buffer of its own.
 ///
 /// # Errors
 /// The writer's error, or `InvalidData` if serializing `value` fails. Part of the value may have been written.

@@ -35,18 +35,18 @@ pub(crate) enum Creator {
 
 /// The parts that only some backends have.
 impl Backend {
-    /// `None` for another crate's [`DistributedAdapter`].
+    /// The backend's internal calls; `None` for another crate's [`DistributedAdapter`].
     pub(crate) fn internal(&self) -> Option<&dyn InternalRegistry> {
         innermost(self).unwrapped()
     }
 
-    /// Also `None` while the backend refuses internal writes.
+    /// The backend's internal calls; `None` if it has none, or while it refuses internal writes.
     pub(crate) async fn writable(&self) -> AdapterResult<Option<&dyn InternalRegistry>> {
         let Some(registry) = self.internal() else { return Ok(None) };
         Ok(registry.takes_writes().await?.then_some(registry))
     }
 
-    /// Also `None` for a wrapper.
+    /// The calls for single shards; `None` for a backend without shards, and for a wrapper.
     pub(crate) fn unwrapped_shards(&self) -> Option<&dyn ShardedRegistry> {
         self.unwrapped()?.sharded()
     }

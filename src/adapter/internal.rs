@@ -31,7 +31,8 @@ pub(crate) type ClaimDetails = (Option<RoomFailure>, RoomDetails);
 /// Writes fail with `Rejected(Invalid)` unless the backend [takes them](Self::takes_writes).
 #[async_trait]
 pub trait InternalRegistry: Send + Sync {
-    /// False on Raft before data format 8, and on another crate's `RegistryBackend`. A local read.
+    /// Whether the backend accepts internal writes, by a local read. It does not on Raft before data format 8, or on
+    /// another crate's `RegistryBackend`.
     async fn takes_writes(&self) -> AdapterResult<bool>;
     /// Summarizes the rooms without an owner, by a local read. On Redis it fails whenever Redis refuses writes.
     async fn survey(&self) -> AdapterResult<Vec<RoomSurvey>>;
@@ -74,7 +75,7 @@ pub trait InternalRegistry: Send + Sync {
     fn has_majority_stopped(&self) -> bool {
         false
     }
-    /// For a downcast to the Raft adapter.
+    /// Returns the backend as `Any`, for a downcast to the Raft adapter.
     fn as_any(&self) -> &dyn Any;
     /// The calls for faults of single shards, if the backend has shards.
     fn sharded(&self) -> Option<&dyn ShardedRegistry> {
@@ -103,7 +104,7 @@ pub trait InternalRegistry: Send + Sync {
 
     /// Adds calls to the backlogs of their services. Repeating it is harmless until a call has finished.
     async fn add_calls(&self, calls: Vec<StoredCall>) -> AdapterResult<()>;
-    /// Like `unregister_room`, and adds the calls if this removes the room. Bypasses wrappers.
+    /// Removes a room like `unregister_room`, and adds the calls if the room was there to remove. Bypasses wrappers.
     async fn end_room(&self, room: &RoomEpoch, reason: &str, calls: Vec<StoredCall>) -> AdapterResult<()>;
     /// Claims calls of a service. On Raft before data format 9, in the order in which they are due.
     async fn claim_calls(&self, service: &RoomId, places: CallPlaces) -> AdapterResult<Vec<StoredCall>>;

@@ -29,7 +29,8 @@ pub struct LostRoom {
 }
 
 impl LostRoom {
-    /// For tests: the run that got `record` and `origin`, and has saved `last`. `None` if the record has no owner.
+    /// Describes the run that got `record` and `origin`, and has saved `last`. For tests. `None` if the record has no
+    /// owner.
     pub fn of_run(record: &RoomRegistration, origin: Option<&RoomSnapshot>, last: &RoomSnapshot) -> Option<Self> {
         let origin = origin.map(RawSnapshot::of).transpose().ok()?;
         let new = NewRoom::new(record.room_type.clone(), RoomTypeSpec::default());
@@ -49,13 +50,13 @@ impl LostRoom {
         })
     }
 
-    /// For tests: the same run, with the time of its last save.
+    /// Sets the time of the run's last save. For tests.
     #[must_use]
     pub fn confirmed_at(self, confirmed_at: Option<Instant>) -> Self {
         Self { confirmed_at, ..self }
     }
 
-    /// For tests: the same run, whose lease has expired at `start`.
+    /// Records that the run's lease has expired at `start`. For tests.
     #[must_use]
     pub fn with_lease_gap(self, start: Instant, renewed_at: Option<Instant>) -> Self {
         Self { lease_gap: Some(LeaseGap { start, renewed_at }), ..self }
@@ -97,10 +98,11 @@ impl RunOrigin {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[cfg_attr(not(feature = "redis"), allow(dead_code, reason = "only Redis loses data"))]
 pub enum Recovery {
-    /// Nothing suggests that its last save is lost.
+    /// The room needs no recovery: nothing suggests that its last save is lost.
     Needless,
-    /// It is parked with its last save.
+    /// The room is parked with its last save.
     Stored,
-    /// Its last save may be lost, but storing it could undo another run's save, or the room's end.
+    /// The room is not stored. Its last save may be lost, but storing it could undo another run's save, or the room's
+    /// end.
     Refused,
 }

@@ -12,7 +12,7 @@ use crate::model::{RoomEpoch, RoomId, RoomRegistration, RoomType, SeatRelease, S
 pub trait ShardedRegistry: Send + Sync {
     /// Returns once the room's shard is stalled. Never returns if the room's id does not tell its shard.
     async fn until_stalled(&self, room_id: &RoomId);
-    /// Like `release_seats`, but skips stalled shards. Returns the releases that must be sent again.
+    /// Frees seats like `release_seats`, but skips stalled shards. Returns the releases that must be sent again.
     async fn release_reachable(&self, server: &ServerEpoch, all: &[SeatRelease]) -> AdapterResult<Vec<SeatRelease>>;
     /// Lists a server's rooms in the shards that answer, and returns whether all have.
     async fn reachable_rooms(&self, server_id: &ServerId) -> AdapterResult<(Vec<RoomRegistration>, bool)>;

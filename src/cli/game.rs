@@ -33,7 +33,8 @@ enum Command {
 }
 
 impl Game {
-    /// Like [`from_env`](Self::from_env), but also parses flags such as `--gateway`, which override the variables.
+    /// Reads the settings from the command line and the environment. Flags such as `--gateway` override the variables
+    /// that [`from_env`](Self::from_env) reads.
     ///
     /// The [`dev`](crate::guide::first_game#edit-it-while-you-play) subcommand keeps rooms across restarts without any configuration.
     ///

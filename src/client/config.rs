@@ -37,8 +37,8 @@ pub struct ClientConfig {
     /// Size limit of outgoing messages, in bytes. Incoming messages may be twice as large, because rooms wrap the
     /// messages that they forward. Default 1 MiB.
     pub message_bytes_max: usize,
-    /// If set, the client measures round-trip times to all known servers before each join by room type, for at most
-    /// this long. Servers use the results for latency routing. Default `None`: nothing is measured.
+    /// The time limit for measuring round trips to all known servers, before each join by room type. Servers use the
+    /// results for latency routing. Default `None`: nothing is measured.
     pub measure_limit: Option<Duration>,
 }
 

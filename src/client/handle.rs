@@ -174,7 +174,7 @@ impl Client {
         self.request_with_timeout(request_type, data, self.config().call_timeout).await
     }
 
-    /// Like [`request`](Self::request), but with an explicit timeout.
+    /// Sends a request like [`request`](Self::request), with an explicit timeout.
     pub async fn request_with_timeout<T: DeserializeOwned>(
         &self,
         request_type: impl Into<String>,

@@ -82,7 +82,7 @@ impl FromStr for RedirectPolicy {
 pub struct GatewayConfig {
     /// The address to listen on; port 0 picks a free port. Default 127.0.0.1:3000.
     pub listen: SocketAddr,
-    /// If set, players connect over `wss://`. Default none.
+    /// The certificate and key with which players connect over `wss://`. Default none.
     pub tls: Option<GatewayTls>,
     /// The largest message from a player, in bytes; a larger one ends the connection with code 1009. Default 1 MiB.
     pub message_bytes_max: usize,

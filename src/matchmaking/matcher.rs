@@ -75,7 +75,7 @@ pub struct RunningMatch {
 pub struct Match {
     /// The match to join, as an index into [`Pool::running`]; `None` for a new one.
     pub running: Option<usize>,
-    /// For each team, indexes into [`Pool::tickets`]. A new room gets the attributes of the first ticket.
+    /// The tickets of each team, as indexes into [`Pool::tickets`]. A new room gets the attributes of the first ticket.
     pub teams: Vec<Vec<usize>>,
 }
 

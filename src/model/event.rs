@@ -20,29 +20,29 @@ pub struct Revision {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum EventKind {
-    /// `server:online`
+    /// A server has registered, or has stopped draining: `server:online`.
     ServerOnline,
-    /// `server:offline`
+    /// A server has unregistered, or was declared dead: `server:offline`.
     ServerOffline,
-    /// `server:draining`
+    /// A server has begun to drain: `server:draining`.
     ServerDraining,
-    /// `room:created`: the room is registered; its `on_create` may still be running
+    /// A room was registered: `room:created`. Its `on_create` may still be running.
     RoomCreated,
-    /// `room:disposed`
+    /// A room was removed: `room:disposed`.
     RoomDisposed,
-    /// `room:updated`
+    /// A room's metadata, `max_players` or state has changed: `room:updated`.
     RoomUpdated,
-    /// `room:locked`
+    /// A room was closed to new players: `room:locked`.
     RoomLocked,
-    /// `room:unlocked`
+    /// A room was opened to new players again: `room:unlocked`.
     RoomUnlocked,
-    /// `room:message`
+    /// A message was sent to a room: `room:message`.
     RoomMessage,
-    /// `room:migrated`
+    /// A room has a new owner, after a move or a failover: `room:migrated`.
     RoomMigrated,
-    /// `player:joined`
+    /// A player has taken a seat: `player:joined`.
     PlayerJoined,
-    /// `player:left`
+    /// A player has lost a seat: `player:left`.
     PlayerLeft,
     /// A kind that the application defines.
     Custom(String),

@@ -12,11 +12,11 @@ pub struct RoomQuery {
     pub room_type: Option<RoomType>,
     /// Rooms that this server owns.
     pub server_id: Option<ServerId>,
-    /// `true`: rooms with a free seat; `false`: full rooms.
+    /// Selects rooms with a free seat if `true`, and full rooms if `false`.
     pub has_space: Option<bool>,
-    /// `true`: unlocked rooms; `false`: locked rooms.
+    /// Selects unlocked rooms if `true`, and locked rooms if `false`.
     pub not_locked: Option<bool>,
-    /// `true`: private or sleeping rooms; `false`: rooms that players may list.
+    /// Selects private or sleeping rooms if `true`, and rooms that players may list if `false`.
     pub is_private: Option<bool>,
     /// Rooms that have all these attributes, with equal values.
     pub metadata: Metadata,

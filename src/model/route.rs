@@ -26,13 +26,13 @@ pub struct Preferences {
 pub struct RoutingRequest {
     /// The player.
     pub player_id: PlayerId,
-    /// If set, requests any room of this type.
+    /// The type of the room, if any room of that type will do.
     #[serde(default)]
     pub room_type: Option<RoomType>,
-    /// If set, requests this specific room.
+    /// The id of the room, if the player wants a specific one.
     #[serde(default)]
     pub room_id: Option<RoomId>,
-    /// If set, only rooms that match this filter are considered.
+    /// A filter that the room must match.
     #[serde(default)]
     pub query: Option<RoomQuery>,
     /// Which server the player prefers.

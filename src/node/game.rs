@@ -201,8 +201,8 @@ impl Game {
         outcome
     }
 
-    /// Like [`run`](Self::run), but uses the caller's Tokio runtime and does not set up logging. The signal handlers
-    /// stay installed after this returns.
+    /// Serves players like [`run`](Self::run), but on the caller's Tokio runtime and without setting up logging. The
+    /// signal handlers stay installed after this returns.
     ///
     /// # Errors
     /// [`GameError`].

@@ -99,7 +99,7 @@ pub trait NodeControl: Send + Sync + 'static {
     /// # Errors
     /// A human-readable reason why the backup could not be started.
     async fn backup(&self) -> Result<mpsc::Receiver<io::Result<Bytes>>, String>;
-    /// Like [`backup`](Self::backup), but may leave out damaged rooms. By default it leaves out none.
+    /// Streams a backup like [`backup`](Self::backup), but may leave out damaged rooms. By default it leaves out none.
     ///
     /// # Errors
     /// As for `backup`.

@@ -23,7 +23,7 @@ pub enum Kind {
     Witness = 1100,
     /// Asks the receiver to keep the sender's crash markers.
     CrashMarkers = 1101,
-    /// The same, with a notice if the sender aborts.
+    /// Asks the receiver to keep the sender's crash markers, with a notice if the sender aborts.
     CrashMarkersWithAborts = 1102,
     /// Asks a standby for copies in the form that it has.
     FetchWithWords = 1012,

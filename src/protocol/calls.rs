@@ -110,7 +110,7 @@ pub enum JoinRoomOutput {
 /// The answer to `LeaveRoom`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaveRoomOutput {
-    /// Always `true`, even if the player was in no room.
+    /// Whether the call has succeeded: always `true`, even if the player was in no room.
     pub success: bool,
 }
 

@@ -18,7 +18,7 @@ const HEARTBEAT: i64 = 9;
 /// The content of one WebSocket message.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Packet {
-    /// `[0, id, name, input]`: a call.
+    /// A call: `[0, id, name, input]`.
     Request {
         /// The call's id: a number or string that is unique among the client's pending calls. The response repeats it.
         id: Value,
@@ -27,14 +27,14 @@ pub enum Packet {
         /// The call's input.
         input: Value,
     },
-    /// `[1, id, output]`: a call's answer.
+    /// A call's answer: `[1, id, output]`.
     Response {
         /// The id of the call.
         id: Value,
         /// The answer.
         output: Value,
     },
-    /// `[2, id, code, message]`: a call's failure.
+    /// A call's failure: `[2, id, code, message]`.
     Error {
         /// The id of the call.
         id: Value,
@@ -43,14 +43,14 @@ pub enum Packet {
         /// A human-readable description.
         message: String,
     },
-    /// `[3, name, data]`: a message that gets no answer.
+    /// A message that gets no answer: `[3, name, data]`.
     Message {
         /// The message name.
         name: String,
         /// The message data.
         data: Value,
     },
-    /// `[9]`: shows that the connection works; the server sends it back.
+    /// A sign that the connection works, which the server sends back: `[9]`.
     Heartbeat,
 }
 

@@ -173,7 +173,8 @@ impl RaftAdapter {
         self.stream_backup(false).await
     }
 
-    /// Like [`backup`](Self::backup), but only names the rooms of which no reachable node has an intact copy.
+    /// Streams a backup like [`backup`](Self::backup), but goes on if no reachable node has an intact copy of a room.
+    /// The backup has only the names of such rooms.
     ///
     /// # Errors
     /// `Unavailable` without a quorum.

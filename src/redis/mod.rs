@@ -125,10 +125,10 @@ impl RedisAdapter {
         Self { core: Arc::new(Core::new(options, None)), session: tokio::sync::Mutex::new(None), accepts_no_aof: false }
     }
 
-    /// Like [`new`](Self::new), with a directory that keeps the node's id, instead of [`RedisOptions::node_id`]. A
-    /// restarted server then need not wait for its former lease. The directory also takes crash markers and
-    /// [lost rooms](crate::redis#rooms-that-are-not-stored-again). Creates it if necessary, and blocks
-    /// briefly. Never copy it to another server.
+    /// Creates an adapter that keeps the node's id in a directory, instead of taking it from [`RedisOptions::node_id`].
+    /// A restarted server then need not wait for its former lease. The directory also takes crash markers and
+    /// [lost rooms](crate::redis#rooms-that-are-not-stored-again). Creates it if necessary, and blocks briefly. Never
+    /// copy it to another server.
     ///
     /// # Errors
     /// `Startup` if the directory cannot be used, or another adapter uses it.

@@ -13,7 +13,7 @@ use crate::model::{Epoch, RoomEpoch, RoomId};
 pub struct RoomDetails {
     /// The pause between automatic retries after a failure.
     pub backoff: RetryBackoff,
-    /// Set from the loss of the room's server until the room has run for a while.
+    /// The room's probation, which lasts from the loss of its server until the room has run for a while.
     pub probation: Option<Box<Probation>>,
     /// Whether a join has created the room, and its owner has not reported a player, a message or a request since.
     pub is_unused: bool,
@@ -25,7 +25,7 @@ pub struct RoomDetails {
 pub struct CarriedDetails {
     /// Whether the reconnect grace was set for this room.
     pub has_own_grace: bool,
-    /// [`Probation::pause_ms`], if the room is on probation.
+    /// The pause of the last verdict ([`Probation::pause_ms`]), if the room is on probation.
     pub verdict_pause_ms: Option<u64>,
 }
 

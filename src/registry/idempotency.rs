@@ -24,7 +24,7 @@ const KEY_BYTES: u64 = 256;
 pub struct KeyEntry {
     /// Whether the text is the response, and no longer the plan.
     pub is_final: bool,
-    /// The registry does not read it.
+    /// The plan or the response. The registry does not read it.
     pub text: Arc<str>,
 }
 

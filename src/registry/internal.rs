@@ -43,7 +43,7 @@ pub enum InternalOperation {
     CarryDetails(RoomEpoch, CarriedDetails),
     /// Disposes of a room that has no owner, with a reason.
     DisposeOwnerless(RoomEpoch, String),
-    /// Like [`Operation::RegisterRoom`], for a room that only a join needs so far.
+    /// Registers a room that only a join needs so far. See [`Operation::RegisterRoom`].
     RegisterUnusedRoom(ServerEpoch, Box<NewRoom>),
     /// Records the first use of a room that a join has created.
     SetRoomUsed(RoomEpoch),
@@ -51,7 +51,7 @@ pub enum InternalOperation {
     SetQuota(Option<StoreQuota>),
     /// Adds calls to the backlogs of their services.
     AddCalls(Vec<StoredCall>),
-    /// Like [`Operation::UnregisterRoom`], and adds the room's last calls.
+    /// Removes a room like [`Operation::UnregisterRoom`], and adds the room's last calls.
     EndRoom(RoomEpoch, String, Vec<StoredCall>),
     /// Claims up to this many due calls of a service.
     ClaimCalls(RoomId, u32),

@@ -17,13 +17,13 @@ const CALL_BYTES: u64 = 256;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceCall {
-    /// Unique among all services.
+    /// The call's id, which is unique among all services.
     pub id: Arc<str>,
     /// The service's name, which shares its namespace with rooms.
     pub service: RoomId,
     /// The room that made the request, or that has ended.
     pub sender: RoomId,
-    /// Wall-clock time for a request, and cluster time for a room's end.
+    /// When the call was made, in milliseconds: wall-clock time for a request, and cluster time for a room's end.
     pub created_ms: u64,
     /// What the service is told.
     pub content: CallContent,
@@ -67,7 +67,7 @@ pub struct CallUpdate {
     pub change: CallChange,
 }
 
-/// See [`CallUpdate`].
+/// The change that a [`CallUpdate`] makes to its call.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CallChange {
     /// The call has succeeded, or an operator discards it.
@@ -85,9 +85,9 @@ pub enum CallChange {
 pub struct CallPlaces {
     /// The total.
     pub all: u32,
-    /// For the calls that have been due longest. The first attempts follow.
+    /// The places for the calls that have been due longest. The first attempts follow.
     pub oldest: u32,
-    /// For the other due calls.
+    /// The places for the other due calls.
     pub retries: u32,
     /// How many of `retries` may go to calls that pause after an error.
     pub early: u32,

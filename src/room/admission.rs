@@ -46,7 +46,7 @@ impl Applicant {
         self.player.login()
     }
 
-    /// Like [`Player::login_as`].
+    /// Deserializes the player's login profile, like [`Player::login_as`].
     ///
     /// # Errors
     /// A refusal, if the login is anonymous or unknown, or does not fit `T`.
@@ -85,7 +85,7 @@ impl Applicant {
         self.room.metadata()
     }
 
-    /// Like [`RoomContext::shared`].
+    /// Returns the shared value of this type, like [`RoomContext::shared`].
     ///
     /// # Panics
     /// If no value of this type is shared.

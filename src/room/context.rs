@@ -246,13 +246,13 @@ impl RoomContext {
         self.add_timer(name, Kind::After(millis(after)), serde_json::to_string(data));
     }
 
-    /// Like [`set_timer`](Self::set_timer), but it fires after each `period` until it is cancelled. If several periods
-    /// were missed, it fires only once.
+    /// Sets a [timer](Self::set_timer) that fires after each `period` until it is cancelled. If several periods were
+    /// missed, it fires only once.
     pub fn set_repeating_timer(&mut self, name: &str, period: Duration, data: &(impl Serialize + ?Sized)) {
         self.add_timer(name, Kind::Every(millis(period)), serde_json::to_string(data));
     }
 
-    /// Like [`set_timer`](Self::set_timer), but fires at a wall-clock time: milliseconds since 1970, as in
+    /// Sets a [timer](Self::set_timer) that fires at a wall-clock time: milliseconds since 1970, as in
     /// `ctx.clock().wall_ms()`. Unlike other timers, this one is affected by adjustments of the system clock.
     pub fn set_timer_at(&mut self, name: &str, wall_ms: u64, data: &(impl Serialize + ?Sized)) {
         self.add_timer(name, Kind::At(wall_ms), serde_json::to_string(data));

@@ -34,7 +34,7 @@ pub fn tenths<S: Serializer>(number: &(impl Serialize + ?Sized), serializer: S) 
     TENTHS.serialize(number, serializer)
 }
 
-/// Like [`tenths`], but rounds to hundredths.
+/// Rounds a state field to hundredths when it is sent to players. See [`tenths`].
 ///
 /// # Errors
 /// Returns the serializer's error.

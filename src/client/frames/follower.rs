@@ -8,7 +8,7 @@ use crate::client::steps::timeline::{Follow, Tick};
 
 /// [`Follow`], for a value that is picked from a `Source`.
 pub(super) trait Follower<Source>: Send + Sync {
-    /// Also true if the game has dropped it.
+    /// Whether the follower was stopped, or the game has dropped it.
     fn is_stopped(&self) -> bool;
     fn on_tick(&self, tick: &Tick);
     fn needs_state(&self, later: &[Tick]) -> bool;

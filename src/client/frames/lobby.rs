@@ -55,8 +55,8 @@ pub struct Lobby {
 }
 
 impl Lobby {
-    /// Takes the addresses of some servers, each `host:port` or a URL. It tries them in random order, and connects
-    /// only when it is asked for something.
+    /// Creates a lobby from the addresses of some servers, each `host:port` or a URL. It tries them in random order,
+    /// and connects only when it is asked for something.
     ///
     /// If the first address is `wss://…` or `https://…`, those without a scheme use TLS too.
     ///

@@ -225,7 +225,7 @@ impl<S, O> Seat<S, O> {
         self.request_with_timeout(input, self.context.config.join_deadline)
     }
 
-    /// Like [`request`](Self::request), but with an explicit timeout.
+    /// Sends a request like [`request`](Self::request), with an explicit timeout.
     pub fn request_with_timeout<T: DeserializeOwned + 'static>(
         &self,
         input: &(impl Serialize + ?Sized),
@@ -316,7 +316,8 @@ impl<S, O> Seat<S, O> {
         self.start_interpolation(read, Box::new(Typed { blend, distance: |_: &T, _: &T| 0.0 }))
     }
 
-    /// Like [`predict_with`](Self::predict_with), but it smooths the fields that a [`Smoothing`] names.
+    /// Predicts the player's own part of the state, and smooths the fields that a [`Smoothing`] names. See
+    /// [`predict_with`](Self::predict_with).
     pub fn predict<T, I, R>(
         &mut self,
         read: impl Fn(&Self) -> Option<T> + Send + Sync + 'static,
@@ -329,7 +330,8 @@ impl<S, O> Seat<S, O> {
         self.start_prediction(read, step, Box::new(ByName::new(Smoothing::default(), &self.steps)))
     }
 
-    /// Like [`interpolate_with`](Self::interpolate_with), but it smooths the fields that a [`Smoothing`] names.
+    /// Shows a part of the state a moment late, and smooths the fields that a [`Smoothing`] names. See
+    /// [`interpolate_with`](Self::interpolate_with).
     pub fn interpolate<T>(&mut self, read: impl Fn(&Self) -> Option<T> + Send + Sync + 'static) -> Interpolation<T>
     where
         T: Clone + Serialize + DeserializeOwned + Send + 'static,

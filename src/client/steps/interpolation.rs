@@ -42,7 +42,7 @@ pub struct Moment {
 struct Frame<T> {
     tick: f64,
     sample: Sample<T>,
-    /// Otherwise it is what was on the screen when an era began.
+    /// Whether the frame is a state from the room. If not, it is what was on the screen when an era began.
     is_state: bool,
 }
 

@@ -53,24 +53,24 @@ impl<R: Room> TestRoomBuilder<R> {
         self
     }
 
-    /// Like [`TestRoom::create`].
+    /// Creates the room with these options, like [`TestRoom::create`].
     pub fn create(self, options: Value) -> TestRoom<R> {
         TestRoom::create_with(self.shared, None, options, None)
     }
 
-    /// Like [`TestRoom::named`].
+    /// Creates the named room with this key, like [`TestRoom::named`].
     pub fn named(self, key: &str) -> TestRoom<R> {
         TestRoom::create_with(self.shared, Some(key), Value::Null, None)
     }
 
-    /// Like [`TestRoom::of_queue`].
+    /// Creates the room as a match of this queue, like [`TestRoom::of_queue`].
     pub fn of_queue(self, queue: &str, teams: &[&[&str]]) -> TestRoom<R> {
         let options = json!({ "queue": queue, "teams": teams });
         let label = json!({ "queue": queue });
         TestRoom::create_with(self.shared, None, options, Some(label))
     }
 
-    /// Like [`TestRoom::from_saved`].
+    /// Restores the room from a saved state, like [`TestRoom::from_saved`].
     pub fn restore(self, json: impl fmt::Display) -> TestRoom<R> {
         TestRoom::restore_with(self.shared, json)
     }

@@ -124,7 +124,7 @@ impl TestCluster {
         TestPlayer::join(Arc::clone(&self.servers), name, any_room(room_type), data).await
     }
 
-    /// Like [`join_type`](Self::join_type), for a player whom the game may refuse.
+    /// Joins a player like [`join_type`](Self::join_type), but returns an error if the game refuses the player.
     ///
     /// # Errors
     /// The error that a client would get.
@@ -176,7 +176,7 @@ impl TestCluster {
         self.deploy_game(place, &game).await;
     }
 
-    /// Like [`deploy`](Self::deploy), but restarts the server with all room types of `game`. It may have been killed.
+    /// Restarts a server with all room types of `game`, like [`deploy`](Self::deploy). The server may have been killed.
     ///
     /// # Panics
     /// If a room's `CONFIG` is not valid.

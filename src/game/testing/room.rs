@@ -202,8 +202,8 @@ impl<R: Room> TestRoom<R> {
         self.enter(name, data, None)
     }
 
-    /// Like [`try_join`](Self::try_join), for a player that a [queue](crate::guide::matchmaking) has assigned to
-    /// `team`.
+    /// Tries to join a player that a [queue](crate::guide::matchmaking) has assigned to `team`. See
+    /// [`try_join`](Self::try_join).
     pub fn try_join_team(&mut self, name: &str, data: Value, team: usize) -> Result<PlayerId, RoomError> {
         self.enter(name, data, Some(team))
     }

@@ -37,8 +37,9 @@ pub struct SignedTokens {
 pub struct InvalidKey(String);
 
 impl SignedTokens {
-    /// Accepts tokens for any audience. `key` is a public key or certificate (RSA, ECDSA with P-256 or P-384, Ed25519)
-    /// as PEM, base64 or JWK, or a secret for HS256 of 32 bytes or more.
+    /// Creates an authenticator that checks tokens with `key`, and accepts any audience. `key` is a public key or
+    /// certificate (RSA, ECDSA with P-256 or P-384, Ed25519) as PEM, base64 or JWK, or a secret for HS256 of 32 bytes
+    /// or more.
     ///
     /// A raw key, such as the 32 bytes of Ed25519, is indistinguishable from a secret: convert it to PEM.
     ///

@@ -57,7 +57,7 @@ pub trait Socket: Send + Sync {
     fn send_now(&self, byte: u8);
     /// Reads one byte. The end of the stream is an error. Cancel safe.
     async fn receive(&mut self) -> io::Result<u8>;
-    /// Like [`receive`](Self::receive), but reads many bytes.
+    /// Reads the bytes that have arrived, where [`receive`](Self::receive) reads one.
     async fn receive_available(&mut self) -> io::Result<Vec<u8>>;
     /// Returns a writer that never blocks. The kernel may delay its bytes, but sends them even if the process ends.
     fn writer(&self) -> io::Result<Box<dyn io::Write + Send>>;

@@ -11,7 +11,7 @@ pub(crate) fn cpu_time() -> Option<Duration> {
     None
 }
 
-/// Also counts the time in which the thread waits.
+/// Stands in for the thread's CPU time. It also counts the time in which the thread waits.
 #[allow(dead_code, reason = "only for scripts, which some builds lack")]
 pub(crate) fn thread_cpu_time() -> Duration {
     super::boot_time()

@@ -135,8 +135,8 @@ pub enum ApplicationRequest {
     Space,
     /// Pace saves by this free space of the fullest voter, in bytes. Answered by `Done`. Sent only since data format 9.
     LeastFree(Option<u64>),
-    /// Like `Publish`, but the events marked with `true` are messages to rooms that the receiver may refuse. Answered by
-    /// `Accepted`. Sent only since data format 9.
+    /// Deliver events like `Publish`. Those marked with `true` are messages to rooms that the receiver may refuse.
+    /// Answered by `Accepted`. Sent only since data format 9.
     PublishConditional(Vec<(bool, Vec<u8>)>),
 }
 

@@ -103,7 +103,8 @@ impl Storage {
         Self::open_with_log_files_of(data_dir, events, log::FILE_BYTES).await
     }
 
-    /// Like [`open`](Self::open), but rotates log files at `log_file_bytes` bytes. For tests that need many log files.
+    /// Opens `data_dir` like [`open`](Self::open), but rotates log files at `log_file_bytes` bytes. For tests that need
+    /// many log files.
     ///
     /// # Errors
     /// Any [`StorageError`].

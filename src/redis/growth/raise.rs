@@ -29,7 +29,7 @@ pub struct MovedRooms {
     pub moved: u64,
     /// How many stay in a former home, because they are in use.
     pub remaining: u64,
-    /// Those that stay because their home has another room with the same id.
+    /// The rooms that stay because their home has another room with the same id.
     pub conflicts: Vec<RoomId>,
 }
 

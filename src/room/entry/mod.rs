@@ -67,7 +67,7 @@ pub enum JoinTarget {
     Type {
         /// The room type.
         room_type: RoomType,
-        /// Passed to `on_create` of a new room; at most 16 KiB of JSON.
+        /// The options for a new room's `on_create`; at most 16 KiB of JSON.
         options: Value,
         /// Attributes that an existing room must have. A new room is created with these attributes.
         metadata: Metadata,
@@ -79,7 +79,7 @@ pub enum JoinTarget {
     Private {
         /// The room type.
         room_type: RoomType,
-        /// Passed to `on_create`; at most 16 KiB of JSON.
+        /// The options for the room's `on_create`; at most 16 KiB of JSON.
         options: Value,
         /// Attributes of the new room, in addition to those of its room type.
         metadata: Metadata,
@@ -130,7 +130,7 @@ pub struct GroupRequest {
     pub room_type: RoomType,
     /// The players, without duplicates.
     pub players: Vec<PlayerId>,
-    /// Passed to `on_create` of a new room; at most 16 KiB of JSON.
+    /// The options for a new room's `on_create`; at most 16 KiB of JSON.
     #[serde(default)]
     pub options: Value,
     /// Attributes that an existing room must have. A new room is created with these attributes.

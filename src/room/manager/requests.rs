@@ -30,8 +30,9 @@ impl DistributedRoomManager {
         read_outcome(self.ask(request, timeout).await?.outcome)
     }
 
-    /// Like [`request`](Self::request), but never creates a [named](crate::guide::lasting_rooms#named-rooms) or single room. Returns
-    /// `None` if the room does not exist. A sleeping room exists, and is woken.
+    /// Sends a request like [`request`](Self::request), but never creates a
+    /// [named](crate::guide::lasting_rooms#named-rooms) or single room. Returns `None` if the room does not exist. A
+    /// sleeping room exists, and is woken.
     ///
     /// # Errors
     /// As for `request`. If the room ends while the request is on its way, the error is [`RequestError::TimedOut`].

@@ -39,7 +39,8 @@ impl Definition {
         self.sleep_rule.get() == Some(&SleepRule::StayAwake)
     }
 
-    /// Also true while the rule is unknown: a claimed room may still wait for its start.
+    /// Whether rooms of this type can sleep. True while the rule is unknown: a claimed room may still wait for its
+    /// start.
     pub(super) fn may_sleep(&self) -> bool {
         self.sleep_rule.get() != Some(&SleepRule::StayAwake)
     }

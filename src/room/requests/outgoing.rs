@@ -69,8 +69,8 @@ impl RoomContext {
         self.send_request(target.as_ref(), Request::new(target.as_ref(), request_type, data), Wait::Default, then);
     }
 
-    /// Like [`request`](Self::request), but with a custom timeout, which is capped at one hour. For a service, it
-    /// only ends the room's wait for the answer.
+    /// Sends a request like [`request`](Self::request), with a custom timeout, which is capped at one hour. For a
+    /// service, it only ends the room's wait for the answer.
     pub fn request_with_timeout<R: 'static, T: DeserializeOwned + Send + 'static>(
         &self,
         target: impl AsRef<str>,

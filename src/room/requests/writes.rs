@@ -21,7 +21,7 @@ use crate::{
 pub(crate) struct NoAnswer;
 
 impl RoomContext {
-    /// Like [`request`](Self::request) to a [service](crate::guide::databases), for a write that needs no answer.
+    /// Sends a [service](crate::guide::databases) a write that needs no answer. See [`request`](Self::request).
     ///
     /// The write is lost if this server lacks the service or a [limit](crate::room#limits-of-services) refuses it. The
     /// log and the status report that. `on_error` gets [`RequestError::NotHandled`] once for the hook, unless that is

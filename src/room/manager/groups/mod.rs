@@ -53,7 +53,7 @@ impl DistributedRoomManager {
         self.reserve_near(request, Vec::new()).await
     }
 
-    /// Like `reserve`, but picks the [best server for the group](crate::routing#the-server-for-a-group) from the
+    /// Reserves seats like `reserve`, on the [best server for the group](crate::routing#the-server-for-a-group) by the
     /// players' preferences. A new room on that server is preferred to an open room further away.
     ///
     /// # Errors

@@ -110,7 +110,7 @@ impl RoomTable {
         self.inner.lock().rooms.get(room_id).map(|entry| entry.handle.clone())
     }
 
-    /// Also `false` if the table stays locked for `patience`.
+    /// Whether the room runs here and `is_wanted` accepts it. Returns `false` if the table stays locked for `patience`.
     pub(crate) fn has_room(
         &self,
         room_id: &RoomId,

@@ -48,9 +48,8 @@ impl DistributedRoomManager {
         self.reconnect_avoiding(token, None, connection, respond).await
     }
 
-    /// Like [`reconnect`](Self::reconnect), for a player that was redirected to the address `unreachable` and could not
-    /// connect. If the room is still registered there, this waits up to three seconds for another server to take it
-    /// over.
+    /// [Reconnects](Self::reconnect) a player that was redirected to the address `unreachable` and could not connect.
+    /// If the room is still registered there, this waits up to three seconds for another server to take it over.
     ///
     /// # Errors
     /// As [`reconnect`](Self::reconnect).
