@@ -15,7 +15,7 @@ pub(crate) fn assert_refused(told: &str, ended: &Ended, words: &[&str]) {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn invalid_flag_is_named_in_the_error() {
     let cases: &[(&str, &[&str])] = &[
         ("node", &["--secret-file", "cert secret"]),
@@ -102,7 +102,7 @@ fn invalid_flag_is_named_in_the_error() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn invalid_config_file_key_is_named_in_the_error() {
     let cases: &[(&str, &[&str])] = &[
         ("capcity = 7", &["capcity", "unknown key"]),
@@ -123,14 +123,14 @@ fn invalid_config_file_key_is_named_in_the_error() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn invalid_environment_variable_is_named_in_the_error() {
     let told = roomraft().args(["node", "--adapter", "memory"]).env("ROOMRAFT_CAPACITY", "many").output();
     assert_refused("ROOMRAFT_CAPACITY=many", &ended(told.expect("it starts")), &["ROOMRAFT_CAPACITY", "many"]);
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn short_secret_is_rejected_but_not_printed() {
     let told = roomraft().arg("node").env("ROOMRAFT_SECRET", "hunter2").output();
     let told = ended(told.expect("it starts"));
@@ -139,7 +139,7 @@ fn short_secret_is_rejected_but_not_printed() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn redis_url_password_is_never_printed() {
     let arguments = ["node", "--adapter", "redis", "--redis-url"];
     let told = run(&[&arguments[..], &["reddis://me:hunter2@127.0.0.1"]].concat());
@@ -150,7 +150,7 @@ fn redis_url_password_is_never_printed() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn precedence_is_flag_then_variable_then_file() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let path = folder.path().join("node.toml");
@@ -171,7 +171,7 @@ fn precedence_is_flag_then_variable_then_file() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn generated_secrets_are_unique_and_long_enough() {
     let secrets: Vec<String> = (0..3).map(|_| run(&["cert", "secret"]).stdout.trim().to_owned()).collect();
     assert!(secrets.iter().all(|secret| secret.len() >= 43), "{secrets:?}");
@@ -179,7 +179,7 @@ fn generated_secrets_are_unique_and_long_enough() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn secret_flag_overrides_token_variable() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let secret = folder.path().join("secret");
@@ -202,7 +202,7 @@ fn secret_flag_overrides_token_variable() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn commands_fail_if_the_node_is_unreachable() {
     let port = test_support::ports::free_port();
     for command in ["status", "servers", "rooms"] {
@@ -214,7 +214,7 @@ fn commands_fail_if_the_node_is_unreachable() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "starts nodes: add --all-features")]
+#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn deploy_examples_use_only_known_settings() {
     let settings = |text: &str| -> BTreeSet<String> {
         let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
