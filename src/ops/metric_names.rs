@@ -47,7 +47,7 @@ pub(super) const COUNTERS: [(&str, &str); 27] = [
 ];
 
 /// Counters that are exported only after their first increment.
-pub(super) const OTHER_COUNTERS: [(&str, &str); 8] = [
+pub(super) const OTHER_COUNTERS: [(&str, &str); 9] = [
     (
         "roomraft_admissions_total",
         "Calls of `admit`, by `room_type` and `outcome`: `admitted`, `refused`, `failed`, `cancelled`",
@@ -55,6 +55,10 @@ pub(super) const OTHER_COUNTERS: [(&str, &str); 8] = [
     (
         "roomraft_service_calls_total",
         "Calls of services, by `service` and `outcome`: `done`, `retried`, `failed`, or `refused` by a limit",
+    ),
+    (
+        "roomraft_copy_fallbacks_total",
+        "Rooms that now copy their state to the standby as JSON, which costs more CPU than the binary form, by `reason`: `large state` (above 256 KiB), `unsupported` (a script, `RoomHooks`, NaN, or a string above 1 KiB), `larger copy` or `larger changes` (JSON is smaller), `refused` (by the standby)",
     ),
     ("roomraft_gateway_errors_total", "Failed calls, by `code`"),
     (

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     codec,
     model::{Epoch, RoomEpoch},
-    room::{NewCopy, SnapshotId, copy_as_json},
+    room::{JsonFallback, NewCopy, SnapshotId, copy_as_json},
     util::words::{Writer, is_record},
 };
 
@@ -87,7 +87,8 @@ fn words_that_a_standby_refuses_go_as_json_at_once_and_until_the_next_epoch() {
         last = link.put(&vec![tile; 1000], true);
         link.send();
     }
-    assert!(!link.settle() && !link.outbox.takes_words(&link.room));
+    assert_eq!(JsonFallback::counted_in(|| assert!(!link.settle())), [r#"{reason="refused"} 1"#]);
+    assert!(!link.outbox.takes_words(&link.room));
     assert_eq!(link.kept(), Some(&last));
     link.room.epoch = Epoch(2);
     assert!(link.outbox.takes_words(&link.room));
@@ -198,7 +199,8 @@ fn moving_things_take_half_the_bytes_and_sorted_ones_less_than_twice() {
 fn changes_that_take_more_bytes_in_words_fall_back_to_json() {
     let mut random = StdRng::seed_from_u64(0);
     let rows: Vec<[u8; 30]> = (0..60).map(|_| std::array::from_fn(|_| random.random_range(10..20))).collect();
-    assert_eq!(traffic(&rows, |rows, random| rows.shuffle(random)), (100, false));
+    let shuffle = || assert_eq!(traffic(&rows, |rows, random| rows.shuffle(random)), (100, false));
+    assert_eq!(JsonFallback::counted_in(shuffle), [r#"{reason="larger changes"} 1"#]);
     let text: String = (0..30).map(|_| thing(&mut random).name).collect();
     assert_eq!(traffic(&text, |text, _| text.insert(9, 'x')), (100, false));
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::{
-    room::RoomError,
+    room::{RoomError, shared::json_fallback::JsonFallback},
     util::words::{Writer, json_bytes_min},
 };
 
@@ -73,15 +73,15 @@ impl CopyWriter {
         if self.has_fallen_back || (self.words.is_none() && json.len() < JSON_BYTES_MIN) {
             return Ok(json);
         }
-        let words = self.words.get_or_insert_default();
-        let record =
-            if json.len() <= JSON_BYTES_MAX { record.or_else(|| words.writer.list(write_words)) } else { None };
-        let Some(record) = record.filter(|record| json_bytes_min(record) <= json.len().max(JSON_BYTES_MIN)) else {
-            (self.words, self.has_fallen_back) = (None, true);
-            return Ok(json);
-        };
-        words.sample = Sample { json_bytes: json.len(), record_bytes: record.len(), copies_since: 0 };
-        Ok(record)
+        match self.words.get_or_insert_default().take_sample(json.len(), record, write_words) {
+            Ok(record) => Ok(record),
+            Err(fallback) => {
+                fallback.count();
+                self.words = None;
+                self.has_fallen_back = true;
+                Ok(json)
+            }
+        }
     }
 
     /// The size of the last copy as JSON.
@@ -96,6 +96,26 @@ impl CopyWriter {
 
     fn note(&mut self, json_bytes: usize, cost: Duration) {
         (self.json_bytes, self.costs) = (json_bytes, [cost, self.costs[0], self.costs[1]]);
+    }
+}
+
+impl Words {
+    /// Compares a copy in words with its JSON, and returns it unless JSON is better. Writes it if `record` is `None`.
+    fn take_sample(
+        &mut self,
+        json_bytes: usize,
+        record: Option<Vec<u8>>,
+        write: impl Fn(&mut Writer) -> Option<()>,
+    ) -> Result<Vec<u8>, JsonFallback> {
+        if json_bytes > JSON_BYTES_MAX {
+            return Err(JsonFallback::LargeState);
+        }
+        let record = record.or_else(|| self.writer.list(write)).ok_or(JsonFallback::Unsupported)?;
+        if json_bytes_min(&record) > json_bytes.max(JSON_BYTES_MIN) {
+            return Err(JsonFallback::LargerCopy);
+        }
+        self.sample = Sample { json_bytes, record_bytes: record.len(), copies_since: 0 };
+        Ok(record)
     }
 }
 
@@ -159,6 +179,19 @@ mod tests {
         assert_falls_back_for_good(&(places(500), f32::NAN));
         assert_falls_back_for_good(&"a script's state".repeat(200));
         assert_falls_back_for_good(&vec!["x".repeat(1000); JSON_BYTES_MAX / 1000 + 1]);
+    }
+
+    #[cfg(feature = "gateway")]
+    #[test]
+    fn fallback_is_counted_once_with_its_reason() {
+        fn counted(state: &impl Serialize) -> Vec<String> {
+            let mut writer = CopyWriter::default();
+            JsonFallback::counted_in(|| (0..3).for_each(|_| _ = copy(&mut writer, state)))
+        }
+        assert!(counted(&places(10)).is_empty() && counted(&places(500)).is_empty());
+        assert_eq!(counted(&places(JSON_BYTES_MAX / 4)), [r#"{reason="large state"} 1"#]);
+        assert_eq!(counted(&(places(500), "x".repeat(1025))), [r#"{reason="unsupported"} 1"#]);
+        assert_eq!(counted(&vec![1_u8; 5000]), [r#"{reason="larger copy"} 1"#]);
     }
 
     #[test]

@@ -5,6 +5,7 @@ pub(super) mod dev_mode;
 pub(super) mod disconnect_log;
 pub(super) mod failed_admissions;
 pub(crate) mod health_finding;
+pub(super) mod json_fallback;
 pub(super) mod last_saves;
 pub(super) mod lease_deadline;
 pub(super) mod lost_rooms;
