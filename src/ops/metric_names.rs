@@ -47,7 +47,7 @@ pub(super) const COUNTERS: [(&str, &str); 27] = [
 ];
 
 /// Counters that are exported only after their first increment.
-pub(super) const OTHER_COUNTERS: [(&str, &str); 9] = [
+pub(super) const OTHER_COUNTERS: [(&str, &str); 10] = [
     (
         "roomraft_admissions_total",
         "Calls of `admit`, by `room_type` and `outcome`: `admitted`, `refused`, `failed`, `cancelled`",
