@@ -6,6 +6,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::{
     metrics::rendered,
@@ -53,14 +54,9 @@ pub(super) struct History {
 }
 
 impl History {
-    /// The samples, the oldest first.
-    pub(super) fn samples(&self) -> Vec<Sample> {
-        self.samples.lock().iter().copied().collect()
-    }
-
-    /// Returns the figures of each script at the last sample.
-    pub(super) fn scripts(&self) -> Vec<ScriptFigures> {
-        self.scripts.lock().clone()
+    /// Returns the samples, the oldest first, and the figures of each script at the last one.
+    pub(super) fn to_json(&self) -> Value {
+        json!({ "samples": *self.samples.lock(), "scripts": *self.scripts.lock() })
     }
 
     /// Samples the metrics once per `PERIOD`. Never returns.

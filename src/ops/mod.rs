@@ -139,10 +139,7 @@ fn router(state: OpsState, journal: Arc<Journal>, history: Arc<History>) -> Rout
         .route("/page.js", get(page::script))
         .route("/page.css", get(page::style))
         .route("/events", get(|| async move { Json(json!({ "events": journal.entries() })) }))
-        .route(
-            "/history",
-            get(|| async move { Json(json!({ "samples": history.samples(), "scripts": history.scripts() })) }),
-        )
+        .route("/history", get(|| async move { Json(history.to_json()) }))
         .route("/healthz", get(|| async { Json(json!({ "healthy": true })) }))
         .route("/readyz", get(readiness))
         .route("/status", get(status::status))
