@@ -25,6 +25,14 @@ use tokio::{
 
 use crate::secrets::started;
 
+const FOR_PAGE: &str = "Accept: text/html,application/xhtml+xml,*/*;q=0.8";
+const UPGRADE: [&str; 4] = [
+    "Connection: upgrade",
+    "Upgrade: websocket",
+    "Sec-WebSocket-Version: 13",
+    "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==",
+];
+
 struct Site {
     folder: TempDir,
     node: Node,
@@ -148,6 +156,45 @@ async fn exports_of_bundlers_and_engines_get_their_types_and_encodings() {
 
 #[tokio::test]
 #[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
+async fn exported_page_is_found_without_its_extension() {
+    let files = ["v1.2.html", "play.html", "play.html.gz", "play/ranked.html", "both.html", "both/index.html"];
+    let site = Site::with(&[&files[..], &["data", "data.html"]].concat(), &[]).await;
+    for (path, file) in [("/v1.2", "v1.2.html"), ("/play", "play.html"), ("/play/ranked?code=1", "play/ranked.html")] {
+        let answer = site.get(path, &[]).await;
+        assert_eq!((&*answer.body, answer.header("content-type")), (file, "text/html; charset=utf-8"));
+    }
+    assert_eq!(site.get("/play", &["Accept-Encoding: gzip"]).await.body, "play.html.gz");
+    assert_eq!(site.get("/data", &[FOR_PAGE]).await.body, "data");
+    assert_eq!(site.get("/both", &[FOR_PAGE]).await.header("location"), "./both/");
+    assert_eq!(site.get("/room/CODE", &[FOR_PAGE]).await.status, 404);
+}
+
+#[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
+async fn only_a_missing_page_gets_the_fallback() {
+    let site = Site::with(&["200.html", "about.html", "sub/index.html", "assets/a.js", "../outside.html"], &[]).await;
+    symlink("../outside.html", site.path("out.html")).expect("a link");
+    for path in ["/", "/room/CODE?a=1", "/room/CODE/", "/player/a.b", "/assets", "/about.html/x", "/out"] {
+        let answer = site.get(path, &[FOR_PAGE]).await;
+        assert_eq!((answer.status, &*answer.body, answer.header("vary")), (200, "200.html", "accept"), "{path}");
+    }
+    for (path, file) in [("/about", "about.html"), ("/sub/", "sub/index.html"), ("/assets/a.js", "assets/a.js")] {
+        assert_eq!(site.get(path, &[FOR_PAGE]).await.body, file);
+    }
+    for accept in ["Accept: */*", "Accept: image/png,image/*,*/*;q=0.8", "Accept: text/html;q=0", "Other: none"] {
+        assert_eq!(site.get("/assets/gone.js", &[accept]).await.status, 404, "{accept}");
+    }
+    for path in ["/.env", "/../outside", "/%2e%2e/outside.html"] {
+        assert_eq!(site.get(path, &[FOR_PAGE]).await.status, 404, "{path}");
+    }
+    for path in ["/room/CODE", "/about"] {
+        let mut player = Browser::connect(&site.node).await;
+        assert_eq!(player.ask(path, &[&UPGRADE[..], &[FOR_PAGE]].concat()).await.status, 101, "{path}");
+    }
+}
+
+#[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn browser_sees_each_change_at_once_and_ranges_only_of_the_same_file() {
     let site = Site::with(&["index.html"], &[]).await;
     let first = site.get("/", &[]).await;
@@ -180,6 +227,9 @@ async fn nothing_hidden_or_outside_is_served() {
     {
         symlink(target, site.path(link)).expect("a link");
     }
+    for link in ["out.html", "200.html"] {
+        symlink("../outside", site.path(link)).expect("a link");
+    }
     assert!(std::process::Command::new("mkfifo").arg(site.path("pipe")).status().expect("mkfifo starts").success());
     let absolute = format!("/{}", site.path("../outside").canonicalize().expect("a file").display());
     for path in [
@@ -202,7 +252,7 @@ async fn nothing_hidden_or_outside_is_served() {
         &absolute,
         &"/x".repeat(3_000),
     ] {
-        assert_eq!(site.get(path, &[]).await.status, 404, "{path}");
+        assert_eq!(site.get(path, &[FOR_PAGE]).await.status, 404, "{path}");
     }
     for path in ["/inside", "/page.html"] {
         assert_eq!(site.get(path, &["Accept-Encoding: gzip"]).await.body, "page.html");
@@ -281,16 +331,10 @@ async fn downloads_that_stall_take_no_connection_of_a_player() {
     let _player = Player::join(&site.node.gateway, "relay").await.expect("a seat");
 
     // A proxy upgrades a connection that has fetched a file. It then counts as a player's.
-    let upgrade = [
-        "Connection: upgrade",
-        "Upgrade: websocket",
-        "Sec-WebSocket-Version: 13",
-        "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==",
-    ];
     for status in [101, 503] {
         let mut proxy = Browser::connect(&site.node).await;
         assert_eq!(proxy.get("/", &[]).await.status, 200);
-        assert_eq!(proxy.ask("/", &upgrade).await.status, status);
+        assert_eq!(proxy.ask("/", &UPGRADE).await.status, status);
         stalled.push(proxy);
     }
 }

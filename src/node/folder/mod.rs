@@ -22,10 +22,13 @@ use tower_http::services::ServeFile;
 
 pub(super) use self::lookup::would_serve;
 use self::{
-    lookup::{Found, ServedFile},
+    lookup::{Found, ServedFile, Wanted},
     tags::Tags,
 };
-use crate::util::{log_limit::log_limited, threads};
+use crate::{
+    gateway::accepts_encoding,
+    util::{log_limit::log_limited, threads},
+};
 
 /// How many files are looked up and read for their tags at once. The others then find those tags.
 const LOOKUPS_MAX: usize = 4;
@@ -46,8 +49,7 @@ pub(super) fn router(root: PathBuf) -> Router {
 async fn answer(State(folder): State<Arc<Folder>>, request: Request) -> Response {
     let path = request.uri().path().to_owned();
     try_to_answer(folder, request).await.unwrap_or_else(|error| {
-        use io::ErrorKind::{InvalidFilename, InvalidInput, NotADirectory, NotFound};
-        if matches!(error.kind(), NotFound | NotADirectory | InvalidFilename | InvalidInput) {
+        if lookup::is_missing(&error) {
             return StatusCode::NOT_FOUND.into_response();
         }
         log_limited!(warn, path, %error, "a file of --serve cannot be read");
@@ -56,15 +58,25 @@ async fn answer(State(folder): State<Arc<Folder>>, request: Request) -> Response
 }
 
 async fn try_to_answer(folder: Arc<Folder>, request: Request) -> io::Result<Response> {
-    let path = request.uri().path().to_owned();
-    let encodings = text(request.headers(), &header::ACCEPT_ENCODING).to_owned();
+    let wanted = Wanted {
+        path: request.uri().path().to_owned(),
+        encodings: text(request.headers(), &header::ACCEPT_ENCODING).to_owned(),
+        // Both headers are lists with weights.
+        is_page: accepts_encoding(text(request.headers(), &header::ACCEPT), "text/html"),
+    };
     let found = {
         let _turn = folder.lookups.acquire().await;
         let folder = Arc::clone(&folder);
-        threads::blocking(move || lookup::find(&folder.root, &path, &encodings, &folder.tags)).await??
+        threads::blocking(move || lookup::find(&folder.root, &wanted, &folder.tags)).await??
     };
     match found {
         Found::File(file) => send(file, request).await,
+        Found::Fallback(file) => {
+            let mut response = send(file, request).await?;
+            // A cache must not give this page to a request for an asset.
+            response.headers_mut().append(header::VARY, HeaderValue::from_static("accept"));
+            Ok(response)
+        }
         Found::Directory => {
             // Relative, since a proxy may have removed a prefix.
             let name = request.uri().path().rsplit('/').next().unwrap_or_default();
