@@ -231,6 +231,7 @@ async fn play_behind(proxy: &str, folder: &TempDir) {
     for (file, text) in [("page.html", "two\n"), ("one.js", "one\n"), ("two.js", "two\n")].repeat(3) {
         assert_eq!(curl(folder, &["--fail", &format!("https://play.example.com/{file}")]).as_deref(), Ok(text));
     }
+    assert_assets_are_compressed(folder);
     let foreign = address_seen(folder, "https://play.example.com", &["-H", "Origin: https://other.example.com"]);
     assert!(foreign.contains("--origins"), "{foreign}");
 
@@ -265,6 +266,19 @@ async fn play_behind(proxy: &str, folder: &TempDir) {
     assert_eq!(page.run("seats()").await, Ok(seats));
     for _ in 1..=3 {
         assert_eq!(address_seen(folder, "https://play.example.com", &[]), PLAYER);
+    }
+}
+
+fn assert_assets_are_compressed(folder: &Path) {
+    let files = "seq 5000 | tee web/game.js web/game.wasm web/game.png > web/packed.js; gzip -k web/packed.js";
+    shell(folder, &format!("{files}\n{}", snippet(PAGE, "The page", "sh")));
+    let whole = fs::read_to_string(folder.join("web/game.js")).expect("the file");
+    for (file, is_compressed) in [("game.js", true), ("game.wasm", true), ("packed.js", true), ("game.png", false)] {
+        let url = format!("https://play.example.com/{file}");
+        let response = curl(folder, &["--fail", "--compressed", "--include", &url]).expect("a response");
+        let (head, body) = response.split_once("\r\n\r\n").expect("a head");
+        assert_eq!(head.to_lowercase().contains("content-encoding: gzip"), is_compressed, "{file}: {head}");
+        assert!(body == whole, "{file} has changed on its way");
     }
 }
 
