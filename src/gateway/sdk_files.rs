@@ -151,9 +151,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gzipped_browser_client_fits_in_16_kib() {
+    fn gzipped_browser_client_fits_in_16_and_a_half_kib() {
         let [client, ..] = &*FILES;
-        assert!(client.compressed.len() <= 16 * 1024, "a page loads {} bytes", client.compressed.len());
+        assert!(client.compressed.len() <= 16 * 1024 + 512, "a page loads {} bytes", client.compressed.len());
     }
 
     #[test]

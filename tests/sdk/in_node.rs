@@ -57,6 +57,12 @@ fn timeouts_stay_accurate_on_a_hidden_page() {
 
 #[test]
 #[ignore = "needs node"]
+fn cached_page_has_no_connections_until_back() {
+    run(&["client/cached_pages.mjs"]);
+}
+
+#[test]
+#[ignore = "needs node"]
 fn handlers_and_calls_run_in_order() {
     run(&["client/messages.mjs"]);
 }

@@ -32,7 +32,10 @@ export class Client<Rooms = any> {
   joinOrCreate<Type extends keyof Rooms & string>(roomType: Type, options?: JoinOptions): Promise<RoomOf<Rooms, Type>>
 
   /** Joins a room by id. Rejects with `NOT_FOUND` if it does not exist, is full or is locked. */
-  join<Type extends keyof Rooms>(roomId: string, options?: Pick<JoinOptions, "playerData" | "signal">): Promise<RoomOf<Rooms, Type>>
+  join<Type extends keyof Rooms>(
+    roomId: string,
+    options?: Pick<JoinOptions, "playerData" | "signal" | "newSeat">,
+  ): Promise<RoomOf<Rooms, Type>>
 
   /**
    * Joins the named room of a type with this key, and creates it if there is none. The key is any text of 1 to 72 bytes.
@@ -41,7 +44,7 @@ export class Client<Rooms = any> {
   joinNamed<Type extends keyof Rooms & string>(
     roomType: Type,
     key: string,
-    options?: Pick<JoinOptions, "playerData" | "signal">,
+    options?: Pick<JoinOptions, "playerData" | "signal" | "newSeat">,
   ): Promise<RoomOf<Rooms, Type>>
 
   /** Joins as a spectator, who takes no seat and receives the state and broadcasts. */
@@ -114,12 +117,13 @@ export interface ClientOptions {
   /**
    * Keeps seats in `sessionStorage` while the page is reloaded or its tab is discarded. After that, the same `joinOrCreate`,
    * `findMatch` of the same queue, or `join` of the room's id or code resumes the seat, and takes a new one only if that is
-   * gone. Default: `false`.
+   * gone, or if the call has {@link JoinOptions.newSeat}. Default: `false`.
    */
   keepSeat?: boolean
   /**
    * Keeps a room's latest 1,000 messages whenever it has no handler of {@link Room.onMessage} or {@link Room.onBinary} at all,
-   * as between two scenes. Default: `false`, which keeps them only until the first handler is added.
+   * as between two scenes. A handler of `$error` does not count, and gets its errors meanwhile. Default: `false`, which keeps
+   * them only until the first handler is added.
    */
   keepMessages?: boolean
 }
@@ -133,6 +137,12 @@ export interface JoinOptions {
   metadata?: Record<string, any>
   /** Creates an unlisted room. Others {@link Client.join} it by its id, which ends in a code of eight letters and digits. */
   private?: boolean
+  /**
+   * Leaves the kept seat that this call would resume (see {@link ClientOptions.keepSeat}), and takes a new one. Use it for a
+   * button such as "New room", not for a call that runs when the page loads. A {@link Room} that this page is in keeps its
+   * seat. Default: `false`.
+   */
+  newSeat?: boolean
   /** Cancels the join, and gives up a seat that is on its way. The call rejects as with {@link MatchOptions.signal}. */
   signal?: AbortSignal
 }
@@ -150,6 +160,8 @@ export interface MatchOptions {
   party?: { code: string; size: number }
   /** The player's data in the room. */
   playerData?: unknown
+  /** Leaves a kept match of this queue, and waits for another. See {@link JoinOptions.newSeat}. Default: `false`. */
+  newSeat?: boolean
   /** Called at once, then about every 3 s, and when the party changes. */
   onWait?: (status: QueueStatus) => void
   /** Leaves the queue; `findMatch` then rejects with the signal's reason, or an error named `AbortError` if it has none. */
@@ -357,7 +369,7 @@ export interface RequestOptions {
 /**
  * - `playing`: the player has its seat and a connection.
  * - `reconnecting`: the connection was lost, or the room has moved. The client tries all addresses for a minute, and for up
- *   to three more while the page is hidden.
+ *   to three more while the page is hidden. A page in the browser's back/forward cache has this status until it is shown again.
  * - `left`: the player left, was removed, or could not reconnect. This is final.
  */
 export type Status = "playing" | "reconnecting" | "left"

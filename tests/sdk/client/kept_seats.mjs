@@ -34,7 +34,7 @@ class Tab {
   }
 
   fire(event) {
-    for (const { name, listener } of this.#listeners) if (name === event) listener()
+    for (const { name, listener } of this.#listeners) if (name === event) listener({})
   }
 
   setHidden(hidden) {
@@ -122,6 +122,59 @@ test("a seat outlasts an outage that the client has given up on, and a reload du
   tab.server.isDown = false
   await tab.load()
   assert.equal(await tab.player(), "p1")
+})
+
+for (const [name, call] of Object.entries({
+  joinOrCreate: (client, options) => client.joinOrCreate("arena", { private: true, ...options }),
+  join: (client, options) => client.join("room", options),
+  joinNamed: (client, options) => client.joinNamed("guild", "red", options),
+  findMatch: (client, options) => client.findMatch("duel", options),
+})) {
+  test(`${name} with newSeat leaves the kept seat first, and its own is kept`, async () => {
+    const tab = await new Tab().load()
+    await tab.enter(call)
+    await tab.load()
+    const earlier = tab.network.sockets.length
+    assert.equal(await tab.player((client) => call(client, { newSeat: true })), "p2")
+    const sent = tab.network.sockets.slice(earlier).flatMap((socket) => socket.sent).filter(([kind]) => kind === 0)
+    assert.deepEqual(sent.slice(0, 2).map((packet) => packet[2]), ["ReconnectRoom", "LeaveRoom"])
+    assert.deepEqual(sent[2][3].formerRooms, name === "findMatch" ? ["room"] : undefined)
+    assert.doesNotMatch(JSON.stringify(sent), /newSeat/)
+    await tab.load()
+    assert.equal(await tab.player(call), "p2")
+  })
+}
+
+test("newSeat spares the seats of other calls, and those that the page is in", async () => {
+  const tab = await new Tab().load()
+  await tab.enter()
+  await tab.load()
+  const create = (client) => client.joinOrCreate("arena", { private: true, newSeat: true })
+  const rooms = [await tab.enter(create), await tab.enter(create)]
+  assert.deepEqual(rooms.map(({ playerId, status }) => `${playerId} ${status}`), ["p2 playing", "p3 playing"])
+  assert.equal(await tab.player(), "p1")
+})
+
+test("newSeat joins although the kept seat is gone or its room does not answer", async () => {
+  const tab = await new Tab().load()
+  const create = (client) => client.joinOrCreate("arena", { newSeat: true })
+  await tab.enter(create)
+  tab.seated.clear()
+  await tab.load()
+  assert.equal(await tab.player(create), "p2")
+  await tab.load()
+  const { respond } = tab.server
+  tab.server.respond = (packet, socket) => packet[2] === "ReconnectRoom" || respond(packet, socket)
+  assert.equal(await tab.player(create), "p3")
+})
+
+test("of a double click for the next match, the second call gets it", async () => {
+  const tab = await new Tab().load()
+  await tab.enter((client) => client.findMatch("duel"))
+  await tab.load()
+  const twice = (client) => Promise.allSettled([1, 2].map(() => client.findMatch("duel", { newSeat: true })))
+  const [first, second] = await tab.enter(twice, "a", { keepSeat: true, singleSearch: true })
+  assert.deepEqual([first.reason?.reason, second.value?.playerId], ["replaced", "p2"])
 })
 
 test("a match is resumed with its team, unless the search is aborted", async () => {

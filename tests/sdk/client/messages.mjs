@@ -112,3 +112,30 @@ test("createClient keeps messages between two handlers", async () => {
   await network.advance(0)
   assert.deepEqual(heard, [1])
 })
+
+test("a handler of errors gets them, while createClient keeps the other messages", async () => {
+  const [network, heard] = [new Network({ a: {} }), []]
+  const room = await network.run(createClient("a").join("room"))
+  const say = (type, data) => network.last.receive(3, "RoomMessage", { type, data })
+  say("$error", "early")
+  room.onMessage("$error", (error) => heard.push(error))
+  for (const turn of [1, 2]) {
+    await network.advance(0)
+    say("turn", turn)
+    say("$error", "at once")
+    const remove = room.onMessage("turn", (data) => heard.push(data))
+    await network.advance(0)
+    remove()
+  }
+  assert.deepEqual(heard, ["early", "at once", 1, "at once", 2])
+})
+
+test("without keepMessages, a handler of errors ends the wait like any other", async () => {
+  const [{ network, room, say }, heard] = [await player(), []]
+  room.onMessage("$error", () => {})
+  await network.advance(0)
+  say("turn", 1)
+  room.onMessage("turn", (turn) => heard.push(turn))
+  await network.advance(0)
+  assert.deepEqual(heard, [])
+})

@@ -62,6 +62,14 @@ plain.onMessage<number>("score", (score) => score.toFixed())
 ;(await (await untyped.findMatch("queue")).request<string>("name")).length
 predict(plain, { read: ({ own }) => own.me, step: walk, input: () => ({ dx: 1, dy: 0 }) })
 
+// Each call that resumes a kept seat can give it up.
+client.joinOrCreate("shooter", { private: true, newSeat: true })
+client.join("id", { newSeat: true })
+client.joinNamed("shop", "key", { newSeat: true })
+client.findMatch("queue", { newSeat: true })
+// @ts-expect-error
+client.join("id", { newSeat: "yes" })
+
 // Constants and interfaces are accepted.
 interface Mode {
   map: string

@@ -1,4 +1,5 @@
 import { resolveRedirect, shuffled, withoutQuery } from "./address.js"
+import { untilShown } from "./page_cache.js"
 import { warn } from "./runtime.js"
 import { parseUrl } from "./url.js"
 
@@ -77,6 +78,8 @@ export class AddressBook {
 
   /** @param {string} url */
   onFailed(url) {
+    // A cached page has closed the connection itself.
+    if (untilShown) return
     for (const known of this.#failedAt.keys()) if (known === url || !this.hasFailed(known)) this.#failedAt.delete(known)
     this.#failedAt.set(url, Date.now())
   }

@@ -22,6 +22,7 @@ export { RoomraftError } from "./error.js"
 
 /** @typedef {import("roomraft").Client} PublicClient */
 /** @typedef {import("roomraft").ClientOptions} ClientOptions */
+/** @typedef {Pick<import("roomraft").JoinOptions, "signal" | "newSeat">} SeatOptions */
 /**
  * What the rooms and searches of one client share.
  * @typedef {object} Config
@@ -90,20 +91,20 @@ export class Client {
 
   /** @type {PublicClient["joinOrCreate"]} */
   joinOrCreate(roomType, options = {}) {
-    const { metadata, signal, ...rest } = options
+    const { metadata, signal, newSeat, ...rest } = options
     this.#checkFilter(metadata)
-    return this.#join({ roomType, ...rest, query: metadata && { metadata } }, signal)
+    return this.#join({ roomType, ...rest, query: metadata && { metadata } }, { signal, newSeat })
   }
 
   /** @type {PublicClient["join"]} */
   join(roomId, options = {}) {
-    return this.#join({ roomId, playerData: options.playerData }, options.signal)
+    return this.#join({ roomId, playerData: options.playerData }, options)
   }
 
   /** @type {PublicClient["joinNamed"]} */
   joinNamed(roomType, key, options = {}) {
     // JSON omits `undefined`, which would make this a join by type.
-    return this.#join({ roomType, roomKey: key ?? "", playerData: options.playerData }, options.signal)
+    return this.#join({ roomType, roomKey: key ?? "", playerData: options.playerData }, options)
   }
 
   /** @type {PublicClient["watch"]} */
@@ -113,7 +114,8 @@ export class Client {
 
   /** @type {PublicClient["findMatch"]} */
   findMatch(queue, options = {}) {
-    return this.#keep({ queue }, () => Ticket.findMatch(this.#config, queue, options), options.signal)
+    const { newSeat, ...rest } = options
+    return this.#keep({ queue }, () => Ticket.findMatch(this.#config, queue, rest), { signal: rest.signal, newSeat })
   }
 
   /** @type {PublicClient["reconnect"]} */
@@ -154,17 +156,17 @@ export class Client {
     return Room.enter(this.#config, call, { onEnd: (roomId) => this.#config.pastMatches.add(roomId), urls })
   }
 
-  /** @param {Record<string, unknown>} input @param {AbortSignal} [signal] */
-  #join(input, signal) {
+  /** @param {Record<string, unknown>} input @param {SeatOptions} options */
+  #join(input, { signal, newSeat } = {}) {
     const enter = () => Room.enter(this.#config, { name: "JoinRoom", input: { ...input, ...this.#config.capabilities } }, { signal })
-    return input.watch ? enter() : this.#keep({ ...input, playerData: undefined, options: undefined }, enter, signal)
+    return input.watch ? enter() : this.#keep({ ...input, playerData: undefined, options: undefined }, enter, { signal, newSeat })
   }
 
   /**
    * @template {import("roomraft").Room} R
-   * @param {object} call @param {() => Promise<R>} enter @param {AbortSignal} [signal]
+   * @param {object} call @param {() => Promise<R>} enter @param {SeatOptions} options
    */
-  #keep(call, enter, signal) {
+  #keep(call, enter, { signal, newSeat }) {
     const { addresses } = this.#config
     const resume = async (/** @type {import("./kept_seats.js").KeptSeat} */ seat) => {
       const room = await this.#reconnect(seat.token, false, addresses.recall(seat.addresses ?? []))
@@ -173,7 +175,7 @@ export class Client {
       // `enter` then rejects as the signal asks.
       throw signal.reason
     }
-    return this.#keptSeats?.take({ urls: this.#urls, book: addresses, call, signal, resume, enter }) ?? enter()
+    return this.#keptSeats?.take({ urls: this.#urls, book: addresses, call, signal, newSeat, resume, enter }) ?? enter()
   }
 
   /** @param {string} name @param {object} input */

@@ -7,6 +7,7 @@ import { withoutQuery } from "./address.js"
 import { countdown } from "./countdown.js"
 import { RoomraftError } from "./error.js"
 import { Link } from "./link.js"
+import { untilShown } from "./page_cache.js"
 import { parseUrl } from "./url.js"
 
 /** @typedef {import("./client.js").Config} Config */
@@ -66,6 +67,7 @@ export class Connector {
   /** @param {string} url @param {string[]} accepted @param {number} waitMs @returns {Promise<Link>} */
   async #connect(url, accepted, waitMs) {
     const isDown = await this.#config.probe?.isStillDown(url)
+    if (untilShown) await untilShown
     if (isDown || this.#isClosed) throw new RoomraftError("CONNECTION_CLOSED", `${withoutQuery(url)} cannot be reached`)
     const attempt = this.#live().find((link) => link.url === url) ?? this.#start(url)
     let cancel = () => {}

@@ -1,9 +1,11 @@
+import { untilShown } from "./page_cache.js"
+
 const STEP_MS = 1_000
 /** Chrome runs a hidden page's timers once a minute. After a much longer gap, the page was suspended. */
 const THROTTLED_MS_MAX = 120_000
 
 /**
- * A timeout that counts in steps, so that a suspended machine or a blocked page does not use it up.
+ * A timeout that counts in steps, so that a suspended machine, or a page that is blocked or cached, does not use it up.
  * @param {number} remainingMs
  * @param {() => void} expire
  * @param {() => boolean | undefined} [isPaused]
@@ -14,7 +16,7 @@ export function countdown(remainingMs, expire, isPaused) {
   const lap = stopwatch()
   const step = () => {
     const passedMs = lap()
-    if (!isPaused?.()) remainingMs -= passedMs
+    if (!untilShown && !isPaused?.()) remainingMs -= passedMs
     if (remainingMs > 0) timer = schedule()
     else expire()
   }

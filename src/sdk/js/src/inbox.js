@@ -5,6 +5,7 @@ import { defer, warn } from "./runtime.js"
 const EARLY_MAX = 1_000
 const ANY_TYPE = "*"
 const OWN = "$own"
+const ERROR = "$error"
 
 /** Delivers a room's messages to the page's handlers. */
 export class Inbox {
@@ -35,7 +36,7 @@ export class Inbox {
 
   /** @param {string | symbol} type @param {any} data */
   deliver(type, data) {
-    if (type === "$error" && !this.#handlers.get(type)?.size) warn(data?.message)
+    if (type === ERROR && !this.#handlers.get(type)?.size) warn(data?.message)
     this.#pass(type, data)
   }
 
@@ -44,16 +45,18 @@ export class Inbox {
    * @param {string} message
    */
   reportLimit(message) {
-    setTimeout(() => this.deliver("$error", { message }))
+    setTimeout(() => this.deliver(ERROR, { message }))
   }
 
+  /** A handler of errors often outlives the scenes, so it does not count. */
   get #awaitsHandler() {
-    return this.#keepsMessages && Array.from(this.#handlers.values()).every((handlers) => !handlers.size)
+    return this.#keepsMessages && Array.from(this.#handlers).every(([type, handlers]) => type === ERROR || !handlers.size)
   }
 
   /** @param {string | symbol} type @param {any} data */
   #pass(type, data) {
-    if (!this.#early) return this.#notify(type, data)
+    const skipsWait = type === ERROR && this.#handlers.get(type)?.size && this.#awaitsHandler
+    if (!this.#early || skipsWait) return this.#notify(type, data)
     // Only the latest own state waits, and it takes no message's place.
     if (type === OWN) this.#early = this.#early.filter(isMessage)
     if (this.#early.push([type, data]) <= EARLY_MAX || this.#early.filter(isMessage).length <= EARLY_MAX) return
@@ -69,11 +72,12 @@ export class Inbox {
 
   #flush() {
     const early = this.#early
-    if (!early || this.#awaitsHandler) return
-    this.#early = undefined
+    if (!early) return
+    const keepsWaiting = this.#awaitsHandler
+    this.#early = keepsWaiting ? [] : undefined
     // A handler may remove the last one.
     for (const [type, data] of early) this.#pass(type, data)
-    if (!this.#droppedCount) return
+    if (keepsWaiting || !this.#droppedCount) return
     this.reportLimit(`dropped the oldest ${this.#droppedCount} messages: only ${EARLY_MAX} are kept until a handler is added`)
     this.#droppedCount = 0
   }

@@ -20,6 +20,7 @@ import { warn } from "./runtime.js"
  * @property {import("./address_book.js").AddressBook} book
  * @property {{ roomId?: unknown }} call What tells this call from others.
  * @property {AbortSignal} [signal]
+ * @property {boolean} [newSeat]
  * @property {(seat: KeptSeat) => Promise<KeptRoom>} resume
  * @property {() => Promise<R>} enter
  */
@@ -52,6 +53,8 @@ export class KeptSeats {
   #seats = new Set()
   /** @type {WeakSet<KeptSeat>} Those that a call of this page has taken. */
   #inUse = new WeakSet()
+  /** @type {Promise<unknown> | undefined} Calls for a new seat wait for it, so that those of a double click stay in order. */
+  #givingUp
 
   constructor() {
     try {
@@ -71,18 +74,20 @@ export class KeptSeats {
   }
 
   /**
-   * Resumes the seat that the same call had before the reload, or else takes a new one.
+   * Resumes the seat that the same call had before the reload, or else takes a new one. With `newSeat`, it leaves that seat.
    * @template {KeptRoom} R
    * @param {Taking<R>} taking
    * @returns {Promise<R>}
    */
-  async take({ urls, book, call, signal, resume, enter }) {
+  async take({ urls, book, call, signal, newSeat, resume, enter }) {
     // React's StrictMode aborts a call at once and repeats it. The seat is for the second call.
     if (signal && (await signal).aborted) return enter()
     const keyOf = (/** @type {object} */ named) => JSON.stringify([urls, named])
     const wanted = [call, { code: normalized(call.roomId ?? "") }].map(keyOf)
     const former = Array.from(this.#seats).find((seat) => !this.#inUse.has(seat) && wanted.some((key) => seat.keys.includes(key)))
-    const room = /** @type {R} */ ((former && (await this.#resume(former, resume))) ?? (await enter()))
+    if (newSeat) await (this.#givingUp = Promise.all([this.#givingUp, former && this.#giveUp(former, resume)]))
+    const resumed = former && !newSeat ? await this.#resume(former, resume) : undefined
+    const room = /** @type {R} */ (resumed ?? (await enter()))
     const codes = Array.from(PRIVATE_ID.exec(room.id) ?? [], (code) => keyOf({ code: normalized(code) }))
     this.#add(room, {
       keys: codes.concat(keyOf(call), keyOf({ roomId: room.id })),
@@ -122,6 +127,14 @@ export class KeptSeats {
     }
     this.#seats.delete(seat)
     return room
+  }
+
+  /** @param {KeptSeat} seat @param {(seat: KeptSeat) => Promise<KeptRoom>} resume */
+  async #giveUp(seat, resume) {
+    this.#seats.delete(seat)
+    this.#storeIfHidden()
+    // If the room cannot be reached, it frees the seat after its grace period.
+    await resume(seat).then((room) => room.leave(), () => {})
   }
 
   #storeIfHidden() {

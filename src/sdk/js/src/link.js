@@ -2,6 +2,7 @@ import { withoutQuery } from "./address.js"
 import { countdown, stopwatch } from "./countdown.js"
 import { BlockedAddressError, RoomraftError } from "./error.js"
 import { Heartbeat } from "./heartbeat.js"
+import { links, watchPageCache } from "./page_cache.js"
 import { preciseNow } from "./runtime.js"
 
 /** @typedef {import("./client.js").Config} Config */
@@ -56,6 +57,8 @@ export class Link {
     this.#label = withoutQuery(url)
     this.#timeoutMs = attemptMs
     const socket = (this.#socket = openSocket(Socket, url))
+    links.add(this)
+    watchPageCache()
     socket.binaryType = "arraybuffer"
     socket.onopen = () => {
       // WeChat, and React Native on Android, ignore `close` during the handshake.
@@ -125,6 +128,7 @@ export class Link {
   close(reason = "the client closed the connection") {
     if (this.error) return
     this.error = new RoomraftError("CONNECTION_CLOSED", reason)
+    links.delete(this)
     clearInterval(this.#ticker)
     for (const { reject } of this.#requests.values()) reject(this.error)
     this.#socket.close()
