@@ -9,7 +9,7 @@ use rquickjs::{Ctx, Exception, IntoJs, Result, Value};
 use serde_json::value::RawValue;
 
 use super::{
-    fault::FaultKind,
+    fault::{FaultKind, INTERRUPTED},
     limits::HookUsage,
     memory::Memory,
     walk::{self, Mode},
@@ -30,6 +30,8 @@ pub(super) struct HookScope {
     context: Mutex<Option<RoomContext>>,
     pub(super) usage: Mutex<HookUsage>,
     pub(super) memory: Arc<Memory>,
+    /// The stack of the hook's last read of the missing `URL`.
+    pub(super) failed_url_read: Mutex<Option<String>>,
 }
 
 /// Gives the context back, also after a panic.
@@ -42,6 +44,11 @@ impl HookScope {
     /// Whether the running hook has exceeded a limit.
     pub(super) fn must_stop(&self) -> bool {
         self.memory.must_stop() || self.usage.lock().must_stop()
+    }
+
+    /// Interrupts the running hook if it has exceeded a limit.
+    pub(super) fn check_limits(&self, js: &Ctx<'_>) -> Result<()> {
+        if self.must_stop() { Err(Exception::throw_internal(js, INTERRUPTED)) } else { Ok(()) }
     }
 
     pub(super) fn borrow<'a>(&'a self, owner: &'a mut RoomContext) -> Loan<'a> {

@@ -3,18 +3,21 @@
 use std::{cell::Cell, sync::Arc};
 
 use rquickjs::{
-    Context, Ctx, Exception, Function, IntoJs, Module, Object, Runtime, Value, function::Rest, loader::bundle::Bundle,
+    Context, Ctx, Function, IntoJs, Module, Object, Runtime, Value, function::Rest, loader::bundle::Bundle,
 };
 use serde::Serializer;
 use tracing::Level;
 
 use super::{
     calls::HookScope,
-    fault::{Fault, FaultKind, INTERRUPTED, OrFault},
+    fault::{Fault, FaultKind, OrFault},
     limits::{HookUsage, STACK_BYTES_MAX},
     memory::Counting,
-    program::{GLOBALS, HOST, Program, RULES},
+    program::{GLOBALS, HOST, Program, RULES, WARNINGS},
+    state_check, url_watch,
     walk::{self, Mode},
+    warnings::Warning,
+    web,
 };
 use crate::{model::RoomId, room::Player};
 
@@ -94,14 +97,33 @@ impl Engine {
 
     /// Returns `room.state` as JSON. In `dev`, it warns of what a restore would change.
     pub(super) fn state_text(&self) -> Result<String, Fault> {
-        self.enter(|js| {
+        let text = self.enter(|js| {
             let state = call(js, "currentState", &[])?;
             let text = walk::json(&state, "state", Mode::Exact)?;
             let warn = |found: &Fault| self.program.log.console(Level::WARN, self.room.as_ref(), &found.message);
             let passes = |mode: &Mode| walk::json(&state, "state", *mode).inspect_err(warn).is_ok();
             self.checks.update(|checks| checks.map(|check| check.filter(passes)));
             Ok(text)
-        })
+        })?;
+        if self.program.log.is_dev {
+            self.warn_of_state();
+        }
+        Ok(text)
+    }
+
+    /// Warns of getters and odd arrays in the state. The check has a time limit of its own, and never fails a room.
+    pub(super) fn warn_of_state(&self) {
+        let found = self.enter(|js| {
+            let state = host(js, "currentState").and_then(|function| function.call::<_, Object>(()));
+            state.and_then(|state| state_check::changed_by_restore(&state)).or_fault(js)
+        });
+        for warning in found.into_iter().flatten() {
+            self.program.log.warn_once("", warning);
+        }
+    }
+
+    pub(super) fn has_global(&self, name: &str) -> bool {
+        self.enter(|js| js.globals().contains_key(name).or_fault(js)).unwrap_or(false)
     }
 
     fn enter<T>(&self, action: impl FnOnce(&Ctx<'_>) -> Result<T, Fault>) -> Result<T, Fault> {
@@ -109,7 +131,13 @@ impl Engine {
             return Err(Fault::out_of_memory());
         }
         *self.scope.usage.lock() = HookUsage::begin();
-        let outcome = self.context.with(|js| action(&js));
+        let outcome = self.context.with(|js| {
+            let outcome = action(&js);
+            if let Some(stack) = url_watch::unanswered_read(&js, &self.scope) {
+                self.program.log.warn_once(&stack, Warning::of_missing_url());
+            }
+            outcome
+        });
         let is_out_of_memory = outcome.as_ref().is_err_and(|fault| fault.kind == FaultKind::OutOfMemory)
             || self.scope.memory.is_used_up(self.context.runtime());
         self.is_out_of_memory.set(is_out_of_memory);
@@ -122,23 +150,42 @@ impl Engine {
     }
 
     fn load<'js>(&self, js: &Ctx<'js>) -> rquickjs::Result<()> {
-        let import = |name| Module::import(js, name)?.finish::<Object>();
+        self.install_globals(js)?;
+        js.store_userdata(import(js, HOST)?).map_err(|_| rquickjs::Error::Unknown)?;
+        let scope = Arc::clone(&self.scope);
+        let call = move |js: Ctx<'js>, name: String, arguments: Rest<Value<'js>>| scope.call(&js, &name, &arguments);
+        host(js, "load")?.call::<_, ()>((import(js, RULES)?, Function::new(js.clone(), call)?))?;
+        if self.program.mentions_url {
+            // This fails for a script that has frozen `Error`, which must still run.
+            _ = url_watch::install(js, Arc::clone(&self.scope)).or_fault(js);
+        }
+        Ok(())
+    }
+
+    fn install_globals<'js>(&self, js: &Ctx<'js>) -> rquickjs::Result<()> {
         let program = Arc::clone(&self.program);
         let room = self.room.clone();
-        let scope = Arc::clone(&self.scope);
         let log = move |level: String, text: rquickjs::String<'js>| {
             walk::text(text).map(|text| program.log.console(level.parse().unwrap_or(Level::INFO), room.as_ref(), &text))
         };
-        let check_time = move |js: Ctx<'js>| {
-            if scope.must_stop() { Err(Exception::throw_internal(&js, INTERRUPTED)) } else { Ok(()) }
-        };
+        let scope = Arc::clone(&self.scope);
+        let check_time = move |js: Ctx<'js>| scope.check_limits(&js);
         let random = Function::new(js.clone(), rand::random::<f64>)?;
         let functions = (Function::new(js.clone(), log)?, random, Function::new(js.clone(), check_time)?);
-        import(GLOBALS)?.get::<_, Function>("install")?.call::<_, ()>(functions)?;
-        js.store_userdata(import(HOST)?).map_err(|_| rquickjs::Error::Unknown)?;
+        let globals = import(js, GLOBALS)?;
+        globals.get::<_, Function>("install")?.call::<_, ()>(functions)?;
+
         let scope = Arc::clone(&self.scope);
-        let call = move |js: Ctx<'js>, name: String, arguments: Rest<Value<'js>>| scope.call(&js, &name, &arguments);
-        host(js, "load")?.call((import(RULES)?, Function::new(js.clone(), call)?))
+        let parts_of = move |js: Ctx<'js>, name: String| web::parts(&js, &name, Arc::clone(&scope));
+        let names = self.program.web_globals.lock().clone();
+        globals.get::<_, Function>("defineLazily")?.call::<_, ()>((names, Function::new(js.clone(), parts_of)?))?;
+
+        // After `console` has taken the engine's own clock, which does not warn.
+        let program = Arc::clone(&self.program);
+        let warn = move |name: String, stack: rquickjs::String<'js>| {
+            walk::text(stack).map(|stack| program.log.warn_once(&stack, Warning::of_function(name)))
+        };
+        import(js, WARNINGS)?.get::<_, Function>("install")?.call((Function::new(js.clone(), warn)?,))
     }
 }
 
@@ -165,6 +212,10 @@ fn new_context(program: &Program, scope: Arc<HookScope>) -> rquickjs::Result<Con
     let context = Context::full(&runtime)?;
     runtime.set_interrupt_handler(Some(Box::new(move || scope.must_stop())));
     Ok(context)
+}
+
+fn import<'js>(js: &Ctx<'js>, module: &str) -> rquickjs::Result<Object<'js>> {
+    Module::import(js, module)?.finish()
 }
 
 fn host<'js>(js: &Ctx<'js>, function: &str) -> rquickjs::Result<Function<'js>> {

@@ -1,6 +1,6 @@
 //! Why a call into a script has failed.
 
-use rquickjs::{Coerced, Ctx, IntoJs, Value};
+use rquickjs::{Coerced, Ctx, Function, IntoJs, Object, Value};
 
 /// The `name` of the error that `room.refuse` throws.
 const REFUSAL: &str = "roomraft.Refusal";
@@ -50,7 +50,7 @@ impl Fault {
         if thrown.is_null() {
             return Self::out_of_memory();
         }
-        let Some(error) = thrown.as_exception() else {
+        let Some(error) = thrown.as_object().filter(|object| object.is_error() || is_dom_exception(object)) else {
             let json = thrown.ctx().json_stringify(thrown).and_then(|json| json.into_js(thrown.ctx())?.get());
             return Self::new(FaultKind::Thrown, format!("thrown: {}", coerced(thrown.ctx(), json)));
         };
@@ -80,6 +80,13 @@ impl<T> OrFault<T> for rquickjs::Result<T> {
     fn or_fault(self, js: &Ctx<'_>) -> Result<T, Fault> {
         self.map_err(|error| Fault::caught(js, &error))
     }
+}
+
+/// The engine does not count one as an error, and its JSON is `{}`.
+fn is_dom_exception(object: &Object<'_>) -> bool {
+    let js = object.ctx();
+    let class = js.globals().get::<_, Function>("DOMException").inspect_err(|_| drop(js.catch()));
+    !object.is_proxy() && class.is_ok_and(|class| object.is_instance_of(class))
 }
 
 /// The conversion runs the script's own code, and may throw again.

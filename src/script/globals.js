@@ -43,6 +43,27 @@ export function install(log, random, checkTime) {
   Reflect.deleteProperty(Object.prototype, "__proto__")
 }
 
+/**
+ * Defines globals that are built at their first use. A script can replace them like any other.
+ * @param {string[]} names @param {(name: string) => [source: string, natives: unknown]} partsOf See web/mod.rs.
+ */
+export function defineLazily(names, partsOf) {
+  const evaluate = eval
+  const build = (/** @type {string} */ name) => {
+    const [source, natives] = partsOf(name)
+    return evaluate(`"use strict"; ${source}`)(natives)
+  }
+  for (const name of names) {
+    const set = (/** @type {unknown} */ value) => {
+      Reflect.defineProperty(globalThis, name, { value, writable: true })
+      return value
+    }
+    /** @type {unknown} A script may keep the getter, or freeze `globalThis`. */
+    let built
+    Object.defineProperty(globalThis, name, { get: () => (built ??= set(build(name))), set, configurable: true })
+  }
+}
+
 /** @param {Log} log */
 function newConsole(log) {
   const [info, warn, error] = ["info", "warn", "error"].map((level) => (/** @type {unknown[]} */ ...values) => {

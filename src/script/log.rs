@@ -10,6 +10,7 @@ use super::{
     entry::Entry,
     fault::{Fault, FaultKind},
     source_map::SourceMap,
+    warnings::{Warning, Warnings},
 };
 use crate::{
     model::RoomId,
@@ -34,6 +35,7 @@ pub(super) struct ScriptLog {
     /// As stack traces name it.
     pub(super) file: String,
     pub(super) is_dev: bool,
+    pub(super) warnings: Warnings,
     map: SourceMap,
     console: Mutex<Budget>,
     /// An exception in each tick must not hide the others.
@@ -41,8 +43,13 @@ pub(super) struct ScriptLog {
 }
 
 impl ScriptLog {
-    pub(super) fn new(file: String, map: SourceMap, is_dev: bool) -> Self {
-        Self { file, is_dev, map, console: Mutex::default(), places: Mutex::default() }
+    pub(super) fn new(file: String, text: &str, map: SourceMap, is_dev: bool) -> Self {
+        let warnings = Warnings::new(&file, text);
+        Self { file, is_dev, warnings, map, console: Mutex::default(), places: Mutex::default() }
+    }
+
+    pub(super) fn warn_once(&self, stack: &str, warning: Warning) {
+        self.warnings.add(self.place(stack).as_ref().unwrap_or(&self.file), warning);
     }
 
     pub(super) fn console(&self, level: Level, room: Option<&RoomId>, text: &str) {

@@ -22,8 +22,13 @@ mod room;
 mod room_type;
 mod rules;
 mod source_map;
+mod state_check;
+mod trial;
 mod type_metrics;
+mod url_watch;
 mod walk;
+mod warnings;
+mod web;
 
 use std::{
     path::{Path, PathBuf},
@@ -61,16 +66,22 @@ impl Script {
     /// The error names the file, and the line if there is one.
     pub(crate) fn load(path: &Path, is_dev: bool) -> Result<Self, String> {
         let program = Arc::new(Program::compile(path, is_dev)?);
+        if program.mentions_web_globals {
+            trial::choose_web_globals(&program);
+        }
+        Self::run_once(&program).map_err(|fault| program.explain(&fault))
+    }
+
+    fn run_once(program: &Arc<Program>) -> Result<Self, Fault> {
         let began = thread_cpu_time();
-        let outline = Engine::start(&program, None).and_then(|engine| {
-            let outline = engine.answer("outline", &[], "the script")?;
-            engine.state_text()?;
-            serde_json::from_value(outline)
-                .map(Arc::new)
-                .map_err(|error| Fault::new(FaultKind::NotData, error.to_string()))
-        });
+        let engine = Engine::start(program, None)?;
+        let outline = engine.answer("outline", &[], "the script")?;
+        engine.state_text()?;
         let load_time = thread_cpu_time().saturating_sub(began);
-        Ok(Self { outline: outline.map_err(|fault| program.explain(&fault))?, program, load_time })
+        engine.warn_of_state();
+        let outline =
+            serde_json::from_value(outline).map_err(|error| Fault::new(FaultKind::NotData, error.to_string()))?;
+        Ok(Self { program: Arc::clone(program), outline: Arc::new(outline), load_time })
     }
 
     /// The script and its source map.
@@ -87,12 +98,14 @@ impl Script {
         self.load_time
     }
 
+    /// Returns the room type of this script, and logs the warnings of its load.
     pub(crate) fn definition(
         &self,
         room_type: RoomType,
         settings: Settings,
         decimals: Option<u8>,
     ) -> Arc<dyn Definition<ScriptRoom>> {
+        self.program.log.warnings.release();
         let rules = Arc::new(Rules::new(room_type, Arc::clone(&self.program), &self.outline, decimals));
         Arc::new(ScriptType { rules, settings })
     }

@@ -5,18 +5,23 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use parking_lot::Mutex;
 use rquickjs::{Context, Module, Runtime, WriteOptions};
 
 use super::{
-    fault::{Fault, OrFault},
-    limits::STACK_BYTES_MAX,
+    fault::{Fault, FaultKind, OrFault},
+    limits::{MEMORY_BYTES_MAX, STACK_BYTES_MAX},
     log::ScriptLog,
     source_map::SourceMap,
+    url_watch,
+    warnings::URL_REMEDY,
+    web,
 };
 use crate::util::saved_text::text_file;
 
 pub(super) const GLOBALS: &str = "roomraft:globals";
 pub(super) const HOST: &str = "roomraft:host";
+pub(super) const WARNINGS: &str = "roomraft:warnings";
 pub(super) const RULES: &str = "roomraft:rules";
 /// What the engine says about a script that is not one ES module.
 const NEEDS_BUNDLING: [&str; 5] =
@@ -30,6 +35,10 @@ pub(super) struct Program {
     /// The script, and then its source map.
     pub(super) files: Vec<PathBuf>,
     pub(super) log: ScriptLog,
+    /// Those of [`web::NAMES`] that its engines get. Only the load changes them.
+    pub(super) web_globals: Mutex<Vec<&'static str>>,
+    pub(super) mentions_web_globals: bool,
+    pub(super) mentions_url: bool,
 }
 
 impl Program {
@@ -41,7 +50,14 @@ impl Program {
         let text = text_file::read(path)?;
         let map = SourceMap::of(path, &text);
         let files = [path.to_owned()].into_iter().chain(map.file.clone()).collect();
-        let mut program = Self { modules: &[], files, log: ScriptLog::new(file, map, is_dev) };
+        let mut program = Self {
+            modules: &[],
+            files,
+            log: ScriptLog::new(file, &text, map, is_dev),
+            web_globals: Mutex::new(web::NAMES.to_vec()),
+            mentions_web_globals: web::NAMES.iter().any(|name| text.contains(name)),
+            mentions_url: url_watch::is_mentioned(&text),
+        };
         program.modules = bytecode(&program.log.file, &text).map_err(|fault| program.explain(&fault))?;
         Ok(program)
     }
@@ -54,6 +70,12 @@ impl Program {
         if NEEDS_BUNDLING.iter().any(|sign| message.contains(sign)) {
             let fix = bundling(file, &Path::new(file).with_extension("bundle.js"));
             format!("{place}: {message}: a script is one ES module with `export default` and no imports, so {fix}")
+        } else if fault.kind == FaultKind::OutOfMemory {
+            let limit = MEMORY_BYTES_MAX >> 20;
+            let fix = "keep a large table, such as a word list, in one string, and search that when you need it";
+            format!("{place}: the script needs more than the {limit} MiB of memory that a room may use: {fix}")
+        } else if message.strip_prefix("ReferenceError: ") == Some(url_watch::NOT_DEFINED) {
+            format!("{place}: {message}: {URL_REMEDY}")
         } else {
             format!("{place}: {message}")
         }
@@ -76,8 +98,12 @@ fn bundling(source: &str, bundle: &Path) -> String {
 fn bytecode(file: &str, text: &str) -> Result<Modules, Fault> {
     let context = Runtime::new().and_then(|runtime| Context::full(&runtime)).map_err(|_| Fault::out_of_memory())?;
     context.runtime().set_max_stack_size(2 * STACK_BYTES_MAX);
-    let sources =
-        [(RULES, file, text), (GLOBALS, GLOBALS, include_str!("globals.js")), (HOST, HOST, include_str!("host.js"))];
+    let sources = [
+        (RULES, file, text),
+        (GLOBALS, GLOBALS, include_str!("globals.js")),
+        (WARNINGS, WARNINGS, include_str!("warnings.js")),
+        (HOST, HOST, include_str!("host.js")),
+    ];
     context.with(|js| {
         let mut modules = Vec::new();
         for (key, name, text) in sources {

@@ -16,6 +16,8 @@ use test_support::{
 use tokio::time::timeout;
 
 pub(crate) const PROBE: &str = include_str!("probe.js");
+/// The input `run` of `probe.js`, for other scripts.
+pub(crate) const RUN: &str = "run: (room, player, code) => globalThis.eval(code)";
 pub(crate) const MEMORY: [&str; 2] = ["--adapter", "memory"];
 pub(crate) const TOKEN: &str = "the-token-of-these-tests";
 
@@ -51,6 +53,16 @@ pub(crate) fn operate(cluster: &Cluster, words: &[&str]) -> Ended {
 
 pub(crate) async fn logged(node: &Node, text: &str) {
     until(text, async || if node.log().contains(text) { Ok(()) } else { Err(node.log_tail()) }).await;
+}
+
+/// Returns the lines that the first node has logged for scripts at this level so far. `guest`'s room must have the
+/// input `run` of `probe.js`.
+pub(crate) async fn script_log(cluster: &Cluster, guest: &Guest, level: &str) -> Vec<String> {
+    // The log has a thread of its own, and keeps the order of lines.
+    let mark = guest.run("const mark = `mark ${Math.random()}`; console.log(mark); mark").await;
+    logged(cluster.any(), mark.as_str().expect("a text")).await;
+    let log = cluster.any().log();
+    log.lines().filter(|line| line.contains(&format!("{level} roomraft::script"))).map(str::to_owned).collect()
 }
 
 /// Returns the value of a series, which is given with its labels.

@@ -3,9 +3,9 @@
 use std::fs;
 
 use serde_json::json;
-use test_support::command::run_in;
+use test_support::{command::run_in, manual::snippet};
 
-use crate::fixture::{Guest, MEMORY, new_room, nodes};
+use crate::fixture::{Guest, MEMORY, in_memory, new_room, nodes};
 
 #[track_caller]
 fn assert_refused(script: &str, arguments: &[&str], cause: &str) {
@@ -26,6 +26,11 @@ fn a_script_that_does_not_load_is_named_with_its_line() {
         ("\n\nmissing()", "game.js:3:1: ReferenceError"),
         ("export default {\nstate: () => missing() }", "game.js:2:"),
         ("for (;;);", "more than 1 s"),
+        (
+            "globalThis.table = new ArrayBuffer(40 << 20); export default {}",
+            "32 MiB of memory that a room may use: keep",
+        ),
+        ("new URL('a:b')", "URL is not defined: install core-js"),
         ("await new Promise(() => {})", "game.js: "),
         ("import { defineRoom } from 'roomraft/room'", "npx esbuild game.js --bundle --format=esm"),
         ("module.exports = {}", "npx esbuild"),
@@ -83,5 +88,18 @@ async fn a_script_loads_as_windows_saves_it() {
         cluster.start().await;
         let ada = Guest::join(&cluster, "ada", new_room()).await;
         assert_eq!(ada.ask("greet", json!(null)).await, Ok(json!("Grüße 🦊")));
+    }
+}
+
+#[tokio::test]
+async fn a_long_word_list_loads_as_the_manual_shows_it() {
+    let words: Vec<_> = (0..300_000_u32)
+        .map(|number| number.to_string().bytes().map(|digit| char::from(digit - b'0' + b'a')).collect::<String>())
+        .collect();
+    let script = snippet("src/guide/script_libraries.md", "Large tables", "js").replace("banana", &words.join(" "));
+    let cluster = in_memory(&script, "").await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    for (text, is_word) in [("cherry", true), ("cjjjjj", true), ("cherr", false), ("apple a", false)] {
+        assert_eq!(ada.ask("check", json!(text)).await, Ok(json!(is_word)), "{text}");
     }
 }

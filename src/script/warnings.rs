@@ -1,0 +1,87 @@
+//! Warns of code that runs, but not as its author expects. A process logs each warning once for a script.
+
+use std::{
+    collections::BTreeSet,
+    hash::{DefaultHasher, Hash, Hasher},
+};
+
+use parking_lot::Mutex;
+
+pub(super) const URL_REMEDY: &str =
+    "install core-js from npm, and begin the script with `import \"core-js/actual/url\"`";
+
+/// The scripts and topics that have been logged. Several room types may have loaded the same script.
+static LOGGED: Mutex<BTreeSet<(u64, String)>> = Mutex::new(BTreeSet::new());
+
+#[derive(Debug)]
+pub(super) struct Warning {
+    /// Only the first warning of a topic is logged.
+    pub(super) topic: String,
+    pub(super) text: String,
+}
+
+impl Warning {
+    /// For a function that `warnings.js` reports.
+    pub(super) fn of_function(name: String) -> Self {
+        let text = if name == "performance.now" {
+            "performance.now() starts again when a room moves or is restored: use Date.now() for a time that you keep"
+                .to_owned()
+        } else {
+            format!(
+                "{name} ignores its locale and options, since scripts have no Intl: the result may differ from a browser's"
+            )
+        };
+        Self { topic: name, text }
+    }
+
+    pub(super) fn of_missing_url() -> Self {
+        let text =
+            format!("scripts have no URL, so a check such as a schema's url() refuses every address: {URL_REMEDY}");
+        Self { topic: "URL".to_owned(), text }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Warnings {
+    /// A hash of the script's path and text.
+    script: u64,
+    /// A node loads its scripts before it has a log, so warnings wait here until [`release`](Self::release).
+    held: Mutex<Option<Vec<Warning>>>,
+}
+
+impl Warnings {
+    pub(super) fn new(file: &str, text: &str) -> Self {
+        let mut hasher = DefaultHasher::new();
+        (file, text).hash(&mut hasher);
+        Self { script: hasher.finish(), held: Mutex::new(Some(Vec::new())) }
+    }
+
+    pub(super) fn add(&self, place: &str, warning: Warning) {
+        let warning = Warning { text: format!("{place}: {}", warning.text), ..warning };
+        match &mut *self.held.lock() {
+            Some(held) => held.push(warning),
+            None => self.log(warning),
+        }
+    }
+
+    pub(super) fn discard_held(&self) {
+        if let Some(held) = &mut *self.held.lock() {
+            held.clear();
+        }
+    }
+
+    /// Logs the warnings that have waited, and from now on each one at once.
+    pub(super) fn release(&self) {
+        let held = self.held.lock().take();
+        for warning in held.into_iter().flatten() {
+            self.log(warning);
+        }
+    }
+
+    fn log(&self, Warning { topic, text }: Warning) {
+        let is_new = LOGGED.lock().insert((self.script, topic));
+        if is_new {
+            tracing::warn!(target: "roomraft::script", "{text}");
+        }
+    }
+}

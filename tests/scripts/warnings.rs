@@ -1,0 +1,105 @@
+//! Code that runs, but not as its author expects, gets one warning. Healthy code that resembles it gets none.
+
+use roomraft::client::Event;
+use serde_json::{Value, json};
+use test_support::process::Cluster;
+
+use crate::{
+    dev::dev,
+    fixture::{Guest, MEMORY, PROBE, in_memory, logged, new_room, nodes, script_log},
+};
+
+/// Only a script with this word is watched for its use.
+const MENTIONS_URL: &str = "/* URL */";
+
+async fn assert_warnings(cluster: &Cluster, guest: &Guest, expected: &[&str]) {
+    let warnings = script_log(cluster, guest, "WARN").await;
+    let are_expected = warnings.iter().zip(expected).all(|(warning, text)| warning.contains(text));
+    assert!(are_expected && warnings.len() == expected.len(), "{warnings:#?} instead of {expected:#?}");
+}
+
+#[tokio::test]
+async fn the_clock_and_locales_warn_once_for_all_rooms() {
+    let cluster = in_memory(PROBE, "").await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    let healthy = "console.time(); console.timeEnd(); Date.now(); new Date().toLocaleDateString(undefined);
+        [['b', 'a'].sort((one, other) => one.localeCompare(other)), [1, 2n].toLocaleString(), 'i'.toLocaleUpperCase()]";
+    assert_eq!(ada.run(healthy).await, json!([["a", "b"], "1,2", "I"]));
+    assert_warnings(&cluster, &ada, &[]).await;
+    let faulty = "new Date().toLocaleDateString('en-CA');
+        [performance.now() < 1e7, 'P'.localeCompare('p', undefined, { sensitivity: 'base' }) < 0, 1000n.toLocaleString('de')]";
+    for guest in [&ada, &Guest::join(&cluster, "bob", new_room()).await] {
+        assert_eq!(guest.run(faulty).await, json!([true, true, "1000"]));
+    }
+    let expected = ["toLocaleDateString ignores", "use Date.now()", "localeCompare ignores", "toLocaleString ignores"];
+    assert_warnings(&cluster, &ada, &expected).await;
+}
+
+#[tokio::test]
+async fn a_missing_url_warns_only_where_it_is_needed() {
+    let cluster = in_memory(&format!("{MENTIONS_URL}{PROBE}"), "").await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    let tests = "[typeof URL, 'URL' in globalThis, globalThis.URL === undefined]";
+    assert_eq!(ada.run(tests).await, json!(["undefined", false, true]));
+    ada.run("try { missing } catch {} try { URL } catch { globalThis.URL ??= class {} } 0").await;
+    assert_warnings(&cluster, &ada, &[]).await;
+    for name in ["bob", "cy"] {
+        let guest = Guest::join(&cluster, name, new_room()).await;
+        assert_eq!(guest.run("try { new URL('a:b') } catch (error) { error.name }").await, "ReferenceError");
+    }
+    assert_warnings(&cluster, &ada, &["scripts have no URL"]).await;
+}
+
+#[tokio::test]
+async fn watching_for_url_changes_neither_stacks_nor_limits() {
+    let watched = in_memory(&format!("{MENTIONS_URL}\n{PROBE}"), "").await;
+    let unwatched = in_memory(&format!("\n{PROBE}"), "").await;
+    let mut ada = Guest::join(&watched, "ada", new_room()).await;
+    let bob = Guest::join(&unwatched, "bob", new_room()).await;
+    let stack = "room.save(); [0].map(() => new Error().stack)";
+    assert_eq!(ada.run(stack).await, bob.run(stack).await);
+    ada.error_of("(function again() { new Error(); again() })()").await;
+    logged(watched.any(), "call stack size exceeded | at ").await;
+    ada.client.send("run", json!("for (;;) try { null.field } catch {}")).await.expect("sent");
+    ada.until(|event| *event == Event::RolledBack).await;
+}
+
+#[tokio::test]
+async fn the_load_names_what_a_restore_would_change_once_for_all_types() {
+    let script = "class Deck extends Array {}
+        const began = performance.now()
+        export default { inputs: { run: (room, player, code) => eval(code) }, state: () => ({
+            seats: [{ get name() { return 'ada' } }], deck: new Deck(), gold: Object.assign([1], { '-1': 50 }),
+        }) }";
+    let mut cluster =
+        nodes(1, script, "", &[&MEMORY[..], &["--room", "game=game.js", "--room", "other=game.js"]].concat());
+    cluster.start().await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    let expected = [
+        "game.js:2:",
+        "game.js: state.seats[0].name is a getter",
+        "state.deck is a subclass of Array",
+        "state.gold.-1 is a named key",
+    ];
+    assert_warnings(&cluster, &ada, &expected).await;
+}
+
+#[tokio::test]
+async fn only_dev_looks_at_the_states_of_rooms() {
+    let healthy =
+        "class Deck extends Array {}; state.deck = [...Deck.of(1)]; state.list = []; state.list['0'] = { get: 1 };
+        state.bare = Object.create(null); state.copy = { ...{ get one() { return 1 } } }; room.save()";
+    let faulty = "state.gold = []; state.gold.ada = 50; Object.defineProperty(state, 'top', { get: () => 1, configurable: true }); room.save()";
+    for (cluster, expected) in [
+        (dev().await, &["state.gold.ada is a named key", "state.top is a getter"][..]),
+        (in_memory(PROBE, "").await, &[]),
+    ] {
+        let ada = Guest::join(&cluster, "ada", new_room()).await;
+        ada.run(healthy).await;
+        assert_warnings(&cluster, &ada, &[]).await;
+        for _ in 0..2 {
+            assert_eq!(ada.run(faulty).await, Value::Null);
+        }
+        assert_warnings(&cluster, &ada, expected).await;
+    }
+}
