@@ -13,11 +13,11 @@ export function defineRoom<
 ): RoomDefinition<State, Types, Inputs, View, Own, Answer>
 
 /**
- * Wraps an input or `onStep`, and first validates its data with a Standard Schema, such as one of valibot. Invalid data is
- * refused with the path and message of its first issue. The handler gets the schema's output. A schema that rejects `null` is
- * also tried with `undefined`, since absent data arrives as `null`.
+ * Wraps an input or `onStep`, and first validates its data with a Standard Schema, from valibot, zod or ArkType. Invalid data
+ * is refused with the path and message of its first issue. The handler gets the schema's output. A schema that rejects `null`
+ * is also tried with `undefined`, since absent data arrives as `null`.
  *
- * The result throws a TypeError if the schema is async.
+ * The result throws a TypeError if the schema is async, as Yup's always are.
  * @throws TypeError if `schema` is not a Standard Schema, or `handler` is not a function.
  */
 export function checked<Input, Output, Answer, State = any, Types = any, Rest extends unknown[] = []>(
@@ -52,7 +52,7 @@ export interface RoomContext<State = any, Types = any> {
   readonly id: string
   /** The key of a named room. */
   readonly key: string | undefined
-  /** What survives a move or a crash. It must be plain data: no `Map`, `Set`, `Date`, class instance or function. */
+  /** What survives a move or a crash. It must be plain data: no `Map`, `Set`, `Date`, class instance, getter or function. */
   state: State
   /** In the order of joining. It includes the player of `checkJoin` and `onJoin`, but not that of `onLeave`. */
   readonly players: readonly Player<Types>[]
