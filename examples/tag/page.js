@@ -82,11 +82,12 @@ function joinButton({ roomId, playerCount, maxPlayers }) {
 function findMatch() {
   const [code, leaving] = [element("party").value.trim(), new AbortController()]
   element("cancel").onclick = () => leaving.abort()
-  const onWait = (/** @type {import("/roomraft.js").QueueStatus} */ { expectedMs, party }) => {
-    if (party && party.waiting < party.size) return show("queue", "Waiting for your friend …")
+  const onWait = (/** @type {import("/roomraft.js").QueueStatus} */ { expectedMs, party: friends }) => {
+    if (friends && friends.waiting < friends.size) return show("queue", "Waiting for your friend …")
     show("queue", `Looking for players${expectedMs ? `, usually for ${Math.ceil(expectedMs / 1000)} s` : ""} …`)
   }
-  play(client.findMatch("tag", { party: code ? { code, size: 2 } : undefined, playerData, onWait, signal: leaving.signal }))
+  const party = code ? { code, size: 2 } : undefined
+  play(client.findMatch("tag", { party, playerData, onWait, newSeat: true, signal: leaving.signal }))
 }
 
 /** @type {Promise<Room> | undefined} */
@@ -189,7 +190,7 @@ element("say").onsubmit = (event) => {
   input.value = ""
 }
 element("find").onclick = findMatch
-element("private").onclick = () => play(client.joinOrCreate("tag", { private: true, playerData }))
+element("private").onclick = () => play(client.joinOrCreate("tag", { private: true, newSeat: true, playerData }))
 element("open").onclick = () => play(client.joinOrCreate("tag", { playerData }))
 element("leave").onclick = () => match?.leave()
 addEventListener("keydown", onKey)

@@ -107,9 +107,9 @@ impl Page {
         .await;
     }
 
-    /// Clicks the button with this text, once there is one.
+    /// Clicks the button or link with this text, once there is one.
     pub(crate) async fn click(&mut self, text: &str) {
-        let button = format!("[...document.querySelectorAll('button')].find(b => b.textContent === '{text}')");
+        let button = format!("[...document.querySelectorAll('button, a')].find(b => b.textContent === '{text}')");
         self.until(&format!("(found => (found?.click(), Boolean(found)))({button})"), "document.body.innerText").await;
     }
 
@@ -118,6 +118,20 @@ impl Page {
         self.run("globalThis.isBeforeReload = true").await.expect("a page");
         self.call("Page.reload", json!({})).await.expect("an open page");
         self.until("!globalThis.isBeforeReload && document.readyState === 'complete'", "document.readyState").await;
+    }
+
+    /// Presses Back, and waits until the previous address is shown.
+    pub(crate) async fn back(&mut self) {
+        let history = until("the history", async || self.call("Page.getNavigationHistory", json!({})).await).await;
+        let current = history["currentIndex"].as_u64().and_then(|index| usize::try_from(index).ok());
+        let previous = &history["entries"][current.expect("an index") - 1];
+        self.call("Page.navigateToHistoryEntry", json!({ "entryId": previous["id"] })).await.expect("an open page");
+        self.until(&format!("location.href === {}", previous["url"]), "location.href").await;
+    }
+
+    /// Makes the page `frozen`, as the browser may do to a tab in the background, or `active` again.
+    pub(crate) async fn set_lifecycle(&mut self, state: &str) {
+        self.call("Page.setWebLifecycleState", json!({ "state": state })).await.expect("an open page");
     }
 
     /// Closes the tab.

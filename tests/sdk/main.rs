@@ -16,6 +16,7 @@ mod godot;
 mod in_chromium;
 mod in_node;
 mod last_release;
+mod navigation;
 mod noughts;
 mod operators_page;
 mod requests;
