@@ -12,6 +12,7 @@ use crate::chromium::{Browser, Page};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const MANUAL: &str = "src/guide/browser.md";
+const IN_DETAIL: &str = "src/sdk/js/README.md";
 const ROOM: &str = "sync=sync,reconnect_grace_ms=120000";
 const TEXT: &str = "document.body.innerText";
 
@@ -38,16 +39,51 @@ async fn react_page_and_vue_page_play_through_a_reload_and_a_kill() {
     vue.run("room.request('set', { save: true })").await.expect("a save");
 
     let room_id = vue.run("room.onRollback(() => (globalThis.isRolledBack = true)), room.id").await.expect("an id");
-    for node in &mut cluster.nodes {
-        if node.runs(room_id.as_str().expect("text")).await == Ok(true) {
-            node.kill();
-            break;
-        }
-    }
+    kill_owner(&mut cluster, room_id.as_str().expect("text")).await;
     vue.until(&format!("globalThis.isRolledBack && {players} === {seated}"), "room.state").await;
     react.click("4 clicks").await;
     vue.click("5 clicks").await;
     react.until(&format!("{TEXT} === '6 clicks'"), TEXT).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium and npm"]
+async fn router_recipe_plays_through_a_reload_back_and_a_kill() {
+    let web = tempfile::tempdir().expect("a throwaway folder");
+    bundle(web.path(), "react", &snippet(IN_DETAIL, "React with a router", "jsx"));
+    fs::rename(web.path().join("react.html"), web.path().join("200.html")).expect("a page");
+    fs::write(web.path().join("rules.html"), "Rules").expect("written");
+    let mut cluster = Cluster::started(3, &["--room", ROOM, "--serve", web.path().to_str().expect("text")]).await;
+    let (browser, home) = (Browser::start(), format!("http://{}/", cluster.any().gateway));
+    let mut ada = browser.open(&home).await;
+    let first = create(&mut ada, "New room").await;
+    // The seat of that room is kept for the next page.
+    ada.run("location = '/'").await.expect("a link");
+    let link = create(&mut ada, "New room").await;
+    assert_ne!(link, first);
+
+    ada.click("0 clicks").await;
+    let mut bob = browser.open(&link).await;
+    bob.click("1 clicks").await;
+    bob.reload().await;
+    shows(&mut bob, 2, 2).await;
+    bob.run("globalThis.isCached = true; location = '/rules'").await.expect("a link");
+    bob.until(&format!("{TEXT} === 'Rules'"), TEXT).await;
+    ada.click("2 clicks").await;
+    bob.back().await;
+    shows(&mut bob, 2, 3).await;
+    assert_eq!(bob.run("isCached").await, Ok(json!(true)));
+
+    bob.click("Leave").await;
+    shows(&mut ada, 1, 3).await;
+    bob.back().await;
+    shows(&mut ada, 2, 3).await;
+    assert_ne!(create(&mut bob, "Play again").await, link);
+    shows(&mut ada, 1, 3).await;
+    bob.back().await;
+    shows(&mut bob, 2, 3).await;
+
+    play_through_a_kill(&mut cluster, &format!("sync-{}", &link[link.len() - 8..]), &mut ada, &mut bob).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -86,6 +122,50 @@ async fn hooks_follow_their_room_and_leave_only_with_their_component() {
     assert_eq!(page.run("errors").await, Ok(json!([])), "React warns of nothing");
 }
 
+/// Follows a link of the router's recipe to a new room, and returns that room's address.
+async fn create(page: &mut Page, link: &str) -> String {
+    page.click(link).await;
+    page.until(&format!("/[A-Z2-9]{{8}}$/.test(location) && {TEXT}.includes('0 clicks')"), TEXT).await;
+    shows(page, 1, 0).await;
+    page.run("location.href").await.expect("an address").as_str().expect("text").to_owned()
+}
+
+async fn play_through_a_kill(cluster: &mut Cluster, room_id: &str, ada: &mut Page, bob: &mut Page) {
+    // A third player saves the room, and sees it restored.
+    let join = format!(
+        "import('/roomraft.js').then(async ({{ Client }}) => {{
+            const room = await new Client(location.host).join('{room_id}')
+            room.onRollback(() => (globalThis.restored = room))
+            await room.request('set', {{ save: true }})
+        }})"
+    );
+    bob.run(&join).await.expect("a save");
+    kill_owner(cluster, room_id).await;
+    let are_back = "globalThis.restored && Object.values(restored.state.players).every(({ connected }) => connected)";
+    bob.until(are_back, TEXT).await;
+    // A click that is sent to the dead server is lost.
+    for (page, clicks) in [(&mut *ada, 4), (bob, 8)] {
+        let click = "document.querySelector('button').click()";
+        let shown = "parseInt(document.querySelector('button').textContent)";
+        page.until(&format!("{shown} >= {clicks} || ({click}, false)"), TEXT).await;
+    }
+    ada.until(&format!("{TEXT}.includes('Players: 3')"), TEXT).await;
+}
+
+async fn shows(page: &mut Page, players: u8, clicks: u8) {
+    page.until(&format!(r"/Players: {players}\s+{clicks} clicks/.test({TEXT})"), TEXT).await;
+}
+
+async fn kill_owner(cluster: &mut Cluster, room_id: &str) {
+    for node in &mut cluster.nodes {
+        if node.runs(room_id).await == Ok(true) {
+            node.kill();
+            return;
+        }
+    }
+    panic!("no node runs {room_id}");
+}
+
 /// Sees each hook render a change, and returns the player's id.
 async fn play(page: &mut Page) -> serde_json::Value {
     step(page, "", "status === 'playing'").await;
@@ -118,6 +198,6 @@ fn bundle(web: &Path, name: &str, manual: &str) {
         .output()
         .expect("esbuild");
     assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
-    let html = format!("<!doctype html><main></main><script type=module src={name}.js></script>");
+    let html = format!("<!doctype html><main></main><script type=module src=/{name}.js></script>");
     fs::write(web.join(format!("{name}.html")), html).expect("written");
 }
