@@ -59,9 +59,8 @@ impl Engine {
         engine.enter(|js| engine.load(js).or_fault(js))?;
         // Only now, since the script's own exception rejects the promise of its import.
         engine.context.runtime().set_host_promise_rejection_tracker(Some(Box::new(|js, promise, reason, handled| {
-            _ = host(&js, "noteRejection")
-                .and_then(|note| note.call::<_, ()>((promise, reason, handled)))
-                .or_fault(&js);
+            // A call would count the stack's limit anew from this depth, so an endless recursion would end the process.
+            _ = host(&js, "noteRejection").and_then(|note| note.defer((promise, reason, handled))).or_fault(&js);
         })));
         Ok(engine)
     }
