@@ -1,9 +1,10 @@
 //! The `Room` that passes each hook to a script.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::{
     engine::{
@@ -21,9 +22,14 @@ use crate::{
     adapter::AdapterError,
     game::{Room, Step},
     model::{Login, PlayerId},
+    platform::process::thread_cpu_time,
     room::{Player, RoomContext, RoomError, RoomRequest},
-    util::json_nesting::depth_of,
+    util::{json_nesting::depth_of, rate::Budget},
 };
+
+/// The search for a value that cannot be saved takes at most a tenth of a room's time, and 100 ms at once.
+const CHECK_PAUSE_FACTOR: u32 = 10;
+const CHECK_BURST: Duration = Duration::from_secs(1);
 
 /// Deserializing only keeps the data, because each save does it as a check.
 #[derive(Default, Deserialize)]
@@ -37,6 +43,8 @@ pub(crate) struct ScriptRoom {
     engine: Option<Engine>,
     #[serde(skip)]
     memory: Option<MemoryShare>,
+    #[serde(skip)]
+    checks: Budget,
 }
 
 #[derive(Default, Clone, Serialize, Deserialize)]
@@ -136,7 +144,7 @@ impl Room for ScriptRoom {
 
     fn on_tick(&mut self, ctx: &mut RoomContext, dt: f32) {
         if !self.has(Hook::OnTick) {
-            return self.check_state(ctx, Hook::OnStep.into());
+            return self.find_unsavable(ctx, Hook::OnStep.into());
         }
         // A page that predicts computes the fixed step as a double.
         let dt = if ctx.tick() > 0 { 1.0 / f64::from(ctx.tick_rate()) } else { dt.into() };
@@ -223,17 +231,22 @@ impl ScriptRoom {
         });
         // Steps are checked together, after their tick. No save follows the room's end, or the `onError` of a panic.
         if !matches!(entry, Entry::Hook(Hook::OnStep | Hook::OnMissedStep | Hook::OnError | Hook::OnDispose)) {
-            self.check_state(ctx, entry);
+            self.find_unsavable(ctx, entry);
         }
         outcome
     }
 
-    /// After a recent panic, makes the hook panic that has left a value which cannot be saved. Otherwise the next save
-    /// would panic, and be charged to the sender of another input.
-    fn check_state(&self, ctx: &mut RoomContext, entry: Entry) {
-        if ctx.blame.has_recent_panic() {
-            _ = self.with_engine(entry, |engine, _| engine.state_text());
+    /// Makes the hook panic that has left a value which cannot be saved. Otherwise the next save would panic, and be
+    /// charged to the sender of another input. Only a room that has panicked recently pays for this, and only if its
+    /// script has had such a value.
+    fn find_unsavable(&mut self, ctx: &mut RoomContext, entry: Entry) {
+        let is_suspect = self.rules.as_ref().is_some_and(|rules| rules.has_had_unsavable());
+        if !is_suspect || !ctx.blame.has_recent_panic() || !self.checks.debt(Instant::now(), CHECK_BURST).is_zero() {
+            return;
         }
+        let began = thread_cpu_time();
+        _ = self.with_engine(entry, |engine, _| engine.state_text());
+        self.checks.spend(Instant::now(), thread_cpu_time().saturating_sub(began) * CHECK_PAUSE_FACTOR);
     }
 
     /// There is no `on_leave` for a refused player, nor for one whose leave has caused panics.

@@ -1,6 +1,12 @@
 //! What the rooms of one script share, and what becomes of the faults of their hooks.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 use super::{
     entry::Entry,
@@ -24,6 +30,7 @@ pub(super) struct Rules {
     pub(super) fields: BTreeSet<String>,
     pub(super) view_mode: Mode,
     pub(super) metrics: TypeMetrics,
+    has_had_unsavable: AtomicBool,
 }
 
 impl Rules {
@@ -33,11 +40,17 @@ impl Rules {
         let entries = hooks.iter().filter(|hook| **hook != Hook::State).map(|hook| Entry::Hook(*hook));
         let metrics = TypeMetrics::new(room_type, entries.chain([Entry::Input("")]));
         let fields = outline.fields.clone();
-        Self { program, hooks, fields, view_mode: decimals.map_or(Mode::Exact, Mode::Rounded), metrics }
+        let view_mode = decimals.map_or(Mode::Exact, Mode::Rounded);
+        Self { program, hooks, fields, view_mode, metrics, has_had_unsavable: AtomicBool::new(false) }
     }
 
     pub(super) fn has(&self, hook: Hook) -> bool {
         self.hooks.contains(&hook)
+    }
+
+    /// Whether a state or a view of any room on this server has been no plain data.
+    pub(super) fn has_had_unsavable(&self) -> bool {
+        self.has_had_unsavable.load(Ordering::Relaxed)
     }
 
     /// Logs and counts a fault unless it is an ordinary refusal, and returns it as the hook's error.
@@ -49,6 +62,7 @@ impl Rules {
         if fault.kind != FaultKind::Refused {
             self.metrics.exceptions(entry).increment(1);
         }
+        self.has_had_unsavable.fetch_or(fault.kind == FaultKind::NotData, Ordering::Relaxed);
         self.program.log.fault(room, entry, &fault);
         // An exception may quote what the sender must not see.
         let cause = if has_sender && !fault.is_fatal() { "see the server's log" } else { &fault.message };

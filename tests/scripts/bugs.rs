@@ -85,6 +85,16 @@ async fn a_value_that_cannot_be_saved_gets_only_its_sender_refused() {
 }
 
 #[tokio::test]
+async fn a_panic_of_another_kind_adds_no_check_of_the_state() {
+    let cluster = in_memory(PROBE, ",snapshot_interval_ms=0").await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    ada.run("room.save()").await;
+    ada.error_of("new ArrayBuffer(1e9)").await;
+    ada.run("globalThis.reads = 0; state.watched = { get field() { return ++globalThis.reads } }; 0").await;
+    assert_eq!(ada.run("reads").await, 0);
+}
+
+#[tokio::test]
 async fn the_manuals_protections_keep_a_match_from_a_slow_word_filter() {
     let filter = "const filterWords = (text) => { while (text.length > 100); return text };";
     let script = filter.to_owned() + &snippet("src/guide/scripts.md", "Exceeding a limit", "js");
