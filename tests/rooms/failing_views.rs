@@ -35,13 +35,17 @@ impl Serialize for View {
 
 impl<const TICK_RATE: u32> Room for Table<TICK_RATE> {
     type Input = Input;
-    const CONFIG: RoomConfig = RoomConfig::new().tick_rate(TICK_RATE);
+    const CONFIG: RoomConfig = RoomConfig::new().tick_rate(TICK_RATE).auto_dispose(false);
 
     fn on_join(&mut self, ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
         self.players += 1;
         self.needs = self.needs.max(serde_json::from_value(player.data()).unwrap_or(0));
         ctx.save();
         Ok(())
+    }
+
+    fn on_leave(&mut self, _: &mut RoomContext, _: &Player, _: &str) {
+        self.players -= 1;
     }
 
     fn on_input(&mut self, ctx: &mut RoomContext, _: &Player, Input::Need(needs): Input) -> Result<(), RoomError> {
@@ -95,6 +99,16 @@ async fn a_view_that_fails_for_ten_seconds_after_a_join_closes_its_room_until_it
     assert_eq!(problems(&cluster, 0).await, []);
     ada.request("Need", 0).await.expect("an answer");
     cluster.join_room("dee", ada.room_id(), Value::Null).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_visitor_who_leaves_early_closes_no_room() {
+    let cluster = TestCluster::start::<Table<0>>("table", 1).await;
+    let ada = needing(&cluster, "ada", 2).await;
+    sleep(Duration::from_secs(9)).await;
+    cluster.manager(0).leave(ada.id(), "bored").await;
+    sleep(Duration::from_mins(1)).await;
+    assert_eq!(cluster.join("bob").await.room_id(), ada.room_id());
 }
 
 #[tokio::test(start_paused = true)]

@@ -27,6 +27,7 @@ impl RoomActor {
     /// Lets a player or spectator enter, after the check if the room has one.
     pub(super) async fn admit(&mut self, join: PlayerJoin, way: Way) {
         if let Some(refusal) = self.refusal_for_view(&join.entry, way) {
+            log_limited!(warn, room = %self.core().room_id, "a room refuses new players, because its view fails");
             self.free(join.entry.seat_id);
             let _ = join.entry.reply.send(Err(refusal));
             return;

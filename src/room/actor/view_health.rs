@@ -6,7 +6,7 @@
 //! |---|---|
 //! | ever since the room's restore, and a player is connected | a problem in the status |
 //! | the same, in a room that was restored with players | new players are refused |
-//! | for [`NEWCOMER_WAIT`] after a join | new players are refused |
+//! | for [`NEWCOMER_WAIT`] after a join, always with a player connected | new players are refused |
 
 use std::time::Duration;
 
@@ -54,8 +54,10 @@ impl ViewHealth {
 
     /// Returns whether the failure is a problem for the status.
     pub(super) fn failed(&mut self, failure: Failure, now: Instant) -> bool {
-        if !failure.has_connected_player && !failure.is_public {
-            // The view may need players, and nobody could ever play here if these were refused.
+        // A view may need players, so its failure in an empty room proves nothing. A refusal lasts there only if those
+        // who are refused can play elsewhere.
+        let keeps_refusing = failure.is_public && self.refuses_joins(now);
+        if !failure.has_connected_player && !keeps_refusing {
             self.first_join = None;
             self.refuses_from = None;
             return false;
@@ -122,6 +124,7 @@ mod tests {
                 let untried = restore.filter(|restore| {
                     !past.contains(&Event::Works) && (!restore.awaits_tick || past.contains(&Event::Tick))
                 });
+                let keeps_refusing = is_public && (has_failed_restore || has_failed_a_newcomer(&evidence));
                 evidence.push(*event);
                 match *event {
                     Event::Works => health = ViewHealth::default(),
@@ -134,7 +137,7 @@ mod tests {
                     }
                 }
                 has_failed_restore |= std::mem::take(&mut is_problem) && restore.is_some_and(|it| it.has_players);
-                if *event == Event::Works || (!is_public && *event == Event::Fails { has_connected_player: false }) {
+                if *event == Event::Works || (!keeps_refusing && *event == Event::Fails { has_connected_player: false }) {
                     evidence.clear();
                     has_failed_restore = false;
                 }
