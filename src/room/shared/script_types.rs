@@ -20,16 +20,14 @@ pub(crate) struct ScriptType {
     /// Each slow hook has a thread of its own, so hundreds of endless loops would take the cores from the workers. Hooks
     /// in Rust need no permit, since they may block without computing.
     pub(crate) slow_hooks: Arc<Semaphore>,
-    /// The same for `check_create`, which always has a thread of its own.
-    pub(crate) creation_checks: Arc<Semaphore>,
 }
 
 impl ScriptTypes {
     /// Call this on the rooms' runtime.
     #[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only a node runs scripts"))]
     pub(crate) fn insert(&self, room_type: RoomType, load_time: Duration) {
-        let permits = || Arc::new(Semaphore::new(SLOW_CALLS_PER_WORKER * Handle::current().metrics().num_workers()));
-        let script = ScriptType { load_time, slow_hooks: permits(), creation_checks: permits() };
+        let permits = SLOW_CALLS_PER_WORKER * Handle::current().metrics().num_workers();
+        let script = ScriptType { load_time, slow_hooks: Arc::new(Semaphore::new(permits)) };
         self.0.write().insert(room_type, Arc::new(script));
     }
 

@@ -1,7 +1,5 @@
 //! Creates a named room for a player, if the game allows it and the player's address is within its room limit.
 
-use std::sync::Arc;
-
 use super::Joins;
 use crate::{
     adapter::Freshness,
@@ -29,12 +27,7 @@ impl Joins {
         let player_id = &join.request.player_id;
         let login = join.request.connection.login().of_player(player_id).read();
         let refused = |reason| JoinError::Refused { room_id: room_id.clone(), reason };
-        let permit = match self.local.shared.script_types.get(&room_type) {
-            Some(script) => Arc::clone(&script.creation_checks).acquire_owned().await.ok(),
-            None => None,
-        };
         (definition.factory)().check_create(&key, player_id, &login).map_err(|error| refused(error.to_string()))?;
-        drop(permit);
         // Count the room toward the IP address's room limit before registering the room. A registration that times out
         // may still create the room. If no room was created, the entry soon stops counting toward the limit.
         join.budget.record(room_id);
