@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{Joins, pending_rooms::Group, seats::seat_target};
 use crate::{
@@ -198,12 +198,17 @@ impl Search<'_> {
         }
     }
 
+    /// Searches until the holder has created its room, which may be full at once, or in another region.
     async fn wait_for_room(&self, group: &Group) -> Result<Option<Found>, JoinError> {
+        let key = self.lock_key();
         let deadline = Instant::now() + LOCK_WAIT;
         // A search is never cancelled, because it may have taken a seat.
         while !group.is_full() && Instant::now() + SEARCH_PAUSE < deadline {
-            if let Some(found) = self.take_open_seat(Consistency::Linearizable).await? {
-                return Ok(Some(found));
+            let holder = timeout_at(deadline, self.joins.local.adapter.lock_holder(&key, Consistency::Linearizable));
+            let is_held = matches!(holder.await, Ok(Ok(Some(_))));
+            let found = self.take_open_seat(Consistency::Linearizable).await?;
+            if found.is_some() || !is_held {
+                return Ok(found);
             }
             sleep(SEARCH_PAUSE).await;
         }
