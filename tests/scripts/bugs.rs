@@ -37,8 +37,9 @@ async fn an_exception_undoes_nothing_and_tells_the_sender_nothing() {
     }
     ada.run("void (async () => { await 0; throw new Error('later') })()").await;
     logged(cluster.any(), "a promise was rejected: Error: later").await;
-    ada.error_of("(function again() { Promise.reject(1).catch(() => {}); again() })()").await;
-    assert!(!cluster.any().log().contains("rejected: 1"));
+    ada.run("void Promise.reject('caught').catch(() => {})").await;
+    assert!(!cluster.any().log().contains("caught"));
+    ada.error_of("(function again() { Promise.reject(1); again() })()").await;
     ada.run("state.on.onTimer = 'throw { code: 7 }'; room.setTimer('soon', 0)").await;
     logged(cluster.any(), r#"onTimer has failed: thrown: {"code":7}"#).await;
 }
