@@ -5,9 +5,12 @@
 
 use std::sync::Arc;
 
-use rquickjs::{Coerced, Ctx, Function, Object, Result, Undefined, Value, function::FuncArg};
+use rquickjs::{Coerced, Ctx, Function, IntoJs, Object, Result, Undefined, Value, function::FuncArg, object::Property};
 
-use super::{calls::HookScope, fault::OrFault};
+use super::{
+    calls::HookScope,
+    fault::{FRAMES, OrFault},
+};
 
 pub(super) const NOT_DEFINED: &str = "URL is not defined";
 const PREPARE: &str = "prepareStackTrace";
@@ -27,7 +30,8 @@ pub(super) fn install<'js>(js: &Ctx<'js>, scope: Arc<HookScope>) -> Result<()> {
         return Ok(());
     }
     let prepare = move |FuncArg(prepare): FuncArg<Object<'js>>, error: Value<'js>, frames: Object<'js>| {
-        frames.set("toString", prepare.get::<_, Value>(STACK_TEXT)?)?;
+        // An assignment would fail if the script has frozen the prototypes.
+        frames.prop("toString", Property::from(prepare.get::<_, Value>(STACK_TEXT)?))?;
         stack_of(&error, frames.into_value(), &scope)
     };
     // The engine would not collect a value that the closure holds.
@@ -50,9 +54,12 @@ fn stack_of<'js>(error: &Value<'js>, frames: Value<'js>, scope: &HookScope) -> R
     if scope.must_stop() {
         js.globals().get::<_, Object>("Error")?.set(PREPARE, Undefined)?;
     }
-    // At a stack overflow, no JavaScript can run. The frames then become text when the log reads them.
     let Ok(Coerced(stack)) = frames.get::<Coerced<rquickjs::String>>().inspect_err(|_| drop(js.catch())) else {
-        return Ok(frames);
+        // At a stack overflow, no JavaScript can run. The script gets an empty stack, and the log reads the frames later.
+        if let Some(error) = error.as_object() {
+            error.prop(FRAMES, Property::from(frames).configurable())?;
+        }
+        return "".into_js(js);
     };
     if is_about_url(error)? {
         *scope.failed_url_read.lock() = Some(stack.to_string_lossy()?);

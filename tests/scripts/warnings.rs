@@ -60,6 +60,12 @@ async fn watching_for_url_changes_neither_stacks_nor_limits() {
     assert_eq!(ada.run(stack).await, bob.run(stack).await);
     ada.error_of("(function again() { new Error(); again() })()").await;
     logged(watched.any(), "call stack size exceeded | at ").await;
+    assert_eq!(
+        ada.run("try { (function again() { again() })() } catch (error) { typeof error.stack }").await,
+        "string"
+    );
+    let frozen = "[Array.prototype, Object.prototype].forEach(Object.freeze); new Error().stack";
+    assert_eq!(ada.run(frozen).await, bob.run(frozen).await);
     ada.client.send("run", json!("for (;;) try { null.field } catch {}")).await.expect("sent");
     ada.until(|event| *event == Event::RolledBack).await;
 }

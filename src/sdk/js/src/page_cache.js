@@ -24,7 +24,7 @@ function onHide({ persisted }) {
 
 function closeLinks() {
   // A tab that is only frozen keeps its connections.
-  if (untilShown) for (const link of Array.from(links)) link.close("the player has gone to another page")
+  if (untilShown) for (const link of Array.from(links)) link.close("the connection was closed while another page was open")
 }
 
 function onShow() {
