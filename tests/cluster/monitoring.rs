@@ -156,7 +156,9 @@ async fn prometheus_evaluates_every_alert_and_panel() {
         }
     };
     until_active(&script_alert, false).await;
-    let (mut player, _) = Player::join(&cluster.nodes[0].gateway, "probe").await.expect("a seat");
+    let player = Player::connect(&cluster.nodes[0].gateway).await.expect("a connection");
+    let probe = json!({ "roomType": "probe", "playerData": { "name": "ada" } });
+    let (mut player, _) = player.join_with(probe).await.expect("a seat");
     player.say("run", json!("state.on.onTimer = 'missing()'; room.setTimer('soon', 0)")).await.expect("sent");
     until_active(&script_alert, true).await;
 

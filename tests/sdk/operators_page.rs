@@ -47,7 +47,9 @@ async fn page_in_chromium_shows_a_scripts_exceptions_and_its_own_state_first() {
     let mut node = Node::dev(folder.path()).with(&["--room", rooms]);
     node.start();
     node.ready().await;
-    let (mut player, place) = Player::join(&node.gateway, "probe").await.expect("a seat");
+    let player = Player::connect(&node.gateway).await.expect("a connection");
+    let (mut player, place) =
+        player.join_with(json!({ "roomType": "probe", "playerData": { "name": "ada" } })).await.expect("a seat");
     player.say("run", json!("room.state = { gold: 7, ...state }; missing()")).await.expect("sent");
     let browser = Browser::start();
     let mut page = browser.open(&format!("http://{}/", node.ops)).await;
