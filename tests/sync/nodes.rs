@@ -220,20 +220,24 @@ async fn choose_fewer_seats(mut cluster: Cluster) {
     let alone = rooms.values().filter(|players| **players == 1).count();
     assert!(alone <= 3 && rooms.values().all(|players| *players <= 2), "{rooms:?}");
 
-    let mut moved = None;
-    for (room_id, _) in rooms.iter().filter(|(_, players)| **players == 2) {
-        moved = moved.or((cluster.nodes[1].runs(room_id).await == Ok(true)).then_some(room_id));
+    // Players meet across servers, so any server may be without a room.
+    let (full, _) = rooms.iter().find(|(_, players)| **players == 2).expect("a full room");
+    let mut owner = None;
+    for (number, node) in cluster.nodes.iter().enumerate() {
+        owner = owner.or((node.runs(full).await == Ok(true)).then_some(number));
     }
-    let full = moved.expect("a full room on that server");
-    let mut other = Guest::join(&cluster.nodes[0], json!({ "roomType": "quiz" })).await.expect("another room");
+    let owner = owner.expect("its server");
+    let survivor = (owner + 1) % 3;
+    let mut other = Guest::join(&cluster.nodes[survivor], json!({ "roomType": "quiz" })).await.expect("another room");
     assert_ne!(other.place.room_id, *full);
     let private = json!({ "roomType": "quiz", "private": true, "options": { "maxPlayers": 1 } });
-    let single = Guest::join(&cluster.nodes[0], private).await.expect("a private room");
-    cluster.nodes[1].signal(Signal::SIGTERM);
-    cluster.nodes[1].exit().await;
+    let single = Guest::join(&cluster.nodes[survivor], private).await.expect("a private room");
+    cluster.nodes[owner].signal(Signal::SIGTERM);
+    cluster.nodes[owner].exit().await;
     for (room_id, seats) in [(full, 2), (&single.place.room_id, 1)] {
         let info = other.line.call("GetRoomInfo", json!({ "roomId": room_id })).await.expect("the room");
-        let refusal = Guest::join(&cluster.nodes[0], json!({ "roomId": room_id })).await.map(drop).expect_err("full");
+        let refusal =
+            Guest::join(&cluster.nodes[survivor], json!({ "roomId": room_id })).await.map(drop).expect_err("full");
         assert_eq!((&info["maxPlayers"], refusal.code()), (&json!(seats), "NOT_FOUND"));
     }
 }
