@@ -12,6 +12,7 @@ use test_support::{
     process::{Cluster, Node},
     wait::{DEADLINE, until},
     web_backend::BACKEND_KEY,
+    witnesses,
 };
 use tokio::time::timeout;
 
@@ -58,7 +59,7 @@ pub(crate) async fn logged(node: &Node, text: &str) {
 /// Returns the lines that the first node has logged for scripts at this level so far. `guest`'s room must have the
 /// input `run` of `probe.js`.
 pub(crate) async fn script_log(cluster: &Cluster, guest: &Guest, level: &str) -> Vec<String> {
-    // The log has a thread of its own, and keeps the order of lines.
+    // The log keeps the order of lines, so all earlier ones are there once this one is.
     let mark = guest.run("const mark = `mark ${Math.random()}`; console.log(mark); mark").await;
     logged(cluster.any(), mark.as_str().expect("a text")).await;
     let log = cluster.any().log();
@@ -67,8 +68,7 @@ pub(crate) async fn script_log(cluster: &Cluster, guest: &Guest, level: &str) ->
 
 /// Returns the value of a series, which is given with its labels.
 pub(crate) async fn metric(node: &Node, series: &str) -> Option<u64> {
-    let text = node.http("/metrics").await.expect("the metrics");
-    text.as_str()?.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok())
+    witnesses::metric(node, series).await.ok()
 }
 
 pub(crate) async fn owner(cluster: &Cluster, room: &RoomId) -> usize {
