@@ -154,10 +154,8 @@ impl Engine {
         let scope = Arc::clone(&self.scope);
         let call = move |js: Ctx<'js>, name: String, arguments: Rest<Value<'js>>| scope.call(&js, &name, &arguments);
         host(js, "load")?.call::<_, ()>((import(js, RULES)?, Function::new(js.clone(), call)?))?;
-        if self.program.mentions_url {
-            // This fails for a script that has frozen `Error`, which must still run.
-            _ = url_watch::install(js, Arc::clone(&self.scope)).or_fault(js);
-        }
+        // This fails for a script that has frozen `globalThis`, which must still run.
+        _ = url_watch::install(js, Arc::clone(&self.program), Arc::clone(&self.scope)).or_fault(js);
         Ok(())
     }
 
@@ -175,16 +173,25 @@ impl Engine {
         globals.get::<_, Function>("install")?.call::<_, ()>(functions)?;
 
         let scope = Arc::clone(&self.scope);
-        let parts_of = move |js: Ctx<'js>, name: String| web::parts(&js, &name, Arc::clone(&scope));
+        let program = Arc::clone(&self.program);
+        let parts_of = move |js: Ctx<'js>, name: String| {
+            let is_visible = web::is_visible(&js, &name, &program.mentions[name.as_str()], &program.log.file)?;
+            is_visible.then(|| web::parts(&js, &name, Arc::clone(&scope))).transpose()
+        };
         let names = self.program.web_globals.lock().clone();
         globals.get::<_, Function>("defineLazily")?.call::<_, ()>((names, Function::new(js.clone(), parts_of)?))?;
 
+        if self.program.watched.is_empty() {
+            return Ok(());
+        }
         // After `console` has taken the engine's own clock, which does not warn.
         let program = Arc::clone(&self.program);
         let warn = move |name: String, stack: rquickjs::String<'js>| {
             walk::text(stack).map(|stack| program.log.warn_once(&stack, Warning::of_function(name)))
         };
-        import(js, WARNINGS)?.get::<_, Function>("install")?.call((Function::new(js.clone(), warn)?,))
+        import(js, WARNINGS)?
+            .get::<_, Function>("install")?
+            .call((self.program.watched.clone(), Function::new(js.clone(), warn)?))
     }
 }
 

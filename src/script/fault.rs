@@ -6,8 +6,6 @@ use rquickjs::{Coerced, Ctx, Function, IntoJs, Object, Value};
 const REFUSAL: &str = "roomraft.Refusal";
 /// The message of the internal error that stops a hook. A script cannot catch internal errors.
 pub(super) const INTERRUPTED: &str = "interrupted";
-/// The key of an error's frames, if its `stack` could not be written in time: see `url_watch`.
-pub(super) const FRAMES: &str = "roomraft.frames";
 /// A message may quote a player's whole input.
 const MESSAGE_BYTES_MAX: usize = 2048;
 
@@ -56,9 +54,7 @@ impl Fault {
             let json = thrown.ctx().json_stringify(thrown).and_then(|json| json.into_js(thrown.ctx())?.get());
             return Self::new(FaultKind::Thrown, format!("thrown: {}", coerced(thrown.ctx(), json)));
         };
-        let has_frames = error.contains_key(FRAMES).inspect_err(|_| drop(thrown.ctx().catch())).unwrap_or(false);
-        let stack_key = if has_frames { FRAMES } else { "stack" };
-        let [name, message, stack] = ["name", "message", stack_key].map(|key| coerced(thrown.ctx(), error.get(key)));
+        let [name, message, stack] = ["name", "message", "stack"].map(|key| coerced(thrown.ctx(), error.get(key)));
         let fault = if name == REFUSAL {
             Self::new(FaultKind::Refused, message)
         } else if thrown.is_uncatchable_error() && message != INTERRUPTED {

@@ -45,22 +45,20 @@ export function install(log, random, checkTime) {
 
 /**
  * Defines globals that are built at their first use. A script can replace them like any other.
- * @param {string[]} names @param {(name: string) => [source: string, natives: unknown]} partsOf See web/mod.rs.
+ * @param {string[]} names @param {(name: string) => [source: string, natives: unknown] | undefined} partsOf See web/mod.rs.
  */
 export function defineLazily(names, partsOf) {
   const evaluate = eval
-  const build = (/** @type {string} */ name) => {
-    const [source, natives] = partsOf(name)
-    return evaluate(`"use strict"; ${source}`)(natives)
-  }
   for (const name of names) {
-    const set = (/** @type {unknown} */ value) => {
-      Reflect.defineProperty(globalThis, name, { value, writable: true })
-      return value
-    }
+    const set = (/** @type {unknown} */ value) => void Reflect.defineProperty(globalThis, name, { value, writable: true })
     /** @type {unknown} A script may keep the getter, or freeze `globalThis`. */
     let built
-    Object.defineProperty(globalThis, name, { get: () => (built ??= set(build(name))), set, configurable: true })
+    const get = () => {
+      const parts = !built && partsOf(name)
+      if (parts) set((built = evaluate(`"use strict"; ${parts[0]}`)(parts[1])))
+      return built
+    }
+    Object.defineProperty(globalThis, name, { get, set, configurable: true })
   }
 }
 

@@ -16,6 +16,7 @@ mod hook;
 mod limits;
 mod log;
 mod memory;
+mod mentions;
 mod outline;
 mod program;
 mod room;
@@ -66,9 +67,7 @@ impl Script {
     /// The error names the file, and the line if there is one.
     pub(crate) fn load(path: &Path, is_dev: bool) -> Result<Self, String> {
         let program = Arc::new(Program::compile(path, is_dev)?);
-        if program.mentions_web_globals {
-            trial::choose_web_globals(&program);
-        }
+        trial::choose_web_globals(&program);
         Self::run_once(&program).map_err(|fault| program.explain(&fault))
     }
 

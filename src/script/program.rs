@@ -1,6 +1,7 @@
 //! Compiles a script once for all its rooms.
 
 use std::{
+    collections::BTreeMap,
     fmt,
     path::{Path, PathBuf},
 };
@@ -12,9 +13,9 @@ use super::{
     fault::{Fault, FaultKind, OrFault},
     limits::{MEMORY_BYTES_MAX, STACK_BYTES_MAX},
     log::ScriptLog,
+    mentions::Mentions,
     source_map::SourceMap,
-    url_watch,
-    warnings::URL_REMEDY,
+    warnings::{URL_REMEDY, WATCHED},
     web,
 };
 use crate::util::saved_text::text_file;
@@ -23,6 +24,7 @@ pub(super) const GLOBALS: &str = "roomraft:globals";
 pub(super) const HOST: &str = "roomraft:host";
 pub(super) const WARNINGS: &str = "roomraft:warnings";
 pub(super) const RULES: &str = "roomraft:rules";
+pub(super) const URL: &str = "URL";
 /// What the engine says about a script that is not one ES module.
 const NEEDS_BUNDLING: [&str; 5] =
     ["could not load module", "no default export", "require is not", "module is not", "exports is not"];
@@ -37,8 +39,10 @@ pub(super) struct Program {
     pub(super) log: ScriptLog,
     /// Those of [`web::NAMES`] that its engines get. Only the load changes them.
     pub(super) web_globals: Mutex<Vec<&'static str>>,
-    pub(super) mentions_web_globals: bool,
-    pub(super) mentions_url: bool,
+    /// For [`URL`] and each of [`web::NAMES`].
+    pub(super) mentions: BTreeMap<&'static str, Mentions>,
+    /// Those of [`WATCHED`] that the script has. Each takes memory in every room.
+    pub(super) watched: Vec<&'static str>,
 }
 
 impl Program {
@@ -55,8 +59,8 @@ impl Program {
             files,
             log: ScriptLog::new(file, &text, map, is_dev),
             web_globals: Mutex::new(web::NAMES.to_vec()),
-            mentions_web_globals: web::NAMES.iter().any(|name| text.contains(name)),
-            mentions_url: url_watch::is_mentioned(&text),
+            mentions: web::NAMES.into_iter().chain([URL]).map(|name| (name, Mentions::of(name, &text))).collect(),
+            watched: WATCHED.into_iter().filter(|name| text.contains(name)).collect(),
         };
         program.modules = bytecode(&program.log.file, &text).map_err(|fault| program.explain(&fault))?;
         Ok(program)
@@ -74,7 +78,7 @@ impl Program {
             let limit = MEMORY_BYTES_MAX >> 20;
             let fix = "keep a large table, such as a word list, in one string, and search that when you need it";
             format!("{place}: the script needs more than the {limit} MiB of memory that a room may use: {fix}")
-        } else if message.strip_prefix("ReferenceError: ") == Some(url_watch::NOT_DEFINED) {
+        } else if message == "ReferenceError: URL is not defined" {
             format!("{place}: {message}: {URL_REMEDY}")
         } else {
             format!("{place}: {message}")

@@ -1,7 +1,8 @@
 //! Decides which of the web's globals a script gets, by running its module without them.
 //!
 //! A polyfill that first tests for its name would give way to ours, which may do less: its `TextDecoder` may read other
-//! encodings, and its `crypto` may have `subtle`.
+//! encodings, and its `crypto` may have `subtle`. One that waits for a hook cannot be tried, so the script's text
+//! decides: see `web::is_visible`.
 
 use std::sync::Arc;
 
@@ -9,6 +10,9 @@ use super::{engine::Engine, fault::FaultKind, program::Program, warnings::Warnin
 
 /// Leaves out each global that the script defines itself, or that keeps it from loading.
 pub(super) fn choose_web_globals(program: &Arc<Program>) {
+    if !NAMES.iter().any(|name| program.mentions[name].is_mentioned) {
+        return;
+    }
     let start_with = |names: &[&'static str]| {
         *program.web_globals.lock() = names.to_vec();
         let engine = Engine::start(program, None);
@@ -17,6 +21,7 @@ pub(super) fn choose_web_globals(program: &Arc<Program>) {
     };
     let throws_with = |names: &[&'static str]| start_with(names).is_err_and(|fault| fault.kind == FaultKind::Thrown);
     let mut names = NAMES.to_vec();
+    names.retain(|name| !(program.mentions[name].has_own && program.mentions[name].is_looked_up));
     let mut harmful = Vec::new();
     if let Ok(bare) = start_with(&[]) {
         names.retain(|name| !bare.has_global(name));

@@ -17,8 +17,8 @@ const localeFunctions = () => [
   [Date.prototype, "toLocaleTimeString", 0],
 ]
 
-/** @param {(name: string, stack: string) => void} warn */
-export function install(warn) {
+/** @param {string[]} watched @param {(name: string, stack: string) => void} warn */
+export function install(watched, warn) {
   /** @type {string[]} A stack is too costly to take in each call. */
   const reported = []
   const report = (/** @type {string} */ name) => {
@@ -27,6 +27,7 @@ export function install(warn) {
     warn(name, String(new Error().stack))
   }
   for (const [owner, name, index] of localeFunctions()) {
+    if (!watched.includes(name)) continue
     const original = owner[name]
     /** @this {unknown} @param {unknown} first @param {unknown} second @param {unknown} third */
     const value = function (first, second, third) {
@@ -35,6 +36,7 @@ export function install(warn) {
     }
     Object.defineProperty(owner, name, { value, writable: true, configurable: true })
   }
+  if (!watched.includes("performance")) return
   const { performance } = globalThis
   globalThis.performance = {
     ...performance,

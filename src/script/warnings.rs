@@ -9,6 +9,16 @@ use parking_lot::Mutex;
 
 pub(super) const URL_REMEDY: &str =
     "install core-js from npm, and begin the script with `import \"core-js/actual/url\"`";
+/// The names whose use `warnings.js` can report.
+pub(super) const WATCHED: [&str; 7] = [
+    "performance",
+    "localeCompare",
+    "toLocaleLowerCase",
+    "toLocaleUpperCase",
+    "toLocaleString",
+    "toLocaleDateString",
+    "toLocaleTimeString",
+];
 
 /// The scripts and topics that have been logged. Several room types may have loaded the same script.
 static LOGGED: Mutex<BTreeSet<(u64, String)>> = Mutex::new(BTreeSet::new());

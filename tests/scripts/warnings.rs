@@ -9,8 +9,12 @@ use crate::{
     fixture::{Guest, MEMORY, PROBE, in_memory, logged, new_room, nodes, script_log},
 };
 
-/// Only a script with this word is watched for its use.
-const MENTIONS_URL: &str = "/* URL */";
+/// Only the functions that a script names are watched.
+const NAMES: &str = "// performance, localeCompare, toLocaleUpperCase, toLocaleString, toLocaleDateString\n";
+/// The places of the reads must be right after text whose bytes, characters and lines differ.
+const READS_URL: &str = "const text = `é\r\n🦊`; /* a\n♠ */ globalThis.reads = { 'ü': 0, \
+    test: () => [typeof URL, typeof (URL), globalThis.URL === undefined], parse: () => new URL('a:b'), \
+    alias: () => URL, member: () => URL.canParse('a:b') };\n";
 
 async fn assert_warnings(cluster: &Cluster, guest: &Guest, expected: &[&str]) {
     let warnings = script_log(cluster, guest, "WARN").await;
@@ -20,7 +24,7 @@ async fn assert_warnings(cluster: &Cluster, guest: &Guest, expected: &[&str]) {
 
 #[tokio::test]
 async fn the_clock_and_locales_warn_once_for_all_rooms() {
-    let cluster = in_memory(PROBE, "").await;
+    let cluster = in_memory(&format!("{NAMES}{PROBE}"), "").await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
     let healthy = "console.time(); console.timeEnd(); Date.now(); new Date().toLocaleDateString(undefined);
         [['b', 'a'].sort((one, other) => one.localeCompare(other)), [1, 2n].toLocaleString(), 'i'.toLocaleUpperCase()]";
@@ -37,36 +41,43 @@ async fn the_clock_and_locales_warn_once_for_all_rooms() {
 
 #[tokio::test]
 async fn a_missing_url_warns_only_where_it_is_needed() {
-    let cluster = in_memory(&format!("{MENTIONS_URL}{PROBE}"), "").await;
+    let cluster = in_memory(&format!("{READS_URL}{PROBE}"), "").await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
-    let tests = "[typeof URL, 'URL' in globalThis, globalThis.URL === undefined]";
-    assert_eq!(ada.run(tests).await, json!(["undefined", false, true]));
-    ada.run("try { missing } catch {} try { URL } catch { globalThis.URL ??= class {} } 0").await;
+    assert_eq!(ada.run("reads.test()").await, json!(["undefined", "undefined", true]));
+    ada.run("try { missing } catch {} try { reads.alias() } catch { globalThis.URL ??= class {} } reads.parse(); 0")
+        .await;
     assert_warnings(&cluster, &ada, &[]).await;
-    for name in ["bob", "cy"] {
-        let guest = Guest::join(&cluster, name, new_room()).await;
-        assert_eq!(guest.run("try { new URL('a:b') } catch (error) { error.name }").await, "ReferenceError");
+    for read in ["parse", "alias", "member"] {
+        let guest = Guest::join(&cluster, "bob", new_room()).await;
+        let error = guest.run(&format!("try {{ reads.{read}() }} catch (error) {{ String(error) }}")).await;
+        assert_eq!(error, "ReferenceError: URL is not defined", "{read}");
     }
     assert_warnings(&cluster, &ada, &["scripts have no URL"]).await;
 }
 
 #[tokio::test]
+async fn a_script_that_looks_url_up_finds_none() {
+    for test in ["'URL' in globalThis", "Object.hasOwn(globalThis, 'URL')"] {
+        let cluster = in_memory(&format!("{READS_URL}globalThis.has = () => {test};{PROBE}"), "").await;
+        assert_eq!(Guest::join(&cluster, "ada", new_room()).await.run("has()").await, false, "{test}");
+    }
+}
+
+#[tokio::test]
 async fn watching_for_url_changes_neither_stacks_nor_limits() {
-    let watched = in_memory(&format!("{MENTIONS_URL}\n{PROBE}"), "").await;
-    let unwatched = in_memory(&format!("\n{PROBE}"), "").await;
+    let watched = in_memory(&format!("{PROBE}{READS_URL}"), "").await;
+    let unwatched = in_memory(PROBE, "").await;
     let mut ada = Guest::join(&watched, "ada", new_room()).await;
     let bob = Guest::join(&unwatched, "bob", new_room()).await;
     let stack = "room.save(); [0].map(() => new Error().stack)";
     assert_eq!(ada.run(stack).await, bob.run(stack).await);
-    ada.error_of("(function again() { new Error(); again() })()").await;
+    ada.error_of("(function again() { reads.test(); again() })()").await;
     logged(watched.any(), "call stack size exceeded | at ").await;
-    assert_eq!(
-        ada.run("try { (function again() { again() })() } catch (error) { typeof error.stack }").await,
-        "string"
-    );
+    let overflow = "try { (function again() { again() })() } catch (error) { error.stack }";
+    assert_eq!(ada.run(overflow).await, bob.run(overflow).await);
     let frozen = "[Array.prototype, Object.prototype].forEach(Object.freeze); new Error().stack";
     assert_eq!(ada.run(frozen).await, bob.run(frozen).await);
-    ada.client.send("run", json!("for (;;) try { null.field } catch {}")).await.expect("sent");
+    ada.client.send("run", json!("for (;;) try { reads.parse() } catch {}")).await.expect("sent");
     ada.until(|event| *event == Event::RolledBack).await;
 }
 

@@ -105,6 +105,37 @@ async fn a_scripts_own_polyfill_is_the_one_that_it_gets() {
 }
 
 #[tokio::test]
+async fn a_polyfill_in_a_hook_is_the_one_that_it_gets() {
+    for hook in [
+        "globalThis.crypto ??= { subtle: 'own' }; return crypto.subtle",
+        "const root = globalThis; if (!root.crypto) root['crypto'] = { name: 'own' }; return crypto.name",
+        "try { crypto } catch { Object.assign(globalThis, { crypto: 'own' }) } return crypto",
+        "return (globalThis.crypto ?? { subtle: 'own' }).subtle",
+        "if (!('TextEncoder' in globalThis)) globalThis.TextEncoder = Own; return new TextEncoder().name",
+        "const Decoder = typeof TextDecoder !== 'undefined' ? TextDecoder : Own; return new Decoder('latin1').name",
+    ] {
+        let script = format!("class Own {{ name = 'own' }} export default {{ inputs: {{ go() {{ {hook} }} }} }}");
+        let cluster = in_memory(&script, "").await;
+        let ada = Guest::join(&cluster, "ada", new_room()).await;
+        assert_eq!(ada.ask("go", Value::Null).await, Ok(json!("own")), "{hook}");
+    }
+}
+
+#[tokio::test]
+async fn a_script_that_only_seems_to_have_a_polyfill_can_use_ours() {
+    let script = "const shop = { subtle: 1, font: 'latin' }; shop.crypto = 2
+        export default { inputs: {
+            plain: () => crypto.randomUUID().length, member: () => globalThis.crypto.randomUUID().length,
+            decode: () => new TextDecoder().decode(new Uint8Array(36)).length,
+        } }";
+    let cluster = in_memory(script, "").await;
+    for input in ["plain", "member", "decode"] {
+        let ada = Guest::join(&cluster, "ada", new_room()).await;
+        assert_eq!(ada.ask(input, Value::Null).await, Ok(json!(36)), "{input}");
+    }
+}
+
+#[tokio::test]
 async fn a_hook_can_replace_them() {
     let cluster = in_memory(PROBE, "").await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
@@ -115,7 +146,7 @@ async fn a_hook_can_replace_them() {
 
 #[tokio::test]
 async fn a_script_that_would_ask_for_another_encoding_keeps_its_fallback() {
-    let library = "const wide = typeof TextDecoder === 'undefined' ? null : new TextDecoder('utf-16le');";
+    let library = "const wide = typeof TextDecoder === 'undefined' ? null : new TextDecoder('macintosh');";
     let cluster = in_memory(&format!("{library}{PROBE}"), "").await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
     assert_eq!(ada.run("[typeof TextDecoder, typeof TextEncoder]").await, json!(["undefined", "function"]));

@@ -11,11 +11,28 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use rand::RngCore;
 use rquickjs::{ArrayBuffer, Ctx, Exception, Function, Object, Result, convert::List};
 
-use super::{calls::HookScope, walk};
+use super::{
+    calls::HookScope,
+    mentions::{Access, Mentions},
+    walk,
+};
 
 pub(super) const NAMES: [&str; 3] = ["crypto", "TextEncoder", "TextDecoder"];
 const SOURCES: [&str; 3] =
     [include_str!("crypto.js"), include_str!("text_encoder.js"), include_str!("text_decoder.js")];
+
+/// Whether the running read of a global finds ours. In a script that may have its own, only a use does: it would
+/// otherwise fail. So the script's test for the name still leads to its polyfill.
+pub(super) fn is_visible(js: &Ctx<'_>, name: &str, mentions: &Mentions, file: &str) -> Result<bool> {
+    if !mentions.has_own {
+        return Ok(true);
+    }
+    match mentions.current_access(js, file)?.0 {
+        Access::Test => Ok(false),
+        Access::Read => Err(Exception::throw_reference(js, &format!("{name} is not defined"))),
+        Access::Use => Ok(true),
+    }
+}
 
 /// Returns the source of the function that builds one of the [`NAMES`], and its argument.
 pub(super) fn parts<'js>(
