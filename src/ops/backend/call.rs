@@ -1,33 +1,26 @@
 //! An authorized call of the web backend, and its idempotency key.
-//!
-//! Before an attempt changes anything, it stores its plan and a seed under the key. The first write wins, so all
-//! attempts take the same repeatable steps, and none waits for a server that has died. The response is stored last.
 
 use axum::{
     body::Bytes,
     extract::{FromRequest, Request},
     http::{
-        HeaderMap, StatusCode,
+        HeaderMap, HeaderValue, StatusCode,
         header::{CONTENT_ENCODING, CONTENT_TYPE},
     },
 };
-use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde::{Serialize, de::DeserializeOwned};
-use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
+use serde_json::Value;
 use tokio::time::timeout;
 
 use super::reply::Reply;
 use crate::{
-    adapter::{AdapterError, InternalRegistry},
     ops::{
         ANSWER_TIME, OpsState,
         token::{authorize, authorize_operator},
     },
     protocol::lenient,
-    registry::{KeyEntry, Rejection},
-    room::Seed,
-    util::{crash_point::crash_point, ignored_fields::ignored_fields, log_limit::log_limited},
+    room::{Begun, CallKey, Seed},
+    util::{crash_point::crash_point, ignored_fields::ignored_fields},
 };
 
 const KEY_BYTES_MAX: usize = 255;
@@ -35,13 +28,7 @@ const KEY_BYTES_MAX: usize = 255;
 pub(in crate::ops) struct Call {
     pub(super) state: OpsState,
     body: Value,
-    key: Option<Key>,
-}
-
-struct Key {
-    hash: String,
-    /// The hash of the call's path and body.
-    fingerprint: String,
+    key: Option<CallKey>,
 }
 
 impl FromRequest<OpsState> for Call {
@@ -56,14 +43,14 @@ impl FromRequest<OpsState> for Call {
             ::metrics::counter!("roomraft_ops_refused_total").increment(1);
             return Err(Reply::error(status, format!("{problem}: name that or ROOMRAFT_BACKEND_KEY")));
         }
-        let key = key_hash(headers);
+        let key = read_key(headers);
         let path = request.uri().path().to_owned();
         // Read the body only after authorization, and with a timeout.
         let late = |_| Reply::error(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time: send it again");
         let mut body = timeout(ANSWER_TIME, read_body(request)).await.map_err(late)?.map_err(bad)?;
         let key = key.map_err(bad)?.map(|key| {
             body.sort_all_objects();
-            Key { hash: key, fingerprint: hash(format!("{path} {body}").as_bytes()) }
+            CallKey::new(key.as_bytes(), Some(&format!("{path} {body}")))
         });
         Ok(Self { state: state.clone(), body, key })
     }
@@ -83,7 +70,7 @@ impl Call {
     }
 
     pub(super) async fn ignore_unsupported_key(&mut self) -> Result<(), Reply> {
-        if self.has_key() && self.registry().await?.is_none() {
+        if self.has_key() && self.state.manager.key_registry().await?.is_none() {
             self.key = None;
         }
         Ok(())
@@ -92,8 +79,10 @@ impl Call {
     /// Returns the plan and the seed of the key's first attempt. If the call has finished, its reply is the error.
     pub(super) async fn begin<P: Serialize + DeserializeOwned>(&self, plan: P) -> Result<(P, Seed), Reply> {
         let Some(key) = &self.key else { return Ok((plan, Seed::random())) };
-        let (is_final, stored) = self.store(key, false, json!((plan, Seed::random()))).await?;
-        if is_final { Err(decode(stored)?) } else { decode(stored) }
+        match self.state.manager.begin_call(key, (plan, Seed::random())).await? {
+            Begun::Planned(planned) => Ok(planned),
+            Begun::Finished(reply) => Err(reply),
+        }
     }
 
     /// Stores the call's reply, and returns the one that was stored first. A reply that is not final is the error.
@@ -104,47 +93,16 @@ impl Call {
         }
         let Some(key) = &self.key else { return Ok(reply) };
         crash_point("backend::done").await;
-        decode(self.store(key, true, json!(reply)).await?.1)
-    }
-
-    async fn store(&self, key: &Key, is_final: bool, content: Value) -> Result<(bool, Value), Reply> {
-        let unavailable = |problem| Reply::error(StatusCode::SERVICE_UNAVAILABLE, problem);
-        let Some(registry) = self.registry().await? else {
-            return Err(unavailable("idempotency keys need a built-in backend, and on Raft data format 8"));
-        };
-        let entry = KeyEntry { is_final, text: json!((&key.fingerprint, content)).to_string().into() };
-        let stored = registry.store_key(&key.hash, entry).await.map_err(|error| match error {
-            AdapterError::Rejected(Rejection::StoreFull) => {
-                log_limited!(error, "calls of the backend are refused: their idempotency keys need a larger quota");
-                unavailable("there is no space for more idempotency keys")
-            }
-            error => error.into(),
-        })?;
-        let (fingerprint, content): (String, _) = decode(serde_json::from_str(&stored.text).unwrap_or_default())?;
-        if fingerprint != key.fingerprint {
-            let problem = "this Idempotency-Key was used for another call: give each call its own";
-            return Err(Reply::error(StatusCode::UNPROCESSABLE_ENTITY, problem));
-        }
-        Ok((stored.is_final, content))
-    }
-
-    /// Returns the registry if it can store keys.
-    async fn registry(&self) -> Result<Option<&dyn InternalRegistry>, Reply> {
-        let adapter = self.state.manager.adapter();
-        if adapter.writable().await?.is_none() {
-            // A node that has just started may not know the format yet. This read brings it up to date.
-            self.state.manager.servers().await?;
-        }
-        Ok(adapter.writable().await?)
+        Ok(self.state.manager.finish_call(key, reply).await?)
     }
 }
 
-fn key_hash(headers: &HeaderMap) -> Result<Option<String>, String> {
+fn read_key(headers: &HeaderMap) -> Result<Option<HeaderValue>, String> {
     let Some(key) = headers.get("idempotency-key") else { return Ok(None) };
     if !(1..=KEY_BYTES_MAX).contains(&key.len()) {
         return Err(format!("an Idempotency-Key has 1 to {KEY_BYTES_MAX} bytes"));
     }
-    Ok(Some(hash(key.as_bytes())))
+    Ok(Some(key.clone()))
 }
 
 async fn read_body(request: Request) -> Result<Value, String> {
@@ -159,16 +117,6 @@ async fn read_body(request: Request) -> Result<Value, String> {
         Some(encoding) => format!("Content-Encoding {encoding:?} is not supported: send the JSON uncompressed"),
         None => format!("the body is not JSON: {error}"),
     })
-}
-
-fn hash(bytes: &[u8]) -> String {
-    URL_SAFE_NO_PAD.encode(Sha256::digest(bytes))
-}
-
-fn decode<T: DeserializeOwned>(stored: Value) -> Result<T, Reply> {
-    let damaged =
-        |_| Reply::error(StatusCode::INTERNAL_SERVER_ERROR, "the record of this Idempotency-Key cannot be read");
-    serde_json::from_value(stored).map_err(damaged)
 }
 
 fn bad(problem: String) -> Reply {

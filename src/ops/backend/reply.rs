@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::{
     adapter::AdapterError,
-    room::{JoinError, RequestError},
+    room::{JoinError, KeyError, RequestError},
 };
 
 #[derive(Serialize, Deserialize)]
@@ -63,6 +63,17 @@ impl From<RequestError> for Reply {
             RequestError::TimedOut(_) => Self::error(StatusCode::GATEWAY_TIMEOUT, error),
             RequestError::BadAnswer(_) => Self::error(StatusCode::INTERNAL_SERVER_ERROR, error),
         }
+    }
+}
+
+impl From<KeyError> for Reply {
+    fn from(error: KeyError) -> Self {
+        let status = match error {
+            KeyError::OtherCall => StatusCode::UNPROCESSABLE_ENTITY,
+            KeyError::Damaged => StatusCode::INTERNAL_SERVER_ERROR,
+            KeyError::Unsupported | KeyError::Full | KeyError::Backend(_) => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        Self::error(status, error)
     }
 }
 

@@ -27,8 +27,10 @@
 //! | `events` | reacts to the backend's events |
 //!
 //! The remaining files group the public methods by subject: `lifecycle`, `players`, `operators`, `requests`,
-//! `game_services`, `web_backend`, `dev`.
+//! `game_services`, `call_key`, `web_backend`, `dev`.
 
+#[cfg(feature = "gateway")]
+mod call_key;
 mod clock_check;
 #[cfg(feature = "gateway")]
 mod cut_off;
@@ -83,6 +85,14 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use self::public_address::is_host;
 #[cfg(feature = "gateway")]
 pub(crate) use self::server_changes::{ServerChange, ServerChanges};
+#[cfg(feature = "gateway")]
+pub(crate) use self::{
+    call_key::{Begun, CallKey, KeyError},
+    groups::{matches::NewMatch, planned::GroupPlan},
+    hosting::match_watchers::StartedMatch,
+    room_files::ImportOptions,
+    seed::Seed,
+};
 use self::{
     events::Events,
     groups::Groups,
@@ -93,13 +103,6 @@ use self::{
     local_server::{LocalServer, Phase},
     placement::Placement,
     room_types::{Factory, RoomTypes},
-};
-#[cfg(feature = "gateway")]
-pub(crate) use self::{
-    groups::{matches::NewMatch, planned::GroupPlan},
-    hosting::match_watchers::StartedMatch,
-    room_files::ImportOptions,
-    seed::Seed,
 };
 pub use self::{
     operators::{OrderError, RoomOrder},
