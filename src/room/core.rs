@@ -79,6 +79,8 @@ pub(crate) struct RoomCore {
     pub(crate) awaited: Notify,
     /// Why the room ended; unset while it runs.
     pub(crate) ended: OnceLock<Ended>,
+    /// Whether `on_create` has succeeded, and has ended the room.
+    pub(crate) ended_in_create: AtomicBool,
     /// Whether the room was removed because nobody had used it.
     pub(crate) ended_unused: AtomicBool,
     pub(crate) saved_for_stop: SavedMark,
@@ -219,6 +221,7 @@ impl RoomCore {
             begun: CancellationToken::new(),
             awaited: Notify::new(),
             ended: OnceLock::new(),
+            ended_in_create: AtomicBool::new(false),
             ended_unused: AtomicBool::new(false),
             saved_for_stop: SavedMark::default(),
             gone: CancellationToken::new(),

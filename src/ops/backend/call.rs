@@ -29,6 +29,8 @@ pub(in crate::ops) struct Call {
     pub(super) state: OpsState,
     body: Value,
     key: Option<CallKey>,
+    /// The seed that this attempt proposes.
+    pub(super) seed: Seed,
 }
 
 impl FromRequest<OpsState> for Call {
@@ -52,7 +54,7 @@ impl FromRequest<OpsState> for Call {
             body.sort_all_objects();
             CallKey::new(key.as_bytes(), Some(&format!("{path} {body}")))
         });
-        Ok(Self { state: state.clone(), body, key })
+        Ok(Self { state: state.clone(), body, key, seed: Seed::random() })
     }
 }
 
@@ -78,8 +80,8 @@ impl Call {
 
     /// Returns the plan and the seed of the key's first attempt. If the call has finished, its reply is the error.
     pub(super) async fn begin<P: Serialize + DeserializeOwned>(&self, plan: P) -> Result<(P, Seed), Reply> {
-        let Some(key) = &self.key else { return Ok((plan, Seed::random())) };
-        match self.state.manager.begin_call(key, (plan, Seed::random())).await? {
+        let Some(key) = &self.key else { return Ok((plan, self.seed.clone())) };
+        match self.state.manager.begin_call(key, (plan, self.seed.clone())).await? {
             Begun::Planned(planned) => Ok(planned),
             Begun::Finished(reply) => Err(reply),
         }

@@ -98,8 +98,13 @@ pub(super) async fn create(mut call: Call) -> Reply {
         let request = GroupRequest { options, metadata, private, ..GroupRequest::new(room_type, Vec::new()) };
         let request = Public::parse(request).map_err(JoinError::from)?;
         let preferences = preferences.unwrap_or_default();
-        let plan = call.begin(GroupPlan::New).await?;
-        let created = call.state.manager.seat_as_planned(&request, &preferences, plan, call.has_key()).await;
+        let manager = &call.state.manager;
+        let (plan, seed) = call.begin(GroupPlan::New).await?;
+        // The room of an overlapping attempt may have ended already.
+        if seed != call.seed && !manager.has_placed(&request, &seed).await? {
+            wait_for_other_attempt(&call).await?;
+        }
+        let created = manager.seat_as_planned(&request, &preferences, (plan, seed), call.has_key()).await;
         call.finish(created.map(|created| json!({ "roomId": created.room_id }))).await
     })
     .await
@@ -133,10 +138,15 @@ pub(super) async fn request(mut call: Call) -> Reply {
 
 /// Replies to a request whose room has ended since its key's first attempt, perhaps through that attempt.
 async fn after_end(call: &Call, room_id: &RoomId) -> Result<Reply, Reply> {
-    tokio::time::sleep(OTHER_ATTEMPT_WAIT).await;
-    call.begin(Value::Null).await?;
+    wait_for_other_attempt(call).await?;
     let problem = format!("room {room_id} has ended, and may have handled an earlier attempt of this request");
     Err(Reply::error(StatusCode::NOT_FOUND, problem))
+}
+
+/// The error is the reply that another attempt has stored meanwhile.
+async fn wait_for_other_attempt(call: &Call) -> Result<(), Reply> {
+    tokio::time::sleep(OTHER_ATTEMPT_WAIT).await;
+    call.begin(Value::Null).await.map(drop)
 }
 
 pub(super) async fn end(mut call: Call) -> Reply {

@@ -93,7 +93,9 @@ impl RoomActor {
         };
         made.map_err(|ended| self.end_without_state(ended))?;
         self.has_state = true;
-        self.apply_effects().await?;
+        let applied = self.apply_effects().await;
+        self.core().ended_in_create.store(is_new && matches!(applied, Err(Ended::Disposed(_))), Ordering::Release);
+        applied?;
         // Take only the pending record update from the gate. Other output is held until the room is live.
         let mut update = self.gate.take_update();
         self.record.is_locked = update.is_locked.unwrap_or(self.record.is_locked);

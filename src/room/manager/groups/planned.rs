@@ -67,6 +67,12 @@ impl DistributedRoomManager {
         })
     }
 
+    /// Whether the first new room of a plan with this seed exists.
+    pub(crate) async fn has_placed(&self, request: &GroupRequest, seed: &Seed) -> Result<bool, JoinError> {
+        let found = self.parts.placement.find_placed(&wanted(request, seed, 0)?).await;
+        Ok(found.map_err(refusal)?.is_some())
+    }
+
     /// Carries out a plan. The group may be empty. With `saves`, the room has a snapshot afterwards.
     pub(crate) async fn seat_as_planned(
         &self,
@@ -132,8 +138,8 @@ impl Attempt<'_> {
         let placement = &self.groups.placement;
         let request = self.request;
         self.groups.local.require_accepting().await?;
-        let wanted = |number: usize| Wanted::numbered(request, self.seed.derive(&["room", &number.to_string()]));
-        let series = (0..ROOMS_TRIED_MAX).map(wanted).collect::<Result<Vec<_>, _>>()?;
+        let series = (0..ROOMS_TRIED_MAX).map(|number| wanted(request, &self.seed, number));
+        let series = series.collect::<Result<Vec<_>, _>>()?;
         let placed = try_join_all(series.iter().map(|wanted| placement.find_placed(wanted))).await.map_err(refusal)?;
         // Go on where earlier attempts have stopped.
         let reached = placed.iter().rposition(Option::is_some);
@@ -224,4 +230,8 @@ impl Attempt<'_> {
         let derive = |part| self.seed.derive(&[part, room_id.as_str(), player_id.as_str()]);
         SessionToken::new(SeatId(derive("seat")), derive("secret").to_be_bytes())
     }
+}
+
+fn wanted<'a>(request: &'a GroupRequest, seed: &Seed, number: usize) -> Result<Wanted<'a>, JoinError> {
+    Wanted::numbered(request, seed.derive(&["room", &number.to_string()]))
 }

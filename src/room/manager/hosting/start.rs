@@ -40,7 +40,8 @@ pub(in crate::room::manager) enum Milestone {
 }
 
 impl Hosting {
-    /// Has the owner start a room, and waits for that. Fails with `Refused` if `on_create` fails.
+    /// Has the owner start a room, and waits for that. Fails with `Refused` if `on_create` fails. A room that has
+    /// ended since its start has reached every milestone.
     pub(in crate::room::manager) async fn wait_for_start(
         self: &Arc<Self>,
         room: &RoomRegistration,
@@ -71,8 +72,8 @@ impl Hosting {
             match self.local.adapter.room(room_id, Consistency::Linearizable).await.map_err(refusal)? {
                 Some(found) if found.state == RoomState::Parked => break,
                 Some(found) => record = found,
-                None if is_gone || record.state != RoomState::Creating => break,
-                // The owner's reason may still be on its way.
+                None if is_gone => break,
+                // The owner's answer may still be on its way.
                 None => is_gone = true,
             }
             round += 1;
@@ -103,8 +104,9 @@ impl Hosting {
         let hosting = Arc::clone(self);
         self.local.spawn_until_stopped(async move {
             let refused = || Some(Err(RequestError::Refused(hosting.table.failure(&room)?)));
+            let finished = || hosting.table.has_finished(&room).then(|| Ok(String::new()));
             if let Ok(started) = timeout(START_MAX, hosting.start_here(&room, needs_save)).await
-                && let Some(outcome) = started.or_else(refused)
+                && let Some(outcome) = started.or_else(refused).or_else(finished)
             {
                 hosting.local.shared.peers.answer(RemoteAnswer { address, outcome, wants_receipt: false });
             }
@@ -125,6 +127,10 @@ impl Hosting {
         running.begun().await.ok()?;
         match if needs_save { running.save().await.err() } else { None } {
             None | Some(RoomError::NothingToSave) => Some(Ok(String::new())),
+            Some(RoomError::Ended) => {
+                running.wait_until_ended().await;
+                None
+            }
             Some(error) => Some(Err(RequestError::TimedOut(error.to_string()))),
         }
     }

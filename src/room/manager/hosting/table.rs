@@ -2,7 +2,7 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
@@ -33,9 +33,8 @@ pub(crate) struct RoomTable {
 #[derive(Debug, Default)]
 struct Inner {
     rooms: HashMap<RoomId, Entry>,
-    /// The ids and epochs of rooms that have ended on this server. The value is `true` if the room still exists in the
-    /// cluster.
-    over: HashMap<RoomEpoch, bool>,
+    /// The ids and epochs of rooms that have ended on this server.
+    over: HashMap<RoomEpoch, Fate>,
     over_in_order: VecDeque<RoomEpoch>,
     /// Rooms that recently fell asleep or could not be restored here. Messages that still arrive for them are resent.
     returning: VecDeque<RoomId>,
@@ -52,6 +51,15 @@ struct Entry {
     waitlist: Arc<Waitlist>,
     /// Aborts the room's task; `None` until the task is spawned.
     task: Option<AbortHandle>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Fate {
+    /// The room still exists in the cluster.
+    Kept,
+    /// It has started, and was then disposed of.
+    Finished,
+    NeverStarted,
 }
 
 /// The result of [`RoomTable::admit`].
@@ -148,7 +156,12 @@ impl RoomTable {
 
     /// Whether the room has ended on this server under the given epoch, but still exists in the cluster.
     pub(crate) fn is_kept(&self, room: &RoomEpoch) -> bool {
-        self.inner.lock().over.get(room).is_some_and(|is_kept| *is_kept)
+        self.inner.lock().over.get(room) == Some(&Fate::Kept)
+    }
+
+    /// Whether the room has started on this server under the given epoch, and was then disposed of.
+    pub(crate) fn has_finished(&self, room: &RoomEpoch) -> bool {
+        self.inner.lock().over.get(room) == Some(&Fate::Finished)
     }
 
     /// Returns why a room could not be created here.
@@ -191,7 +204,7 @@ impl RoomTable {
         if let Some(ended) = core.ended.get()
             && !matches!(ended, Ended::Lost(_) | Ended::Panicked(_))
         {
-            inner.remember(core.room_epoch(), ended.goes_on() || matches!(ended, Ended::GivenUp(_)));
+            inner.remember(core.room_epoch(), Fate::of(core, ended));
         } else {
             inner.interrupted.push_front(core.room_epoch());
             inner.interrupted.truncate(OVER_KEPT);
@@ -199,9 +212,21 @@ impl RoomTable {
     }
 }
 
+impl Fate {
+    fn of(core: &RoomCore, ended: &Ended) -> Self {
+        if ended.goes_on() || matches!(ended, Ended::GivenUp(_)) {
+            Self::Kept
+        } else if core.has_started() || core.ended_in_create.load(Ordering::Acquire) {
+            Self::Finished
+        } else {
+            Self::NeverStarted
+        }
+    }
+}
+
 impl Inner {
-    fn remember(&mut self, room: RoomEpoch, is_kept: bool) {
-        if self.over.insert(room.clone(), is_kept).is_none() {
+    fn remember(&mut self, room: RoomEpoch, fate: Fate) {
+        if self.over.insert(room.clone(), fate).is_none() {
             self.over_in_order.push_back(room);
         }
         if self.over_in_order.len() > OVER_KEPT
