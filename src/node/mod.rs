@@ -19,6 +19,7 @@ mod delay;
 mod fault;
 mod folder;
 mod game;
+mod guests;
 mod key_download;
 mod key_proxy;
 mod key_refresh;
@@ -35,11 +36,13 @@ mod webhook;
 
 use std::{io::Write, net::SocketAddr, sync::Arc, time::Duration};
 
+use futures_util::future::OptionFuture;
 use tokio_util::task::AbortOnDropHandle;
 
 use delay::DelayingProxy;
 use fault::NodeFault;
 pub use game::{Game, GameError};
+use guests::Guests;
 use login::ReloadingLogin;
 pub(crate) use logs::{log_json_error, log_text_error};
 use renewal::SecretFile;
@@ -219,11 +222,12 @@ async fn server(
     if let Some(limit) = config.rooms_per_address {
         builder = builder.rooms_per_address(limit);
     }
-    let mut login_keys = None;
-    if let Some(login) = &config.login {
-        let login = ReloadingLogin::start(login.clone()).await?;
-        login_keys = Some(login.keys());
-        builder = builder.authentication(login);
+    let accounts = OptionFuture::from(config.login.clone().map(ReloadingLogin::start)).await.transpose()?;
+    let login_keys = accounts.as_ref().map(ReloadingLogin::keys);
+    if config.has_guests {
+        builder = builder.authentication(Guests { accounts });
+    } else if let Some(accounts) = accounts {
+        builder = builder.authentication(accounts);
     }
     builder = setup.build.into_iter().fold(builder, |builder, change| change(builder));
     if config.dev.is_some() {

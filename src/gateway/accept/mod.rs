@@ -175,9 +175,13 @@ async fn upgrade(
     let asked = asked.unwrap_or_else(|_| Err(AuthError::late()));
     let mut user = match asked.and_then(|user| user.map(User::checked).transpose()) {
         Ok(user) => user,
+        Err(refusal) if refusal == AuthError::guest_in_url() => {
+            visitor.token_refusal = Some(refusal);
+            None
+        }
         Err(refusal) => return refuse(StatusCode::UNAUTHORIZED, &refusal.to_string()),
     };
-    if let Some(token) = token.filter(|_| user.is_none()) {
+    if let Some(token) = token.filter(|_| user.is_none() && visitor.token_refusal.is_none()) {
         match shared.authenticate(&token).await {
             Ok(known) => user = Some(known),
             // Accept the connection even though the login token is invalid. A browser would hide the reason for a

@@ -65,6 +65,11 @@ impl AuthError {
         Self("this server could not download the login's keys yet: try again later".to_owned())
     }
 
+    /// Refuses the URL's token, but not the connection.
+    pub(crate) fn guest_in_url() -> Self {
+        Self("a guest's token never expires, and proxies log URLs: give it to the client as its token".to_owned())
+    }
+
     /// Whether the fault is this server's, so that the same token may work later or on another server.
     pub(super) fn is_temporary(&self) -> bool {
         *self == Self::without_keys()

@@ -204,6 +204,10 @@ pub(crate) struct NodeArguments {
     #[arg(long, help_heading = "Players", env = "ROOMRAFT_JWT_ISSUER", value_name = "NAME,…", value_delimiter = ',')]
     #[serde(deserialize_with = "one_or_many")]
     pub(crate) jwt_issuer: Option<Vec<String>>,
+    /// Let players log in without an account: a token of `guest:` and a secret of at least 32 characters gives a lasting
+    /// player id. Other tokens go to --jwt-key, and players without a token are refused [default: false]
+    #[arg(long, help_heading = "Players", env = "ROOMRAFT_GUESTS", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(crate) guests: Option<bool>,
     /// Addresses or ranges of proxies that are trusted to report the client address, in X-Forwarded-For or with the
     /// PROXY protocol [default: none]
     #[arg(

@@ -112,6 +112,8 @@ pub(crate) struct NodeConfig {
     pub(crate) secret_verbatim: bool,
     /// JWT authentication of players, used unless the game provides its own.
     pub(crate) login: Option<Login>,
+    /// Whether a device's secret is a login too.
+    pub(crate) has_guests: bool,
     /// The settings of the `dev` command; `None` for other commands.
     pub(crate) dev: Option<Dev>,
     pub(crate) findings: Findings,
@@ -261,6 +263,7 @@ impl NodeConfig {
             secret_file,
             secret_verbatim: given.secret_verbatim.unwrap_or(false),
             login: login::login(given)?,
+            has_guests: given.guests.unwrap_or(false),
             dev: given.dev,
             findings,
         })
