@@ -115,7 +115,8 @@ pub trait Room: Default + Serialize + DeserializeOwned + Send + 'static {
     /// Handles a request from another room or a program; players cannot reach this hook. Deserialize the request with
     /// [`RoomRequest::read`]. The default rejects it.
     fn on_remote_request(&mut self, ctx: &mut RoomContext, request: RoomRequest) -> Result<Value, RoomError> {
-        Err(format!("room {} takes no requests of rooms or programs: it has no `on_remote_request`", ctx.id()).into())
+        let problem = "takes no requests of rooms or programs: it has no `on_remote_request`";
+        Err(request.failure(format!("room {} {problem}", ctx.id()).into()))
     }
 
     /// Receives the result of a [`RoomContext::request`] whose callback was lost because the room was restored. The

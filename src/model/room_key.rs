@@ -46,6 +46,15 @@ impl RoomId {
         Ok((first, others.collect()))
     }
 
+    /// Reads a script's text: an id, or the `TYPE:KEY` of a named room, whose id may have the key encoded.
+    #[cfg(feature = "cli")]
+    pub(crate) fn addressed(text: &str) -> Result<Self, InvalidId> {
+        let is_encoded = text.contains(":~") && Self::new(text).is_ok_and(|id| id.type_and_key().is_some());
+        text.split_once(':')
+            .filter(|_| !is_encoded)
+            .map_or_else(|| Self::new(text), |(name, key)| Self::named(name, key))
+    }
+
     /// The inverse of [`named`](Self::named): returns the registered type and the key, or `None` for any other id.
     pub(crate) fn type_and_key(&self) -> Option<(RoomType, String)> {
         let (name, key) = self.as_str().rsplit_once(':')?;

@@ -248,9 +248,19 @@ async fn server(
     for prepare in setup.prepare {
         prepare(&server).map_err(|error| NodeFault::Other(error.to_string()))?;
     }
-    if let Some(webhook) = &config.webhook {
-        webhook::define(server.manager(), webhook).map_err(|error| ConfigError::new(&format!("--webhook: {error}")))?;
-    }
+    define_services(&server, config)?;
     built_in::define(&server, &config.rooms, setup.queues)?;
     Ok(server)
+}
+
+fn define_services(server: &Server, config: &NodeConfig) -> Result<(), ConfigError> {
+    let has_scripts = config.rooms.values().any(|spec| spec.script().is_some());
+    if let Some(webhook) = &config.webhook {
+        let defined = webhook::define(server.manager(), webhook, has_scripts);
+        defined.map_err(|error| ConfigError::new(&format!("--webhook: {error}")))?;
+    }
+    if has_scripts {
+        server.manager().deliver_durable_requests().map_err(|error| ConfigError::new(&format!("--room: {error}")))?;
+    }
+    Ok(())
 }

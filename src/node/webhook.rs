@@ -1,24 +1,35 @@
-//! `--webhook`: a service that posts its requests to a URL, as Standard Webhooks specifies.
+//! `--webhook`: services that post their requests to a URL, as Standard Webhooks specifies.
 
-use std::{env, io, sync::Arc, time::Duration};
+use std::{
+    env,
+    io::{self, Read},
+    sync::Arc,
+    time::Duration,
+};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use ring::hmac;
-use serde_json::json;
+use serde::Deserialize;
+use serde_json::{Value, json};
 use ureq::{Agent, http::StatusCode};
 
 use super::{config::WebhookConfig, key_download::tls_config, key_proxy::proxy_for};
 use crate::{
     clock::Clock,
-    room::{DistributedRoomManager, InvalidRoomType, ServiceError, ServiceRequest},
-    util::threads,
+    protocol::lenient,
+    room::{
+        DistributedRoomManager, InvalidRoomType, ServiceError, ServiceRequest,
+        requests::durable::{Envelope, Response, TO_WEBHOOK},
+    },
+    util::{log_limit::log_limited, threads},
 };
 
 const SERVICE: &str = "webhook";
 /// Shorter than the limit of a service's call, which cannot cancel a blocked thread.
 const POST_MAX: Duration = Duration::from_secs(15);
-/// A response is read up to this size, so that its connection can be used again.
-const RESPONSE_BYTES_MAX: u64 = 64 * 1024;
+/// The largest answer. Any response is read up to this size, so that its connection can be used again.
+const RESPONSE_BYTES_MAX: usize = 64 * 1024;
+const GONE: &str = "the webhook responded with 410 Gone";
 
 struct Webhook {
     config: WebhookConfig,
@@ -26,26 +37,58 @@ struct Webhook {
     clock: Clock,
 }
 
-/// Defines the service, and has the end of each room reported to it.
-pub(super) fn define(manager: &DistributedRoomManager, config: &WebhookConfig) -> Result<(), InvalidRoomType> {
+/// Defines the service, and has the end of each room reported to it. Scripts get a second one, which returns responses.
+pub(super) fn define(
+    manager: &DistributedRoomManager,
+    config: &WebhookConfig,
+    has_scripts: bool,
+) -> Result<(), InvalidRoomType> {
     let mut agent = Agent::config_builder().timeout_global(Some(POST_MAX)).max_redirects(0).proxy(None);
     if config.url.scheme_str() == Some("https") {
         agent = agent.tls_config(tls_config()).proxy(proxy_for(&config.url.to_string(), &|name| env::var(name).ok()));
     }
     let agent = agent.http_status_as_error(false).build().into();
     let webhook = Arc::new(Webhook { config: config.clone(), agent, clock: manager.options().clock.clone() });
+    if has_scripts {
+        let webhook = Arc::clone(&webhook);
+        let ask = move |request| async move { threads::blocking(move || webhook.ask(&request)).await? };
+        manager.define_built_in_service(TO_WEBHOOK, ask)?;
+    }
     manager.report_room_ends_to(SERVICE);
-    manager
-        .define_service(SERVICE, move |request| async move { threads::blocking(move || webhook.post(&request)).await? })
+    manager.define_service(
+        SERVICE,
+        move |request| async move { threads::blocking(move || webhook.notify(&request)).await? },
+    )
 }
 
 impl Webhook {
-    fn post(&self, request: &ServiceRequest) -> Result<(), ServiceError> {
+    /// The status alone decides.
+    fn notify(&self, request: &ServiceRequest) -> Result<(), ServiceError> {
+        self.post(request, request.data())?.map(drop).ok_or_else(|| ServiceError::permanent(GONE))
+    }
+
+    fn ask(&self, request: &ServiceRequest) -> Result<Response, ServiceError> {
+        let Envelope { data, .. } = Envelope::deserialize(request.data()).map_err(ServiceError::permanent)?;
+        let Some(body) = self.post(request, &data)?.transpose()? else { return Ok(Response::Refusal(GONE.to_owned())) };
+        let answer = (body.len() <= RESPONSE_BYTES_MAX).then(|| lenient::parse(&body).ok()).flatten();
+        if answer.is_none() && !body.is_empty() {
+            let request_type = request.request_type();
+            log_limited!(
+                warn,
+                request_type,
+                "a script gets null: the webhook's response is not JSON of at most 64 KiB"
+            );
+        }
+        Ok(Response::Answer(answer.unwrap_or_default().to_string()))
+    }
+
+    /// Returns the start of a successful response's body; `None` after status 410.
+    fn post(&self, request: &ServiceRequest, data: &Value) -> Result<Option<io::Result<Vec<u8>>>, ServiceError> {
         let body = json!({
             "type": request.request_type(),
             "timestamp": iso_8601(request.created_ms()),
             "roomId": request.sender(),
-            "data": request.data(),
+            "data": data,
         });
         let id = request.id();
         let seconds = self.clock.wall_ms() / 1000;
@@ -62,11 +105,11 @@ impl Webhook {
             .header("webhook-timestamp", seconds)
             .header("webhook-signature", self.config.keys.iter().map(sign).collect::<Vec<_>>().join(" "))
             .send(&body)?;
-        // The status alone decides.
-        let _ = io::copy(&mut response.body_mut().with_config().limit(RESPONSE_BYTES_MAX).reader(), &mut io::sink());
+        let mut body = Vec::new();
+        let read = response.body_mut().as_reader().take(RESPONSE_BYTES_MAX as u64 + 1).read_to_end(&mut body);
         match response.status() {
-            status if status.is_success() => Ok(()),
-            StatusCode::GONE => Err(ServiceError::permanent("the webhook responded with 410 Gone")),
+            status if status.is_success() => Ok(Some(read.map(|_| body))),
+            StatusCode::GONE => Ok(None),
             status => Err(format!("the webhook responded with {status}").into()),
         }
     }

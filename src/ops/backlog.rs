@@ -14,8 +14,8 @@ use super::{OpsState, failure};
 use crate::{
     adapter::{AdapterResult, InternalRegistry},
     model::RoomId,
-    registry::{CALL_PAGE, CallChange, CallUpdate, Rejection, StoredCall},
-    room::ServiceRequest,
+    registry::{CALL_PAGE, CallChange, Rejection, StoredCall},
+    room::{ServiceRequest, requests::durable},
 };
 
 /// The requests of one service that an action is about.
@@ -80,38 +80,55 @@ pub(super) async fn page(state: &OpsState, selection: &Selection<'_>, after: &st
 }
 
 pub(super) async fn retry(state: &OpsState, selection: &Selection<'_>) -> AdapterResult<Value> {
-    let change = |stored: &StoredCall| CallChange::Postpone(0, stored.error.clone());
-    Ok(json!({ "retried": change_all(state, selection, change).await? }))
+    let change = |stored: &StoredCall| match durable::renewed(stored, state.manager.options().clock.wall_ms()) {
+        Some(renewed) => (CallChange::Remove, Some(renewed)),
+        None => (CallChange::Postpone(0, stored.error.clone()), None),
+    };
+    Ok(json!({ "retried": change_all(state, selection, &change).await? }))
 }
 
 pub(super) async fn discard(state: &OpsState, selection: &Selection<'_>) -> AdapterResult<Value> {
-    let mut answer = json!({ "discarded": change_all(state, selection, |_| CallChange::Remove).await? });
+    let mut answer = json!({ "discarded": change_all(state, selection, &|_| (CallChange::Remove, None)).await? });
     if let Some(id) = selection.id() {
         answer["request"] = id.into();
     }
     Ok(answer)
 }
 
+/// `change` also returns the call that replaces the changed one, if any.
 async fn change_all(
     state: &OpsState,
     selection: &Selection<'_>,
-    change: fn(&StoredCall) -> CallChange,
+    change: &(dyn Fn(&StoredCall) -> (CallChange, Option<StoredCall>) + Sync),
 ) -> AdapterResult<usize> {
     let registry = registry(state)?;
     let service = RoomId::new(selection.service)?;
     // A retried request may fail again at once, and so be found twice.
-    let mut changed = BTreeSet::new();
+    let mut seen = BTreeSet::new();
+    let mut count = 0;
     let mut next = Some(Position::first(selection.states()));
     while let Some(position) = next {
         let (calls, cursor) = registry.scan_calls(&service, position.failed, &position.cursor).await?;
-        let updates = calls.iter().filter(|stored| selection.has(stored)).map(|stored| stored.update(change(stored)));
-        let updates: Vec<CallUpdate> = updates.filter(|update| changed.insert(update.id.clone())).collect();
+        let mut updates = Vec::new();
+        let mut replacements = Vec::new();
+        for stored in calls.iter().filter(|stored| selection.has(stored)) {
+            if seen.insert(stored.call.id.clone()) {
+                let (change, replacement) = change(stored);
+                updates.push(stored.update(change));
+                replacements.extend(replacement);
+            }
+        }
+        count += updates.len();
+        seen.extend(replacements.iter().map(|stored| stored.call.id.clone()));
+        if !replacements.is_empty() {
+            registry.add_calls(replacements).await?;
+        }
         if !updates.is_empty() {
             registry.update_calls(&service, updates).await?;
         }
         next = position.followed_by(cursor, selection.states());
     }
-    Ok(changed.len())
+    Ok(count)
 }
 
 struct Position {

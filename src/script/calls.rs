@@ -16,8 +16,11 @@ use super::{
 };
 use crate::{
     clock::millis,
-    model::{InvalidId, PlayerId, RoomId},
-    room::RoomContext,
+    model::{PlayerId, RoomId},
+    room::{
+        RoomContext,
+        requests::durable::{Envelope, TO_ROOMS, TO_WEBHOOK},
+    },
 };
 
 /// About what a call keeps in memory beside its arguments, and a broadcast for each player.
@@ -30,6 +33,8 @@ pub(super) struct HookScope {
     context: Mutex<Option<RoomContext>>,
     pub(super) usage: Mutex<HookUsage>,
     pub(super) memory: Arc<Memory>,
+    /// The hook's calls of `room.request`, with their types. The room sends them, since it gets the answers.
+    pub(super) requests: Mutex<Vec<(String, Envelope)>>,
     /// The stack of the hook's last read of the missing `URL`.
     pub(super) failed_url_read: Mutex<Option<String>>,
 }
@@ -130,17 +135,33 @@ impl<'js> Call<'_, 'js> {
                 self.with(|ctx| ctx.set_timer(&name, after, &data))
             }
             "sendToRoom" => {
-                let to = room_id(&self.text(0, "roomId")?).map_err(|error| self.wrong(&error.to_string()))?;
+                let to = self.room_id(&self.text(0, "roomId")?)?;
                 let (kind, data) = self.message(1)?;
                 self.with(|ctx| ctx.send_to_room(&to, &kind, &data))
             }
             "sendToService" => {
                 let service = self.text(0, "service")?;
+                if [TO_ROOMS, TO_WEBHOOK].contains(&service.as_str()) {
+                    return Err(self.wrong("this service is reserved for room.request"));
+                }
                 let (kind, data) = self.message(1)?;
                 self.with(|ctx| ctx.send_to_service(&service, &kind, &data))
             }
+            "request" => self.request(),
             _ => Err(self.wrong("there is no such call")),
         }
+    }
+
+    fn request(&self) -> Result<()> {
+        let to = self.text(0, "to")?;
+        self.room_id(&to)?;
+        let (kind, data) = self.message(1)?;
+        let data = serde_json::from_str(data.get()).map_err(|error| self.wrong(&error.to_string()))?;
+        self.with(|_| self.scope.requests.lock().push((kind, Envelope { to, data })))
+    }
+
+    fn room_id(&self, text: &str) -> Result<RoomId> {
+        RoomId::addressed(text).map_err(|error| self.wrong(&error.to_string()))
     }
 
     fn with<T>(&self, action: impl FnOnce(&mut RoomContext) -> T) -> Result<T> {
@@ -197,12 +218,4 @@ impl<'js> Call<'_, 'js> {
     fn wrong(&self, problem: &str) -> rquickjs::Error {
         Exception::throw_type(self.js, &format!("room.{}: {problem}", self.name))
     }
-}
-
-/// Reads an id, or the `TYPE:KEY` of a named room, whose id may have the key encoded.
-fn room_id(text: &str) -> std::result::Result<RoomId, InvalidId> {
-    let is_encoded = text.contains(":~") && RoomId::new(text).is_ok_and(|id| id.type_and_key().is_some());
-    text.split_once(':')
-        .filter(|_| !is_encoded)
-        .map_or_else(|| RoomId::new(text), |(name, key)| RoomId::named(name, key))
 }

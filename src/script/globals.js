@@ -8,7 +8,7 @@ const ALTERNATIVES = {
   setInterval: "use onTick, or room.setTimer and onTimer",
   clearTimeout: "use room.cancelTimer",
   clearInterval: "use room.cancelTimer",
-  fetch: 'use room.sendToService("webhook", type, data), and let your backend answer through onRemoteRequest',
+  fetch: 'use room.request("webhook", type, data), and take the response in onAnswer',
 }
 
 /** @type {[Record<string, any>, string[]][]} The engine counts each as one step, so a loop of them would run for minutes. */

@@ -17,6 +17,7 @@ pub(crate) enum Hook {
     OnMissedStep,
     OnRemoteMessage,
     OnRemoteRequest,
+    OnAnswer,
     OnRestore,
     OnDispose,
     OnError,
@@ -26,7 +27,7 @@ pub(crate) enum Hook {
 }
 
 impl Hook {
-    pub(crate) const ALL: [Self; 20] = [
+    pub(crate) const ALL: [Self; 21] = [
         Self::State,
         Self::CheckCreate,
         Self::OnCreate,
@@ -41,6 +42,7 @@ impl Hook {
         Self::OnMissedStep,
         Self::OnRemoteMessage,
         Self::OnRemoteRequest,
+        Self::OnAnswer,
         Self::OnRestore,
         Self::OnDispose,
         Self::OnError,
@@ -70,6 +72,7 @@ impl Hook {
             Self::OnMissedStep => "onMissedStep",
             Self::OnRemoteMessage => "onRemoteMessage",
             Self::OnRemoteRequest => "onRemoteRequest",
+            Self::OnAnswer => "onAnswer",
             Self::OnRestore => "onRestore",
             Self::OnDispose => "onDispose",
             Self::OnError => "onError",

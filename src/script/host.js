@@ -2,7 +2,7 @@
 
 /** @typedef {Record<string, any>} Data */
 
-const NO_ASYNC = "hooks cannot be async: use room.setTimer to wait, and room.sendToService to reach a backend"
+const NO_ASYNC = "hooks cannot be async: use room.setTimer to wait, and room.request to reach a backend"
 
 /** @type {Data} The script's default export. */
 let rules
@@ -36,7 +36,7 @@ class Player {
   get connected() { return this.#isConnected() }
 }
 
-const METHODS = ["send", "lock", "unlock", "setMetadata", "setTimer", "cancelTimer", "timeLeft", "save", "sendToRoom", "sendToService"]
+const METHODS = ["send", "lock", "unlock", "setMetadata", "setTimer", "cancelTimer", "timeLeft", "save", "sendToRoom", "sendToService", "request"]
 
 // Frozen, because a property that a script adds would not be saved.
 const room = Object.freeze({

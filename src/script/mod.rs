@@ -19,6 +19,7 @@ mod memory;
 mod mentions;
 mod outline;
 mod program;
+mod request;
 mod room;
 mod room_type;
 mod rules;

@@ -12,9 +12,10 @@ use super::{
         Engine,
     },
     entry::Entry,
-    fault::Fault,
+    fault::{Fault, FaultKind},
     hook::Hook,
     limits::{DEPTH_MAX, from_player},
+    request,
     rules::Rules,
     type_metrics::MemoryShare,
 };
@@ -23,7 +24,7 @@ use crate::{
     game::{Room, Step},
     model::{Login, PlayerId},
     platform::process::thread_cpu_time,
-    room::{Player, RoomContext, RoomError, RoomRequest},
+    room::{Player, RequestError, RoomContext, RoomError, RoomRequest},
     util::{json_nesting::depth_of, rate::Budget},
 };
 
@@ -125,11 +126,21 @@ impl Room for ScriptRoom {
         let hook = Hook::OnRemoteRequest;
         if !self.has(hook) {
             let problem = "takes no requests of rooms or programs: it has no `onRemoteRequest`";
-            return Err(format!("room {} {problem}", ctx.id()).into());
+            return Err(request.failure(format!("room {} {problem}", ctx.id()).into()));
         }
         let sender = request.sender().map_or(Undefined, |sender| Text(sender.as_str()));
         let arguments = [Text(hook.name()), Text(request.request_type()), Json(&request.data().to_string()), sender];
-        self.run(ctx, hook.into(), |engine| engine.answer("hook", &arguments, "answer"))
+        let mut is_refused = false;
+        let answer = self.run(ctx, hook.into(), |engine| {
+            engine
+                .answer("hook", &arguments, "answer")
+                .inspect_err(|fault| is_refused = fault.kind == FaultKind::Refused)
+        });
+        answer.map_err(|error| if is_refused { error } else { request.failure(error) })
+    }
+
+    fn on_restored_answer(&mut self, ctx: &mut RoomContext, sent: RoomRequest, result: Result<Value, RequestError>) {
+        self.on_answer(ctx, &request::outcome(sent.request_type(), sent.data(), result));
     }
 
     fn on_step(&mut self, ctx: &mut RoomContext, player: &Player, step: Step) -> Result<(), RoomError> {
@@ -199,6 +210,12 @@ impl ScriptRoom {
         self.run(ctx, hook.into(), |engine| engine.run("addPlayer", &arguments))
     }
 
+    fn on_answer(&mut self, ctx: &mut RoomContext, outcome: &str) {
+        self.hook(ctx, Hook::OnAnswer, &[Json(outcome)]);
+        // Also without the hook, because a restore repeats each request that the snapshot lists.
+        ctx.save();
+    }
+
     fn has(&self, hook: Hook) -> bool {
         self.rules.as_ref().is_some_and(|rules| rules.has(hook))
     }
@@ -225,9 +242,14 @@ impl ScriptRoom {
         call: impl FnOnce(&Engine) -> Result<T, Fault>,
     ) -> Result<T, RoomError> {
         self.remove_absent_players(ctx, entry)?;
-        let outcome = self.with_engine(entry, |engine, _| {
-            let _loan = engine.scope.borrow(ctx);
-            call(engine)
+        let outcome = self.with_engine(entry, |engine, rules| {
+            let loan = engine.scope.borrow(ctx);
+            let outcome = call(engine);
+            drop(loan);
+            for (request_type, envelope) in std::mem::take(&mut *engine.scope.requests.lock()) {
+                request::send(ctx, &request_type, &envelope, rules.has(Hook::OnAnswer), Self::on_answer);
+            }
+            outcome
         });
         // Steps are checked together, after their tick. No save follows the room's end, or the `onError` of a panic.
         if !matches!(entry, Entry::Hook(Hook::OnStep | Hook::OnMissedStep | Hook::OnError | Hook::OnDispose)) {

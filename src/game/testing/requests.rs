@@ -76,7 +76,7 @@ impl<R: Room> TestRoom<R> {
         let request =
             Request::new(self.context().id().as_str(), request_type, &data)?.numbered("test".to_owned(), id, 0);
         let Ok(server) = ServerId::new("test") else { unreachable!("the name is valid") };
-        let address = ReturnAddress { server, ticket: id };
+        let address = ReturnAddress { server, ticket: id, is_durable: false };
         let message = json!(RemoteRequest { request, sender: None, address, remaining_ms: u64::MAX });
         self.call(|hosted, ctx| {
             ctx.handle_remote_request(message, |ctx, request| hosted.room.on_remote_request(ctx, request));

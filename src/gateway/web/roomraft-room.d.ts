@@ -88,6 +88,12 @@ export interface RoomContext<State = any, Types = any> {
   dispose(reason?: string): void
   /** Sends a message to another room's `onRemoteMessage`, at most once. */
   sendToRoom(roomId: string, type: string, data?: unknown): void
+  /**
+   * Sends a request to a room's `onRemoteRequest`, or to `"webhook"`; `onAnswer` gets the outcome. A named room is `TYPE:KEY`,
+   * and is created if needed. The request takes effect once, even if this room ends or a server dies. Both rooms save.
+   * Requests arrive in any order, and a webhook may get one again.
+   */
+  request(to: string, type: string, data?: unknown): void
   /** Sends a request to a service, and repeats it until that succeeds. With `--webhook`, there is the service `webhook`. */
   sendToService(service: string, type: string, data?: unknown): void
   /**
@@ -160,6 +166,8 @@ interface Hooks<State, Types, Answer> {
   onRemoteMessage?: (room: RoomContext<State, Types>, type: string, data: any) => NoPromise
   /** Returns the answer to a request of another room or of a backend. Players cannot reach it. */
   onRemoteRequest?: (room: RoomContext<State, Types>, type: string, data: any, senderRoomId: string | undefined) => Sync<Answer>
+  /** Gets the outcome of a {@link RoomContext.request}, unless the room has ended. The room saves after it. */
+  onAnswer?: (room: RoomContext<State, Types>, outcome: Outcome) => NoPromise
   /** The room goes on after a move, a crash or sleep. Rebuild module variables here. An exception parks the room. */
   onRestore?: (room: RoomContext<State, Types>) => NoPromise
   /** The room ends for good. */
@@ -223,6 +231,25 @@ interface Declarations {
   playerData?: unknown
   /** The options of `onCreate`. */
   options?: unknown
+}
+
+type Outcome = {
+  /** The first argument of the request; `type` and `data` are the others. */
+  readonly to: string
+  readonly type: string
+  readonly data: any
+  /** What `onRemoteRequest` has returned, or the webhook's JSON; `undefined` after an error. */
+  readonly answer?: any
+  readonly error?: {
+    /**
+     * - `REFUSED`: the target has called `refuse`, or the webhook has responded with status 410.
+     * - `FAILED`: the target has thrown or ended, or 50 minutes have passed. It may have had an effect. An operator can retry it.
+     * - `NOT_HANDLED`: it exceeds a limit, or the node has no `--webhook`. It was not sent.
+     * - `PENDING`: this room waits no longer. It is still delivered, so do not send it again.
+     */
+    readonly code: "REFUSED" | "FAILED" | "NOT_HANDLED" | "PENDING"
+    readonly message: string
+  }
 }
 
 type Step = {

@@ -54,7 +54,7 @@ fn check_function(name: &str, kind: Kind) -> Result<(), Flaw> {
     match kind {
         Kind::Function => Ok(()),
         Kind::Async => {
-            let fix = "use room.setTimer to wait, and room.sendToService to reach a backend";
+            let fix = "use room.setTimer to wait, and room.request to reach a backend";
             Err(flaw(format!("{name} cannot be async or a generator"), fix))
         }
         Kind::Object | Kind::Other => {

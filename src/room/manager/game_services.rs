@@ -22,6 +22,24 @@ impl DistributedRoomManager {
         self.add_service(name, Handler::new(handler))
     }
 
+    /// Like [`define_service`](Self::define_service), but does not replace a service of the game.
+    #[cfg(feature = "cli")]
+    pub(crate) fn define_built_in_service<
+        T: Serialize,
+        F: Future<Output = Result<T, ServiceError>> + Send + 'static,
+    >(
+        &self,
+        name: &str,
+        handler: impl FnOnce(ServiceRequest) -> F + Clone + Send + Sync + 'static,
+    ) -> Result<(), InvalidRoomType> {
+        let taken = |_| InvalidRoomType {
+            room_type: name.to_owned(),
+            problem: "scripts need this name for a service".to_owned(),
+        };
+        self.check_not_a_service(name).map_err(taken)?;
+        self.define_service(name, handler)
+    }
+
     pub(crate) fn add_service(&self, name: &str, handler: Handler) -> Result<(), InvalidRoomType> {
         let invalid = |problem: &str| InvalidRoomType { room_type: name.to_owned(), problem: problem.to_owned() };
         let local = &self.parts.local;

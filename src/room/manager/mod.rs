@@ -27,13 +27,15 @@
 //! | `events` | reacts to the backend's events |
 //!
 //! The remaining files group the public methods by subject: `lifecycle`, `players`, `operators`, `requests`,
-//! `game_services`, `call_key`, `web_backend`, `dev`.
+//! `game_services`, `call_key`, `web_backend`, `delivery`, `weak`, `dev`.
 
 #[cfg(feature = "gateway")]
 mod call_key;
 mod clock_check;
 #[cfg(feature = "gateway")]
 mod cut_off;
+#[cfg(feature = "cli")]
+mod delivery;
 #[cfg(feature = "gateway")]
 mod dev;
 mod events;
@@ -67,6 +69,8 @@ mod seed;
 #[cfg(feature = "gateway")]
 mod server_changes;
 mod sleep_rules;
+#[cfg(feature = "cli")]
+mod weak;
 #[cfg(feature = "gateway")]
 mod web_backend;
 
@@ -81,8 +85,6 @@ use serde_json::Value;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-#[cfg(feature = "cli")]
-pub(crate) use self::public_address::is_host;
 #[cfg(feature = "gateway")]
 pub(crate) use self::server_changes::{ServerChange, ServerChanges};
 #[cfg(feature = "gateway")]
@@ -108,6 +110,8 @@ pub use self::{
     operators::{OrderError, RoomOrder},
     options::ManagerOptions,
 };
+#[cfg(feature = "cli")]
+pub(crate) use self::{public_address::is_host, weak::WeakManager};
 use super::{
     InvalidRoomType, RoomConfig, RoomHandle, RoomHooks,
     admission::ADMISSIONS_MAX,

@@ -100,7 +100,7 @@ impl Peers {
     pub(super) fn return_address(&self) -> (ReturnAddress, mpsc::UnboundedReceiver<PeerMessage>, Awaiting) {
         let ticket = rand::random();
         let (answers, awaiting) = self.replies(Subject::Ticket(ticket));
-        (ReturnAddress { server: self.server_id.clone(), ticket }, answers, awaiting)
+        (ReturnAddress { server: self.server_id.clone(), ticket, is_durable: false }, answers, awaiting)
     }
 }
 

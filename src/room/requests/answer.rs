@@ -27,6 +27,9 @@ pub(super) fn outcome_bytes(outcome: &Outcome) -> usize {
 pub(crate) struct ReturnAddress {
     pub(crate) server: ServerId,
     pub(crate) ticket: u64,
+    /// Set by the target of a durable request. Such a caller repeats it until the target has saved and answered.
+    #[serde(skip)]
+    pub(crate) is_durable: bool,
 }
 
 /// An answer with its destination.
@@ -40,8 +43,12 @@ pub(crate) struct RemoteAnswer {
 
 /// The final result of a request.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each caller needs other facts")]
 pub(in crate::room) struct Asked {
     pub(in crate::room) outcome: Outcome,
+    /// Whether the outcome has come from the target room.
+    #[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only scripts make durable requests"))]
+    pub(in crate::room) is_answered: bool,
     /// Whether an attempt may still be in flight.
     pub(super) may_arrive_again: bool,
     pub(super) wants_receipt: bool,
@@ -51,12 +58,18 @@ pub(in crate::room) struct Asked {
 
 impl Asked {
     pub(in crate::room) fn of_service(outcome: Outcome) -> Self {
-        Self { outcome, may_arrive_again: false, wants_receipt: false, found_no_room: false }
+        Self { outcome, is_answered: false, may_arrive_again: false, wants_receipt: false, found_no_room: false }
     }
 
     pub(in crate::room) fn unanswered(may_have_arrived: bool, cause: String) -> Self {
         let outcome = Err(RequestError::unanswered(may_have_arrived, cause));
-        Self { outcome, may_arrive_again: may_have_arrived, wants_receipt: false, found_no_room: false }
+        Self {
+            outcome,
+            is_answered: false,
+            may_arrive_again: may_have_arrived,
+            wants_receipt: false,
+            found_no_room: false,
+        }
     }
 }
 

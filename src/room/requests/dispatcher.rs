@@ -112,6 +112,7 @@ impl Dispatcher {
         self.unanswered.fetch_add(1, Ordering::Relaxed);
         let _counted = OnDrop(Some(|| _ = self.unanswered.fetch_sub(1, Ordering::Relaxed)));
         let mut cause = format!("room {} did not answer within {timeout:?}", request.target);
+        let is_durable = request.is_durable(sender.as_ref());
         let mut message = RemoteRequest { request, sender, address, remaining_ms: 0 };
         let progress = Mutex::new(Progress { attempts: was_sent.into(), last_error: None });
         let asking = async {
@@ -123,8 +124,11 @@ impl Dispatcher {
                     () = &mut repeating => return None,
                 };
                 match answer.outcome {
-                    // This attempt was not handled, but another attempt may have been. Keep waiting.
-                    Err(RequestError::NotHandled(refusal)) if progress.lock().attempts > 1 => cause = refusal,
+                    // This attempt was not handled, but another attempt may have been. Keep waiting, unless the backlog
+                    // repeats the request.
+                    Err(RequestError::NotHandled(refusal)) if !is_durable && progress.lock().attempts > 1 => {
+                        cause = refusal
+                    }
                     _ => return Some(answer),
                 }
             }
@@ -132,12 +136,18 @@ impl Dispatcher {
         let answer = timeout_at(deadline, asking).await.ok().flatten();
         let Progress { attempts, last_error } = progress.into_inner();
         if let Some(RemoteAnswer { outcome, wants_receipt, .. }) = answer {
-            return Asked { outcome, may_arrive_again: attempts > 1, wants_receipt, found_no_room: false };
+            return Asked {
+                outcome,
+                is_answered: true,
+                may_arrive_again: attempts > 1,
+                wants_receipt,
+                found_no_room: false,
+            };
         }
         let found_no_room =
             attempts == 0 && matches!(last_error, Some(AdapterError::Rejected(Rejection::RoomUnknown(_))));
         // The closure may ignore the error, and so hide that a service's name is misspelled.
-        if let Some(room) = message.sender.filter(|_| found_no_room) {
+        if let Some(room) = message.sender.filter(|_| found_no_room && !is_durable) {
             let name = &message.request.target;
             let request_type = &message.request.kind;
             log_limited!(warn, %room, %name, request_type, "a request is lost: no room or service has this name");

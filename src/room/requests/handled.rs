@@ -103,6 +103,7 @@ impl HandledRequests {
         }
         self.change(sender, |history| {
             history.silent_since = None;
+            history.is_durable = arrival.address.as_ref().is_some_and(|address| address.is_durable);
             history.keep = history.keep.max(arrival.keep);
             history.expires = history.expires.max(now + arrival.keep);
             history.acknowledge(0..arrival.oldest.min(id), arrival.may_roll_back);
@@ -139,10 +140,10 @@ impl HandledRequests {
         })
     }
 
-    /// Drops all cached answers. The request ids stay marked as used.
+    /// Drops the cached answers, except those of durable requests. The request ids stay marked as used.
     pub(super) fn forget_answers(&mut self) {
-        self.senders.values_mut().for_each(History::forget_answers);
-        self.answer_bytes = 0;
+        self.senders.values_mut().filter(|history| !history.is_durable).for_each(History::forget_answers);
+        self.answer_bytes = self.senders.values().map(History::answer_bytes).sum();
     }
 
     pub(super) fn remove_player(&mut self, player: &PlayerId) {
@@ -163,6 +164,10 @@ impl HandledRequests {
             history.expires = history.expires.min(now + KEEP_MARGIN);
             // A restore starts this period again.
             history.keep = history.keep.min(KEEP_MARGIN);
+            if history.is_durable {
+                // The registry has the answer. Here it would displace those that may still be needed.
+                self.change(&sender, History::forget_answers);
+            }
         } else {
             self.remove(&sender);
         }

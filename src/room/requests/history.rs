@@ -26,6 +26,8 @@ pub(super) struct History {
     pub(super) silent_since: Option<u64>,
     /// Whether retries from this sender may still be in flight. Set by the sender's receipt, and after a restore.
     pub(super) has_repetitions: bool,
+    /// Whether each repetition waits for a save, so that the answer is still good after a failed one.
+    pub(super) is_durable: bool,
     answers: usize,
     answer_bytes: usize,
 }

@@ -102,9 +102,17 @@ impl RoomContext {
             let now = self.clock().boot();
             return self.with_requests(|requests| requests.handled.take_receipt(receipt, now));
         }
-        let Some(RemoteRequest { request, sender, address, remaining_ms }) = self.read_remote(message) else { return };
+        let Some(RemoteRequest { request, sender, mut address, remaining_ms }) = self.read_remote(message) else {
+            return;
+        };
         if request.target_created_at.is_some_and(|created_at| created_at < self.core.created_at) {
             return;
+        }
+        let is_durable = request.is_durable(sender.as_ref());
+        address.is_durable = is_durable;
+        if is_durable {
+            // Also for a repetition, whose answer is kept after a failed save.
+            self.save();
         }
         let remaining = if request.is_keyed { TIMEOUT_MAX } else { Duration::from_millis(remaining_ms) };
         let arrival = Arrival {
@@ -121,8 +129,13 @@ impl RoomContext {
             }
             let request = request.for_hook(sender.clone());
             let sender = sender.map_or(panic_history::Sender::Programs, panic_history::Sender::Room);
-            ctx.blame.admit_remote(sender, request.request_type(), request.data())?;
-            hook(ctx, request)
+            ctx.blame
+                .admit_remote(sender, request.request_type(), request.data())
+                .map_err(|error| request.failure(error))?;
+            hook(ctx, request).map_err(|error| match error {
+                RoomError::Malformed(_) if is_durable => RequestError::TimedOut(error.to_string()).into(),
+                error => error,
+            })
         });
     }
 
@@ -133,8 +146,10 @@ impl RoomContext {
 
     /// Rejects a request from a non-player sender, because this room is not a `game::Room`.
     pub(in crate::room) fn reject_remote_request(&self, message: Value) {
-        if let Some(RemoteRequest { address, .. }) = self.read_remote(message) {
-            let outcome = Err(RequestError::Refused(NO_GAME_ROOM.to_owned()));
+        if let Some(RemoteRequest { request, sender, address, .. }) = self.read_remote(message) {
+            let error =
+                if request.is_durable(sender.as_ref()) { RequestError::TimedOut } else { RequestError::Refused };
+            let outcome = Err(error(NO_GAME_ROOM.to_owned()));
             self.effects().send(Effect::Answer(RemoteAnswer { address, outcome, wants_receipt: false }));
         }
     }
@@ -169,6 +184,15 @@ impl RoomContext {
         if let Some(requests) = self.requests.get_mut() {
             requests.handled.forget_answers();
         }
+    }
+
+    /// Replaces the answers that a failed save has dropped, so that durable requests do not wait for their timeout.
+    pub(in crate::room) fn unsaved_answers(&self, mut answers: Vec<RemoteAnswer>) -> Vec<RemoteAnswer> {
+        answers.retain(|answer| answer.address.is_durable);
+        for answer in &mut answers {
+            answer.outcome = Err(RequestError::NotHandled(format!("room {} cannot be saved", self.id())));
+        }
+        answers
     }
 
     /// Whether the last hook has answered a player's request.

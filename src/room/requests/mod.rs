@@ -10,11 +10,14 @@
 //! | from a request to its answer | `incoming` |
 //! | what travels | `request`, `answer` |
 //! | a room's own requests | `outgoing`, `writes`, `actor::requests` |
+//! | those of scripts, which go through the backlog | `durable` |
 //! | when their targets may forget them | `receipts` |
 //! | transport between servers, and retries | `dispatcher` |
 
 mod answer;
 mod dispatcher;
+#[cfg(feature = "gateway")]
+pub(crate) mod durable;
 mod handled;
 mod history;
 mod id_set;

@@ -83,7 +83,7 @@ impl RoomContext {
         self.send_request(target.as_ref(), request, Wait::For(timeout.min(TIMEOUT_MAX)), then);
     }
 
-    fn send_request<R: 'static, T: DeserializeOwned + Send + 'static>(
+    pub(super) fn send_request<R: 'static, T: DeserializeOwned + Send + 'static>(
         &self,
         target: &str,
         request: Result<Request, RequestError>,

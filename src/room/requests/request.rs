@@ -93,10 +93,16 @@ impl Request {
         Self { is_keyed: true, is_for_existing, target_created_at, ..self.numbered(client, 1, 1) }
     }
 
+    /// Whether a script has made this request. All others with a key come from a web backend, and have no sender.
+    pub(super) fn is_durable(&self, sender: Option<&RoomId>) -> bool {
+        self.is_keyed && sender.is_some()
+    }
+
     pub(super) fn for_hook(&self, sender: Option<RoomId>) -> RoomRequest {
         // `new` has checked that the data parses.
         let data = serde_json::from_str(&self.data).unwrap_or_default();
-        RoomRequest { sender, target: self.target.clone(), request_type: self.kind.clone(), data }
+        let is_durable = self.is_durable(sender.as_ref());
+        RoomRequest { sender, target: self.target.clone(), request_type: self.kind.clone(), data, is_durable }
     }
 
     pub(super) fn bytes(&self) -> usize {

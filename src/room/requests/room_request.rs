@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::model::RoomId;
+use crate::{model::RoomId, protocol::RequestError, room::RoomError};
 
 /// A [request](crate::guide::requests) sent to a room by another room or by code outside any room.
 #[derive(Debug, Clone, PartialEq)]
@@ -11,6 +11,7 @@ pub struct RoomRequest {
     pub(super) target: RoomId,
     pub(super) request_type: String,
     pub(super) data: Value,
+    pub(super) is_durable: bool,
 }
 
 impl RoomRequest {
@@ -32,5 +33,11 @@ impl RoomRequest {
     /// The request's data.
     pub fn data(&self) -> &Value {
         &self.data
+    }
+
+    /// Marks an error that the game has not chosen as its answer. A durable request is then kept for the operator. Any
+    /// other sender hears a refusal.
+    pub(crate) fn failure(&self, error: RoomError) -> RoomError {
+        if self.is_durable { RequestError::TimedOut(error.to_string()).into() } else { error }
     }
 }

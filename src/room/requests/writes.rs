@@ -12,10 +12,12 @@ use crate::{
         Effect, Problem, RoomContext,
         core::RoomCore,
         output::packets::short_name,
-        services::{LastLoss, LossReport, Unlisted, Wait},
+        services::{LastLoss, LossReport, Service, Unlisted, Wait},
     },
     util::log_limit::log_limited,
 };
+
+const NO_SERVICE: &str = "this server has no such service";
 
 /// The argument of `on_work_done` for a request that wants no answer.
 pub(crate) struct NoAnswer;
@@ -30,13 +32,49 @@ impl RoomContext {
         self.send_without_answer(service, request_type, Request::new(service, request_type, data));
     }
 
-    fn send_without_answer(&self, name: &str, request_type: &str, request: Result<Request, RequestError>) {
-        let write = Write { core: Arc::clone(&self.core), service: name.to_owned(), report: self.writes.report() };
-        let Some(service) = RoomId::new(name).ok().and_then(|name| self.service(&name)) else {
-            let room = self.id();
-            log_limited!(error, service = name, %room, request_type, "a write is lost: this server has no such service");
-            return write.report_loss(Problem::MissingService, "this server has no such service");
+    /// Like [`request`](Self::request) to a service, but a loss is also reported like that of a write. `then` is not
+    /// called after the room's end.
+    #[cfg(feature = "scripts")]
+    pub(crate) fn request_or_report<R: 'static>(
+        &self,
+        service: &str,
+        request_type: &str,
+        data: &impl Serialize,
+        wait: Wait,
+        then: impl FnOnce(&mut R, &mut Self, Result<serde_json::Value, RequestError>) + Send + 'static,
+    ) {
+        let write = self.new_write(service);
+        let request = match self.service_for(&write, request_type) {
+            Some(_) => Request::new(service, request_type, data),
+            None => Err(RequestError::NotHandled(NO_SERVICE.to_owned())),
         };
+        self.send_request(service, request, wait, move |room, ctx, outcome| {
+            if let Err(error) = &outcome {
+                write.failed(error);
+            }
+            if ctx.core.ended.get().is_none() {
+                then(room, ctx, outcome);
+            }
+        });
+    }
+
+    fn new_write(&self, service: &str) -> Write {
+        Write { core: Arc::clone(&self.core), service: service.to_owned(), report: self.writes.report() }
+    }
+
+    /// Reports the write as lost if this server lacks its service.
+    fn service_for(&self, write: &Write, request_type: &str) -> Option<Arc<Service>> {
+        let service = RoomId::new(&write.service).ok().and_then(|name| self.service(&name));
+        if service.is_none() {
+            log_limited!(error, service = write.service, room = %self.id(), request_type, "a write is lost: {NO_SERVICE}");
+            write.report_loss(Problem::MissingService, NO_SERVICE);
+        }
+        service
+    }
+
+    fn send_without_answer(&self, name: &str, request_type: &str, request: Result<Request, RequestError>) {
+        let write = self.new_write(name);
+        let Some(service) = self.service_for(&write, request_type) else { return };
         match request.and_then(|request| self.open_request(request, Wait::NoAnswer)) {
             Ok(open) => {
                 let then: Callback = Box::new(move |outcome| {

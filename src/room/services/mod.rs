@@ -34,7 +34,6 @@ pub(super) use caller::Caller;
 pub(crate) use handler::{Handler, retry_pause};
 pub use handler::{ServiceError, ServiceRequest};
 pub(super) use losses::{HookWrites, LastLoss, LossReport};
-pub(super) use pending::Wait;
-pub(crate) use pending::{PendingCall, PendingCalls};
+pub(crate) use pending::{PendingCall, PendingCalls, Wait};
 pub(crate) use table::{Service, ServiceTable};
 pub(super) use unlisted::{Risk, Unlisted};

@@ -36,7 +36,7 @@ pub(super) const STOPPED_WAITING: &str = "the room has stopped waiting, but the 
 
 /// How long a room waits for an answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::room) enum Wait {
+pub(crate) enum Wait {
     Default,
     For(Duration),
     /// The room still waits briefly, so that `leave()` returns after the writes of `on_leave`.
