@@ -1,14 +1,14 @@
 //! What all rooms of a type have in common. A game's room has it in the constants and functions of its `Room`; a
 //! built-in room gets it at run time.
 
-use std::fmt::Debug;
+use std::{any::Any, fmt::Debug};
 
 use serde_json::Value;
 
-use super::Room;
+use super::{Room, room::AdmitAll};
 use crate::{
     model::{Login, PlayerId},
-    room::{RoomConfig, RoomError, SaveConfig},
+    room::{AdmissionCheck, Applicant, RoomConfig, RoomError, SaveConfig},
 };
 
 /// Replaces the items of `R` that have no `self`.
@@ -17,6 +17,12 @@ pub(crate) trait Definition<R: Room>: Debug + Send + Sync {
 
     fn check_create(&self, key: &str, player_id: &PlayerId, login: &Login) -> Result<(), RoomError> {
         R::check_create(key, player_id, login)
+    }
+
+    /// Returns `None` if the applicant needs no check.
+    fn admit(&self, applicant: Applicant) -> Option<AdmissionCheck> {
+        let check = R::admit(applicant);
+        if <dyn Any>::is::<AdmitAll>(&check) { None } else { Some(Box::pin(check)) }
     }
 
     fn upgrade(&self, version: u32, state: Value) -> Result<Value, RoomError> {
@@ -30,6 +36,13 @@ pub(crate) trait Definition<R: Room>: Debug + Send + Sync {
     fn keeps_unknown_fields(&self, _: &R) -> bool {
         false
     }
+}
+
+/// The [`admit`](Definition::admit) that a node gives a script.
+#[cfg(feature = "cli")]
+#[cfg_attr(not(feature = "scripts"), expect(dead_code, reason = "without the engine, no script has one"))]
+pub(crate) trait Admit: Debug + Send + Sync {
+    fn check(self: std::sync::Arc<Self>, applicant: Applicant) -> Option<AdmissionCheck>;
 }
 
 /// The constants of a `Room` that its hooks depend on.

@@ -2,7 +2,7 @@
 
 use std::{fmt, ops::RangeInclusive, sync::Arc, time::Duration};
 
-use futures_util::{FutureExt, future::BoxFuture};
+use futures_util::{FutureExt, TryFutureExt, future::BoxFuture};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -10,7 +10,7 @@ use super::{Matcher, SkillMatcher, Teams, team_size::TeamSize};
 use crate::{
     model::{Metadata, Place, PlayerId, RoomId, RoomType, RoundTrips},
     protocol::check_stored_size,
-    room::DistributedRoomManager,
+    room::{AdmissionError, DistributedRoomManager},
 };
 
 /// Maximum number of players in a match. All player ids must fit into the room's options.
@@ -25,7 +25,7 @@ const SEAT_HOLDS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::
 /// waiting time. The maximum is therefore shorter than a token's lifetime.
 const FILL_TIMEOUTS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_mins(1);
 
-type Check = Arc<dyn Fn(Entrant) -> BoxFuture<'static, Result<Entrant, String>> + Send + Sync>;
+type Check = Arc<dyn Fn(Entrant) -> BoxFuture<'static, Result<Entrant, AdmissionError>> + Send + Sync>;
 
 /// A queue in which players wait for matches of one room type. Define it with the same options on every server.
 #[derive(Clone)]
@@ -130,7 +130,25 @@ impl Queue {
     where
         F: Future<Output = Result<Entrant, String>> + Send + 'static,
     {
-        Self { check: Some(Arc::new(move |entrant| check(entrant).boxed())), ..self }
+        Self { check: Some(Arc::new(move |entrant| check(entrant).map_err(AdmissionError::refused).boxed())), ..self }
+    }
+
+    /// Like [`check`](Self::check), for one that sets the skill. It gets only valid entrants, and an outage refuses nobody
+    /// for good. Call it after [`teams`](Self::teams).
+    #[cfg(feature = "cli")]
+    pub(crate) fn rate(
+        self,
+        rate: impl Fn(Entrant) -> BoxFuture<'static, Result<Entrant, AdmissionError>> + Send + Sync + 'static,
+    ) -> Self {
+        let teams = self.teams;
+        let check = move |entrant| {
+            let entrant = Entrant { skill: 0.0, ..entrant };
+            match entrant.validate(teams) {
+                Ok(()) => rate(entrant),
+                Err(problem) => std::future::ready(Err(AdmissionError::refused(problem))).boxed(),
+            }
+        };
+        Self { check: Some(Arc::new(check)), ..self }
     }
 
     /// How many players may wait; further ones are refused. Default 100,000.

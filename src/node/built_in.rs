@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use super::{
     config::{BuiltIn, ConfigError, RoomSpec, ScriptSpec},
     fault::NodeFault,
+    profiles::{self, Profiles},
     sync::{RulesByType, SyncRoom},
 };
 use crate::{
@@ -31,7 +32,11 @@ pub(super) fn define(server: &Server, specs: &Specs, mut queues: Vec<(String, Qu
     for (room_type, spec) in specs {
         define_type(server, room_type, spec).map_err(|error| ConfigError::new(&format!("--room: {error}")))?;
     }
-    let own_queues: Vec<_> = specs.iter().filter_map(|(room_type, spec)| own_queue(room_type.as_str(), spec)).collect();
+    for (room_type, profile_type) in specs.iter().filter_map(|(room_type, spec)| Some((room_type, spec.profile()?))) {
+        let checked = profiles::check(server, profile_type, specs.get(profile_type));
+        checked.map_err(|problem| ConfigError::new(&format!("--room: {room_type}: {problem}")))?;
+    }
+    let own_queues: Vec<_> = specs.iter().filter_map(|(room_type, spec)| own_queue(server, room_type, spec)).collect();
     // A server can register `ROOM_TYPES_MAX` type names. Each room type uses two, and each queue one more.
     if queues.is_empty() && 2 * specs.len() + own_queues.len() < ROOM_TYPES_MAX {
         queues.extend(relay_queue(specs));
@@ -50,7 +55,7 @@ pub(super) fn define_type(server: &Server, room_type: &RoomType, spec: &RoomSpec
         (BuiltIn::Sync(_), 0) => define_sync::<SyncRoom<false>>(server, name, config, spec),
         (BuiltIn::Sync(_), rate) => define_sync::<SyncRoom<true>>(server, name, config.patch_rate(rate), spec),
         (BuiltIn::Script(script), _) => {
-            let definition = script_definition(room_type, spec, script);
+            let definition = script_definition(server, room_type, spec, script);
             server.manager().set_script_type(room_type.clone(), script.script.load_time());
             server.manager().set_beside_other_seats(room_type.clone(), script.is_beside_other_seats);
             server.check_saved_at_start(name, Arc::clone(&definition));
@@ -60,6 +65,7 @@ pub(super) fn define_type(server: &Server, room_type: &RoomType, spec: &RoomSpec
 }
 
 pub(super) fn script_definition(
+    server: &Server,
     room_type: &RoomType,
     spec: &RoomSpec,
     script: &ScriptSpec,
@@ -72,7 +78,8 @@ pub(super) fn script_definition(
         shown_timers: script.shown_timers.iter().map(|name| &*name.clone().leak()).collect::<Vec<_>>().leak(),
         versions: Versions::of(&spec.config),
     };
-    script.script.definition(room_type.clone(), settings, script.decimals)
+    let admit = Profiles::of(server, room_type, spec).map(|profiles| profiles as _);
+    script.script.definition(room_type.clone(), settings, script.decimals, admit)
 }
 
 fn define_sync<R: Room>(
@@ -91,11 +98,15 @@ fn room_kind(spec: &RoomSpec) -> RoomKind {
 }
 
 /// The queue that `match_size` adds.
-fn own_queue(name: &str, spec: &RoomSpec) -> Option<(String, Queue)> {
+fn own_queue(server: &Server, room_type: &RoomType, spec: &RoomSpec) -> Option<(String, Queue)> {
     let size = spec.match_size.as_ref()?;
     let teams = spec.teams.unwrap_or(1) as usize;
     let team_size = *size.start() as usize / teams..=*size.end() as usize / teams;
-    Some((name.to_owned(), Queue::new(name).teams(teams, team_size).team_difference_max(1)))
+    let mut queue = Queue::new(room_type.as_str()).teams(teams, team_size).team_difference_max(1);
+    if let Some(profiles) = Profiles::of(server, room_type, spec) {
+        queue = profiles.guard(queue);
+    }
+    Some((room_type.to_string(), queue))
 }
 
 /// The queue `relay`, if a type of that kind has this name.

@@ -25,6 +25,7 @@ mod key_proxy;
 mod key_refresh;
 mod login;
 mod logs;
+mod profiles;
 mod reload;
 mod renewal;
 mod secret_check;

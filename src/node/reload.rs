@@ -36,11 +36,13 @@ async fn follow(server: &Server, room_type: &RoomType, first: &RoomSpec) {
 async fn reload(server: &Server, first: &RoomSpec, text: String) -> Result<(), String> {
     let loaded = threads::blocking(move || config::room(&text, true)).await;
     let (room_type, spec) = loaded.map_err(|error| error.to_string())??;
-    if (spec.is_named, &spec.match_size, spec.teams) != (first.is_named, &first.match_size, first.teams) {
-        return Err("start dev again to change named, matchSize or teams".to_owned());
+    if (spec.is_named, &spec.match_size, spec.teams, spec.profile())
+        != (first.is_named, &first.match_size, first.teams, first.profile())
+    {
+        return Err("start dev again to change named, matchSize, teams or profile".to_owned());
     }
     define_type(server, &room_type, &spec).map_err(|error| error.to_string())?;
-    let Some(definition) = spec.script().map(|script| script_definition(&room_type, &spec, script)) else {
+    let Some(definition) = spec.script().map(|script| script_definition(server, &room_type, &spec, script)) else {
         return Ok(());
     };
     let rooms = server.manager().rooms_by_type(&room_type);

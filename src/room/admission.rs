@@ -32,7 +32,7 @@ pub struct Applicant {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdmissionError {
     text: String,
-    pub(super) is_refusal: bool,
+    pub(crate) is_refusal: bool,
 }
 
 impl Applicant {

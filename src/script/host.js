@@ -148,9 +148,9 @@ export function step(id, data, seen, isRepeated) {
   hook("onStep", players.get(id), data, { seen, isRepeated })
 }
 
-/** @param {string} name @param {string} id */
-export function playerHook(name, id) {
-  hook(name, players.get(id))
+/** @param {string} name @param {string} id @param {unknown[]} values */
+export function playerHook(name, id, ...values) {
+  hook(name, players.get(id), ...values)
 }
 
 /** @param {string} name @param {unknown[]} values */

@@ -51,7 +51,7 @@ pub(crate) use self::{
     room::ScriptRoom,
 };
 use crate::{
-    game::definition::{Definition, Settings},
+    game::definition::{Admit, Definition, Settings},
     model::RoomType,
     platform::process::thread_cpu_time,
 };
@@ -104,9 +104,10 @@ impl Script {
         room_type: RoomType,
         settings: Settings,
         decimals: Option<u8>,
+        admit: Option<Arc<dyn Admit>>,
     ) -> Arc<dyn Definition<ScriptRoom>> {
         self.program.log.warnings.release();
         let rules = Arc::new(Rules::new(room_type, Arc::clone(&self.program), &self.outline, decimals));
-        Arc::new(ScriptType { rules, settings })
+        Arc::new(ScriptType { rules, settings, admit })
     }
 }

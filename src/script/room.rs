@@ -93,8 +93,9 @@ impl Room for ScriptRoom {
     // `check_join` cannot lend the context, so `checkJoin` runs here.
     fn on_join(&mut self, ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
         self.add_player(ctx, Hook::OnJoin, player, &from_player("playerData", &player.data())?)?;
-        self.player_hook(ctx, Hook::CheckJoin, player)?;
-        self.player_hook(ctx, Hook::OnJoin, player)
+        self.player_hook(ctx, Hook::CheckJoin, player, None)?;
+        let profile = player.admission().filter(Value::is_object).map(|profile| profile.to_string());
+        self.player_hook(ctx, Hook::OnJoin, player, profile.as_deref().map(Json))
     }
 
     fn on_leave(&mut self, ctx: &mut RoomContext, player: &Player, reason: &str) {
@@ -103,7 +104,7 @@ impl Room for ScriptRoom {
     }
 
     fn on_disconnect(&mut self, ctx: &mut RoomContext, player: &Player) {
-        _ = self.player_hook(ctx, Hook::OnDisconnect, player);
+        _ = self.player_hook(ctx, Hook::OnDisconnect, player, None);
     }
 
     fn on_reconnect(&mut self, ctx: &mut RoomContext, player: &Player) {
@@ -150,7 +151,7 @@ impl Room for ScriptRoom {
     }
 
     fn on_missed_step(&mut self, ctx: &mut RoomContext, player: &Player) {
-        _ = self.player_hook(ctx, Hook::OnMissedStep, player);
+        _ = self.player_hook(ctx, Hook::OnMissedStep, player, None);
     }
 
     fn on_tick(&mut self, ctx: &mut RoomContext, dt: f32) {
@@ -227,11 +228,18 @@ impl ScriptRoom {
         }
     }
 
-    fn player_hook(&mut self, ctx: &mut RoomContext, hook: Hook, player: &Player) -> Result<(), RoomError> {
+    fn player_hook(
+        &mut self,
+        ctx: &mut RoomContext,
+        hook: Hook,
+        player: &Player,
+        more: Option<Argument>,
+    ) -> Result<(), RoomError> {
         if !self.has(hook) {
             return Ok(());
         }
-        self.run(ctx, hook.into(), |engine| engine.run("playerHook", &[Text(hook.name()), id(player)]))
+        let arguments = [&[Text(hook.name()), id(player)], more.as_slice()].concat();
+        self.run(ctx, hook.into(), |engine| engine.run("playerHook", &arguments))
     }
 
     /// Calls the script, which may use `room` meanwhile.

@@ -19,15 +19,16 @@ use super::{
     rules::Rules,
 };
 use crate::{
-    game::definition::{Definition, Settings},
+    game::definition::{Admit, Definition, Settings},
     model::{Login, PlayerId},
-    room::RoomError,
+    room::{AdmissionCheck, Applicant, RoomError},
 };
 
 #[derive(Debug)]
 pub(super) struct ScriptType {
     pub(super) rules: Arc<Rules>,
     pub(super) settings: Settings,
+    pub(super) admit: Option<Arc<dyn Admit>>,
 }
 
 impl Definition<ScriptRoom> for ScriptType {
@@ -45,6 +46,10 @@ impl Definition<ScriptRoom> for ScriptType {
         let has_threads = Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread;
         let checked = if has_threads { block_in_place(check) } else { check() };
         checked.map_err(|fault| self.rules.report(None, Hook::CheckCreate.into(), fault))
+    }
+
+    fn admit(&self, applicant: Applicant) -> Option<AdmissionCheck> {
+        self.admit.clone()?.check(applicant)
     }
 
     fn upgrade(&self, version: u32, saved: Value) -> Result<Value, RoomError> {

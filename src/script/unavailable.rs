@@ -19,7 +19,7 @@ pub(crate) use self::{
 use crate::{
     game::{
         Room,
-        definition::{Definition, Settings},
+        definition::{Admit, Definition, Settings},
     },
     model::RoomType,
 };
@@ -53,7 +53,13 @@ impl Script {
         match *self {}
     }
 
-    pub(crate) fn definition(&self, _: RoomType, _: Settings, _: Option<u8>) -> Arc<dyn Definition<ScriptRoom>> {
+    pub(crate) fn definition(
+        &self,
+        _: RoomType,
+        _: Settings,
+        _: Option<u8>,
+        _: Option<Arc<dyn Admit>>,
+    ) -> Arc<dyn Definition<ScriptRoom>> {
         match *self {}
     }
 }

@@ -261,6 +261,11 @@ impl Server {
         self.parts.raft()
     }
 
+    #[cfg(feature = "cli")]
+    pub(crate) fn requires_login(&self) -> bool {
+        self.parts.authenticator.is_required()
+    }
+
     /// Makes `/readyz` fail, so that load balancers notice before the stop.
     #[cfg(feature = "cli")]
     pub(crate) fn announce_stop(&self) {

@@ -109,7 +109,7 @@ export interface Player<Types = any> {
   readonly id: string
   /** The `playerData` of the join, deeply frozen; `{}` without any. The client chooses it, so check it in `checkJoin`. */
   readonly data: Readonly<Declared<Types, "playerData", Fields>>
-  /** The verified claims of the player's login. */
+  /** The verified claims of the player's login; `{ guest: true }` for a guest. */
   readonly login: Fields | undefined
   /** The team that a queue has given the player, from 0. */
   readonly team: number | undefined
@@ -147,8 +147,11 @@ interface Hooks<State, Types, Answer> {
   onCreate?: (room: RoomContext<State, Types>, options: Declared<Types, "options", Fields>) => NoPromise
   /** May refuse a player before `onJoin`. It must change nothing. */
   checkJoin?: (room: ReadonlyContext<State, Types>, player: Player<Types>) => Nothing
-  /** A refusal or an exception refuses the player. Changes of the state then stay, and `onLeave` is not called. */
-  onJoin?: (room: RoomContext<State, Types>, player: Player<Types>) => NoPromise
+  /**
+   * A refusal or an exception refuses the player. Changes of the state then stay, and `onLeave` is not called. With the setting
+   * `profile`, the third argument is the answer of the player's profile. It is not saved, and may lack the latest result.
+   */
+  onJoin?: (room: RoomContext<State, Types>, player: Player<Types>, profile?: any) => NoPromise
   /** A player has left, was kicked, or has not reconnected in time. */
   onLeave?: (room: RoomContext<State, Types>, player: Player<Types>, reason: string) => NoPromise
   /** A player's connection has closed. The seat is kept for `reconnectGraceMs`. */
@@ -200,6 +203,12 @@ interface Settings {
   matchSize?: number | readonly [least: number, most: number]
   /** Divides `matchSize` into teams. Default: 1. */
   teams?: number
+  /**
+   * A named type. Before each search and join, its room with the player's id as the key gets the request `$profile`, with
+   * `{ roomType, attributes }`. It may refuse, or answers an object: that goes to `onJoin`, and its `skill` and `attributes` go
+   * to the queue. Only the queue then gives seats. It needs `--guests` or `--jwt-key`.
+   */
+  profile?: string
   /** Gives one room for each key of `joinNamed`. Default: `false`. */
   named?: boolean
   /** An empty room sleeps after so long, instead of ending. Default: never, or 60,000 if `named`. */

@@ -32,6 +32,7 @@ use crate::{
     model::{PlayerId, RoomId},
     protocol::ErrorCode,
     room::{Connection, ConnectionId},
+    util::log_limit::log_limited,
 };
 
 /// Timeout for the game's check callback.
@@ -152,7 +153,12 @@ impl QueueClient {
     async fn check(&self, entrant: Entrant) -> Result<Entrant, (ErrorCode, String)> {
         let Some(check) = &self.queue.options.check else { return Ok(entrant) };
         match timeout(CHECK_TIMEOUT, AssertUnwindSafe(async { check(entrant).await }).catch_unwind()).await {
-            Ok(Ok(checked)) => checked.map_err(|reason| (ErrorCode::InvalidRequest, reason)),
+            Ok(Ok(Ok(entrant))) => Ok(entrant),
+            Ok(Ok(Err(refusal))) if refusal.is_refusal => Err((ErrorCode::InvalidRequest, refusal.to_string())),
+            Ok(Ok(Err(error))) => {
+                log_limited!(warn, queue = self.name(), %error, "a queue's check has failed");
+                Err((ErrorCode::Unavailable, "the queue cannot check players now: try again".to_owned()))
+            }
             Ok(Err(_)) => Err((ErrorCode::InternalError, "the queue's check has panicked".to_owned())),
             Err(_) => Err((ErrorCode::Unavailable, "the queue's check took too long: try again".to_owned())),
         }

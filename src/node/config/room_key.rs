@@ -25,6 +25,7 @@ pub(super) enum Key {
     ReadableBy,
     BesideOtherSeats,
     Decimals,
+    Profile,
 }
 
 impl Key {
@@ -50,6 +51,7 @@ impl Key {
         Self::ReadableBy,
         Self::BesideOtherSeats,
         Self::Decimals,
+        Self::Profile,
     ];
 
     /// Returns the key as `--room` spells it.
@@ -77,6 +79,7 @@ impl Key {
             Self::ReadableBy => "readable_by",
             Self::BesideOtherSeats => "beside_other_seats",
             Self::Decimals => "decimals",
+            Self::Profile => "profile",
         }
     }
 

@@ -3,6 +3,7 @@
 use std::{fmt::Display, ops::RangeInclusive, str::FromStr, time::Duration};
 
 use super::room_key::Key;
+use crate::model::RoomType;
 
 /// What is wrong with a setting, and how to fix it.
 pub(super) type Flaw = (String, String);
@@ -45,6 +46,10 @@ impl Setting<'_> {
     /// Reads `turn+round`.
     pub(super) fn names(&self) -> Vec<String> {
         self.value.split_terminator('+').map(str::to_owned).collect()
+    }
+
+    pub(super) fn room_type(&self) -> Result<RoomType, Flaw> {
+        RoomType::new(self.value).map_err(|_| self.refuse("give the name of a room type".to_owned()))
     }
 
     fn refuse(&self, fix: String) -> Flaw {

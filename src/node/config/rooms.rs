@@ -137,6 +137,10 @@ impl RoomSpec {
         if let BuiltIn::Script(script) = &self.kind { Some(script) } else { None }
     }
 
+    pub(crate) fn profile(&self) -> Option<&RoomType> {
+        self.script()?.profile.as_ref()
+    }
+
     fn set_from_script(&mut self) -> Result<(), Flaw> {
         let Some(script) = self.script() else { return Ok(()) };
         let settings = checked_settings(script.script.outline(), &self.kind.keys())?;
@@ -176,6 +180,7 @@ impl RoomSpec {
                 own.is_beside_other_seats = setting.either("true", "false")?;
             }
             (Key::Decimals, BuiltIn::Script(own)) => own.decimals = Some(setting.whole(0..=2)?),
+            (Key::Profile, BuiltIn::Script(own)) => own.profile = Some(setting.room_type()?),
             (key, kind) => return Err(kind.unknown_key(key.name())),
         }
         Ok(())

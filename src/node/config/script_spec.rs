@@ -7,6 +7,7 @@ use std::{
 
 use super::room_setting::{Flaw, flaw};
 use crate::{
+    model::RoomType,
     room::RoomConfig,
     script::{Hook, Script},
     util::changing_files::ChangingFiles,
@@ -28,6 +29,8 @@ pub(crate) struct ScriptSpec {
     pub(crate) shown_timers: Vec<String>,
     pub(crate) is_beside_other_seats: bool,
     pub(crate) decimals: Option<u8>,
+    /// The type of the players' named rooms.
+    pub(super) profile: Option<RoomType>,
 }
 
 impl ScriptSpec {
@@ -51,6 +54,7 @@ impl ScriptSpec {
             shown_timers: Vec::new(),
             is_beside_other_seats: false,
             decimals: None,
+            profile: None,
         })
     }
 

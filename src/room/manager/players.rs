@@ -37,6 +37,11 @@ impl DistributedRoomManager {
         }
     }
 
+    #[cfg(feature = "cli")]
+    pub(crate) fn defines_named(&self, room_type: &RoomType) -> bool {
+        RoomType::of_named(room_type.as_str()).is_ok_and(|named| self.parts.local.types.definition(&named).is_some())
+    }
+
     /// Marks a type as one whose rooms each load a script, which takes `load_time`.
     #[cfg(feature = "cli")]
     pub(crate) fn set_script_type(&self, room_type: RoomType, load_time: std::time::Duration) {
