@@ -17,7 +17,7 @@ use super::rooms::find_id;
 use crate::{
     adapter::Consistency,
     model::{Metadata, Preferences, Public, RoomId, RoomRegistration, RoomType},
-    room::{GroupPlan, GroupRequest, JoinError},
+    room::{GroupPlan, GroupRequest, GroupSeats, JoinError},
     util::{log_limit::log_limited, task::spawn_detached},
 };
 
@@ -100,12 +100,15 @@ pub(super) async fn create(mut call: Call) -> Reply {
         let preferences = preferences.unwrap_or_default();
         let manager = &call.state.manager;
         let (plan, seed) = call.begin(GroupPlan::New).await?;
-        // The room of an overlapping attempt may have ended already.
-        if seed != call.seed && !manager.has_placed(&request, &seed).await? {
+        let body = |created: GroupSeats| json!({ "roomId": created.room_id });
+        if seed != call.seed {
+            if let Some(created) = manager.resume_creation(&request, seed.clone()).await.transpose() {
+                return call.finish(created.map(body)).await;
+            }
+            // The room of an overlapping attempt may have ended already.
             wait_for_other_attempt(&call).await?;
         }
-        let created = manager.seat_as_planned(&request, &preferences, (plan, seed), call.has_key()).await;
-        call.finish(created.map(|created| json!({ "roomId": created.room_id }))).await
+        call.finish(manager.seat_as_planned(&request, &preferences, (plan, seed), call.has_key()).await.map(body)).await
     })
     .await
 }

@@ -67,10 +67,16 @@ impl DistributedRoomManager {
         })
     }
 
-    /// Whether the first new room of a plan with this seed exists.
-    pub(crate) async fn has_placed(&self, request: &GroupRequest, seed: &Seed) -> Result<bool, JoinError> {
-        let found = self.parts.placement.find_placed(&wanted(request, seed, 0)?).await;
-        Ok(found.map_err(refusal)?.is_some())
+    /// Waits for the start of the room that another attempt has placed for an empty group; `None` if there is no such
+    /// room. Unlike `seat_as_planned`, this does not place it again if it ends meanwhile.
+    pub(crate) async fn resume_creation(
+        &self,
+        request: &GroupRequest,
+        seed: Seed,
+    ) -> Result<Option<GroupSeats>, JoinError> {
+        let placed = self.parts.placement.find_placed(&wanted(request, &seed, 0)?).await;
+        let Some(room) = placed.map_err(refusal)? else { return Ok(None) };
+        Attempt { groups: &self.parts.groups, request, seed, milestone: Milestone::Saved }.in_room(room).await
     }
 
     /// Carries out a plan. The group may be empty. With `saves`, the room has a snapshot afterwards.
