@@ -93,6 +93,11 @@ impl HandledRequests {
         self.senders.values().take(self.remote_senders).any(|history| history.open_count() > 0)
     }
 
+    /// Whether a durable request of this sender has arrived since the room started on this server.
+    pub(super) fn is_durable(&self, sender: &Sender) -> bool {
+        self.senders.get(sender).is_some_and(|history| history.is_durable)
+    }
+
     /// Decides whether to handle a request, and marks it as open if so.
     pub(super) fn admit(&mut self, arrival: &Arrival, now: Duration) -> Admission {
         let sender = &arrival.key.sender;

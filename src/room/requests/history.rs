@@ -26,7 +26,7 @@ pub(super) struct History {
     pub(super) silent_since: Option<u64>,
     /// Whether retries from this sender may still be in flight. Set by the sender's receipt, and after a restore.
     pub(super) has_repetitions: bool,
-    /// Whether each repetition waits for a save, so that the answer is still good after a failed one.
+    /// Whether repetitions are refused while saves fail, so that the answer can be kept meanwhile.
     pub(super) is_durable: bool,
     answers: usize,
     answer_bytes: usize,

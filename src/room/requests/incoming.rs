@@ -26,6 +26,8 @@ use crate::{
 };
 
 const CLIENT_BYTES_MAX: usize = 32;
+/// The time between the saves that durable requests cause while saves fail.
+const SAVE_PAUSE: Duration = Duration::from_secs(10);
 const NO_GAME_ROOM: &str = "this room takes no requests: only a `game::Room` does";
 
 /// A handle for [answering a request later](RoomContext::answer_later). Keep it in the room's state to answer after a
@@ -110,10 +112,6 @@ impl RoomContext {
         }
         let is_durable = request.is_durable(sender.as_ref());
         address.is_durable = is_durable;
-        if is_durable {
-            // Also for a repetition, whose answer is kept after a failed save.
-            self.save();
-        }
         let remaining = if request.is_keyed { TIMEOUT_MAX } else { Duration::from_millis(remaining_ms) };
         let arrival = Arrival {
             key: RequestKey { sender: Sender(None, request.client.clone()), id: request.id },
@@ -123,6 +121,9 @@ impl RoomContext {
             keep: remaining.min(TIMEOUT_MAX) + KEEP_MARGIN,
             address: Some(address),
         };
+        if is_durable && let Err(error) = self.save_for_durable(&arrival.key) {
+            return self.respond(&arrival.key, arrival.address, Err(error));
+        }
         self.handle(arrival, |ctx| {
             if request.is_keyed {
                 ctx.save();
@@ -190,7 +191,7 @@ impl RoomContext {
     pub(in crate::room) fn unsaved_answers(&self, mut answers: Vec<RemoteAnswer>) -> Vec<RemoteAnswer> {
         answers.retain(|answer| answer.address.is_durable);
         for answer in &mut answers {
-            answer.outcome = Err(RequestError::NotHandled(format!("room {} cannot be saved", self.id())));
+            answer.outcome = Err(self.unsaved());
         }
         answers
     }
@@ -226,6 +227,29 @@ impl RoomContext {
             }));
         }
         remote
+    }
+
+    /// Makes sure that the answer to a durable request describes a stored state. Fails while saves do, since each
+    /// repetition would otherwise cost a snapshot.
+    fn save_for_durable(&self, key: &RequestKey) -> Result<(), RequestError> {
+        if self.core.save_failure().is_none() {
+            // A repetition may find a state that only the standby's copy had.
+            if !self.with_requests(|requests| requests.handled.is_durable(&key.sender)) {
+                self.save();
+            }
+            return Ok(());
+        }
+        // A room without periodic snapshots might never try again.
+        let now = self.clock().boot();
+        if self.with_requests(|requests| requests.next_save_attempt <= now) {
+            self.with_requests(|requests| requests.next_save_attempt = now + SAVE_PAUSE);
+            self.save();
+        }
+        Err(self.unsaved())
+    }
+
+    fn unsaved(&self) -> RequestError {
+        RequestError::NotHandled(format!("room {} cannot be saved", self.id()))
     }
 
     fn handle(&mut self, arrival: Arrival, hook: impl FnOnce(&mut Self) -> Result<Value, RoomError>) {

@@ -28,6 +28,8 @@ mod request;
 mod room_request;
 mod writes;
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
@@ -68,6 +70,9 @@ pub(crate) struct Requests {
     unlisted: Option<Unlisted>,
     #[serde(skip)]
     hook: incoming::CurrentHook,
+    /// When a durable request may next repeat a save that has failed.
+    #[serde(skip)]
+    next_save_attempt: Duration,
 }
 
 impl Requests {
