@@ -9,7 +9,7 @@ const typescriptParser = requireFromEslint("@typescript-eslint/parser")
 const ARRAYS_ONLY = "Cocos builds with Babel's loose mode, where this works only for arrays. Use Array.from."
 
 module.exports = [
-  { ignores: ["examples/typescript/dist"] },
+  { ignores: ["examples/{typescript,ranked}/dist"] },
   recommended,
   {
     languageOptions: { ecmaVersion: 2022 },
@@ -43,7 +43,7 @@ module.exports = [
     languageOptions: { ecmaVersion: 2023, globals: { console: false, structuredClone: false } },
   },
   {
-    files: ["examples/typescript/**/*.{ts,tsx}", "tests/sdk/types/*.ts"],
+    files: ["examples/{typescript,ranked}/**/*.{ts,tsx}", "tests/sdk/types/*.ts"],
     languageOptions: { parser: typescriptParser },
     // These rules do not understand types, so they are left to tsc.
     rules: { "no-undef": "off", "no-unused-vars": "off" },

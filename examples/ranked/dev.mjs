@@ -1,0 +1,23 @@
+// Runs the server and the page, and updates both after each edit. `--host` opens the page to your network.
+// Other arguments go to `roomraft dev`: npm run dev -- --latency-ms 120
+import { spawn } from "node:child_process"
+import { context } from "esbuild"
+import { createServer } from "vite"
+import { gameFlags, options } from "./bundle.mjs"
+
+const flags = process.argv.slice(2).filter((flag) => flag !== "--host")
+const server = spawn("roomraft", ["dev", "--data-dir", ".", ...gameFlags, ...flags], { stdio: "inherit" })
+server.on("error", (error) => {
+  console.error(`Cannot start roomraft. Is it installed, and in the PATH? ${error.message}`)
+  process.exit(1)
+})
+server.on("exit", (code) => process.exit(code ?? 1))
+process.on("exit", () => server.kill())
+
+const rules = await context(options)
+await rules.watch()
+const page = await createServer({ server: { host: process.argv.includes("--host") } })
+await page.listen()
+page.printUrls()
+// Ctrl-C also reaches the server. This process ends with it, once the rooms are saved.
+process.once("SIGINT", () => page.close())

@@ -1,0 +1,96 @@
+// Tests the rules alone, without a server.
+import assert from "node:assert/strict"
+import { test } from "node:test"
+import board from "./dist/rooms/board.js"
+import duel from "./dist/rooms/duel.js"
+import profile from "./dist/rooms/profile.js"
+
+const ADA = { id: "ada" }
+const BOB = { id: "bob" }
+
+test("two rounds win, and credit both profiles and the board", () => {
+  const room = startedDuel()
+  for (const [ada, bob] of [["rock", "scissors"], ["rock", "rock"], ["rock", "paper"], ["scissors", "paper"]]) {
+    duel.inputs.show(room, ADA, ada)
+    duel.inputs.show(room, BOB, bob)
+  }
+  assert.deepEqual(room.state.result, { winner: "ada", loser: "bob", points: 24 })
+  assert.deepEqual(room.requests.map(({ to }) => to), ["profile:ada", "profile:bob", "board:main"])
+
+  const loser = fakeRoom(profile)
+  profile.onRemoteRequest(loser, "result", room.requests[1].data)
+  assert.deepEqual(loser.state, { name: "Guest", rating: 976, wins: 0, losses: 1 })
+})
+
+test("a player who shows nothing in time loses the round", () => {
+  const room = startedDuel()
+  duel.inputs.show(room, BOB, "rock")
+  room.skipTo("round")
+  assert.deepEqual(room.state.seats.map(({ score }) => score), [0, 1])
+})
+
+test("a duel in which nobody plays has no result", () => {
+  const room = startedDuel()
+  room.skipTo("round")
+  duel.onLeave(room, ADA)
+  assert.deepEqual([room.hasEnded, room.requests], [true, []])
+})
+
+test("the first to leave loses", () => {
+  const room = startedDuel()
+  duel.onLeave(room, ADA)
+  duel.onLeave(room, BOB)
+  assert.deepEqual([room.state.result.winner, room.requests.length], ["bob", 3])
+})
+
+test("a sign is secret and final", () => {
+  const room = startedDuel()
+  duel.inputs.show(room, ADA, "rock")
+  assert.doesNotMatch(JSON.stringify(duel.view(room.state)), /rock/)
+  assert.throws(() => duel.inputs.show(room, ADA, "paper"), /next round/)
+})
+
+test("only its owner creates and joins a profile", () => {
+  for (const check of [profile.checkCreate, profile.checkJoin]) {
+    check(fakeRoom(profile, "ada"), ADA)
+    assert.throws(() => check(fakeRoom(profile, "ada"), BOB), /not your profile/)
+  }
+})
+
+test("the board shows the latest ratings of the best 100", () => {
+  const room = fakeRoom(board)
+  const report = (id, rating, time) => board.onRemoteRequest(room, "result", [{ id, name: id, rating, time }])
+  for (let rating = 1; rating <= 300; rating++) report(`p${rating}`, rating, 1)
+  report("p300", 0, 3)
+  report("p300", 400, 2)
+  const { best } = board.view(room.state)
+  assert.deepEqual([best.length, best[0].rating, best[99].rating], [100, 299, 200])
+})
+
+function startedDuel() {
+  const room = fakeRoom(duel)
+  duel.onJoin(room, ADA, { name: "Ada", skill: 1000 })
+  duel.onJoin(room, BOB, { name: "Bob", skill: 1200 })
+  return room
+}
+
+/** Has what these rules use of a `room`. `skipTo` fires a timer without its wait. */
+function fakeRoom(rules, key) {
+  const timers = new Set()
+  const room = {
+    key,
+    state: rules.state(),
+    requests: [],
+    request: (to, type, data) => room.requests.push({ to, type, data }),
+    setTimer: (name) => timers.add(name),
+    skipTo(name) {
+      assert.ok(timers.delete(name), `the timer ${name} is not set`)
+      rules.onTimer(room, name)
+    },
+    refuse: (text) => assert.fail(text),
+    dispose: () => (room.hasEnded = true),
+    lock() {},
+    save() {},
+  }
+  return room
+}

@@ -1,0 +1,95 @@
+// Rock, paper, scissors. The first to win two rounds takes rating points from the other.
+import { defineRoom, type RoomContext } from "roomraft/room"
+import type { Entry } from "./board"
+import type { Profile } from "./profile"
+
+const ROUNDS_TO_WIN = 2
+const ROUND_MS = 20_000
+const POINTS_MAX = 32
+/** Each beats the one before it. */
+const SIGNS = ["rock", "paper", "scissors"]
+
+interface Seat { id: string; name: string; rating: number; score: number; sign: string | null; lastSign: string | null }
+interface State {
+  seats: Seat[]
+  /** From 1; 0 while the duel does not run. */
+  round: number
+  result: { winner: string; loser: string; points: number } | null
+}
+type Duel = RoomContext<State>
+
+export default defineRoom({
+  settings: { matchSize: 2, teams: 2, profile: "profile", shownTimers: ["round"] },
+  state: (): State => ({ seats: [], round: 0, result: null }),
+
+  onJoin(room, { id }, { name, skill }: Profile) {
+    room.state.seats.push({ id, name, rating: skill, score: 0, sign: null, lastSign: null })
+    if (room.state.seats.length < 2) return
+    room.lock()
+    nextRound(room)
+  },
+  onLeave(room, player) {
+    const others = room.state.seats.filter(({ id }) => id !== player.id)
+    if (room.state.round > 0) finish(room, others[0])
+    else if (!room.state.result) room.state.seats = others
+  },
+
+  inputs: {
+    show(room, player, sign: string) {
+      const seat = seatOf(room.state, player.id)
+      if (!SIGNS.includes(sign)) return room.refuse("There is no such sign.")
+      if (room.state.round === 0 || seat.sign) return room.refuse("Wait for the next round.")
+      seat.sign = sign
+      if (room.state.seats.every((each) => each.sign)) endRound(room)
+    },
+  },
+  onTimer(room) {
+    if (room.state.seats.some((seat) => seat.sign)) endRound(room)
+    else end(room, "Nobody has played.")
+  },
+
+  view: (state) => ({ ...state, seats: state.seats.map(({ sign, ...seat }) => ({ ...seat, isReady: sign !== null })) }),
+})
+
+function seatOf(state: State, playerId: string) {
+  return state.seats.find(({ id }) => id === playerId)!
+}
+
+function nextRound(room: Duel) {
+  room.state.round++
+  room.setTimer("round", ROUND_MS)
+  // No crash may repeat a round whose signs the players have seen.
+  room.save()
+}
+
+function endRound(room: Duel) {
+  const { seats } = room.state
+  const winner = seats.find((seat, index) => beats(seat.sign, seats[1 - index].sign))
+  for (const seat of seats) Object.assign(seat, { sign: null, lastSign: seat.sign })
+  if (winner && ++winner.score === ROUNDS_TO_WIN) finish(room, winner)
+  else nextRound(room)
+}
+
+function beats(sign: string | null, other: string | null) {
+  return sign !== null && (other === null || SIGNS.at(SIGNS.indexOf(sign) - 1) === other)
+}
+
+function finish(room: Duel, winner: Seat) {
+  const loser = room.state.seats.find((seat) => seat !== winner)!
+  // Elo: a win against a better player gives more.
+  const points = Math.round(POINTS_MAX / (1 + 10 ** ((winner.rating - loser.rating) / 400)))
+  room.state.result = { winner: winner.id, loser: loser.id, points }
+  room.request(`profile:${winner.id}`, "result", { hasWon: true, points })
+  room.request(`profile:${loser.id}`, "result", { hasWon: false, points: -points })
+  room.request("board:main", "result", [entry(winner, points), entry(loser, -points)])
+  end(room, "The duel is over.")
+}
+
+function entry({ id, name, rating }: Seat, points: number): Entry {
+  return { id, name, rating: rating + points, time: Date.now() }
+}
+
+function end(room: Duel, reason: string) {
+  room.state.round = 0
+  room.dispose(reason)
+}
