@@ -145,16 +145,21 @@ fn blocks_of_the_tutorial_make_its_file() {
     );
 }
 
-/// The suite `sdk` plays the starter, and makes the tutorial's changes.
+/// The suite `sdk` plays both examples, and makes the starter's changes.
 #[test]
-fn excerpts_of_the_tutorial_are_in_the_starter() {
+fn excerpts_of_the_tutorials_are_in_their_examples() {
     let unindented = |code: &str| code.lines().map(str::trim).collect::<Vec<_>>().join("\n");
-    let sources: String = files("examples/typescript/src", "ts").iter().map(read).collect();
-    let page = read("src/guide/typescript.md");
-    let (tour, _) = page.split_once("## Change it").expect("the heading");
-    for excerpt in between(tour, "```ts\n", "```") {
-        assert!(unindented(&sources).contains(&unindented(excerpt)), "{excerpt}");
+    for (name, heading) in [("typescript", "## Change it"), ("ranked", "## Test it")] {
+        let sources: String = files(format!("examples/{name}/src"), "ts").iter().map(read).collect();
+        let page = read(format!("src/guide/{name}.md"));
+        let (tour, _) = page.split_once(heading).expect("the heading");
+        for excerpt in between(tour, "```ts\n", "```") {
+            assert!(unindented(&sources).contains(&unindented(excerpt)), "{excerpt}");
+        }
     }
+    let logins = read("src/guide/logins.md");
+    let secret = logins.lines().find(|line| line.starts_with("localStorage.guest")).expect("the guest's line");
+    assert!(read("examples/ranked/src/client.ts").contains(secret));
 }
 
 #[test]
