@@ -16,6 +16,7 @@ declare -A remedies=(
   [chromium]="install chromium"
   [curl]="install curl"
   [dotnet]="install micromamba, or the .NET SDK ${dotnet_sdk_version%%.*}"
+  [faketime]="install faketime"
   [gdtoolkit]="install python3-venv"
   [godot]="put Godot $godot_series in the PATH as godot, or raise godot_series in tests/check/tools.sh to Debian's"
   [history]="use a full git clone (git fetch --unshallow)"
@@ -99,6 +100,7 @@ provide_actionlint() {
 
 provide_chromium() { has chromium || install chromium; }
 provide_curl() { has curl || install curl; }
+provide_faketime() { has faketime || install faketime; }
 provide_mono() { { has mcs && has mono; } || install mono-mcs mono-runtime; }
 provide_node() { { has node && [ -d /usr/share/nodejs/ws ]; } || install nodejs node-ws; }
 provide_redis-server() { { has redis-server && has redis-cli; } || install redis-server; }

@@ -25,6 +25,7 @@ mod pem_files;
 mod raft_node;
 mod reserve_body;
 mod room_files;
+mod script_requests;
 mod secrets;
 mod served_folder;
 mod signals;

@@ -80,7 +80,7 @@ public static class Live
         for (var round = 0; round < rooms.Count; round++) Plays(rooms[round], round);
     }
 
-    /// <summary>The second argument is a token for "ada".</summary>
+    /// <summary>The second argument is a token for "ada". A guest's token and its id follow.</summary>
     public static async Task APlayerLogsIn()
     {
         string address = Harness.Arguments[0], token = Harness.Arguments[1];
@@ -93,6 +93,8 @@ public static class Live
             new Client($"ws://{address}/play?token={token}"),
         };
         foreach (var client in clients) Equal("ada", (await client.JoinOrCreateAsync("relay")).PlayerId);
+        var guest = new Client(address, new ClientOptions { Token = Harness.Arguments[2] });
+        Equal(Harness.Arguments[3], (await guest.JoinOrCreateAsync("relay")).PlayerId);
     }
 
     public static async Task AGameThatDoesNotUpdateKeepsItsSeatWhenItsServerIsKilled()

@@ -18,7 +18,7 @@ async fn an_exception_undoes_nothing_and_tells_the_sender_nothing() {
         ("(function again() { again() })()", "call stack size"),
         ("new Set()", "answer is a Set"),
         ("setTimeout(() => {}, 5)", "use room.setTimer and onTimer"),
-        ("fetch('/')", "sendToService"),
+        ("fetch('/')", "room.request"),
         ("Promise.resolve()", "hooks cannot be async"),
         ("room.send(player, 'hi')", "playerId must be a string"),
         ("room.broadcast('hi', { player })", "data.player is a Player"),

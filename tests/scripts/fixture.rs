@@ -2,6 +2,7 @@
 
 use std::{fs, path::Path, time::SystemTime};
 
+use jsonwebtoken::{EncodingKey, Header, encode, get_current_timestamp};
 use roomraft::{
     client::{Client, ClientConfig, Event, Events, JoinOptions, Joined},
     model::{RoomId, RoomType},
@@ -9,9 +10,10 @@ use roomraft::{
 use serde_json::{Value, json};
 use test_support::{
     command::{Ended, ended, roomraft},
+    player::Player,
     process::{Cluster, Node},
     wait::{DEADLINE, until},
-    web_backend::BACKEND_KEY,
+    web_backend::{BACKEND_KEY, persist},
     witnesses,
 };
 use tokio::time::timeout;
@@ -21,6 +23,7 @@ pub(crate) const PROBE: &str = include_str!("probe.js");
 pub(crate) const RUN: &str = "run: (room, player, code) => globalThis.eval(code)";
 pub(crate) const MEMORY: [&str; 2] = ["--adapter", "memory"];
 pub(crate) const TOKEN: &str = "the-token-of-these-tests";
+const LOGIN_KEY: &str = "a secret of these tests, and long enough";
 
 /// Configures nodes whose type `game` runs `game.js`, with `settings` as `--room` takes them.
 pub(crate) fn nodes(count: usize, script: &str, settings: &str, arguments: &[&str]) -> Cluster {
@@ -50,6 +53,58 @@ pub(crate) fn write_script(folder: &Path, script: &str, modified: SystemTime) {
 pub(crate) fn operate(cluster: &Cluster, words: &[&str]) -> Ended {
     let variables = [("ROOMRAFT_OPS", cluster.any().ops.as_str()), ("ROOMRAFT_OPS_TOKEN", TOKEN)];
     ended(roomraft().args(words).envs(variables).current_dir(cluster.folder.path()).output().expect("it starts"))
+}
+
+/// Returns a room's answer to a request of the web backend.
+pub(crate) async fn ask_room(cluster: &Cluster, room: &str, request_type: &str, data: Value) -> Value {
+    let body = json!({ "roomId": room, "type": request_type, "data": data });
+    let key = rand::random::<u64>().to_string();
+    persist(std::slice::from_ref(&cluster.any().ops), "request", &key, &body).await["answer"].take()
+}
+
+/// Waits until so many requests to rooms wait, and so many have failed.
+pub(crate) async fn until_backlog(cluster: &Cluster, waiting: u64, failed: u64) {
+    until("the backlog", async || {
+        let services = cluster.any().http("/services").await?;
+        let counts =
+            ["waiting", "failed"].map(|state| services["services"]["roomraft/rooms"][state].as_u64().unwrap_or(0));
+        if counts == [waiting, failed] { Ok(()) } else { Err(services.to_string()) }
+    })
+    .await;
+}
+
+pub(crate) fn retry_requests(cluster: &Cluster) {
+    let ended = operate(cluster, &["backlog", "roomraft/rooms", "--retry"]);
+    assert_eq!(ended.code, Some(0), "{}", ended.stderr);
+}
+
+/// Waits until the status has this kind of problem.
+pub(crate) async fn until_problem(cluster: &Cluster, kind: &str) {
+    until(kind, async || {
+        let problems = cluster.any().status().await?["problems"].to_string();
+        if problems.contains(kind) { Ok(()) } else { Err(problems) }
+    })
+    .await;
+}
+
+/// Makes the nodes accept the tokens of [`signed`].
+pub(crate) fn require_logins(cluster: &mut Cluster) {
+    fs::write(cluster.folder.path().join("key"), LOGIN_KEY).expect("written");
+    for node in &mut cluster.nodes {
+        node.set_variable("ROOMRAFT_JWT_KEY", "key");
+    }
+}
+
+pub(crate) fn signed(player_id: &str) -> String {
+    let claims = json!({ "sub": player_id, "exp": get_current_timestamp() + 600 });
+    encode(&Header::default(), &claims, &EncodingKey::from_secret(LOGIN_KEY.as_bytes())).expect("a token")
+}
+
+/// The error is the reason of the refusal.
+pub(crate) async fn log_in(cluster: &Cluster, token: &str) -> Result<Player, String> {
+    let mut player = Player::connect(&cluster.any().gateway).await.expect("a connection");
+    let login = player.call("Authenticate", json!({ "token": token })).await.expect("a response");
+    login["error"].as_str().map_or(Ok(player), |reason| Err(reason.to_owned()))
 }
 
 pub(crate) async fn logged(node: &Node, text: &str) {

@@ -4,12 +4,16 @@
 mod bugs;
 mod dev;
 mod fixture;
+mod guests;
 mod hooks;
 mod loading;
 mod loops;
 mod memory;
 mod packages;
+mod profiles;
+mod ranked;
 mod releases;
+mod requests;
 mod sequences;
 mod views;
 mod warnings;

@@ -19,6 +19,7 @@ mod last_release;
 mod navigation;
 mod noughts;
 mod operators_page;
+mod ranked;
 mod requests;
 mod scripts;
 mod shooter;

@@ -114,14 +114,14 @@ async fn take_turn(page: &mut Page, button: &str) {
     page.until(&format!("{is_own} === false"), TEXT).await;
 }
 
-fn insert(file: &Path, after: &str, code: &str) {
+pub(crate) fn insert(file: &Path, after: &str, code: &str) {
     let text = fs::read_to_string(file).expect("a source file");
     let (head, tail) = text.split_once(after).expect(after);
     fs::write(file, [head, after, code, tail].concat()).expect("written");
 }
 
 /// In `script`, `$0` is the repository, and `roomraft` is this build.
-fn shell(folder: &Path, script: &str) {
+pub(crate) fn shell(folder: &Path, script: &str) {
     let mut command = Command::new("bash");
     command.args(["-ec", &format!("PATH=$(dirname \"$1\"):$PATH\n{script}"), ROOT]).arg(binary()).current_dir(folder);
     // The check's own packages would hide one that the starter lacks.

@@ -12,6 +12,7 @@
 pub mod balancer;
 pub mod command;
 pub mod crowd;
+pub mod guest;
 pub mod hosts;
 pub mod managers;
 pub mod manual;

@@ -98,6 +98,15 @@ impl Node {
         self.variables.push((name.to_owned(), value.to_owned()));
     }
 
+    /// Sets the process's wall clock ahead, from its next start. Needs faketime.
+    pub fn set_clock_ahead(&mut self, minutes: u32) {
+        let library =
+            Command::new("faketime").args(["-m", "now", "printenv", "LD_PRELOAD"]).output().expect("faketime");
+        self.set_variable("LD_PRELOAD", String::from_utf8_lossy(&library.stdout).trim());
+        self.set_variable("FAKETIME", &format!("+{minutes}m"));
+        self.set_variable("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+    }
+
     /// Returns the configured value of an environment variable.
     pub fn variable(&self, name: &str) -> Option<&str> {
         self.variables.iter().rfind(|(given, _)| given == name).map(|(_, value)| value.as_str())

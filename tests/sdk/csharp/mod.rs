@@ -11,6 +11,7 @@ use jsonwebtoken::{EncodingKey, Header, encode, get_current_timestamp};
 use nix::sys::signal::Signal;
 use serde_json::json;
 use test_support::{
+    guest::{GUEST_ID, GUEST_TOKEN},
     hosts::with_own_hosts,
     process::{Cluster, Node},
 };
@@ -141,13 +142,13 @@ async fn a_player_logs_in(runtime: Runtime) {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let (file, secret) = (folder.path().join("key"), "a secret of this test, and long enough");
     fs::write(&file, secret).expect("written");
-    let flags = ["--adapter", "memory", "--jwt-key", file.to_str().expect("text")];
+    let flags = ["--adapter", "memory", "--guests", "--jwt-key", file.to_str().expect("text")];
     let mut node = Node::new(folder.path(), "s1").with(&flags);
     node.start();
     node.ready().await;
     let claims = json!({ "sub": "ada", "exp": get_current_timestamp() + 600 });
     let token = encode(&Header::default(), &claims, &EncodingKey::from_secret(secret.as_bytes())).expect("a token");
-    run(runtime, &["Live.APlayerLogsIn", &node.gateway, &token]).await;
+    run(runtime, &["Live.APlayerLogsIn", &node.gateway, &token, GUEST_TOKEN, GUEST_ID]).await;
 }
 
 async fn client_fails_over_without_update_calls(runtime: Runtime) {

@@ -11,6 +11,7 @@ use jsonwebtoken::{EncodingKey, Header, encode, get_current_timestamp};
 use nix::sys::signal::Signal;
 use serde_json::json;
 use test_support::{
+    guest::{GUEST_ID, GUEST_TOKEN},
     ports::free_address,
     process::{Cluster, Node},
     releases::Release,
@@ -122,7 +123,8 @@ async fn a_player_in_godot_logs_in_over_tls() {
     let (file, secret) = (folder.path().join("key"), "a secret of this test, and long enough");
     fs::write(&file, secret).expect("written");
     let [jwt_key, cert, key] = [&file, &certificate.file, &certificate.key].map(|path| path.to_str().expect("text"));
-    let flags = ["--adapter", "memory", "--jwt-key", jwt_key, "--gateway-tls-cert", cert, "--gateway-tls-key", key];
+    let flags =
+        ["--adapter", "memory", "--guests", "--jwt-key", jwt_key, "--gateway-tls-cert", cert, "--gateway-tls-key", key];
     let mut node = Node::new(folder.path(), "s1").with(&flags);
     node.start();
     node.ready().await;
@@ -130,7 +132,7 @@ async fn a_player_in_godot_logs_in_over_tls() {
     let token = encode(&Header::default(), &claims, &EncodingKey::from_secret(secret.as_bytes())).expect("a token");
     let mut project = Project::new().await;
     project.expected = &["TLS handshake error"];
-    run(&project, &["login", &format!("wss://{}", node.gateway), cert, &token]).await;
+    run(&project, &["login", &format!("wss://{}", node.gateway), cert, &token, GUEST_TOKEN, GUEST_ID]).await;
 }
 
 #[tokio::test]

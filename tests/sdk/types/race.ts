@@ -28,15 +28,21 @@ function finish(room: RoomContext<State, Types>, player: Player<Types>) {
   room.state.phase = "over"
   room.broadcast("won", { by: player.data.name })
   room.sendToService("webhook", "result", { winner: player.id, team: player.team })
+  room.request(`profile:${player.id}`, "won")
 }
 
 const remove = (room: RoomContext<State>, player: Player) => delete room.state.runners[player.id]
 
 export default defineRoom({
-  settings: { tickRate: 30, steps: true, matchSize: [2, 8], decimals: 2, stateVersion: 2 },
+  settings: { tickRate: 30, steps: true, matchSize: [2, 8], decimals: 2, stateVersion: 2, profile: "profile" },
   types: {} as Types,
   state: (): State => ({ goal: 100, phase: "running", runners: {} }),
   upgrade: (version, state) => (version === 1 ? { ...state, runners: state.players } : state),
+  onAnswer(room, { answer, error }) {
+    // @ts-expect-error There is no such code.
+    if (error?.code === "TIMEOUT") return
+    room.state.goal = answer.goal
+  },
   onCreate: (room, { goal = 100 }) => (room.state.goal = goal),
   checkJoin(room, player) {
     if (room.state.phase === "over" || player.login?.banned) return room.refuse("not now")

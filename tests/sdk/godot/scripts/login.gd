@@ -1,5 +1,6 @@
 extends "suite.gd"
-# The arguments are a `wss:` address, its certificate, and the login of "ada".
+# The arguments are a `wss:` address, its certificate, the login of "ada", and a guest's token
+# and id.
 
 
 func test_a_login_over_tls_is_accepted_or_refused() -> void:
@@ -12,6 +13,8 @@ func test_a_login_over_tls_is_accepted_or_refused() -> void:
 	expect_error((await client.join_or_create("relay")).error, "UNAUTHORIZED", "token")
 	client.login_token = arguments[2]
 	expect((await client.join_or_create("relay")).player_id, "ada")
+	client.login_token = arguments[3]
+	expect((await client.join_or_create("relay")).player_id, arguments[4])
 
 
 func test_an_unknown_certificate_is_refused() -> void:

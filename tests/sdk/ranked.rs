@@ -1,0 +1,66 @@
+//! Starts `examples/ranked` as its page of the manual says, and plays it in Chromium.
+
+use serde_json::json;
+use test_support::{manual::snippet, process::Node};
+
+use crate::{
+    chromium::{Browser, Page},
+    starter::{insert, shell},
+};
+
+const GUIDE: &str = "src/guide/ranked.md";
+const TEXT: &str = "document.body.innerText";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium and npm"]
+async fn guests_in_chromium_play_a_ranked_duel_on_plain_http() {
+    let folder = tempfile::tempdir().expect("a throwaway folder");
+    let clone = r#"
+        mkdir roomraft
+        tar -cC "$0" --exclude={node_modules,dist,package-lock.json} examples/ranked src/gateway/web | tar -xC roomraft
+    "#;
+    shell(folder.path(), &[clone, &snippet(GUIDE, "Start", "sh")].concat());
+    let game = folder.path().join("ranked");
+    // No round must run out on a slow machine.
+    insert(&game.join("src/duel.ts"), "const ROUND_MS = ", "100 * ");
+    shell(&game, "npm test; npm run build");
+    let command = snippet(GUIDE, "Run it", "sh");
+    let flags: Vec<_> = command.split_whitespace().skip(2).filter(|word| *word != "\\").collect();
+    let mut node = Node::new(folder.path(), "s1").with(&flags);
+    node.run_in(&game);
+    node.start();
+    node.ready().await;
+
+    // Each name has its own storage, and unlike 127.0.0.1 it is no secure context.
+    let browser = Browser::with_flags(&["--host-resolver-rules=MAP *.test 127.0.0.1", "--no-proxy-server"]);
+    let mut ada = enter(&browser, &node, "ada").await;
+    let mut bob = enter(&browser, &node, "bob").await;
+    for round in ["Round 1", "Round 2"] {
+        shows(&mut ada, round).await;
+        ada.reload().await;
+        for (page, sign) in [(&mut ada, "Paper"), (&mut bob, "Rock")] {
+            shows(page, round).await;
+            page.click(sign).await;
+        }
+    }
+    shows(&mut ada, "You have won 16 points").await;
+    shows(&mut ada, "<ada>: 1016 points, 1 won").await;
+    bob.reload().await;
+    shows(&mut bob, "<bob>: 984 points").await;
+    shows(&mut bob, "<ada>: 1016\n<bob>: 984").await;
+}
+
+async fn enter(browser: &Browser, node: &Node, name: &str) -> Page {
+    let mut page =
+        browser.open(&format!("http://{}/", node.gateway.replace("127.0.0.1", &format!("{name}.test")))).await;
+    shows(&mut page, "Guest: 1000").await;
+    assert_eq!(page.run("typeof crypto.randomUUID").await, Ok(json!("undefined")));
+    let rename = format!("Object.assign(document.querySelector('input'), {{ value: '<{name}>' }}).onchange()");
+    page.run(&rename).await.expect("a new name");
+    page.click("Play").await;
+    page
+}
+
+async fn shows(page: &mut Page, text: &str) {
+    page.until(&format!("{TEXT}.includes({text:?})"), TEXT).await;
+}
