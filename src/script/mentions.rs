@@ -1,28 +1,18 @@
 //! Finds out from a script's text how it uses a global.
 //!
 //! A getter cannot tell `typeof NAME` from a read that needs the value, but the stack has the place of the read. Comments
-//! and strings count as mentions too. That does no harm, since no read has their place.
+//! and strings count as mentions too. No read has their place, but they can look like a polyfill. The log says
+//! so, and the script then runs as it would without our global.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rquickjs::{Ctx, Exception};
 
 /// The starts of the names of encodings other than UTF-8.
-const ENCODINGS: [&str; 13] = [
-    "latin",
-    "ascii",
-    "utf-16",
-    "utf16",
-    "ucs",
-    "iso-",
-    "windows-",
-    "shift_jis",
-    "euc-",
-    "gbk",
-    "gb18030",
-    "big5",
-    "koi8",
-];
+const ENCODINGS: &str = "latin1 latin2 ascii us-ascii utf-16 utf16 ucs-2 iso-8859 iso-2022 windows-125 cp125 shift_jis shift-jis \
+                         sjis euc- gbk gb2312 gb18030 big5 koi8";
+/// How far before a name its statement is searched.
+const STATEMENT_BYTES_MAX: usize = 200;
 const QUOTES: [char; 3] = ['"', '\'', '`'];
 
 /// What a place in a script does with a global.
@@ -32,7 +22,7 @@ pub(super) enum Access {
     Test,
     /// `NAME` alone, which throws without it.
     Read,
-    /// `new NAME`, `NAME(…)` or `NAME.member`.
+    /// `new NAME`, `extends NAME`, `NAME(…)` or `NAME.member`.
     Use,
 }
 
@@ -44,18 +34,35 @@ pub(super) struct Mentions {
     pub(super) is_mentioned: bool,
     /// Whether the script asks with `in` or `hasOwn`, which find a getter too.
     pub(super) is_looked_up: bool,
-    /// Whether the script may assign the global, or have a fallback that does more than ours.
-    pub(super) has_own: bool,
+    pub(super) own: Option<Own>,
+}
+
+/// What a script seems to bring in place of our global.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Own {
+    /// It assigns the global.
+    Polyfill,
+    /// It has something that does more than ours, and may choose that after a test.
+    Fallback,
 }
 
 impl Mentions {
     pub(super) fn of(name: &str, text: &str) -> Self {
-        let mut mentions = Self { has_own: needs_more_than_ours(name, text), ..Self::default() };
+        if around(name, text).next().is_none() {
+            return Self::default();
+        }
+        let mut mentions = Self {
+            is_mentioned: true,
+            own: needs_more_than_ours(name, text).then_some(Own::Fallback),
+            ..Self::default()
+        };
         let lines: Vec<_> = [0].into_iter().chain(text.match_indices('\n').map(|(at, _)| at + 1)).collect();
+        let roots = names_of_global_this(text);
         for (before, after) in around(name, text) {
-            mentions.is_mentioned = true;
             mentions.is_looked_up |= is_lookup(after);
-            mentions.has_own |= is_assignment(before, after);
+            if is_assignment(before, after, &roots) {
+                mentions.own = Some(Own::Polyfill);
+            }
             if let Some((at, access)) = access(before, after) {
                 let line = lines.partition_point(|start| *start <= at);
                 mentions.accesses.insert(format!(":{line}:{})", at - lines[line - 1] + 1), access);
@@ -78,16 +85,16 @@ impl Mentions {
 
 /// Returns the text before and after each place at which `word` is a whole name.
 fn around<'a>(word: &'a str, text: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
-    let is_in_name = |letter: char| letter.is_alphanumeric() || "_$".contains(letter);
     let sides = text.match_indices(word).map(|(at, _)| (&text[..at], &text[at + word.len()..]));
-    sides.filter(move |(before, after)| !before.ends_with(is_in_name) && !after.starts_with(is_in_name))
+    sides.filter(|(before, after)| !before.ends_with(is_in_name) && !after.starts_with(is_in_name))
 }
 
 /// Returns the offset at which the engine reports the access, unless it is a test.
 fn access(before: &str, after: &str) -> Option<(usize, Access)> {
     let start = before.strip_suffix("globalThis.").unwrap_or(before);
     let operator = start.trim_end_matches(|letter: char| letter.is_whitespace() || letter == '(');
-    if operator.ends_with("new") || after.trim_start().starts_with(['.', '(']) {
+    let has_member = after.trim_start().starts_with(['.', '(']) || (!before.ends_with('.') && after.starts_with("?."));
+    if has_member || ["new", "extends"].contains(&last_name(operator)) {
         Some((start.len(), Access::Use))
     } else {
         (!operator.ends_with("typeof") && !before.ends_with('.')).then_some((before.len(), Access::Read))
@@ -98,24 +105,53 @@ fn is_lookup(after: &str) -> bool {
     after.strip_prefix(QUOTES).map(str::trim_start).is_some_and(|next| next.starts_with("in ") || next.starts_with(')'))
 }
 
-fn is_assignment(before: &str, after: &str) -> bool {
-    let owner = before.trim_end_matches(|letter: char| letter.is_whitespace() || "{\"'".contains(letter));
-    let is_member = owner.ends_with(['.', '[']) && !owner.ends_with("this.") && !owner.ends_with("exports.");
-    let operator = after.trim_start_matches(|letter: char| letter.is_whitespace() || "\"']?|".contains(letter));
-    // The second is a call of `defineProperty` or `assign`.
-    (is_member && operator.starts_with('=') && !operator.starts_with("==")) || owner.ends_with("(globalThis,")
+fn is_assignment(before: &str, after: &str, roots: &BTreeSet<&str>) -> bool {
+    if let Some(owner) = before.trim_end_matches(QUOTES).strip_suffix(['.', '[']) {
+        let operator = after.trim_start_matches(|letter: char| letter.is_whitespace() || "\"']?|".contains(letter));
+        return roots.contains(last_name(owner)) && operator.starts_with('=') && !operator.starts_with("==");
+    }
+    let is_key = after.trim_start_matches(QUOTES).trim_start().starts_with([':', ',', '}']);
+    let mut calls = ["defineProperty(", "defineProperties(", "assign(", "Reflect.set("]
+        .into_iter()
+        .filter_map(|call| statement(before).rsplit_once(call)?.1.split_once(','));
+    is_key && calls.any(|(target, _)| roots.contains(target.trim()))
+}
+
+/// Returns `globalThis`, and the variables that are set to it.
+fn names_of_global_this(text: &str) -> BTreeSet<&str> {
+    let values = around("globalThis", text)
+        .filter(|(before, after)| !before.ends_with("typeof ") && !after.starts_with(['.', '[']));
+    let variables =
+        values.filter_map(|(before, _)| statement(before).rsplit([',', '{', '(', '\n']).next()?.split_once('='));
+    variables.map(|(variable, _)| last_name(variable)).filter(|name| !name.is_empty()).chain(["globalThis"]).collect()
 }
 
 fn needs_more_than_ours(name: &str, text: &str) -> bool {
-    let is_key =
-        |(before, after): (&str, &str)| !before.ends_with('.') && after.trim_start().starts_with([':', ',', '}', '(']);
-    let is_encoding = |argument: &str| {
-        let label = argument.trim_start().strip_prefix(QUOTES).unwrap_or_default();
-        ENCODINGS.iter().any(|known| label.get(..known.len()).is_some_and(|start| start.eq_ignore_ascii_case(known)))
+    let is_key = |(before, after): (&str, &str)| {
+        before.trim_end().ends_with(['{', ',']) && after.trim_start().starts_with([':', ',', '}'])
+    };
+    let is_encoding = |label: &str| {
+        ENCODINGS
+            .split(' ')
+            .any(|known| label.get(..known.len()).is_some_and(|start| start.eq_ignore_ascii_case(known)))
     };
     match name {
-        "crypto" => around("subtle", text).any(is_key),
-        "TextDecoder" => text.split(['(', '=', ':', ',', '[', '?']).any(is_encoding),
+        "crypto" => text.contains(".subtle") && around("subtle", text).any(is_key),
+        "TextDecoder" => text.split(QUOTES).any(is_encoding),
         _ => false,
     }
+}
+
+/// Returns the end of `text`, from the start of its last statement.
+fn statement(text: &str) -> &str {
+    let end = &text[text.floor_char_boundary(text.len().saturating_sub(STATEMENT_BYTES_MAX))..];
+    end.rsplit(';').next().unwrap_or(end)
+}
+
+fn last_name(text: &str) -> &str {
+    text.trim_end().rsplit(|letter| !is_in_name(letter)).next().unwrap_or_default()
+}
+
+fn is_in_name(letter: char) -> bool {
+    letter.is_alphanumeric() || "_$".contains(letter)
 }

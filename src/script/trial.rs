@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::{engine::Engine, fault::FaultKind, program::Program, warnings::Warning, web::NAMES};
+use super::{engine::Engine, fault::FaultKind, mentions::Own, program::Program, warnings::Warning, web::NAMES};
 
 /// Leaves out each global that the script defines itself, or that keeps it from loading.
 pub(super) fn choose_web_globals(program: &Arc<Program>) {
@@ -21,7 +21,6 @@ pub(super) fn choose_web_globals(program: &Arc<Program>) {
     };
     let throws_with = |names: &[&'static str]| start_with(names).is_err_and(|fault| fault.kind == FaultKind::Thrown);
     let mut names = NAMES.to_vec();
-    names.retain(|name| !(program.mentions[name].has_own && program.mentions[name].is_looked_up));
     let mut harmful = Vec::new();
     if let Ok(bare) = start_with(&[]) {
         names.retain(|name| !bare.has_global(name));
@@ -29,10 +28,25 @@ pub(super) fn choose_web_globals(program: &Arc<Program>) {
             harmful = names.extract_if(.., |name| throws_with(&[*name])).collect();
         }
     }
-    *program.web_globals.lock() = names;
+    let warn = |name: &str, text| program.log.warn_once("", Warning { topic: name.to_owned(), text });
     for name in harmful {
-        let text =
-            format!("the script gets no {name}, since it loads only without ours: it may need more than ours has");
-        program.log.warn_once("", Warning { topic: name.to_owned(), text });
+        warn(
+            name,
+            format!("the script gets no {name}, since it loads only without ours: it may need more than ours has"),
+        );
     }
+    names.retain(|name| {
+        let mentions = &program.mentions[name];
+        let Some(own) = mentions.own else { return true };
+        let is_kept = own == Own::Fallback && !mentions.is_looked_up;
+        let effect = if is_kept { "a test for it finds nothing" } else { "it does not get ours" };
+        let sign = match own {
+            Own::Polyfill => "assigns that global",
+            Own::Fallback if *name == "crypto" => "defines and reads a key `subtle`",
+            Own::Fallback => "names an encoding other than UTF-8",
+        };
+        warn(name, format!("the script seems to bring its own {name}, since it {sign}: {effect}"));
+        is_kept
+    });
+    *program.web_globals.lock() = names;
 }

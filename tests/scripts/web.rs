@@ -109,7 +109,8 @@ async fn a_polyfill_in_a_hook_is_the_one_that_it_gets() {
     for hook in [
         "globalThis.crypto ??= { subtle: 'own' }; return crypto.subtle",
         "const root = globalThis; if (!root.crypto) root['crypto'] = { name: 'own' }; return crypto.name",
-        "try { crypto } catch { Object.assign(globalThis, { crypto: 'own' }) } return crypto",
+        "try { crypto.randomUUID() } catch { Object.assign(globalThis, { other: 1, crypto: 'own' }) } return crypto",
+        "const g = globalThis; if (!g.crypto) Object.defineProperty(g, 'crypto', { value: 'own' }); return crypto",
         "return (globalThis.crypto ?? { subtle: 'own' }).subtle",
         "if (!('TextEncoder' in globalThis)) globalThis.TextEncoder = Own; return new TextEncoder().name",
         "const Decoder = typeof TextDecoder !== 'undefined' ? TextDecoder : Own; return new Decoder('latin1').name",
@@ -122,17 +123,31 @@ async fn a_polyfill_in_a_hook_is_the_one_that_it_gets() {
 }
 
 #[tokio::test]
-async fn a_script_that_only_seems_to_have_a_polyfill_can_use_ours() {
-    let script = "const shop = { subtle: 1, font: 'latin' }; shop.crypto = 2
+async fn a_script_that_only_seems_to_have_a_fallback_can_use_ours() {
+    let script = "const shop = { subtle: 1, font: 'latin1' }; shop.subtle++
         export default { inputs: {
-            plain: () => crypto.randomUUID().length, member: () => globalThis.crypto.randomUUID().length,
-            decode: () => new TextDecoder().decode(new Uint8Array(36)).length,
+            plain: () => crypto?.randomUUID().length, member: () => globalThis.crypto.randomUUID().length,
+            decode: () => new (class extends TextDecoder {})().decode(new Uint8Array(36)).length,
         } }";
     let cluster = in_memory(script, "").await;
     for input in ["plain", "member", "decode"] {
         let ada = Guest::join(&cluster, "ada", new_room()).await;
         assert_eq!(ada.ask(input, Value::Null).await, Ok(json!(36)), "{input}");
     }
+    logged(cluster.any(), "seems to bring its own crypto").await;
+}
+
+#[tokio::test]
+async fn a_games_own_words_hide_no_global() {
+    let script = "const poison = { subtle: 'A subtle, quiet poison', music: ['rock', 'Latin'] }
+        const source = typeof globalThis === 'object' ? globalThis.crypto : null
+        export default { inputs: { test({ state }) {
+            state.crypto ??= 5; Object.assign(state, { crypto: 6 })
+            return [typeof source, typeof TextDecoder]
+        } } }";
+    let cluster = in_memory(script, "").await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    assert_eq!(ada.ask("test", Value::Null).await, Ok(json!(["object", "function"])));
 }
 
 #[tokio::test]

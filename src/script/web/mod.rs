@@ -22,9 +22,9 @@ const SOURCES: [&str; 3] =
     [include_str!("crypto.js"), include_str!("text_encoder.js"), include_str!("text_decoder.js")];
 
 /// Whether the running read of a global finds ours. In a script that may have its own, only a use does: it would
-/// otherwise fail. So the script's test for the name still leads to its polyfill.
+/// otherwise fail. So the script's test for the name still leads to its fallback.
 pub(super) fn is_visible(js: &Ctx<'_>, name: &str, mentions: &Mentions, file: &str) -> Result<bool> {
-    if !mentions.has_own {
+    if mentions.own.is_none() {
         return Ok(true);
     }
     match mentions.current_access(js, file)?.0 {
