@@ -78,7 +78,11 @@ impl Delivery {
         if manager.options().clock.wall_ms() >= call.created_ms().saturating_add(millis(AGE_MAX)) {
             return Ok(manager.finish_call(&key, Err(format!("{TOO_OLD}: room {target} has not answered"))).await?);
         }
-        let verdict = self.deliver(record, created_at).await?.map_err(|failure| format!("room {target}: {failure}"));
+        // If all servers stop, no answer can come. Otherwise another one repeats the request.
+        let stopping = &manager.parts.local.shared.caller.stopping;
+        let delivered = stopping.run_until_cancelled(self.deliver(record, created_at)).await;
+        let verdict =
+            delivered.ok_or("this server is stopping")??.map_err(|failure| format!("room {target}: {failure}"));
         crash_point("delivery::answered").await;
         let verdict = manager.finish_call(&key, verdict).await?;
         let receipt = Receipt::of_keyed(client_of(call.id()).to_owned());

@@ -38,7 +38,7 @@ pub(crate) struct Caller {
     pub(in crate::room) end_service: OnceLock<RoomId>,
     /// The workers, and the calls that are not in the backlog. A stopping server closes it, and waits.
     pub(super) tasks: TaskTracker,
-    pub(super) stopping: CancellationToken,
+    pub(in crate::room) stopping: CancellationToken,
     /// Cancelled when a stopping server waits no longer for its running calls.
     pub(super) given_up: CancellationToken,
     pub(in crate::room) stopped: CancellationToken,
