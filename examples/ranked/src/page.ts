@@ -24,11 +24,15 @@ async function showMenu() {
   const board = joinBoard().catch(() => setText("best", "The board is not available."))
 
   element("menu").hidden = false
-  await new Promise((resolve) => (element("play").onclick = resolve))
+  const lost = await new Promise<Error | void>((resolve) => {
+    element("play").onclick = () => resolve()
+    profile.onStatus((status, { error }) => status === "left" && resolve(error))
+  })
   element("menu").hidden = true
   // The profile can sleep during the duel.
   profile.leave()
   board.then((room) => room?.leave())
+  if (lost) throw lost
 }
 
 async function joinBoard() {
