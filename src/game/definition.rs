@@ -5,7 +5,7 @@ use std::fmt::Debug;
 
 use serde_json::Value;
 
-use super::Room;
+use super::{Room, direct::DirectWriter};
 use crate::{
     model::{Login, PlayerId},
     room::{RoomConfig, RoomError, SaveConfig},
@@ -25,6 +25,11 @@ pub(crate) trait Definition<R: Room>: Debug + Send + Sync {
 
     /// Called before `on_create` and `on_restore`.
     fn attach(&self, _: &mut R) {}
+
+    /// `None` if serde writes the room.
+    fn direct_writer(&self) -> Option<&dyn DirectWriter<R>> {
+        None
+    }
 
     /// Whether a room that was just read has top-level fields that this release does not know, and keeps them itself.
     fn keeps_unknown_fields(&self, _: &R) -> bool {

@@ -49,6 +49,7 @@
 #![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
 pub(crate) mod definition;
+pub(crate) mod direct;
 mod exact;
 mod feed;
 mod history;
@@ -65,6 +66,7 @@ mod sight;
 mod stepping;
 mod testing;
 mod unknown_fields;
+mod views;
 
 pub use exact::Exact;
 pub use history::History;

@@ -5,12 +5,12 @@ use std::{cell::Cell, sync::Arc};
 use rquickjs::{
     Context, Ctx, Function, IntoJs, Module, Object, Runtime, Value, function::Rest, loader::bundle::Bundle,
 };
-use serde::Serializer;
 use tracing::Level;
 
 use super::{
     calls::HookScope,
     fault::{Fault, FaultKind, OrFault},
+    json_sinks::ValueSink,
     limits::{HookUsage, STACK_BYTES_MAX},
     memory::Counting,
     program::{GLOBALS, HOST, Program, RULES, WARNINGS},
@@ -19,7 +19,7 @@ use super::{
     warnings::Warning,
     web,
 };
-use crate::{model::RoomId, room::Player};
+use crate::{model::RoomId, room::Player, util::sink::Sink};
 
 /// An argument of a function of `host.js`.
 #[derive(Clone, Copy)]
@@ -76,22 +76,22 @@ impl Engine {
         arguments: &[Argument],
         name: &str,
     ) -> Result<serde_json::Value, Fault> {
-        match self.write(function, arguments, name, Mode::Exact, serde_json::value::Serializer) {
+        let mut sink = ValueSink::default();
+        match self.write(function, arguments, name, &mut sink) {
             Err(fault) if fault.kind == FaultKind::NotData => Err(Fault { kind: FaultKind::Thrown, ..fault }),
-            written => written?.map_err(|error| Fault::new(FaultKind::Thrown, error.to_string())),
+            written => written.map(|()| sink.finish()),
         }
     }
 
-    /// Serializes the function's result: see [`walk::write`].
-    pub(super) fn write<S: Serializer>(
+    /// Writes the function's result: see [`walk::write`].
+    pub(super) fn write(
         &self,
         function: &str,
         arguments: &[Argument],
         name: &str,
-        mode: Mode,
-        serializer: S,
-    ) -> Result<Result<S::Ok, S::Error>, Fault> {
-        self.enter(|js| walk::write(&call(js, function, arguments)?, name, mode, serializer))
+        sink: &mut impl Sink,
+    ) -> Result<(), Fault> {
+        self.enter(|js| walk::write(&call(js, function, arguments)?, name, Mode::Exact, &self.program.names, sink))
     }
 
     /// Returns `room.state` as JSON. In `dev`, it warns of what a restore would change.

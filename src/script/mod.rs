@@ -3,16 +3,19 @@
 //! ```text
 //! file ─► `program` (bytecode) ─► `engine` ◄─ hooks ── `room` ◄─ the room's task
 //!                                  host.js ── room.send(…) ─► `calls` ─► the room's context
-//!                                     └────── states, views ─► `walk` ─► a serializer
+//!                                     └────── states, views ─► `walk` ─► a tape, words or JSON
 //! ```
 //! An exception is the error of its hook. Only an exceeded limit counts as a panic, because a panic takes a room back
 //! to its snapshot. The limits guard against bugs: this is no sandbox for a stranger's code.
 
 mod calls;
+mod direct;
 mod engine;
 mod entry;
 mod fault;
 mod hook;
+mod json_sinks;
+mod keys;
 mod limits;
 mod log;
 mod memory;
@@ -29,6 +32,7 @@ mod url_watch;
 mod walk;
 mod warnings;
 mod web;
+mod well_formed;
 
 use std::{
     path::{Path, PathBuf},

@@ -10,6 +10,7 @@ use rquickjs::{Context, Module, Runtime, WriteOptions};
 
 use super::{
     fault::{Fault, FaultKind, OrFault},
+    keys::Names,
     limits::{MEMORY_BYTES_MAX, STACK_BYTES_MAX},
     log::ScriptLog,
     source_map::SourceMap,
@@ -32,6 +33,7 @@ type Modules = &'static [(&'static str, &'static [u8])];
 
 pub(super) struct Program {
     pub(super) modules: Modules,
+    pub(super) names: Names,
     /// The script, and then its source map.
     pub(super) files: Vec<PathBuf>,
     pub(super) log: ScriptLog,
@@ -52,6 +54,7 @@ impl Program {
         let files = [path.to_owned()].into_iter().chain(map.file.clone()).collect();
         let mut program = Self {
             modules: &[],
+            names: Names::of(&text),
             files,
             log: ScriptLog::new(file, &text, map, is_dev),
             web_globals: Mutex::new(web::NAMES.to_vec()),

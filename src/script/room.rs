@@ -171,13 +171,8 @@ impl Room for ScriptRoom {
         self.hook(ctx, Hook::OnError, &[Json(&error.to_string())]);
     }
 
-    fn view(&self) -> impl Serialize {
-        View { room: self, hook: Hook::View, player: None }
-    }
-
-    fn view_for(&self, player: &PlayerId) -> impl Serialize {
-        self.has(Hook::ViewFor).then(|| View { room: self, hook: Hook::ViewFor, player: Some(player.clone()) })
-    }
+    // `direct` writes the views. The default would be the whole state, with all that is hidden.
+    fn view(&self) -> impl Serialize {}
 }
 
 impl ScriptRoom {
@@ -259,7 +254,7 @@ impl ScriptRoom {
         Ok(())
     }
 
-    fn with_engine<T>(
+    pub(super) fn with_engine<T>(
         &self,
         entry: Entry,
         call: impl FnOnce(&Engine, &Rules) -> Result<T, Fault>,
@@ -280,24 +275,6 @@ impl Serialize for ScriptRoom {
         }
         let json = self.with_engine(Entry::Saving, |engine, _| engine.state_text()).map_err(ser::Error::custom)?;
         SavedRoom { json, ..self.saved.clone() }.serialize(serializer)
-    }
-}
-
-struct View<'a> {
-    room: &'a ScriptRoom,
-    hook: Hook,
-    player: Option<PlayerId>,
-}
-
-impl Serialize for View<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { room, hook, .. } = *self;
-        let player = self.player.as_ref().map_or(Undefined, |id| Text(id.as_str()));
-        let name = if room.has(hook) { hook.name() } else { "state" };
-        room.with_engine(hook.into(), |engine, rules| {
-            engine.write(hook.name(), &[player], name, rules.view_mode, serializer)
-        })
-        .map_err(ser::Error::custom)?
     }
 }
 

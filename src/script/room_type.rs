@@ -19,7 +19,10 @@ use super::{
     rules::Rules,
 };
 use crate::{
-    game::definition::{Definition, Settings},
+    game::{
+        definition::{Definition, Settings},
+        direct::DirectWriter,
+    },
     model::{Login, PlayerId},
     room::RoomError,
 };
@@ -64,6 +67,10 @@ impl Definition<ScriptRoom> for ScriptType {
 
     fn attach(&self, room: &mut ScriptRoom) {
         room.rules = Some(Arc::clone(&self.rules));
+    }
+
+    fn direct_writer(&self) -> Option<&dyn DirectWriter<ScriptRoom>> {
+        Some(&*self.rules)
     }
 
     fn keeps_unknown_fields(&self, room: &ScriptRoom) -> bool {

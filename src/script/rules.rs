@@ -15,7 +15,6 @@ use super::{
     outline::Outline,
     program::Program,
     type_metrics::TypeMetrics,
-    walk::Mode,
 };
 use crate::{
     model::{RoomId, RoomType},
@@ -28,7 +27,7 @@ pub(super) struct Rules {
     hooks: BTreeSet<Hook>,
     /// The top-level names of what `state()` returns.
     pub(super) fields: BTreeSet<String>,
-    pub(super) view_mode: Mode,
+    pub(super) decimals: Option<u8>,
     pub(super) metrics: TypeMetrics,
     has_had_unsavable: AtomicBool,
 }
@@ -40,8 +39,7 @@ impl Rules {
         let entries = hooks.iter().filter(|hook| **hook != Hook::State).map(|hook| Entry::Hook(*hook));
         let metrics = TypeMetrics::new(room_type, entries.chain([Entry::Input("")]));
         let fields = outline.fields.clone();
-        let view_mode = decimals.map_or(Mode::Exact, Mode::Rounded);
-        Self { program, hooks, fields, view_mode, metrics, has_had_unsavable: AtomicBool::new(false) }
+        Self { program, hooks, fields, decimals, metrics, has_had_unsavable: AtomicBool::new(false) }
     }
 
     pub(super) fn has(&self, hook: Hook) -> bool {

@@ -24,6 +24,8 @@ mod pattern;
 mod rounding;
 mod shifts;
 mod tape;
+#[allow(dead_code, reason = "only for scripts, which some builds lack")]
+pub(crate) mod tape_sink;
 mod tape_writer;
 #[cfg(feature = "client")]
 mod tree;

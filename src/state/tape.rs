@@ -13,7 +13,7 @@ pub(super) enum Node {
         start: u32,
         bytes: u32,
     },
-    /// The name of a struct field or an enum variant.
+    /// The name of a struct field or an enum variant, or a key that a script's source has.
     Name(&'static str),
     /// A list. `nodes` is the total number of descendant nodes.
     List {
@@ -127,11 +127,19 @@ impl Tape {
     /// # Errors
     /// [`Unwritable`], for example for a map whose keys are structs. The tape then holds null.
     pub fn write(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), Unwritable> {
+        self.replace(|tape| value.serialize(tape))
+    }
+
+    /// Like [`write`](Self::write), with the one value that `append` adds to the emptied tape.
+    pub(crate) fn replace(
+        &mut self,
+        append: impl FnOnce(&mut Self) -> Result<(), Unwritable>,
+    ) -> Result<(), Unwritable> {
         self.nodes.clear();
         self.text.clear();
         self.non_finite.clear();
         self.unsafe_integer = None;
-        let written = value.serialize(&mut *self).and_then(|()| {
+        let written = append(self).and_then(|()| {
             // Text offsets and node counts are 32-bit.
             let fits = u32::try_from(self.text.len().max(self.nodes.len())).is_ok();
             if fits { Ok(()) } else { Err(Unwritable("it is larger than 4 GiB".to_owned())) }

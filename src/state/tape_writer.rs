@@ -51,7 +51,7 @@ impl Tape {
     }
 
     #[inline]
-    fn push_text(&mut self, text: &str) {
+    pub(super) fn push_text(&mut self, text: &str) {
         let start = place(self.text.len());
         self.text.extend_from_slice(text.as_bytes());
         self.push(Node::Text { start, bytes: place(text.len()) });
@@ -110,7 +110,7 @@ impl Tape {
 
 /// Converts a count or an offset to `u32`, saturating. `write` rejects tapes that overflow.
 #[inline]
-fn place(place: usize) -> u32 {
+pub(super) fn place(place: usize) -> u32 {
     u32::try_from(place).unwrap_or(u32::MAX)
 }
 

@@ -25,6 +25,8 @@ pub(crate) mod private_files;
 pub(crate) mod rate;
 #[cfg(feature = "quic")]
 pub(crate) mod saved_text;
+#[allow(dead_code, reason = "only for scripts, which some builds lack")]
+pub(crate) mod sink;
 pub(crate) mod task;
 pub(crate) mod threads;
 pub(crate) mod words;
