@@ -5,10 +5,12 @@ use std::fmt::Debug;
 
 use serde_json::Value;
 
-use super::{Room, direct::DirectWriter};
+use super::Room;
 use crate::{
     model::{Login, PlayerId},
-    room::{RoomConfig, RoomError, SaveConfig},
+    room::{RoomConfig, RoomContext, RoomError, SaveConfig},
+    state::{Tape, Unwritable},
+    util::words,
 };
 
 /// Replaces the items of `R` that have no `self`.
@@ -35,6 +37,15 @@ pub(crate) trait Definition<R: Room>: Debug + Send + Sync {
     fn keeps_unknown_fields(&self, _: &R) -> bool {
         false
     }
+}
+
+/// Writes a script's room, whose state is no Rust value, without serde.
+pub(crate) trait DirectWriter<R> {
+    /// Replaces `view_for` of a `player`, or `view`.
+    fn write_view(&self, room: &R, player: Option<&PlayerId>, tape: &mut Tape) -> Result<(), Unwritable>;
+
+    /// Adds words that give the same JSON as the room's saved state. Returns `None` if words cannot hold it.
+    fn write_words(&self, room: &R, versions: Versions, ctx: &RoomContext, words: &mut words::Writer) -> Option<()>;
 }
 
 /// The constants of a `Room` that its hooks depend on.

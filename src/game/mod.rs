@@ -49,7 +49,6 @@
 #![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
 pub(crate) mod definition;
-pub(crate) mod direct;
 mod exact;
 mod feed;
 mod history;
@@ -59,7 +58,7 @@ mod input;
 mod key_order;
 mod other_release;
 mod room;
-mod saved;
+pub(crate) mod saved;
 #[cfg(feature = "gateway")]
 mod saved_check;
 mod sight;

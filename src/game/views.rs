@@ -1,6 +1,6 @@
 //! Writes a room's views to tapes.
 
-use super::{Room, direct::DirectWriter, saved::with_field};
+use super::{Room, definition::DirectWriter, saved::with_field};
 use crate::{
     model::PlayerId,
     state::{Tape, Unwritable},

@@ -58,7 +58,7 @@ pub(super) const OTHER_COUNTERS: [(&str, &str); 10] = [
     ),
     (
         "roomraft_copy_fallbacks_total",
-        "Rooms that now copy their state to the standby as JSON, which costs more CPU than the binary form, by `reason`: `large state` (above 256 KiB), `unsupported` (a script, `RoomHooks`, NaN, or a string above 1 KiB), `larger copy` or `larger changes` (JSON is smaller), `refused` (by the standby)",
+        "Rooms that now copy their state to the standby as JSON, which costs more CPU than the binary form, by `reason`: `large state` (above 256 KiB), `unsupported` (`RoomHooks`, NaN in Rust, or a string above 1 KiB), `larger copy` or `larger changes` (JSON is smaller), `refused` (by the standby)",
     ),
     ("roomraft_gateway_errors_total", "Failed calls, by `code`"),
     (

@@ -6,10 +6,11 @@ use crate::{
     model::{Metadata, encoding::server_keys::PARTNER},
     platform::segments,
     room::faults::crash_markers::table::StreamVersion,
+    util::words::CopyFormat,
 };
 
 /// The version of the streams between partners.
-const VERSION: u32 = 4;
+const VERSION: u32 = 5;
 
 /// Describes a server's endpoint for partner streams.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,9 +46,13 @@ impl Attribute {
         }
     }
 
-    /// Whether the server keeps and hands out copies in words.
-    pub(super) fn knows_words(&self) -> bool {
-        self.version >= 4
+    /// Returns the newest format in which the server keeps and hands out copies.
+    pub(super) fn copy_format(&self) -> CopyFormat {
+        match self.version {
+            ..4 => CopyFormat::Json,
+            4 => CopyFormat::Words,
+            5.. => CopyFormat::QuotingWords,
+        }
     }
 
     /// Reads the attribute from a server's metadata. Returns `None` if the server cannot be a partner.

@@ -57,6 +57,7 @@ use crate::{
     model::ServerRegistration,
     quic::{Endpoint, Hello, Peer, StreamHandler},
     room::{DistributedRoomManager, faults::crash_markers::table::StreamVersion},
+    util::words::CopyFormat,
     util::{boxed::boxed, task::spawn},
 };
 
@@ -134,6 +135,7 @@ impl Partners {
 
     /// Serves a stream that another server has opened. The caller has already read `kind` from the first frame.
     pub(crate) async fn serve(&self, kind: Kind, from: Hello, mut send: SendStream, mut receive: RecvStream) {
+        let copies = &self.inner.copies;
         let served = match kind {
             Kind::Witness => self.witness(&from, &mut send, &mut receive).await,
             Kind::CrashMarkers => self.keep_crash_markers(&from, StreamVersion::Plain, &mut send, &mut receive).await,
@@ -142,9 +144,11 @@ impl Partners {
             }
             Kind::Ping => stream::write(&mut send, &()).await,
             Kind::CutOff => self.answer_cut_off(&mut send, &mut receive).await,
-            Kind::Copies => self.inner.copies.keep(&mut send, &mut receive).await,
-            Kind::Fetch | Kind::FetchWithWords => {
-                self.inner.copies.hand_out(kind, from.node_id, &mut send, &mut receive).await
+            Kind::Copies => copies.keep(&mut send, &mut receive).await,
+            Kind::Fetch => copies.hand_out(CopyFormat::Json, from.node_id, &mut send, &mut receive).await,
+            Kind::FetchWithWords => copies.hand_out(CopyFormat::Words, from.node_id, &mut send, &mut receive).await,
+            Kind::FetchWithQuotingWords => {
+                copies.hand_out(CopyFormat::QuotingWords, from.node_id, &mut send, &mut receive).await
             }
         };
         if let Err(error) = served {

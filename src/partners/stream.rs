@@ -25,8 +25,10 @@ pub enum Kind {
     CrashMarkers = 1101,
     /// Asks the receiver to keep the sender's crash markers, with a notice if the sender aborts.
     CrashMarkersWithAborts = 1102,
-    /// Asks a standby for copies in the form that it has.
+    /// Asks a standby for copies in the form that it has, but for those of scripts as JSON.
     FetchWithWords = 1012,
+    /// Asks a standby for copies in the form that it has.
+    FetchWithQuotingWords = 1013,
 }
 
 impl Kind {
@@ -36,6 +38,7 @@ impl Kind {
         Self::Copies,
         Self::Fetch,
         Self::FetchWithWords,
+        Self::FetchWithQuotingWords,
         Self::Witness,
         Self::CrashMarkers,
         Self::CrashMarkersWithAborts,

@@ -1,18 +1,34 @@
-//! Writes a room's views straight from its engine.
+//! Writes a room's views and copies straight from its engine.
 
-use serde::ser::Error;
+use std::collections::BTreeSet;
+
+use serde::{Serialize, ser::Error};
 
 use super::{
     engine::Argument::{Text, Undefined},
+    entry::Entry,
     hook::Hook,
-    room::ScriptRoom,
+    room::{SavedRoom, ScriptRoom},
     rules::Rules,
 };
 use crate::{
-    game::direct::DirectWriter,
+    game::{
+        definition::{DirectWriter, Versions},
+        saved,
+    },
     model::PlayerId,
+    room::RoomContext,
     state::{Tape, Unwritable, tape_sink::TapeSink},
+    util::words::{self, quoting::Quoted},
 };
+
+/// Has the JSON of a [`SavedRoom`].
+#[derive(Serialize)]
+struct CopiedRoom<'a> {
+    fields: &'a BTreeSet<String>,
+    players: &'a [PlayerId],
+    json: Quoted,
+}
 
 impl DirectWriter<ScriptRoom> for Rules {
     fn write_view(&self, room: &ScriptRoom, player: Option<&PlayerId>, tape: &mut Tape) -> Result<(), Unwritable> {
@@ -27,5 +43,19 @@ impl DirectWriter<ScriptRoom> for Rules {
             room.with_engine(hook.into(), |engine, _| engine.write(hook.name(), &[id], name, sink))
                 .map_err(Error::custom)
         })
+    }
+
+    fn write_words(
+        &self,
+        room: &ScriptRoom,
+        versions: Versions,
+        ctx: &RoomContext,
+        words: &mut words::Writer,
+    ) -> Option<()> {
+        let json = words.quote(|sink| {
+            room.with_engine(Entry::Saving, |engine, _| engine.write("currentState", &[], "state", sink)).ok()
+        })?;
+        let SavedRoom { fields, players, json: _ } = &room.saved;
+        saved::write_words(&CopiedRoom { fields, players, json }, versions, ctx, words)
     }
 }

@@ -19,10 +19,7 @@ use super::{
     rules::Rules,
 };
 use crate::{
-    game::{
-        definition::{Definition, Settings},
-        direct::DirectWriter,
-    },
+    game::definition::{Definition, DirectWriter, Settings},
     model::{Login, PlayerId},
     room::RoomError,
 };

@@ -9,9 +9,10 @@ use tokio::time::{Instant, sleep};
 use super::{Copies, frame::Wanted};
 use crate::{
     model::NodeId,
-    partners::{Kind, Partners, roster::ASKED_FOR, stream},
+    partners::{Partners, roster::ASKED_FOR, stream},
     quic::{QuicError, write_frame},
-    room::{Standby, copy_as_json},
+    room::{Standby, copy_for},
+    util::words::CopyFormat,
 };
 
 /// Interval for updating metrics and expiring copies.
@@ -37,10 +38,10 @@ impl Copies {
         ended
     }
 
-    /// Serves a fetch from the new owner `taker`, which may retry if the connection is lost.
+    /// Serves a fetch from the new owner `taker`, which reads `format` and may retry if the connection is lost.
     pub(in crate::partners) async fn hand_out(
         &self,
-        kind: Kind,
+        format: CopyFormat,
         taker: NodeId,
         send: &mut SendStream,
         receive: &mut RecvStream,
@@ -50,7 +51,7 @@ impl Copies {
         let (offers, contents): (Vec<_>, Vec<_>) = reserved.into_iter().unzip();
         stream::write(send, &offers).await?;
         for content in contents {
-            write_frame(send, if kind == Kind::Fetch { copy_as_json(&content) } else { content }).await?;
+            write_frame(send, copy_for(format, content)).await?;
         }
         stream::read::<()>(receive).await?;
         self.store.lock().delete_reserved(&wanted, taker);

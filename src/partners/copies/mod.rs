@@ -52,6 +52,7 @@ use super::{Partner, Partners};
 use crate::{
     model::{RoomEpoch, RoomId},
     room::{NewCopy, SnapshotId, Standby, copy_as_json},
+    util::words::CopyFormat,
 };
 
 /// Memory limit for the copies of other servers' rooms. Those in words can take a quarter of it more.
@@ -134,8 +135,8 @@ impl Standby for Copies {
         earliest + period - Duration::from_nanos(u64::try_from(passed).unwrap_or_default())
     }
 
-    fn takes_words(&self, room: &RoomEpoch) -> bool {
-        self.outbox.lock().takes_words(room)
+    fn format_for(&self, room: &RoomEpoch) -> CopyFormat {
+        self.outbox.lock().format_for(room)
     }
 
     fn put(&self, room: &RoomEpoch, copy: NewCopy) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use proptest::{collection::vec, prop_assert, prop_assert_eq, proptest};
+use proptest::{collection::vec, prop_assert, prop_assert_eq, proptest, sample::select};
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
 use serde::Serialize;
 use tokio::time::Instant;
@@ -17,7 +17,13 @@ use crate::{
     codec,
     model::{Epoch, RoomEpoch},
     room::{JsonFallback, NewCopy, SnapshotId, copy_as_json},
-    util::words::{Writer, is_record},
+    util::{
+        sink::{Container, Sink},
+        words::{
+            CopyFormat::{self, Json, QuotingWords, Words},
+            Writer, is_record,
+        },
+    },
 };
 
 const STORED: SnapshotId = SnapshotId { version: 3, timestamp: 1_000 };
@@ -34,10 +40,10 @@ struct Link {
 }
 
 impl Link {
-    fn new(knows_words: bool, bytes_max: usize) -> Self {
+    fn new(format: CopyFormat, bytes_max: usize) -> Self {
         let mut outbox = Outbox::default();
         let mut store = Store::new(bytes_max);
-        outbox.standby_knows_words = knows_words;
+        outbox.standby_format = format;
         let room = RoomEpoch { room_id: "room".parse().unwrap(), epoch: Epoch(1) };
         let source = store.new_source();
         Self { room, writer: Writer::default(), outbox, store, source, receipts: VecDeque::new(), sent_bytes: 0 }
@@ -51,13 +57,33 @@ impl Link {
         json
     }
 
+    /// Like `put`, with the list as a script's state.
+    fn put_quoted(&mut self, numbers: &[usize]) -> Bytes {
+        let record = self.writer.list(|list| {
+            let quoted = list.quote(|sink| {
+                sink.open(Container::List);
+                for number in numbers {
+                    sink.integer((*number).try_into().ok()?);
+                }
+                sink.close((), numbers.len().try_into().ok()?);
+                Some(())
+            });
+            list.add(&quoted?)
+        });
+        let content = record.unwrap().into();
+        self.outbox.put(&self.room, NewCopy { follows: vec![STORED], content, changed_at: Instant::now() });
+        serde_json::to_vec(&[serde_json::to_string(numbers).unwrap()]).unwrap().into()
+    }
+
     fn send(&mut self) {
         let Some(encoded) = self.outbox.next_batch(Instant::now()).map(super::batch::Batch::encode) else { return };
         let has_words = encoded.updates.iter().any(|(_, update)| matches!(update, Update::PutWords(_)));
-        assert!(self.outbox.standby_knows_words || !has_words);
+        assert!(self.outbox.standby_format > Json || !has_words);
         self.outbox.note(encoded.compared);
         self.sent_bytes += codec::encode(&encoded.updates).unwrap().len();
-        self.receipts.push_back(self.store.apply(self.source, encoded.updates, Instant::now()));
+        let refused = self.store.apply(self.source, encoded.updates, Instant::now());
+        assert!(!refused.is_empty() || CopyFormat::of(self.kept().unwrap()) <= self.outbox.standby_format);
+        self.receipts.push_back(refused);
     }
 
     /// Handles a receipt, and returns whether it is reported as a refusal.
@@ -81,23 +107,23 @@ impl Link {
 
 #[test]
 fn words_that_a_standby_refuses_go_as_json_at_once_and_until_the_next_epoch() {
-    let mut link = Link::new(true, 5000);
+    let mut link = Link::new(Words, 5000);
     let mut last = Bytes::new();
     for tile in [10, 11] {
         last = link.put(&vec![tile; 1000], true);
         link.send();
     }
     assert_eq!(JsonFallback::counted_in(|| assert!(!link.settle())), [r#"{reason="refused"} 1"#]);
-    assert!(!link.outbox.takes_words(&link.room));
+    assert_eq!(link.outbox.format_for(&link.room), Json);
     assert_eq!(link.kept(), Some(&last));
     link.room.epoch = Epoch(2);
-    assert!(link.outbox.takes_words(&link.room));
+    assert_eq!(link.outbox.format_for(&link.room), Words);
 }
 
 #[test]
 fn words_of_an_idle_room_displace_no_copy_that_fits_beside_their_json() {
     for in_words in [false, true] {
-        let mut link = Link::new(true, 10_000);
+        let mut link = Link::new(Words, 10_000);
         link.put(&vec![10; 1000], in_words);
         link.settle();
         assert_eq!(is_record(link.kept().unwrap()), in_words);
@@ -110,18 +136,19 @@ fn words_of_an_idle_room_displace_no_copy_that_fits_beside_their_json() {
 proptest! {
     #[test]
     fn standby_keeps_only_states_that_the_room_had_and_gets_the_last_one(
-        steps in vec((0..12, 1..400_usize, proptest::bool::weighted(0.8)), 1..60),
+        steps in vec((0..12, 1..400_usize, select(&[Json, Words, Words, QuotingWords, QuotingWords])), 1..60),
     ) {
         // The longest lists fit in neither form, and the medium ones only as JSON.
-        let mut link = Link::new(true, 1800);
+        let mut link = Link::new(Words, 1800);
         let mut states = Vec::new();
         let mut list = Vec::new();
-        for (step, number, in_words) in steps {
+        for (step, number, format) in steps {
             match step {
                 0..4 => {
                     list.resize(number, 1000);
                     list[number / 7] += number;
-                    states.push(link.put(&list, in_words));
+                    let is_quoted = format == QuotingWords;
+                    states.push(if is_quoted { link.put_quoted(&list) } else { link.put(&list, format == Words) });
                 }
                 4..8 => link.send(),
                 8 => drop(link.confirm()),
@@ -130,7 +157,7 @@ proptest! {
                 _ => {
                     link.receipts.clear();
                     link.outbox.restart(Instant::now());
-                    (link.source, link.outbox.standby_knows_words) = (link.store.new_source(), in_words);
+                    (link.source, link.outbox.standby_format) = (link.store.new_source(), format);
                 }
             }
             prop_assert!(link.kept().is_none_or(|kept| states.contains(&copy_as_json(kept))));
@@ -159,8 +186,8 @@ fn thing(random: &mut StdRng) -> Thing {
 
 /// Returns the bytes of many changes, in percent of those to an older standby, and whether they still go in words.
 fn traffic<T: Serialize + Clone>(first: &T, change: impl Fn(&mut T, &mut StdRng)) -> (usize, bool) {
-    let [words, json] = [true, false].map(|knows_words| {
-        let mut link = Link::new(knows_words, usize::MAX);
+    let [words, json] = [Words, Json].map(|format| {
+        let mut link = Link::new(format, usize::MAX);
         let mut state = first.clone();
         let mut random = StdRng::seed_from_u64(1);
         for number in 0..50 {
@@ -168,7 +195,7 @@ fn traffic<T: Serialize + Clone>(first: &T, change: impl Fn(&mut T, &mut StdRng)
                 link.sent_bytes = 0;
             }
             change(&mut state, &mut random);
-            let last = link.put(&state, link.outbox.takes_words(&link.room));
+            let last = link.put(&state, link.outbox.format_for(&link.room) == Words);
             link.settle();
             assert_eq!(link.kept().map(copy_as_json), Some(last));
         }

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::{
     room::{RoomError, shared::json_fallback::JsonFallback},
-    util::words::{Writer, json_bytes_min},
+    util::words::{CopyFormat, Writer, json_bytes_min},
 };
 
 /// A smaller copy is cheap in any form, and says little about the state that the room will have.
@@ -18,7 +18,8 @@ const JSON_BYTES_MIN: usize = 2048;
 const JSON_BYTES_MAX: usize = 256 * 1024;
 /// A sample is also due when the state has grown by a quarter.
 const SAMPLE_EVERY: usize = 64;
-/// Writing is a smaller part of a copy's whole cost for words than for JSON.
+/// Writing is a smaller part of a copy's whole cost for words than for JSON. That does not hold for a script, where most
+/// of the time goes into reading the engine.
 const WORDS_COST_FACTOR: u32 = 2;
 
 #[derive(Default)]
@@ -38,6 +39,7 @@ struct Words {
 
 #[derive(Default)]
 struct Sample {
+    format: CopyFormat,
     json_bytes: usize,
     record_bytes: usize,
     copies_since: usize,
@@ -66,7 +68,8 @@ impl CopyWriter {
         if let Some((words, record)) = self.words.as_mut().zip(record.as_mut())
             && let Some(json_bytes) = words.sample.estimate(record.len())
         {
-            self.note(json_bytes, began.elapsed() * WORDS_COST_FACTOR);
+            let factor = if words.sample.format == CopyFormat::Words { WORDS_COST_FACTOR } else { 1 };
+            self.note(json_bytes, began.elapsed() * factor);
             return Ok(std::mem::take(record));
         }
         let json = self.json(write_json)?;
@@ -82,6 +85,11 @@ impl CopyWriter {
                 Ok(json)
             }
         }
+    }
+
+    /// The format that the room's words need. Only its first sample shows that, which an older standby gets as JSON.
+    pub(super) fn words_format(&self) -> CopyFormat {
+        self.words.as_ref().map_or(CopyFormat::Words, |words| words.sample.format)
     }
 
     /// The size of the last copy as JSON.
@@ -114,7 +122,8 @@ impl Words {
         if json_bytes_min(&record) > json_bytes.max(JSON_BYTES_MIN) {
             return Err(JsonFallback::LargerCopy);
         }
-        self.sample = Sample { json_bytes, record_bytes: record.len(), copies_since: 0 };
+        self.sample =
+            Sample { format: CopyFormat::of(&record), json_bytes, record_bytes: record.len(), copies_since: 0 };
         Ok(record)
     }
 }
@@ -177,7 +186,7 @@ mod tests {
     fn state_that_is_larger_or_refused_in_words_goes_as_json() {
         assert_falls_back_for_good(&vec![1_u8; 5000]);
         assert_falls_back_for_good(&(places(500), f32::NAN));
-        assert_falls_back_for_good(&"a script's state".repeat(200));
+        assert_falls_back_for_good(&"one long message".repeat(200));
         assert_falls_back_for_good(&vec!["x".repeat(1000); JSON_BYTES_MAX / 1000 + 1]);
     }
 

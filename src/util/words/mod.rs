@@ -6,19 +6,25 @@
 //! head     a tag (6 bits), the number of the field's name (10 bits), a payload (16 bits)
 //! ```
 //! A value is a head and the words that its tag calls for. All are little-endian. Servers of different releases exchange
-//! records, so a change of the layout needs a new version in `partners::attribute`.
+//! records, so a change of the layout needs a new [`CopyFormat`], and a new version in `partners::attribute`.
 
+mod format;
 mod names;
+#[allow(dead_code, reason = "only for scripts, which some builds lack")]
+pub(crate) mod quoting;
 mod replay;
 #[cfg(test)]
 mod tests;
 mod writer;
 
+pub(crate) use format::CopyFormat;
 pub(crate) use replay::to_json;
 pub(crate) use writer::Writer;
 
 /// No JSON text starts like this.
 const MARK: [u8; 4] = *b"\0wds";
+/// Replaces `MARK` in a record that has a `QUOTED`.
+const QUOTING_MARK: [u8; 4] = *b"\0wdq";
 /// `serde_json` reads nothing deeper.
 const DEPTH_MAX: usize = 128;
 const NAME_SHIFT: u32 = 6;
@@ -45,18 +51,20 @@ mod tag {
     pub(super) const F64: u32 = 11;
     /// Values follow until an `END`.
     pub(super) const LIST: u32 = 12;
-    /// The same, keys and values in turn.
+    /// The same, keys and values in turn. Within `QUOTED`, a value has no key if its head has a name's number plus one.
     pub(super) const MAP: u32 = 13;
     /// The same, with a name in each head.
     pub(super) const STRUCT: u32 = 14;
     /// One `TEXT` that is JSON already, and an `END`.
     pub(super) const RAW: u32 = 15;
     pub(super) const END: u32 = 16;
+    /// One value follows, whose JSON is written as a string.
+    pub(super) const QUOTED: u32 = 17;
 }
 
 /// Tells a record from JSON.
 pub(crate) fn is_record(bytes: &[u8]) -> bool {
-    bytes.starts_with(&MARK)
+    CopyFormat::of(bytes) != CopyFormat::Json
 }
 
 /// The size of the smallest JSON that this record may replace.

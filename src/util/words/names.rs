@@ -3,6 +3,8 @@
 const SLOTS: usize = 1024;
 /// Leaves enough slots free for a search to end soon.
 pub(super) const NAMES_MAX: usize = SLOTS / 4 * 3;
+/// The rest is for the structs around a quoted value, whose names cannot be written as text.
+const SPARE_NAMES_MAX: usize = NAMES_MAX / 2;
 const FREE: u16 = u16::MAX;
 
 #[derive(Debug)]
@@ -22,6 +24,17 @@ impl Names {
     /// Returns `None` if there are too many names.
     #[inline]
     pub(super) fn number(&mut self, name: &'static str) -> Option<u16> {
+        self.find_or_add(name, NAMES_MAX)
+    }
+
+    /// Like [`number`](Self::number), for a name that can do without one.
+    #[inline]
+    pub(super) fn number_if_spare(&mut self, name: &'static str) -> Option<u16> {
+        self.find_or_add(name, SPARE_NAMES_MAX)
+    }
+
+    #[inline]
+    fn find_or_add(&mut self, name: &'static str, names_max: usize) -> Option<u16> {
         let mut slot = name.as_ptr().addr() % SLOTS;
         while let Some(known) = self.all.get(usize::from(self.slots[slot])) {
             if std::ptr::eq(*known, name) {
@@ -29,12 +42,12 @@ impl Names {
             }
             slot = (slot + 1) % SLOTS;
         }
-        self.add(name, slot)
+        self.add(name, slot, names_max)
     }
 
     #[cold]
-    fn add(&mut self, name: &'static str, slot: usize) -> Option<u16> {
-        self.slots[slot] = u16::try_from(self.all.len()).ok().filter(|_| self.all.len() < NAMES_MAX)?;
+    fn add(&mut self, name: &'static str, slot: usize, names_max: usize) -> Option<u16> {
+        self.slots[slot] = u16::try_from(self.all.len()).ok().filter(|_| self.all.len() < names_max)?;
         self.all.push(name);
         Some(self.slots[slot])
     }

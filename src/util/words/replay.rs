@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{DEPTH_MAX, MARK, NAME_SHIFT, PAYLOAD_SHIFT, names::NAMES_MAX, tag};
+use super::{DEPTH_MAX, MARK, NAME_SHIFT, PAYLOAD_SHIFT, QUOTING_MARK, names::NAMES_MAX, tag};
 use crate::util::json_text::write_short_json;
 
 /// Returns `None` if the record is malformed, or its JSON would exceed `bytes_max`.
@@ -16,7 +16,7 @@ pub(crate) fn to_json(record: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
         let name = replay.text(head)?;
         replay.names.push(serde_json::to_vec(name).ok()?.into());
     }
-    replay.rest = value.strip_prefix(&MARK)?;
+    replay.rest = value.strip_prefix(&MARK).or_else(|| value.strip_prefix(&QUOTING_MARK))?;
     let head = replay.head()?;
     replay.value(head, 0)?;
     replay.rest.is_empty().then_some(replay.json)
@@ -51,6 +51,7 @@ impl<'a> Replay<'a> {
             tag::F64 => self.take().and_then(|bytes| self.write(&f64::from_le_bytes(bytes))),
             tag::LIST..=tag::STRUCT if depth < DEPTH_MAX => self.children(head.tag, depth + 1),
             tag::RAW => self.raw(),
+            tag::QUOTED if depth < DEPTH_MAX => self.quoted(depth + 1),
             _ => None,
         }?;
         (self.json.len() <= self.bytes_max).then_some(())
@@ -63,6 +64,9 @@ impl<'a> Replay<'a> {
         while head.tag != tag::END {
             if parent == tag::STRUCT {
                 self.name(head.name)?;
+                self.json.push(b':');
+            } else if parent == tag::MAP && head.name > 0 {
+                self.name(head.name - 1)?;
                 self.json.push(b':');
             } else if parent == tag::MAP {
                 self.key(head, depth)?;
@@ -103,6 +107,14 @@ impl<'a> Replay<'a> {
             }
             _ => self.take().and_then(|bytes| self.write(&u128::from_le_bytes(bytes))),
         }
+    }
+
+    fn quoted(&mut self, depth: usize) -> Option<()> {
+        let start = self.json.len();
+        let head = self.head()?;
+        self.value(head, depth)?;
+        let json = self.json.split_off(start);
+        self.write(&str::from_utf8(&json).ok()?)
     }
 
     fn raw(&mut self) -> Option<()> {

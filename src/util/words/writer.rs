@@ -4,10 +4,12 @@ use std::fmt::Display;
 
 use serde::{Serialize, Serializer, ser};
 
-use super::{DEPTH_MAX, MARK, NAME_SHIFT, PAYLOAD_SHIFT, names::Names, tag};
+use super::{DEPTH_MAX, MARK, NAME_SHIFT, PAYLOAD_SHIFT, QUOTING_MARK, names::Names, tag};
 
 /// A byte that is inserted into a text changes all of its later words.
 pub(super) const TEXT_BYTES_MAX: usize = 1024;
+/// The unit struct that stands for the quoted value.
+pub(super) const QUOTED: Name = "$roomraft::quoted";
 
 type Name = &'static str;
 type Written<T = ()> = Result<T, Refused>;
@@ -25,12 +27,14 @@ impl ser::Error for Refused {
 /// Writes the versions of one value. Its names keep their numbers from one to the next.
 #[derive(Debug, Default)]
 pub struct Writer {
-    bytes: Vec<u8>,
+    pub(super) bytes: Vec<u8>,
     last_length: usize,
-    names: Names,
+    pub(super) names: Names,
     /// The name for the next head, shifted to its place.
-    field: u32,
+    pub(super) field: u32,
     depth: usize,
+    /// The words of a quoted value, until they have their place.
+    pub(super) quoted: Option<Vec<u8>>,
 }
 
 impl Writer {
@@ -62,7 +66,7 @@ impl Writer {
     }
 
     #[inline]
-    fn one_word(&mut self, tag: u32, payload: u16) {
+    pub(super) fn one_word(&mut self, tag: u32, payload: u16) {
         let head = self.take_head(tag, payload);
         self.bytes.extend_from_slice(&head.to_le_bytes());
     }
@@ -98,6 +102,14 @@ impl Writer {
         self.bytes.extend_from_slice(text.as_bytes());
         self.bytes.extend_from_slice(&[0; 3]);
         self.bytes.truncate(self.bytes.len() / 4 * 4);
+        Ok(())
+    }
+
+    fn place_quoted(&mut self) -> Written {
+        let words = self.quoted.take().ok_or(Refused)?;
+        self.bytes[..MARK.len()].copy_from_slice(&QUOTING_MARK);
+        self.one_word(tag::QUOTED, 0);
+        self.bytes.extend_from_slice(&words);
         Ok(())
     }
 
@@ -216,8 +228,8 @@ impl Serializer for &mut Writer {
         Ok(())
     }
 
-    fn serialize_unit_struct(self, _: Name) -> Written {
-        self.serialize_unit()
+    fn serialize_unit_struct(self, name: Name) -> Written {
+        if name == QUOTED { self.place_quoted() } else { self.serialize_unit() }
     }
 
     #[inline]
