@@ -12,6 +12,11 @@ pub(super) struct Views<'a, R> {
 }
 
 impl<R: Room> Views<'_, R> {
+    /// A script reaches nothing outside its engine but the clock. A Rust view can read data that it shares with others.
+    pub(super) fn change_only_in_hooks(&self) -> bool {
+        self.direct.is_some()
+    }
+
     /// Writes the private view of a `player`, or the shared one.
     pub(super) fn write(&self, player: Option<&PlayerId>, tape: &mut Tape) -> Result<(), Unwritable> {
         match (self.direct, player) {

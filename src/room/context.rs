@@ -71,6 +71,8 @@ pub struct RoomContext {
     pub(super) state_sent_to: Option<PlayerId>,
     /// Whether the last attempt to show the state has failed at the view that all players share.
     pub(crate) has_failed_shared_view: bool,
+    /// How many hooks the room's task has begun, including those that the room does not define.
+    pub(crate) hooks_begun: u64,
     pub(crate) blame: Blame,
     pub(crate) writes: HookWrites,
 }
@@ -95,6 +97,7 @@ impl RoomContext {
             acting_player: None,
             state_sent_to: None,
             has_failed_shared_view: false,
+            hooks_begun: 0,
             blame: Blame::default(),
             writes: HookWrites::default(),
         }

@@ -74,6 +74,7 @@ impl RoomActor {
             return None;
         }
         self.gate.close();
+        self.context.hooks_begun += 1;
         if let Some(refused) = self.screen(&hook) {
             return Some(refused);
         }
