@@ -30,6 +30,8 @@ mod trial;
 mod type_metrics;
 mod url_watch;
 mod walk;
+#[cfg(test)]
+mod walk_tests;
 mod warnings;
 mod web;
 mod well_formed;

@@ -4,6 +4,7 @@
 mod bugs;
 mod dev;
 mod fixture;
+mod generated;
 mod hooks;
 mod loading;
 mod loops;
@@ -11,6 +12,7 @@ mod memory;
 mod packages;
 mod releases;
 mod sequences;
+mod unchanged_views;
 mod views;
 mod warnings;
 mod web;

@@ -5,6 +5,7 @@ use std::{path::Path, process::Command};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use proptest::{prelude::*, strategy::ValueTree, test_runner::TestRunner};
 use roomraft::state::Tape;
+use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 use test_support::{process::Node, releases::Release};
@@ -34,6 +35,32 @@ fn bullets(turn: i32) -> Value {
     (turn..turn + 20).filter(|id| (id + turn / 3) % 7 != 0).map(bullet).collect()
 }
 
+/// Gives some keys of each object as names, as a script does with the words of its source.
+struct WithNames<'a>(&'a Value);
+
+struct Key<'a>(&'a str);
+
+impl Serialize for WithNames<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Value::Array(items) => serializer.collect_seq(items.iter().map(WithNames)),
+            Value::Object(pairs) => {
+                serializer.collect_map(pairs.iter().map(|(key, value)| (Key(key), WithNames(value))))
+            }
+            scalar => scalar.serialize(serializer),
+        }
+    }
+}
+
+impl Serialize for Key<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match ["a", "b", "1", "07", "id", "name", "__proto__"].into_iter().find(|name| *name == self.0) {
+            Some(name) => serializer.serialize_unit_variant("Key", 0, name),
+            None => serializer.serialize_str(self.0),
+        }
+    }
+}
+
 /// Writes a file of compact messages, without and with list shifts, each paired with the expected state.
 pub(crate) fn corpus() -> NamedTempFile {
     let mut runner = TestRunner::deterministic();
@@ -45,7 +72,7 @@ pub(crate) fn corpus() -> NamedTempFile {
             state = json!({ "board": { "size": 8 }, "players": [{ "x": turn }, { "x": -turn }], "rest": state });
             state["bullets"] = bullets(turn);
         }
-        next.write(&state).expect("it is JSON");
+        next.write(&WithNames(&state)).expect("it is JSON");
         let [message, shifted] = [Tape::compact_changes, Tape::compact_changes_with_shifts]
             .map(|patch| if turn % 50 == 0 { Some(next.to_compact(false)) } else { patch(&next, &last, false) })
             .map(|message| message.map(|bytes| STANDARD.encode(bytes)));

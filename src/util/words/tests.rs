@@ -4,7 +4,7 @@ use proptest::{collection::vec, num, prelude::*};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json, value::RawValue};
 
-use super::{DEPTH_MAX, MARK, Writer, names::NAMES_MAX, tag, to_json, writer::TEXT_BYTES_MAX};
+use super::{DEPTH_MAX, MARK, QUOTING_MARK, Writer, names::NAMES_MAX, tag, to_json, writer::TEXT_BYTES_MAX};
 use crate::util::json_text::write_short_json;
 
 /// Each type of serde's data model.
@@ -166,6 +166,16 @@ fn values_are_recorded_up_to_the_limits() {
         let names: Vec<_> = (0..NAMES_MAX + more).map(|length| Named(&letters[..length])).collect();
         assert_eq!(replayed(&names), fits.then(|| json!([names]).to_string()));
     }
+}
+
+#[test]
+fn quotes_within_quotes_stop_at_the_limits() {
+    let json_bytes = |depth: usize| {
+        let value = [tag::QUOTED.to_le_bytes().repeat(depth), tag::NULL.to_le_bytes().into()].concat();
+        let names_at = u32::try_from(4 + value.len()).unwrap().to_le_bytes();
+        to_json(&[&QUOTING_MARK[..], &value, &names_at].concat(), 4096).map(|json| json.len())
+    };
+    assert_eq!([1, 2, DEPTH_MAX, 1_000_000].map(json_bytes), [Some(6), Some(10), None, None]);
 }
 
 #[test]
