@@ -8,7 +8,9 @@ use serde_json::Value;
 use super::{Room, room::AdmitAll};
 use crate::{
     model::{Login, PlayerId},
-    room::{AdmissionCheck, Applicant, RoomConfig, RoomError, SaveConfig},
+    room::{AdmissionCheck, Applicant, RoomConfig, RoomContext, RoomError, SaveConfig},
+    state::{Tape, Unwritable},
+    util::words,
 };
 
 /// Replaces the items of `R` that have no `self`.
@@ -32,6 +34,11 @@ pub(crate) trait Definition<R: Room>: Debug + Send + Sync {
     /// Called before `on_create` and `on_restore`.
     fn attach(&self, _: &mut R) {}
 
+    /// `None` if serde writes the room.
+    fn direct_writer(&self) -> Option<&dyn DirectWriter<R>> {
+        None
+    }
+
     /// Whether a room that was just read has top-level fields that this release does not know, and keeps them itself.
     fn keeps_unknown_fields(&self, _: &R) -> bool {
         false
@@ -43,6 +50,15 @@ pub(crate) trait Definition<R: Room>: Debug + Send + Sync {
 #[cfg_attr(not(feature = "scripts"), expect(dead_code, reason = "without the engine, no script has one"))]
 pub(crate) trait Admit: Debug + Send + Sync {
     fn check(self: std::sync::Arc<Self>, applicant: Applicant) -> Option<AdmissionCheck>;
+}
+
+/// Writes a script's room, whose state is no Rust value, without serde.
+pub(crate) trait DirectWriter<R> {
+    /// Replaces `view_for` of a `player`, or `view`.
+    fn write_view(&self, room: &R, player: Option<&PlayerId>, tape: &mut Tape) -> Result<(), Unwritable>;
+
+    /// Adds words that give the same JSON as the room's saved state. Returns `None` if words cannot hold it.
+    fn write_words(&self, room: &R, versions: Versions, ctx: &RoomContext, words: &mut words::Writer) -> Option<()>;
 }
 
 /// The constants of a `Room` that its hooks depend on.

@@ -58,13 +58,14 @@ mod input;
 mod key_order;
 mod other_release;
 mod room;
-mod saved;
+pub(crate) mod saved;
 #[cfg(feature = "gateway")]
 mod saved_check;
 mod sight;
 mod stepping;
 mod testing;
 mod unknown_fields;
+mod views;
 
 pub use exact::Exact;
 pub use history::History;

@@ -19,7 +19,7 @@ use super::{
     rules::Rules,
 };
 use crate::{
-    game::definition::{Admit, Definition, Settings},
+    game::definition::{Admit, Definition, DirectWriter, Settings},
     model::{Login, PlayerId},
     room::{AdmissionCheck, Applicant, RoomError},
 };
@@ -69,6 +69,10 @@ impl Definition<ScriptRoom> for ScriptType {
 
     fn attach(&self, room: &mut ScriptRoom) {
         room.rules = Some(Arc::clone(&self.rules));
+    }
+
+    fn direct_writer(&self) -> Option<&dyn DirectWriter<ScriptRoom>> {
+        Some(&*self.rules)
     }
 
     fn keeps_unknown_fields(&self, room: &ScriptRoom) -> bool {

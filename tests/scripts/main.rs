@@ -4,6 +4,7 @@
 mod bugs;
 mod dev;
 mod fixture;
+mod generated;
 mod guests;
 mod hooks;
 mod loading;
@@ -15,6 +16,7 @@ mod ranked;
 mod releases;
 mod requests;
 mod sequences;
+mod unchanged_views;
 mod views;
 mod warnings;
 mod web;
