@@ -200,6 +200,7 @@ struct Failure {
     path: Vec<String>,
 }
 
+#[expect(clippy::unnecessary_box_returns, reason = "see `Walked`")]
 impl Failure {
     #[cold]
     fn new(fault: Fault) -> Box<Self> {
