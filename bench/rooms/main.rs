@@ -12,6 +12,8 @@
 //! | `views` | 60 | 100 | each player sees only what is near |
 //! | `relayed` | 60 | 100 | five of eight players are relayed by another node; Colyseus runs as in `small` |
 //! | `script` | 60 | 100 | the binary runs `world.js`, and the peer is `small` in Rust |
+//! | `still` | 60 | 100 | `world.js` ticks, but nothing moves and nobody steers |
+//! | `board` | 3 | 5,000 | `board.js` has no ticks, and each input changes one score |
 //!
 //! The part `sync` instead compares the two built-in rooms: see `built_in`. The part `quiet` measures the memory of
 //! rooms with a script.
@@ -37,6 +39,7 @@ use std::{env, process::ExitCode};
 
 const SEATS: usize = 8;
 const WORLD_SCRIPT: [&str; 2] = ["--room", concat!("world=", env!("CARGO_MANIFEST_DIR"), "/bench/rooms/world.js")];
+const BOARD_SCRIPT: [&str; 2] = ["--room", concat!("world=", env!("CARGO_MANIFEST_DIR"), "/bench/rooms/board.js")];
 
 fn main() -> ExitCode {
     // The benchmark starts itself as each node.

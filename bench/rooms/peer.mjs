@@ -1,4 +1,4 @@
-// The world of game.rs on Colyseus: `node peer.mjs FOLDER PORT`, with the packages in the folder.
+// The world of game.rs and board.js on Colyseus: `node peer.mjs FOLDER PORT world|board`, with the packages in the folder.
 import { createRequire } from "node:module"
 import { pathToFileURL } from "node:url"
 
@@ -14,8 +14,8 @@ const STEP = 5
 const SIGHT_RANGE = 300
 const SIGHT_MARGIN = 20
 
-// The whole state of 1,000 things must fit.
-Encoder.BUFFER_SIZE = 64 * 1024
+// The whole state of 1,000 things or 5,000 scores must fit.
+Encoder.BUFFER_SIZE = (process.argv[4] === "board" ? 256 : 64) * 1024
 
 const Thing = schema({ id: t.uint32(), x: t.float32(), y: t.float32(), dx: t.float32(), dy: t.float32(), hp: t.uint16(), kind: t.uint8() })
 const State = schema({ players: t.map(Thing), things: t.map(Thing) })
@@ -37,12 +37,12 @@ class World extends Room {
   maxClients = 8
   lastId = 0
 
-  onCreate({ things, views }) {
+  onCreate({ things, views, still }) {
     this.views = views
     this.state = Object.assign(views ? new StateWithViews() : new State(), { players: new MapSchema(), things: new MapSchema() })
     while (this.lastId < things) this.state.things.set(String(++this.lastId), newThing(this.lastId))
     this.onMessage("steer", (client, { dx, dy }) => Object.assign(this.state.players.get(client.sessionId), { dx, dy }))
-    this.setSimulationInterval(() => this.tick(), 50)
+    this.setSimulationInterval(() => (still ? this.broadcastPatch() : this.tick()), 50)
     // Each tick sends its own patch: with two timers, one could hold two ticks. Set earlier, this starts a timer at 60 Hz.
     this.patchRate = null
   }
@@ -75,7 +75,19 @@ class World extends Room {
   }
 }
 
+const Entry = schema({ name: t.string(), score: t.uint32() })
+const Scores = schema({ moves: t.uint32(), scores: t.map(Entry) })
+
+class Board extends Room {
+  onCreate({ things }) {
+    const scores = new MapSchema()
+    this.state = Object.assign(new Scores(), { moves: 0, scores })
+    for (let id = 0; id < things; id++) scores.set(`u${id}`, Object.assign(new Entry(), { name: `Name ${id}`, score: (id * 37) % 1000 }))
+    this.onMessage("steer", () => scores.get(`u${(++this.state.moves * 7919) % things}`).score++)
+  }
+}
+
 const server = new Server({ transport: new WebSocketTransport(), greet: false })
-server.define("world", World)
+server.define("world", process.argv[4] === "board" ? Board : World)
 await server.listen(Number(process.argv[3]), "127.0.0.1")
 console.log(JSON.stringify("ready"))

@@ -70,7 +70,7 @@ async function fill(number) {
     const away = seat < seats - relayed ? 0 : 1 + (seat % 2)
     const room = await join(servers[(number + away) % servers.length], roomId)
     roomId = room.roomId
-    steer(room, seat)
+    if (!options.still) steer(room, seat)
   }
 }
 

@@ -13,22 +13,26 @@ use test_support::{
 };
 
 use crate::{
-    SEATS, WORLD_SCRIPT,
+    BOARD_SCRIPT, SEATS, WORLD_SCRIPT,
     script::{self, FOLDER},
     turn::{Comparison, Turn},
 };
 
 const TICK_RATE: f64 = 20.0;
+/// Of one player in `steering.mjs`.
+const INPUT_RATE: f64 = 2.0;
 const PACKAGES: [&str; 6] =
     ["@colyseus/core@0.18", "@colyseus/ws-transport@0.18", "@colyseus/schema@5", "@colyseus/sdk@0.18", "express", "ws"];
 
-const SMALL: Row = Row { name: "small", rooms: 60, things: 100, views: false, relayed: 0, is_script: false };
-const ROWS: [Row; 5] = [
+const SMALL: Row = Row { name: "small", rooms: 60, things: 100, views: false, relayed: 0, rules: Rules::Rust };
+const ROWS: [Row; 7] = [
     SMALL,
     Row { name: "large", rooms: 15, things: 1000, ..SMALL },
     Row { name: "views", views: true, ..SMALL },
     Row { name: "relayed", relayed: 5, ..SMALL },
-    Row { name: "script", is_script: true, ..SMALL },
+    Row { name: "script", rules: Rules::Script, ..SMALL },
+    Row { name: "still", rules: Rules::Still, ..SMALL },
+    Row { name: "board", rooms: 3, things: 5000, rules: Rules::Board, ..SMALL },
 ];
 
 struct Row {
@@ -38,8 +42,18 @@ struct Row {
     views: bool,
     /// How many players of each room connect to another node than the room's. Colyseus has only one.
     relayed: usize,
-    /// Whether the binary runs `world.js`. The peer is then the same world in Rust.
-    is_script: bool,
+    rules: Rules,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Rules {
+    Rust,
+    /// `world.js`, whose peer is the same world in Rust.
+    Script,
+    /// `world.js` without movement, whose peer is always Colyseus.
+    Still,
+    /// `board.js`, whose peer is always Colyseus.
+    Board,
 }
 
 pub fn measure(options: &Options) -> Vec<Figure> {
@@ -52,7 +66,11 @@ pub fn measure(options: &Options) -> Vec<Figure> {
         let row = Row { rooms: options.number("--rooms", row.rooms, row.rooms), ..row };
         let (mut ours, mut theirs) = (Vec::new(), Vec::new());
         let (own, peer) = (Some(own.as_path()), peer.as_deref().map(Path::new));
-        let (own, peer) = if row.is_script { (None, peer.or(own)) } else { (own, peer) };
+        let (own, peer) = match row.rules {
+            Rules::Rust => (own, peer),
+            Rules::Script => (None, peer.or(own)),
+            Rules::Still | Rules::Board => (None, None),
+        };
         for _ in 0..turns {
             ours.push(row.on_nodes(own, time));
             theirs.push(if peer.is_some() { row.on_nodes(peer, time) } else { row.on_colyseus(time) });
@@ -68,6 +86,7 @@ impl Row {
         let mut cluster = Cluster::new(3, &["--capacity", "1000"]);
         let with_world = |node: Node| match game {
             Some(game) => node.with_game(game),
+            None if self.rules == Rules::Board => node.with(&BOARD_SCRIPT),
             None => node.with(&WORLD_SCRIPT),
         };
         cluster.nodes = cluster.nodes.into_iter().map(with_world).collect();
@@ -80,21 +99,34 @@ impl Row {
 
     fn on_colyseus(&self, time: Duration) -> Turn {
         let port = free_address().port().to_string();
-        let server = script::start("peer.mjs", &[FOLDER, &port]);
+        let server =
+            script::start("peer.mjs", &[FOLDER, &port, if self.rules == Rules::Board { "board" } else { "world" }]);
         self.play("colyseus", &[json!({ "address": format!("127.0.0.1:{port}") })], &[server.id()], time)
     }
 
     fn play(&self, side: &str, servers: &[Value], process_ids: &[String], time: Duration) -> Turn {
         let Self { rooms, things, views, relayed, .. } = self;
-        let options = json!({ "things": things, "views": views });
+        let options = json!({ "things": things, "views": views, "still": self.rules == Rules::Still });
         let plan =
             json!({ "servers": servers, "rooms": rooms, "seats": SEATS, "relayed": relayed, "options": options });
         let players = script::start("steering.mjs", &[side, &plan.to_string(), FOLDER]);
         Turn::watch(process_ids, players, rooms * SEATS, time)
     }
 
-    fn figures(&self, ours: &[Turn], theirs: &[Turn]) -> [Figure; 4] {
+    fn figures(&self, ours: &[Turn], theirs: &[Turn]) -> Vec<Figure> {
         let both = Comparison { name: &format!("{}, {} rooms", self.name, self.rooms), ours, theirs };
+        let micros_at = |rate: f64| move |turn: &Turn| turn.cores * 1e6 / (rate * count(self.rooms));
+        match self.rules {
+            Rules::Rust | Rules::Script => self.figures_of_patches(&both).into(),
+            Rules::Still => vec![both.figure("CPU for a room's tick", "µs", micros_at(TICK_RATE))],
+            Rules::Board => vec![
+                both.figure("CPU for an input", "µs", micros_at(INPUT_RATE * count(SEATS))),
+                both.figure("states that a player gets", "a second", |turn| turn.states_per_second),
+            ],
+        }
+    }
+
+    fn figures_of_patches(&self, both: &Comparison) -> [Figure; 4] {
         // Only ticks that arrived count, or a server that falls behind would look cheap.
         let tick_seconds = |turn: &Turn| turn.cores / (turn.states_per_second * count(self.rooms));
         [

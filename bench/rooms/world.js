@@ -19,7 +19,8 @@ export default {
   // Rust sends an f32, and JavaScript has only doubles.
   settings: { tickRate: 20, decimals: 2 },
   state: () => ({ lastId: 0, players: {}, things: {} }),
-  onCreate({ state }, { things }) {
+  onCreate({ state }, { things, still }) {
+    if (still) state.isStill = true
     while (state.lastId < things) state.things[++state.lastId] = thing(state.lastId)
   },
   onJoin({ state }, player) {
@@ -29,6 +30,7 @@ export default {
     steer: ({ state }, player, { dx, dy }) => void Object.assign(state.players[player.id], { dx, dy }),
   },
   onTick({ state }) {
+    if (state.isStill) return
     advance(state.things)
     advance(state.players)
   },
