@@ -4,7 +4,7 @@
 //! Kind::Copies   the owner: Updates, Updates, …        the standby: a Receipt for each
 //! Kind::Fetch    the new owner: Wanted                 the standby: Offers, then the content of each in a frame
 //! ```
-//! The fetches with words have the frames of `Kind::Fetch`. The new owner closes its stream once it has the copies or no
+//! The other fetches have the frames of `Kind::Fetch`. The new owner closes its stream once it has the copies or no
 //! longer needs them. Only then does the standby delete them.
 
 use bytes::Bytes;

@@ -18,7 +18,7 @@ const JSON_BYTES_MIN: usize = 2048;
 const JSON_BYTES_MAX: usize = 256 * 1024;
 /// A sample is also due when the state has grown by a quarter.
 const SAMPLE_EVERY: usize = 64;
-/// Writing is a smaller part of a copy's whole cost for words than for JSON. That does not hold for a script, where most
+/// Writing is a smaller part of a copy's whole cost for words than for JSON. That is not so for a script, where most
 /// of the time goes into reading the engine.
 const WORDS_COST_FACTOR: u32 = 2;
 
