@@ -127,7 +127,7 @@ impl Dispatcher {
                     // This attempt was not handled, but another attempt may have been. Keep waiting, unless the backlog
                     // repeats the request.
                     Err(RequestError::NotHandled(refusal)) if !is_durable && progress.lock().attempts > 1 => {
-                        cause = refusal
+                        cause = refusal;
                     }
                     _ => return Some(answer),
                 }
