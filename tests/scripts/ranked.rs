@@ -18,6 +18,7 @@ use test_support::{
 use tokio::{
     io::{AsyncBufReadExt, BufReader, Lines},
     process::{Child, ChildStdout},
+    sync::{Mutex, MutexGuard},
     time::timeout,
 };
 
@@ -32,6 +33,9 @@ const LISTING: &str = "onRemoteRequest(room, type, data, duel) {
     if (type === 'result') (room.state.credits ??= []).push(duel)
     return answer
 }";
+
+/// One game takes most of two cores.
+static CORES: Mutex<()> = Mutex::const_new(());
 
 #[tokio::test]
 #[ignore = "needs node and npm"]
@@ -98,10 +102,12 @@ struct Game {
     output: Lines<BufReader<ChildStdout>>,
     /// The profiles of each duel whose result a bot has seen.
     seen: BTreeMap<String, [String; 2]>,
+    _cores: MutexGuard<'static, ()>,
 }
 
 impl Game {
     async fn start(arguments: &[&str]) -> Self {
+        let cores = CORES.lock().await;
         let rooms = ["--guests", "--room", "duel=duel.js;profile=profile.js;board=board.js"];
         let mut cluster = nodes(3, "", "", &[&rooms, arguments].concat());
         bundle(&cluster, "");
@@ -110,7 +116,7 @@ impl Game {
         command.arg(format!("{ROOT}/bench/ranked/bots.mjs")).args(["8", "5"]).args(cluster.gateways());
         let mut bots = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn().expect("node");
         let output = BufReader::new(bots.stdout.take().expect("a pipe")).lines();
-        Self { cluster, bots, output, seen: BTreeMap::new() }
+        Self { cluster, bots, output, seen: BTreeMap::new(), _cores: cores }
     }
 
     /// Returns the next duel that a bot reports; `None` once the bots have ended.
