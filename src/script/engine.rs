@@ -149,17 +149,18 @@ impl Engine {
     }
 
     fn load<'js>(&self, js: &Ctx<'js>) -> rquickjs::Result<()> {
-        self.install_globals(js)?;
+        let globals = import(js, GLOBALS)?;
+        self.install_globals(js, &globals)?;
         js.store_userdata(import(js, HOST)?).map_err(|_| rquickjs::Error::Unknown)?;
         let scope = Arc::clone(&self.scope);
         let call = move |js: Ctx<'js>, name: String, arguments: Rest<Value<'js>>| scope.call(&js, &name, &arguments);
         host(js, "load")?.call::<_, ()>((import(js, RULES)?, Function::new(js.clone(), call)?))?;
         // This fails for a script that has frozen `globalThis`, which must still run.
-        _ = url_watch::install(js, Arc::clone(&self.program), Arc::clone(&self.scope)).or_fault(js);
+        _ = url_watch::install(&globals, Arc::clone(&self.program), Arc::clone(&self.scope)).or_fault(js);
         Ok(())
     }
 
-    fn install_globals<'js>(&self, js: &Ctx<'js>) -> rquickjs::Result<()> {
+    fn install_globals<'js>(&self, js: &Ctx<'js>, globals: &Object<'js>) -> rquickjs::Result<()> {
         let program = Arc::clone(&self.program);
         let room = self.room.clone();
         let log = move |level: String, text: rquickjs::String<'js>| {
@@ -169,13 +170,13 @@ impl Engine {
         let check_time = move |js: Ctx<'js>| scope.check_limits(&js);
         let random = Function::new(js.clone(), rand::random::<f64>)?;
         let functions = (Function::new(js.clone(), log)?, random, Function::new(js.clone(), check_time)?);
-        let globals = import(js, GLOBALS)?;
         globals.get::<_, Function>("install")?.call::<_, ()>(functions)?;
 
         let scope = Arc::clone(&self.scope);
         let program = Arc::clone(&self.program);
-        let parts_of = move |js: Ctx<'js>, name: String| {
-            let is_visible = web::is_visible(&js, &name, &program.mentions[name.as_str()], &program.log.file)?;
+        let parts_of = move |js: Ctx<'js>, name: String, stack: rquickjs::String<'js>| {
+            let mentions = &program.mentions[name.as_str()];
+            let is_visible = web::is_visible(&js, &name, mentions, &walk::text(stack)?, &program.log.file)?;
             is_visible.then(|| web::parts(&js, &name, Arc::clone(&scope))).transpose()
         };
         let names = self.program.web_globals.lock().clone();

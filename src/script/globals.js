@@ -3,6 +3,9 @@
 const SHOWN_DEPTH_MAX = 6
 /** Keeps the cost of a line low, whatever is logged. */
 const SHOWN_VALUES_MAX = 500
+const STACK_FRAMES = 10
+/** @type {ErrorConstructor & { stackTraceLimit?: unknown, prepareStackTrace?: unknown }} A polyfill may replace the global. */
+const EngineError = Error
 const ALTERNATIVES = {
   setTimeout: "use room.setTimer and onTimer, which survive a crash",
   setInterval: "use onTick, or room.setTimer and onTimer",
@@ -45,7 +48,8 @@ export function install(log, random, checkTime) {
 
 /**
  * Defines globals that are built at their first use. A script can replace them like any other.
- * @param {string[]} names @param {(name: string) => [source: string, natives: unknown] | undefined} partsOf See web/mod.rs.
+ * @param {string[]} names
+ * @param {(name: string, stack: string) => [source: string, natives: unknown] | undefined} partsOf See web/mod.rs.
  */
 export function defineLazily(names, partsOf) {
   const evaluate = eval
@@ -54,12 +58,41 @@ export function defineLazily(names, partsOf) {
     /** @type {unknown} A script may keep the getter, or freeze `globalThis`. */
     let built
     const get = () => {
-      const parts = !built && partsOf(name)
+      const parts = !built && partsOf(name, currentStack())
       if (parts) set((built = evaluate(`"use strict"; ${parts[0]}`)(parts[1])))
       return built
     }
     Object.defineProperty(globalThis, name, { get, set, configurable: true })
   }
+}
+
+/**
+ * Reports each read of a missing global, until the script assigns it.
+ * @param {string} name @param {(stack: string) => void} read See url_watch.rs.
+ */
+export function watchMissing(name, read) {
+  Object.defineProperty(globalThis, name, {
+    get: () => read(currentStack()),
+    set: (value) => void Object.defineProperty(globalThis, name, { value, writable: true, enumerable: true }),
+    configurable: true,
+  })
+}
+
+/** Not in Rust, where rquickjs ignores an interrupt while it reads a stack, and fails if `Error.prototype` is frozen. */
+function currentStack() {
+  const { stackTraceLimit, prepareStackTrace } = EngineError
+  setStackOptions(STACK_FRAMES, undefined)
+  try {
+    return String(new EngineError().stack)
+  } finally {
+    setStackOptions(stackTraceLimit, prepareStackTrace)
+  }
+}
+
+/** @param {unknown} limit @param {unknown} prepare */
+function setStackOptions(limit, prepare) {
+  Reflect.set(EngineError, "stackTraceLimit", limit)
+  Reflect.set(EngineError, "prepareStackTrace", prepare)
 }
 
 /** @param {Log} log */

@@ -6,8 +6,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rquickjs::{Ctx, Exception};
-
 /// The starts of the names of encodings other than UTF-8.
 const ENCODINGS: &str = "latin1 latin2 ascii us-ascii utf-16 utf16 ucs-2 iso-8859 iso-2022 windows-125 cp125 shift_jis shift-jis \
                          sjis euc- gbk gb2312 gb18030 big5 koi8";
@@ -75,11 +73,10 @@ impl Mentions {
         !self.accesses.is_empty()
     }
 
-    /// Returns how the script in `file` has reached the running getter, and the stack.
-    pub(super) fn current_access(&self, js: &Ctx<'_>, file: &str) -> rquickjs::Result<(Access, String)> {
-        let stack = Exception::from_message(js.clone(), "")?.stack().unwrap_or_default();
+    /// Returns how the script in `file` has reached the getter that has this `stack`.
+    pub(super) fn access_in(&self, stack: &str, file: &str) -> Access {
         let place = stack.lines().find_map(|frame| Some(frame.rsplit_once(file)?.1));
-        Ok((place.and_then(|place| self.accesses.get(place)).copied().unwrap_or(Access::Test), stack))
+        place.and_then(|place| self.accesses.get(place)).copied().unwrap_or(Access::Test)
     }
 }
 

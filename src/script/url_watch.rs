@@ -4,37 +4,32 @@
 
 use std::sync::Arc;
 
-use rquickjs::{
-    Ctx, Exception, Result, Value,
-    object::{Accessor, Property},
-};
+use rquickjs::{Ctx, Exception, Function, Object, Result, Value};
 
 use super::{
     calls::HookScope,
     fault::OrFault,
     mentions::Access,
     program::{Program, URL},
+    walk,
 };
 
 /// Call this after the script's module has run, so that its polyfill is there.
-pub(super) fn install<'js>(js: &Ctx<'js>, program: Arc<Program>, scope: Arc<HookScope>) -> Result<()> {
+pub(super) fn install<'js>(globals_js: &Object<'js>, program: Arc<Program>, scope: Arc<HookScope>) -> Result<()> {
+    let js = globals_js.ctx();
     let mentions = &program.mentions[URL];
     if !mentions.is_read() || mentions.is_looked_up || js.globals().contains_key(URL)? {
         return Ok(());
     }
-    let get = move |js: Ctx<'js>| {
-        let (access, stack) = program.mentions[URL].current_access(&js, &program.log.file)?;
-        if access == Access::Test {
+    let read = move |js: Ctx<'js>, stack: rquickjs::String<'js>| {
+        let stack = walk::text(stack)?;
+        if program.mentions[URL].access_in(&stack, &program.log.file) == Access::Test {
             return Ok(());
         }
         *scope.failed_url_read.lock() = Some(stack);
         Err(Exception::throw_reference(&js, "URL is not defined"))
     };
-    let set = |js: Ctx<'js>, own: Value<'js>| {
-        js.globals().remove(URL)?;
-        js.globals().prop(URL, Property::from(own).writable().enumerable().configurable())
-    };
-    js.globals().prop(URL, Accessor::new(get, set).configurable())
+    globals_js.get::<_, Function>("watchMissing")?.call((URL, Function::new(js.clone(), read)?))
 }
 
 /// Returns the stack of a read of `URL` that has failed since the last call, unless the script has defined it by now.

@@ -64,6 +64,25 @@ async fn a_script_that_looks_url_up_finds_none() {
 }
 
 #[tokio::test]
+async fn url_stays_missing_whatever_a_script_does_to_errors() {
+    let cluster = in_memory(&format!("{READS_URL}{PROBE}"), "").await;
+    for change in [
+        "[Error, Error.prototype, Object.prototype].forEach(Object.freeze)",
+        "Error.stackTraceLimit = 0",
+        "Error.prepareStackTrace = (error, frames) => frames",
+        "globalThis.Error = class {}",
+    ] {
+        let ada = Guest::join(&cluster, "ada", new_room()).await;
+        let code = format!(
+            "{change}; const settings = () => [Error.stackTraceLimit, Error.prepareStackTrace].join()
+            const before = settings()
+            try {{ reads.alias() }} catch (error) {{ [error.name, reads.test()[0], settings() === before] }}"
+        );
+        assert_eq!(ada.run(&code).await, json!(["ReferenceError", "undefined", true]), "{change}");
+    }
+}
+
+#[tokio::test]
 async fn watching_for_url_changes_neither_stacks_nor_limits() {
     let watched = in_memory(&format!("{PROBE}{READS_URL}"), "").await;
     let unwatched = in_memory(PROBE, "").await;
