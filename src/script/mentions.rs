@@ -30,7 +30,7 @@ pub(super) struct Mentions {
     /// All but the tests, by the end of their frame in a stack: `:LINE:COLUMN)`.
     accesses: BTreeMap<String, Access>,
     pub(super) is_mentioned: bool,
-    /// Whether the script asks with `in` or `hasOwn`, which find a getter too.
+    /// Whether the script may ask with `in` or `hasOwn`, which find a getter too.
     pub(super) is_looked_up: bool,
     pub(super) own: Option<Own>,
 }
@@ -56,9 +56,11 @@ impl Mentions {
         };
         let lines: Vec<_> = [0].into_iter().chain(text.match_indices('\n').map(|(at, _)| at + 1)).collect();
         let roots = names_of_global_this(text);
+        let fills_in_globals = around("globalThis", text).any(|(before, after)| fills_in_computed_name(before, after));
         for (before, after) in around(name, text) {
-            mentions.is_looked_up |= is_lookup(after);
-            if is_assignment(before, after, &roots) {
+            let is_filled_in = fills_in_globals && is_key_or_string(before, after);
+            mentions.is_looked_up |= is_filled_in || is_lookup(after);
+            if is_filled_in || is_assignment(before, after, &roots) {
                 mentions.own = Some(Own::Polyfill);
             }
             if let Some((at, access)) = access(before, after) {
@@ -105,13 +107,35 @@ fn is_lookup(after: &str) -> bool {
 fn is_assignment(before: &str, after: &str, roots: &BTreeSet<&str>) -> bool {
     if let Some(owner) = before.trim_end_matches(QUOTES).strip_suffix(['.', '[']) {
         let operator = after.trim_start_matches(|letter: char| letter.is_whitespace() || "\"']?|".contains(letter));
-        return roots.contains(last_name(owner)) && operator.starts_with('=') && !operator.starts_with("==");
+        return roots.contains(last_name(owner)) && assigns(operator);
     }
-    let is_key = after.trim_start_matches(QUOTES).trim_start().starts_with([':', ',', '}']);
+    let is_property = after.trim_start_matches(QUOTES).trim_start().starts_with([':', ',', '}']);
     let mut calls = ["defineProperty(", "defineProperties(", "assign(", "Reflect.set("]
         .into_iter()
         .filter_map(|call| statement(before).rsplit_once(call)?.1.split_once(','));
-    is_key && calls.any(|(target, _)| roots.contains(target.trim()))
+    is_property && calls.any(|(target, _)| roots.contains(target.trim()))
+}
+
+/// Whether this mention of `globalThis` sets `globalThis[variable]` only if that is missing.
+fn fills_in_computed_name(before: &str, after: &str) -> bool {
+    let Some((variable, rest)) = after.strip_prefix('[').and_then(|inner| inner.split_once(']')) else { return false };
+    let operator = rest.trim_start();
+    let tests = [format!("{variable} in globalThis"), format!("globalThis[{variable}]")];
+    let follows_test = tests.iter().any(|test| statement(before).contains(test));
+    let is_conditional = operator.starts_with("??=") || operator.starts_with("||=");
+    variable.chars().all(is_in_name) && (is_conditional || (follows_test && assigns(operator)))
+}
+
+fn assigns(operator: &str) -> bool {
+    operator.starts_with('=') && !operator.starts_with("==")
+}
+
+fn is_key(before: &str, after: &str) -> bool {
+    before.trim_end().ends_with(['{', ',']) && after.trim_start().starts_with([':', ',', '}'])
+}
+
+fn is_key_or_string(before: &str, after: &str) -> bool {
+    is_key(before, after) || (before.ends_with(QUOTES) && after.starts_with(QUOTES))
 }
 
 /// Returns `globalThis`, and the variables that are set to it.
@@ -124,16 +148,13 @@ fn names_of_global_this(text: &str) -> BTreeSet<&str> {
 }
 
 fn needs_more_than_ours(name: &str, text: &str) -> bool {
-    let is_key = |(before, after): (&str, &str)| {
-        before.trim_end().ends_with(['{', ',']) && after.trim_start().starts_with([':', ',', '}'])
-    };
     let is_encoding = |label: &str| {
         ENCODINGS
             .split(' ')
             .any(|known| label.get(..known.len()).is_some_and(|start| start.eq_ignore_ascii_case(known)))
     };
     match name {
-        "crypto" => text.contains(".subtle") && around("subtle", text).any(is_key),
+        "crypto" => text.contains(".subtle") && around("subtle", text).any(|(before, after)| is_key(before, after)),
         "TextDecoder" => text.split(QUOTES).any(is_encoding),
         _ => false,
     }

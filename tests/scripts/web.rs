@@ -111,6 +111,9 @@ async fn a_polyfill_in_a_hook_is_the_one_that_it_gets() {
         "const root = globalThis; if (!root.crypto) root['crypto'] = { name: 'own' }; return crypto.name",
         "try { crypto.randomUUID() } catch { Object.assign(globalThis, { other: 1, crypto: 'own' }) } return crypto",
         "const g = globalThis; if (!g.crypto) Object.defineProperty(g, 'crypto', { value: 'own' }); return crypto",
+        "for (const [name, own] of Object.entries({ crypto: 'own' })) globalThis[name] ??= own; return crypto",
+        "const fill = (n, own) => n in globalThis||(globalThis[n]=own); fill('crypto', 'own'); return crypto",
+        "for (const name of ['URL']) if (!(name in globalThis)) globalThis[name] = Own; return new URL().name",
         "return (globalThis.crypto ?? { subtle: 'own' }).subtle",
         "if (!('TextEncoder' in globalThis)) globalThis.TextEncoder = Own; return new TextEncoder().name",
         "const Decoder = typeof TextDecoder !== 'undefined' ? TextDecoder : Own; return new Decoder('latin1').name",
@@ -141,6 +144,8 @@ async fn a_script_that_only_seems_to_have_a_fallback_can_use_ours() {
 async fn a_games_own_words_hide_no_global() {
     let script = "const poison = { subtle: 'A subtle, quiet poison', music: ['rock', 'Latin'] }
         const source = typeof globalThis === 'object' ? globalThis.crypto : null
+        for (const name of ['gold']) globalThis[name] = 0;
+        globalThis['store'] ??= {}
         export default { inputs: { test({ state }) {
             state.crypto ??= 5; Object.assign(state, { crypto: 6 })
             return [typeof source, typeof TextDecoder]
