@@ -1,7 +1,6 @@
 //! `--guests`: a secret that a device keeps gives its player a lasting id. Nothing is stored.
 
 use async_trait::async_trait;
-use axum::{extract::Query, http::Uri};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
@@ -25,9 +24,7 @@ pub(super) struct Guests {
 #[async_trait]
 impl Authenticator for Guests {
     async fn connect(&self, request: &AuthRequest) -> Result<Option<User>, AuthError> {
-        let target: Uri = request.target.parse().unwrap_or_default();
-        let Query(parameters) = Query::<Vec<(String, String)>>::try_from_uri(&target).unwrap_or_default();
-        let has_secret = parameters.iter().any(|(name, value)| name == "token" && value.starts_with(TOKEN_PREFIX));
+        let has_secret = request.url_tokens().any(|token| token.starts_with(TOKEN_PREFIX));
         if has_secret { Err(AuthError::guest_in_url()) } else { Ok(None) }
     }
 

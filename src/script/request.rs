@@ -1,7 +1,5 @@
 //! `room.request`, and the argument of `onAnswer`.
 
-use std::time::Duration;
-
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -10,9 +8,6 @@ use crate::room::{
     requests::durable::{Envelope, Response, TO_ROOMS, TO_WEBHOOK},
     services::Wait,
 };
-
-/// How long a room without `onAnswer` waits. A player's `leave()` then usually returns after the requests of `onLeave`.
-const BRIEF_WAIT: Duration = Duration::from_secs(2);
 
 /// Sends a script's request. `then` gets the argument of `onAnswer`, as JSON.
 pub(super) fn send<R: 'static>(
@@ -23,7 +18,7 @@ pub(super) fn send<R: 'static>(
     then: fn(&mut R, &mut RoomContext, &str),
 ) {
     let service = if envelope.to == "webhook" { TO_WEBHOOK } else { TO_ROOMS };
-    let wait = if wants_answer { Wait::Default } else { Wait::For(BRIEF_WAIT) };
+    let wait = if wants_answer { Wait::Default } else { Wait::BRIEF };
     let sent_type = request_type.to_owned();
     let sent = json!(envelope);
     ctx.request_or_report(service, request_type, envelope, wait, move |room, ctx, result| {

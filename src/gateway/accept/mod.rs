@@ -15,7 +15,7 @@ use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use axum::{
     Extension, Router,
-    extract::{Query, Request, State},
+    extract::{Request, State},
     http::{StatusCode, header},
     response::Response,
 };
@@ -169,8 +169,8 @@ async fn upgrade(
         token_refusal: None,
     };
     let upgrade = hyper::upgrade::on(&mut request);
-    let token = shared.authenticator.accepts_url_token().then(|| url_token(&request)).flatten();
     let request = auth_request(&request, sender.address);
+    let token = shared.authenticator.accepts_url_token().then(|| request.url_tokens().next()).flatten();
     let asked = timeout(shared.config.handshake_timeout, shared.authenticator.connect(&request)).await;
     let asked = asked.unwrap_or_else(|_| Err(AuthError::late()));
     let mut user = match asked.and_then(|user| user.map(User::checked).transpose()) {
@@ -216,11 +216,6 @@ async fn upgraded(upgrade: OnUpgrade, config: &GatewayConfig) -> Option<Box<Play
 fn refuse(status: StatusCode, text: &str) -> Response {
     count_refused();
     handshake::refusal(status, text)
-}
-
-fn url_token(request: &Request) -> Option<String> {
-    let Query(parameters) = Query::<Vec<(String, String)>>::try_from_uri(request.uri()).ok()?;
-    parameters.into_iter().find_map(|(name, value)| (name == "token").then_some(value))
 }
 
 fn auth_request(request: &Request, remote: SocketAddr) -> AuthRequest {

@@ -7,6 +7,7 @@ mod token_header;
 use std::{fmt, net::SocketAddr};
 
 use async_trait::async_trait;
+use axum::{extract::Query, http::Uri};
 use serde_json::Value;
 
 use crate::{model::PlayerId, protocol::is_reserved};
@@ -36,6 +37,13 @@ impl AuthRequest {
     /// Returns the value of a header. `name` must be in lower case.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
+    }
+
+    /// Returns the value of each parameter `token`.
+    pub(crate) fn url_tokens(&self) -> impl Iterator<Item = String> {
+        let target: Uri = self.target.parse().unwrap_or_default();
+        let Query(parameters) = Query::<Vec<(String, String)>>::try_from_uri(&target).unwrap_or_default();
+        parameters.into_iter().filter_map(|(name, value)| (name == "token").then_some(value))
     }
 }
 

@@ -44,11 +44,14 @@ pub(crate) enum Wait {
 }
 
 impl Wait {
+    /// As long as [`Self::NoAnswer`], for a caller that still takes the outcome.
+    pub(crate) const BRIEF: Self = Self::For(BRIEF_WAIT);
+
     pub(in crate::room) fn timeout(self) -> Option<Duration> {
         match self {
             Self::Default => None,
             Self::For(timeout) => Some(timeout),
-            Self::NoAnswer => Some(BRIEF_WAIT),
+            Self::NoAnswer => Self::BRIEF.timeout(),
         }
     }
 }
