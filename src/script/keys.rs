@@ -42,31 +42,45 @@ pub(super) struct Keys<'a, 'js> {
     names: &'a Names,
     used_names: Vec<&'static str>,
     /// The last key for each remainder of an atom's number. While its atom is held, no other key gets that number.
-    slots: Box<[Option<(Atom<'js>, Key)>; SLOTS]>,
+    slots: Box<[(Option<Atom<'js>>, Key); SLOTS]>,
+    /// The last key that has no slot.
+    uncached: Key,
 }
 
 impl<'a, 'js> Keys<'a, 'js> {
     pub(super) fn new(names: &'a Names) -> Self {
-        Self { names, used_names: Vec::new(), slots: Box::new([const { None }; SLOTS]) }
-    }
-
-    /// Returns the key that an object has at `position`.
-    #[inline]
-    pub(super) fn get(&mut self, atom: &Atom<'js>, position: usize) -> Result<Key> {
-        let number = AtomNumber::of(atom);
-        let slot = number as usize % SLOTS;
-        match &self.slots[slot] {
-            _ if number & INDEX_BIT != 0 => Ok(Key::Index(number ^ INDEX_BIT)),
-            _ if position >= FIELDS_MAX => read(atom, |_| None),
-            Some((known, key)) if known == atom => Ok(key.clone()),
-            _ => self.learn(atom, slot),
+        Self {
+            names,
+            used_names: Vec::new(),
+            slots: Box::new([const { (None, Key::Index(0)) }; SLOTS]),
+            uncached: Key::Index(0),
         }
     }
 
-    fn learn(&mut self, atom: &Atom<'js>, slot: usize) -> Result<Key> {
-        let key = read(atom, |text| self.name(text))?;
-        self.slots[slot] = Some((atom.clone(), key.clone()));
-        Ok(key)
+    /// Returns the key that an object has at `position`.
+    #[expect(clippy::inline_always, reason = "a call costs more than finding a cached key")]
+    #[inline(always)]
+    pub(super) fn get(&mut self, atom: &Atom<'js>, position: usize) -> Result<&Key> {
+        let number = AtomNumber::of(atom);
+        if number & INDEX_BIT != 0 || position >= FIELDS_MAX {
+            return self.read_uncached(atom, number);
+        }
+        let slot = number as usize % SLOTS;
+        if self.slots[slot].0.as_ref() != Some(atom) {
+            self.learn(atom, slot)?;
+        }
+        Ok(&self.slots[slot].1)
+    }
+
+    fn read_uncached(&mut self, atom: &Atom<'js>, number: u32) -> Result<&Key> {
+        self.uncached = if number & INDEX_BIT == 0 { read(atom, |_| None)? } else { Key::Index(number ^ INDEX_BIT) };
+        Ok(&self.uncached)
+    }
+
+    #[cold]
+    fn learn(&mut self, atom: &Atom<'js>, slot: usize) -> Result<()> {
+        self.slots[slot] = (Some(atom.clone()), read(atom, |text| self.name(text))?);
+        Ok(())
     }
 
     fn name(&mut self, text: &str) -> Option<&'static str> {

@@ -42,8 +42,7 @@ pub(super) fn write(
         sink,
         keys: Keys::new(names),
         object_prototype: Object::new(js.clone()).or_fault(js)?.get_prototype(),
-        values: 0,
-        text_bytes: 0,
+        size: Size::default(),
         seen: HashSet::new(),
     };
     walk.value(value, 0).map_err(|failure| failure.into_fault(name))
@@ -69,8 +68,7 @@ struct Walk<'a, 'js, S> {
     sink: &'a mut S,
     keys: Keys<'a, 'js>,
     object_prototype: Option<Object<'js>>,
-    values: usize,
-    text_bytes: usize,
+    size: Size,
     seen: HashSet<Value<'js>>,
 }
 
@@ -115,7 +113,7 @@ impl<'js, S: Sink> Walk<'_, 'js, S> {
         } else {
             let Some(string) = value.as_string() else { return not_plain(value) };
             let string = caught(self.js, string.clone().to_cstring())?;
-            self.count(string.len(), 0)?;
+            self.size.add(string.len(), 0)?;
             self.sink.text(&well_formed(string.as_bytes()));
         }
         Ok(())
@@ -152,7 +150,7 @@ impl<'js, S: Sink> Walk<'_, 'js, S> {
 
     fn list(&mut self, array: &Array<'js>, depth: usize) -> Walked {
         let length = array.len();
-        self.count(0, length)?;
+        self.size.add(0, length)?;
         let opened = self.sink.open(Container::List);
         for index in 0..length {
             let value = caught(self.js, array.get(index))?;
@@ -169,19 +167,27 @@ impl<'js, S: Sink> Walk<'_, 'js, S> {
             let atom = caught(self.js, atom)?;
             let key = caught(self.js, self.keys.get(&atom, position))?;
             let value: Value = caught(self.js, object.get(atom))?;
-            self.count(key.bytes(), 1)?;
+            self.size.add(key.bytes(), 1)?;
             if !value.is_undefined() {
                 children += 1;
-                self.sink.key(&key);
-                self.value(&value, depth).map_err(|failure| failure.within(format!(".{key:.64}")))?;
+                self.sink.key(key);
+                self.value(&value, depth).map_err(|failure| failure.within_object(object, position))?;
             }
         }
         self.sink.close(opened, children);
         Ok(())
     }
+}
 
+#[derive(Default)]
+struct Size {
+    values: usize,
+    text_bytes: usize,
+}
+
+impl Size {
     #[inline]
-    fn count(&mut self, text_bytes: usize, values: usize) -> Walked {
+    fn add(&mut self, text_bytes: usize, values: usize) -> Walked {
         self.text_bytes += text_bytes;
         self.values += values;
         if self.values > VALUES_MAX {
@@ -211,6 +217,13 @@ impl Failure {
     fn within(mut self: Box<Self>, step: String) -> Box<Self> {
         self.path.push(step);
         self
+    }
+
+    /// Reads the key again, so that a walk need not keep it.
+    #[cold]
+    fn within_object(self: Box<Self>, object: &Object<'_>, position: usize) -> Box<Self> {
+        let key = object.keys().nth(position).and_then(|key| key.and_then(text).or_fault(object.ctx()).ok());
+        self.within(format!(".{:.64}", key.unwrap_or_default()))
     }
 
     fn into_fault(self, name: &str) -> Fault {

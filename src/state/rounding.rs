@@ -66,9 +66,11 @@ impl Rounding {
             DOUBLE => number.as_double(),
             _ => return None,
         };
-        let scaled = (exact * self.per_one).round();
+        let scaled = exact * self.per_one;
+        // The cast then rounds as `f64::round` does, which is a slow call on x86-64.
+        let scaled = scaled + 0.5_f64.next_down().copysign(scaled);
         // From 1e15 upwards, an `f64` has no significant fraction to round.
-        #[expect(clippy::cast_possible_truncation, reason = "the value is an integer below 1e15")]
+        #[expect(clippy::cast_possible_truncation, reason = "the value is below 1e15")]
         (scaled.abs() < 1e15).then(|| Number::whole(self.kind, scaled as i64))
     }
 
@@ -160,6 +162,17 @@ mod tests {
         };
         assert_eq!(numbers(&built), numbers(&plain));
         assert_eq!(numbers(&built)[0], Number::whole(tape::TENTHS, 12));
+    }
+
+    #[test]
+    fn numbers_beside_a_half_round_as_in_the_standard_library() {
+        let whole = Rounding { per_one: 1.0, ..TENTHS };
+        let halves = (0..53).map(|power| 2_f64.powi(power) - 0.5).chain([2.5, 1e15 - 0.5, f64::NAN, f64::INFINITY]);
+        for number in halves.flat_map(|half| [half.next_down(), half, half.next_up(), -half, -half.next_down()]) {
+            let rounded = whole.apply(Number::double(number)).map(|rounded| rounded.unfolded().to_string());
+            let expected = (number.round().abs() < 1e15).then(|| (number.round() + 0.0).to_string());
+            assert_eq!(rounded, expected, "{number}");
+        }
     }
 
     #[test]
