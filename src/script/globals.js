@@ -73,7 +73,7 @@ export function defineLazily(names, partsOf) {
 export function watchMissing(name, read) {
   Object.defineProperty(globalThis, name, {
     get: () => read(currentStack()),
-    set(value) { Object.defineProperty(globalThis, name, { value, writable: true, enumerable: true }) },
+    set(value) { Reflect.defineProperty(this, name, { value, writable: true, enumerable: true, configurable: true }) },
     configurable: true,
   })
 }

@@ -11,6 +11,8 @@ const ENCODINGS: &str = "latin1 latin2 ascii us-ascii utf-16 utf16 ucs-2 iso-885
                          sjis euc- gbk gb2312 gb18030 big5 koi8";
 /// How far before a name its statement is searched.
 const STATEMENT_BYTES_MAX: usize = 200;
+/// How far from a name the loop or function that installs it is searched. Other libraries of a bundle are further away.
+const NEARBY_BYTES_MAX: usize = 2000;
 const QUOTES: [char; 3] = ['"', '\'', '`'];
 
 /// What a place in a script does with a global.
@@ -42,6 +44,8 @@ pub(super) enum Own {
     Polyfill,
     /// It has something that does more than ours, and may choose that after a test.
     Fallback,
+    /// It has the name as a key or string, near code that sets `globalThis[variable]`.
+    Computed,
 }
 
 impl Mentions {
@@ -56,12 +60,12 @@ impl Mentions {
         };
         let lines: Vec<_> = [0].into_iter().chain(text.match_indices('\n').map(|(at, _)| at + 1)).collect();
         let roots = names_of_global_this(text);
-        let fills_in_globals = around("globalThis", text).any(|(before, after)| fills_in_computed_name(before, after));
         for (before, after) in around(name, text) {
-            let is_filled_in = fills_in_globals && is_key_or_string(before, after);
-            mentions.is_looked_up |= is_filled_in || is_lookup(after);
-            if is_filled_in || is_assignment(before, after, &roots) {
+            mentions.is_looked_up |= is_lookup(after);
+            if is_assignment(before, after, &roots) {
                 mentions.own = Some(Own::Polyfill);
+            } else if is_key_or_string(before, after) {
+                mentions.find_computed_polyfill(nearby(text, before.len()));
             }
             if let Some((at, access)) = access(before, after) {
                 let line = lines.partition_point(|start| *start <= at);
@@ -69,6 +73,16 @@ impl Mentions {
             }
         }
         mentions
+    }
+
+    fn find_computed_polyfill(&mut self, code: &str) {
+        let roots = names_of_global_this(code);
+        let places = || roots.iter().flat_map(|root| around(root, code));
+        if places().any(|(before, after)| sets_computed_key(before, after)) {
+            self.own.get_or_insert(Own::Computed);
+            self.is_looked_up |= places().any(|(before, _)| last_name(before) == "in")
+                || ["hasOwn", "Reflect.has"].iter().any(|call| code.contains(call));
+        }
     }
 
     pub(super) fn is_read(&self) -> bool {
@@ -106,36 +120,36 @@ fn is_lookup(after: &str) -> bool {
 
 fn is_assignment(before: &str, after: &str, roots: &BTreeSet<&str>) -> bool {
     if let Some(owner) = before.trim_end_matches(QUOTES).strip_suffix(['.', '[']) {
-        let operator = after.trim_start_matches(|letter: char| letter.is_whitespace() || "\"']?|".contains(letter));
-        return roots.contains(last_name(owner)) && assigns(operator);
+        return roots.contains(last_name(owner)) && is_assigned(after);
     }
-    let is_property = after.trim_start_matches(QUOTES).trim_start().starts_with([':', ',', '}']);
+    let is_key = after.trim_start_matches(QUOTES).trim_start().starts_with([':', ',', '}']);
     let mut calls = ["defineProperty(", "defineProperties(", "assign(", "Reflect.set("]
         .into_iter()
         .filter_map(|call| statement(before).rsplit_once(call)?.1.split_once(','));
-    is_property && calls.any(|(target, _)| roots.contains(target.trim()))
+    is_key && calls.any(|(target, _)| roots.contains(target.trim()))
 }
 
-/// Whether this mention of `globalThis` sets `globalThis[variable]` only if that is missing.
-fn fills_in_computed_name(before: &str, after: &str) -> bool {
-    let Some((variable, rest)) = after.strip_prefix('[').and_then(|inner| inner.split_once(']')) else { return false };
-    let operator = rest.trim_start();
-    let tests = [format!("{variable} in globalThis"), format!("globalThis[{variable}]")];
-    let follows_test = tests.iter().any(|test| statement(before).contains(test));
-    let is_conditional = operator.starts_with("??=") || operator.starts_with("||=");
-    variable.chars().all(is_in_name) && (is_conditional || (follows_test && assigns(operator)))
-}
-
-fn assigns(operator: &str) -> bool {
+fn is_assigned(after: &str) -> bool {
+    let operator = after.trim_start_matches(|letter: char| letter.is_whitespace() || "\"']?|".contains(letter));
     operator.starts_with('=') && !operator.starts_with("==")
 }
 
-fn is_key(before: &str, after: &str) -> bool {
-    before.trim_end().ends_with(['{', ',']) && after.trim_start().starts_with([':', ',', '}'])
+fn is_key_or_string(before: &str, after: &str) -> bool {
+    let is_key = before.trim_end().ends_with(['{', ',']) && after.starts_with(':');
+    is_key || (before.ends_with(QUOTES) && after.starts_with(QUOTES))
 }
 
-fn is_key_or_string(before: &str, after: &str) -> bool {
-    is_key(before, after) || (before.ends_with(QUOTES) && after.starts_with(QUOTES))
+/// Whether the object at this place gets a property whose name is in a variable.
+fn sets_computed_key(before: &str, after: &str) -> bool {
+    let key = after.strip_prefix(['[', ',']).map(str::trim_start).filter(|key| key.starts_with(is_in_name));
+    let Some(rest) = key.map(|key| key.trim_start_matches(is_in_name)) else { return false };
+    ["defineProperty(", "Reflect.set("].iter().any(|call| before.ends_with(call))
+        || (after.starts_with('[') && is_assigned(rest))
+}
+
+fn nearby(text: &str, at: usize) -> &str {
+    &text
+        [text.floor_char_boundary(at.saturating_sub(NEARBY_BYTES_MAX))..text.floor_char_boundary(at + NEARBY_BYTES_MAX)]
 }
 
 /// Returns `globalThis`, and the variables that are set to it.
@@ -148,13 +162,16 @@ fn names_of_global_this(text: &str) -> BTreeSet<&str> {
 }
 
 fn needs_more_than_ours(name: &str, text: &str) -> bool {
+    let is_key = |(before, after): (&str, &str)| {
+        before.trim_end().ends_with(['{', ',']) && after.trim_start().starts_with([':', ',', '}'])
+    };
     let is_encoding = |label: &str| {
         ENCODINGS
             .split(' ')
             .any(|known| label.get(..known.len()).is_some_and(|start| start.eq_ignore_ascii_case(known)))
     };
     match name {
-        "crypto" => text.contains(".subtle") && around("subtle", text).any(|(before, after)| is_key(before, after)),
+        "crypto" => text.contains(".subtle") && around("subtle", text).any(is_key),
         "TextDecoder" => text.split(QUOTES).any(is_encoding),
         _ => false,
     }

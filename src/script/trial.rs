@@ -38,10 +38,11 @@ pub(super) fn choose_web_globals(program: &Arc<Program>) {
     names.retain(|name| {
         let mentions = &program.mentions[name];
         let Some(own) = mentions.own else { return true };
-        let is_kept = own == Own::Fallback && !mentions.is_looked_up;
+        let is_kept = own != Own::Polyfill && !mentions.is_looked_up;
         let effect = if is_kept { "a test for it finds nothing" } else { "it does not get ours" };
         let sign = match own {
             Own::Polyfill => "assigns that global",
+            Own::Computed => "has that name near code that sets globalThis[name]",
             Own::Fallback if *name == "crypto" => "defines and reads a key `subtle`",
             Own::Fallback => "names an encoding other than UTF-8",
         };

@@ -113,7 +113,9 @@ async fn a_polyfill_in_a_hook_is_the_one_that_it_gets() {
         "const g = globalThis; if (!g.crypto) Object.defineProperty(g, 'crypto', { value: 'own' }); return crypto",
         "for (const [name, own] of Object.entries({ crypto: 'own' })) globalThis[name] ??= own; return crypto",
         "const fill = (n, own) => n in globalThis||(globalThis[n]=own); fill('crypto', 'own'); return crypto",
-        "for (const name of ['URL']) if (!(name in globalThis)) globalThis[name] = Own; return new URL().name",
+        "for (const n of ['URL']) if (!Object.hasOwn(globalThis, n)) globalThis[n] = Own; return new URL().name",
+        "const g = globalThis; for (const n of ['URL']) { if (n in g) continue; g[n] = Own } return new URL().name",
+        "const g = globalThis; for (const n of ['crypto']) g[n] || Reflect.set(g, n, 'own'); return crypto",
         "return (globalThis.crypto ?? { subtle: 'own' }).subtle",
         "if (!('TextEncoder' in globalThis)) globalThis.TextEncoder = Own; return new TextEncoder().name",
         "const Decoder = typeof TextDecoder !== 'undefined' ? TextDecoder : Own; return new Decoder('latin1').name",
@@ -128,12 +130,14 @@ async fn a_polyfill_in_a_hook_is_the_one_that_it_gets() {
 #[tokio::test]
 async fn a_script_that_only_seems_to_have_a_fallback_can_use_ours() {
     let script = "const shop = { subtle: 1, font: 'latin1' }; shop.subtle++
+        const key = Symbol.for('TextEncoder'); globalThis[key] ??= {}
         export default { inputs: {
             plain: () => crypto?.randomUUID().length, member: () => globalThis.crypto.randomUUID().length,
+            encode: () => new TextEncoder().encode('é'.repeat(18)).length,
             decode: () => new (class extends TextDecoder {})().decode(new Uint8Array(36)).length,
         } }";
     let cluster = in_memory(script, "").await;
-    for input in ["plain", "member", "decode"] {
+    for input in ["plain", "member", "encode", "decode"] {
         let ada = Guest::join(&cluster, "ada", new_room()).await;
         assert_eq!(ada.ask(input, Value::Null).await, Ok(json!(36)), "{input}");
     }
@@ -144,13 +148,25 @@ async fn a_script_that_only_seems_to_have_a_fallback_can_use_ours() {
 async fn a_games_own_words_hide_no_global() {
     let script = "const poison = { subtle: 'A subtle, quiet poison', music: ['rock', 'Latin'] }
         const source = typeof globalThis === 'object' ? globalThis.crypto : null
-        for (const name of ['gold']) globalThis[name] = 0;
         globalThis['store'] ??= {}
         export default { inputs: { test({ state }) {
             state.crypto ??= 5; Object.assign(state, { crypto: 6 })
             return [typeof source, typeof TextDecoder]
         } } }";
     let cluster = in_memory(script, "").await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    assert_eq!(ada.ask("test", Value::Null).await, Ok(json!(["object", "function"])));
+}
+
+#[tokio::test]
+async fn a_librarys_own_global_hides_none_of_ours() {
+    let script = format!(
+        "const key = Symbol.for('cache'); /** @type {{TextEncoder}} */ globalThis[key] ??= {{}}; {}
+        const topics = ['sport', 'crypto']
+        export default {{ inputs: {{ test: () => [typeof crypto, typeof TextEncoder] }} }}",
+        "'é';".repeat(500)
+    );
+    let cluster = in_memory(&script, "").await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
     assert_eq!(ada.ask("test", Value::Null).await, Ok(json!(["object", "function"])));
 }
