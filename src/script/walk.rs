@@ -13,7 +13,7 @@ use super::{
     limits::{DEPTH_MAX, TEXT_BYTES_MAX, VALUES_MAX},
     well_formed::well_formed,
 };
-use crate::util::sink::{Container, Sink};
+use crate::util::sink::{Container, Key, Sink};
 
 /// How many steps of a path an error names.
 const PATH_STEPS_MAX: usize = 12;
@@ -37,12 +37,9 @@ pub(super) fn write(
 ) -> Result<(), Fault> {
     let js = value.ctx();
     let mut walk = Walk {
-        js,
-        mode,
-        sink,
+        output: Output { js, mode, sink, values: 0, text_bytes: 0 },
         keys: Keys::new(names),
         object_prototype: Object::new(js.clone()).or_fault(js)?.get_prototype(),
-        size: Size::default(),
         seen: HashSet::new(),
     };
     walk.value(value, 0).map_err(|failure| failure.into_fault(name))
@@ -63,12 +60,9 @@ pub(super) fn text(string: rquickjs::String<'_>) -> rquickjs::Result<String> {
 type Walked<T = ()> = Result<T, Box<Failure>>;
 
 struct Walk<'a, 'js, S> {
-    js: &'a Ctx<'js>,
-    mode: Mode,
-    sink: &'a mut S,
+    output: Output<'a, 'js, S>,
     keys: Keys<'a, 'js>,
     object_prototype: Option<Object<'js>>,
-    size: Size,
     seen: HashSet<Value<'js>>,
 }
 
@@ -76,13 +70,85 @@ impl<'js, S: Sink> Walk<'_, 'js, S> {
     #[expect(clippy::inline_always, reason = "a call costs as much as a number")]
     #[inline(always)]
     fn value(&mut self, value: &Value<'js>, depth: usize) -> Walked {
+        if value.is_object() { self.container(value, depth) } else { self.output.scalar(value) }
+    }
+
+    fn container(&mut self, value: &Value<'js>, depth: usize) -> Walked {
+        let is_plain = |object: &&Object<'js>| {
+            !value.is_proxy() && object.get_prototype().is_none_or(|own| Some(own) == self.object_prototype)
+        };
+        if depth == DEPTH_MAX {
+            refuse("is more than 64 levels deep, or contains itself")
+        } else if self.output.mode == Mode::FindShared && !self.seen.insert(value.clone()) {
+            refuse("is an object that the state has twice, and will be two objects after a restore")
+        } else if value.is_array()
+            // Alone, this would ask the engine for each other class of an object.
+            && let Some(array) = value.as_array()
+        {
+            self.list(array, depth + 1)
+        } else if let Some(object) = value.as_object().filter(is_plain) {
+            self.object(object, depth + 1)
+        } else {
+            not_plain(value)
+        }
+    }
+
+    fn list(&mut self, array: &Array<'js>, depth: usize) -> Walked {
+        let length = array.len();
+        self.output.count(0, length)?;
+        let opened = self.output.sink.open(Container::List);
+        for index in 0..length {
+            let value = caught(self.output.js, array.get(index))?;
+            self.value(&value, depth).map_err(|failure| failure.within(format!("[{index}]")))?;
+        }
+        self.output.sink.close(opened, u32::try_from(length).unwrap_or(u32::MAX));
+        Ok(())
+    }
+
+    fn object(&mut self, object: &Object<'js>, depth: usize) -> Walked {
+        let opened = self.output.sink.open(Container::Object);
+        let mut children = 0;
+        for (position, atom) in object.keys::<Atom>().enumerate() {
+            let atom = caught(self.output.js, atom)?;
+            let key = caught(self.output.js, self.keys.get(&atom, position))?;
+            let value: Value = caught(self.output.js, object.get(atom))?;
+            self.output.count(key.bytes(), 1)?;
+            if value.is_undefined() {
+                continue;
+            }
+            children += 1;
+            self.output.sink.key(key);
+            if value.is_object() {
+                // Its own keys may replace this one in the cache.
+                let key = key.clone();
+                self.container(&value, depth).map_err(|failure| failure.under(&key))?;
+            } else {
+                self.output.scalar(&value).map_err(|failure| failure.under(key))?;
+            }
+        }
+        self.output.sink.close(opened, children);
+        Ok(())
+    }
+}
+
+/// The part of a walk that can be used while a key is borrowed.
+struct Output<'a, 'js, S> {
+    js: &'a Ctx<'js>,
+    mode: Mode,
+    sink: &'a mut S,
+    values: usize,
+    text_bytes: usize,
+}
+
+impl<'js, S: Sink> Output<'_, 'js, S> {
+    #[expect(clippy::inline_always, reason = "a call costs as much as a number")]
+    #[inline(always)]
+    fn scalar(&mut self, value: &Value<'js>) -> Walked {
         if let Some(number) = value.as_int() {
             self.sink.integer(number.into());
             Ok(())
         } else if let Some(number) = value.as_float() {
             self.float(number)
-        } else if value.is_object() {
-            self.container(value, depth)
         } else {
             self.other(value)
         }
@@ -113,7 +179,7 @@ impl<'js, S: Sink> Walk<'_, 'js, S> {
         } else {
             let Some(string) = value.as_string() else { return not_plain(value) };
             let string = caught(self.js, string.clone().to_cstring())?;
-            self.size.add(string.len(), 0)?;
+            self.count(string.len(), 0)?;
             self.sink.text(&well_formed(string.as_bytes()));
         }
         Ok(())
@@ -128,66 +194,8 @@ impl<'js, S: Sink> Walk<'_, 'js, S> {
         Ok(())
     }
 
-    fn container(&mut self, value: &Value<'js>, depth: usize) -> Walked {
-        let is_plain = |object: &&Object<'js>| {
-            !value.is_proxy() && object.get_prototype().is_none_or(|own| Some(own) == self.object_prototype)
-        };
-        if depth == DEPTH_MAX {
-            refuse("is more than 64 levels deep, or contains itself")
-        } else if self.mode == Mode::FindShared && !self.seen.insert(value.clone()) {
-            refuse("is an object that the state has twice, and will be two objects after a restore")
-        } else if value.is_array()
-            // Alone, this would ask the engine for each other class of an object.
-            && let Some(array) = value.as_array()
-        {
-            self.list(array, depth + 1)
-        } else if let Some(object) = value.as_object().filter(is_plain) {
-            self.object(object, depth + 1)
-        } else {
-            not_plain(value)
-        }
-    }
-
-    fn list(&mut self, array: &Array<'js>, depth: usize) -> Walked {
-        let length = array.len();
-        self.size.add(0, length)?;
-        let opened = self.sink.open(Container::List);
-        for index in 0..length {
-            let value = caught(self.js, array.get(index))?;
-            self.value(&value, depth).map_err(|failure| failure.within(format!("[{index}]")))?;
-        }
-        self.sink.close(opened, u32::try_from(length).unwrap_or(u32::MAX));
-        Ok(())
-    }
-
-    fn object(&mut self, object: &Object<'js>, depth: usize) -> Walked {
-        let opened = self.sink.open(Container::Object);
-        let mut children = 0;
-        for (position, atom) in object.keys::<Atom>().enumerate() {
-            let atom = caught(self.js, atom)?;
-            let key = caught(self.js, self.keys.get(&atom, position))?;
-            let value: Value = caught(self.js, object.get(atom))?;
-            self.size.add(key.bytes(), 1)?;
-            if !value.is_undefined() {
-                children += 1;
-                self.sink.key(key);
-                self.value(&value, depth).map_err(|failure| failure.within_object(object, position))?;
-            }
-        }
-        self.sink.close(opened, children);
-        Ok(())
-    }
-}
-
-#[derive(Default)]
-struct Size {
-    values: usize,
-    text_bytes: usize,
-}
-
-impl Size {
     #[inline]
-    fn add(&mut self, text_bytes: usize, values: usize) -> Walked {
+    fn count(&mut self, text_bytes: usize, values: usize) -> Walked {
         self.text_bytes += text_bytes;
         self.values += values;
         if self.values > VALUES_MAX {
@@ -219,11 +227,9 @@ impl Failure {
         self
     }
 
-    /// Reads the key again, so that a walk need not keep it.
     #[cold]
-    fn within_object(self: Box<Self>, object: &Object<'_>, position: usize) -> Box<Self> {
-        let key = object.keys().nth(position).and_then(|key| key.and_then(text).or_fault(object.ctx()).ok());
-        self.within(format!(".{:.64}", key.unwrap_or_default()))
+    fn under(self: Box<Self>, key: &Key) -> Box<Self> {
+        self.within(format!(".{key:.64}"))
     }
 
     fn into_fault(self, name: &str) -> Fault {

@@ -76,7 +76,7 @@ fn key_is_an_index_a_word_of_the_source_or_a_text() {
     in_engine(|js| {
         let names = Names::of("hero.größe = 7");
         let mut keys = Keys::new(&names);
-        let mut key = |text: &str| keys.get(&Atom::from_str(js.clone(), text).unwrap(), 0).unwrap();
+        let mut key = |text: &str| keys.get(&Atom::from_str(js.clone(), text).unwrap(), 0).unwrap().clone();
         assert_eq!(["0", "7", "2147483647"].map(&mut key), [0, 7, 2_147_483_647].map(Key::Index));
         // The engine gives the number of a freed atom to the next one.
         for chosen in (0..1000).map(|number| format!("0{number}")) {
@@ -92,7 +92,7 @@ fn word_list_in_the_source_gives_a_limited_number_of_names() {
         let list: Vec<_> = (1000..3000).map(|number| format!("w{number}")).collect();
         let names = Names::of(&list.join(","));
         let mut keys = Keys::new(&names);
-        let keys = list.iter().map(|word| keys.get(&Atom::from_str(js.clone(), word).unwrap(), 0).unwrap());
+        let keys = list.iter().map(|word| keys.get(&Atom::from_str(js.clone(), word).unwrap(), 0).unwrap().clone());
         assert_eq!(keys.filter(|key| matches!(key, Key::Name(_))).count(), WALK_NAMES_MAX);
 
         let mut writer = Writer::default();
@@ -114,6 +114,14 @@ fn words_take_the_deepest_state_and_no_long_text() {
         }
         let deepest = format!("{}'x'.repeat(1024){}", "[".repeat(64), "]".repeat(64));
         assert_copied(&js.eval(deepest).unwrap(), &names, &mut writer);
+    });
+}
+
+#[test]
+fn error_names_the_key_of_a_getter_that_has_replaced_itself() {
+    in_engine(|js| {
+        let state = js.eval("({ get lazy() { delete this.lazy; return this.lazy = new Map() }, next: 2 })").unwrap();
+        assert!(walk::json(&state, "view", Mode::Exact).unwrap_err().message.starts_with("view.lazy is a Map"));
     });
 }
 
