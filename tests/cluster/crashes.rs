@@ -31,6 +31,13 @@ fn crash() {
     }
 }
 
+/// With `SLOW_STARTS`, the town's restore is still running when a creation that began with it crashes.
+fn load_slowly(millis: u64) {
+    if std::env::var_os("SLOW_STARTS").is_some() {
+        std::thread::sleep(Duration::from_millis(millis));
+    }
+}
+
 fn recurse(depth: u64) -> u64 {
     if depth == 0 { 0 } else { black_box(recurse(depth - 1)) + 1 }
 }
@@ -52,6 +59,7 @@ impl Room for Mine {
     fn on_create(&mut self, ctx: &mut RoomContext, _: Value) -> Result<(), RoomError> {
         self.key = ctx.key().expect("a named room");
         if self.key == "create" {
+            load_slowly(100);
             crash();
         }
         Ok(())
@@ -128,6 +136,7 @@ impl Room for Town {
     const CONFIG: RoomConfig = RoomConfig::new().max_players(1000).auto_dispose(false);
 
     fn on_restore(&mut self, _: &mut RoomContext) -> Result<(), RoomError> {
+        load_slowly(200);
         if std::env::var("DATABASE").is_ok_and(|state| state == "down") { Err("no database".into()) } else { Ok(()) }
     }
 
@@ -275,6 +284,14 @@ async fn single_node_names_crashing_background_work() {
 #[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn crashing_creation_is_not_repeated() {
     Supervisor::start(lone_node(), false).await.contain_beside_a_town("create").await;
+}
+
+#[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
+async fn room_that_starts_beside_a_crashing_creation_is_not_parked() {
+    let mut cluster = lone_node();
+    cluster.nodes[0].set_variable("SLOW_STARTS", "1");
+    Supervisor::start(cluster, false).await.contain_beside_a_town("create").await;
 }
 
 #[tokio::test]

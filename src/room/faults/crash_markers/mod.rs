@@ -31,7 +31,7 @@ use std::{
 use parking_lot::Mutex;
 use tokio::{
     sync::watch,
-    time::{Instant, timeout},
+    time::{Instant, sleep_until, timeout},
 };
 
 pub(crate) use self::sinks::PartnerSocket;
@@ -45,11 +45,15 @@ use crate::{
 const EARLY_POLLS: u32 = 50;
 /// How long the start of a room waits for a connection to a partner that is being opened.
 const CONNECT_WAIT: Duration = Duration::from_millis(250);
+/// The time between the starts of rooms that were running at an abort.
+const TURN: Duration = Duration::from_millis(500);
+const TURN_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The crash markers of one server.
 pub(crate) struct CrashMarkers {
     slots: Mutex<Slots>,
     is_connecting: watch::Sender<bool>,
+    next_turn: Mutex<Option<Instant>>,
 }
 
 #[derive(Default)]
@@ -86,7 +90,8 @@ pub(crate) struct OpenMarker(Arc<Marker>);
 
 impl CrashMarkers {
     pub(crate) fn new(adapter: &dyn DistributedAdapter) -> Arc<Self> {
-        let markers = Self { slots: Mutex::default(), is_connecting: watch::Sender::new(false) };
+        let markers =
+            Self { slots: Mutex::default(), is_connecting: watch::Sender::new(false), next_turn: Mutex::default() };
         markers.slots.lock().sinks.path = adapter.data_dir().map(|folder| folder.join(CRASH_MARKERS_FILE));
         Arc::new(markers)
     }
@@ -116,6 +121,19 @@ impl CrashMarkers {
     /// Sets whether a connection to a partner is expected shortly.
     pub(crate) fn set_connecting(&self, is_connecting: bool) {
         self.is_connecting.send_replace(is_connecting);
+    }
+
+    /// Delays the start of a room that was running at an abort, if another such room has just started. A takeover starts
+    /// its rooms together, so a crash in the start of one would otherwise be charged to the same bystander again.
+    pub(crate) async fn wait_for_turn(&self) {
+        let now = Instant::now();
+        let turn = {
+            let mut next_turn = self.next_turn.lock();
+            let turn = next_turn.unwrap_or(now).clamp(now, now + TURN_WAIT_MAX);
+            *next_turn = Some(turn + TURN);
+            turn
+        };
+        sleep_until(turn).await;
     }
 
     /// Adds a closed marker for a room; `None` if the table is full. A suspect keeps its marker under any load.
@@ -207,6 +225,19 @@ mod tests {
 
     use super::{table::*, *};
     use crate::{adapter::MemoryAdapter, model::Epoch};
+
+    #[tokio::test(start_paused = true)]
+    async fn only_simultaneous_suspects_wait_and_none_for_long() {
+        let markers = CrashMarkers::new(&MemoryAdapter::default());
+        let wait = async |_| {
+            let began = Instant::now();
+            markers.wait_for_turn().await;
+            began.elapsed().as_millis()
+        };
+        assert_eq!(futures_util::future::join_all((0..6).map(&wait)).await, [0, 500, 1000, 1500, 2000, 2000]);
+        tokio::time::advance(TURN).await;
+        assert_eq!(wait(0).await, 0);
+    }
 
     #[tokio::test]
     async fn former_partner_keeps_no_open_marker() {

@@ -30,10 +30,13 @@ pub(super) async fn admit(
     probation: &Probation,
 ) -> Result<(), Ended> {
     // A migrating room was running until now, and its former owner waits for it.
-    if record.migration.is_none()
-        && let Some(verdict) = probation.verdict()
-    {
-        return Err(park(shared, record, verdict).await);
+    if record.migration.is_none() {
+        if let Some(verdict) = probation.verdict() {
+            return Err(park(shared, record, verdict).await);
+        }
+        if probation.runs.iter().any(|(_, evidence)| *evidence == Evidence::Aborted) {
+            shared.crash_markers.wait_for_turn().await;
+        }
     }
     let is_suspect = probation.runs.iter().any(|(_, evidence)| *evidence != Evidence::Innocent);
     if let Some(marker) = shared.crash_markers.add(core.room_epoch(), is_suspect).await {
