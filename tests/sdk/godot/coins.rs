@@ -57,6 +57,8 @@ async fn play(mut cluster: Cluster) {
         for (place, node) in cluster.nodes.iter().enumerate() {
             owner = owner.or((node.runs(room_id.as_str().expect("text")).await == Ok(true)).then_some(place));
         }
+        // The host must vanish. A closing tab is hidden first, and might still hand over to Godot.
+        bob.run("void Object.defineProperty(document, 'hidden', { value: false })").await.expect("a visible page");
         bob.close().await;
         cluster.nodes[owner.expect("an owner")].kill();
         ada.until("/Ada: \\d+, host/.test(document.body.innerText)", SHOWN).await;
