@@ -130,7 +130,7 @@ async fn a_polyfill_in_a_hook_is_the_one_that_it_gets() {
 #[tokio::test]
 async fn a_script_that_only_seems_to_have_a_fallback_can_use_ours() {
     let script = "const shop = { subtle: 1, font: 'latin1' }; shop.subtle++
-        const key = Symbol.for('TextEncoder'); globalThis[key] ??= {}
+        const key = 'quiz'; globalThis[key] ??= ['TextEncoder', 'Array']
         export default { inputs: {
             plain: () => crypto?.randomUUID().length, member: () => globalThis.crypto.randomUUID().length,
             encode: () => new TextEncoder().encode('é'.repeat(18)).length,
