@@ -229,14 +229,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_simultaneous_suspects_wait_and_none_for_long() {
         let markers = CrashMarkers::new(&MemoryAdapter::default());
-        let wait = async |_| {
+        let wait = || async {
             let began = Instant::now();
             markers.wait_for_turn().await;
             began.elapsed().as_millis()
         };
-        assert_eq!(futures_util::future::join_all((0..6).map(&wait)).await, [0, 500, 1000, 1500, 2000, 2000]);
+        let waits = futures_util::future::join_all((0..6).map(|_| wait())).await;
+        assert_eq!(waits, [0, 500, 1000, 1500, 2000, 2000]);
         tokio::time::advance(TURN).await;
-        assert_eq!(wait(0).await, 0);
+        assert_eq!(wait().await, 0);
     }
 
     #[tokio::test]
