@@ -6,14 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::text_search::{QUOTES, around, is_assigned, is_in_name, last_name, statement};
+
 /// The starts of the names of encodings other than UTF-8.
 const ENCODINGS: &str = "latin1 latin2 ascii us-ascii utf-16 utf16 ucs-2 iso-8859 iso-2022 windows-125 cp125 shift_jis shift-jis \
                          sjis euc- gbk gb2312 gb18030 big5 koi8";
-/// How far before a name its statement is searched.
-const STATEMENT_BYTES_MAX: usize = 200;
 /// How far from a name the loop or function that installs it is searched. Other libraries of a bundle are further away.
 const NEARBY_BYTES_MAX: usize = 2000;
-const QUOTES: [char; 3] = ['"', '\'', '`'];
 
 /// What a place in a script does with a global.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -96,12 +95,6 @@ impl Mentions {
     }
 }
 
-/// Returns the text before and after each place at which `word` is a whole name.
-fn around<'a>(word: &'a str, text: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
-    let sides = text.match_indices(word).map(|(at, _)| (&text[..at], &text[at + word.len()..]));
-    sides.filter(|(before, after)| !before.ends_with(is_in_name) && !after.starts_with(is_in_name))
-}
-
 /// Returns the offset at which the engine reports the access, unless it is a test.
 fn access(before: &str, after: &str) -> Option<(usize, Access)> {
     let start = before.strip_suffix("globalThis.").unwrap_or(before);
@@ -127,11 +120,6 @@ fn is_assignment(before: &str, after: &str, roots: &BTreeSet<&str>) -> bool {
         .into_iter()
         .filter_map(|call| statement(before).rsplit_once(call)?.1.split_once(','));
     is_key && calls.any(|(target, _)| roots.contains(target.trim()))
-}
-
-fn is_assigned(after: &str) -> bool {
-    let operator = after.trim_start_matches(|letter: char| letter.is_whitespace() || "\"']?|".contains(letter));
-    operator.starts_with('=') && !operator.starts_with("==")
 }
 
 fn is_key_or_string(before: &str, after: &str) -> bool {
@@ -175,18 +163,4 @@ fn needs_more_than_ours(name: &str, text: &str) -> bool {
         "TextDecoder" => text.split(QUOTES).any(is_encoding),
         _ => false,
     }
-}
-
-/// Returns the end of `text`, from the start of its last statement.
-fn statement(text: &str) -> &str {
-    let end = &text[text.floor_char_boundary(text.len().saturating_sub(STATEMENT_BYTES_MAX))..];
-    end.rsplit(';').next().unwrap_or(end)
-}
-
-fn last_name(text: &str) -> &str {
-    text.trim_end().rsplit(|letter| !is_in_name(letter)).next().unwrap_or_default()
-}
-
-fn is_in_name(letter: char) -> bool {
-    letter.is_alphanumeric() || "_$".contains(letter)
 }

@@ -28,6 +28,7 @@ mod room_type;
 mod rules;
 mod source_map;
 mod state_check;
+mod text_search;
 mod trial;
 mod type_metrics;
 mod url_watch;
