@@ -4,15 +4,16 @@
 //! and strings count as mentions too. No read has their place, but they can look like a polyfill. The log says
 //! so, and the script then runs as it would without our global.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use super::text_search::{QUOTES, around, is_assigned, is_in_name, last_name, statement};
+use super::{
+    global_object::GlobalObject,
+    text_search::{QUOTES, around, is_assigned, is_commented_out, is_key, last_name},
+};
 
 /// The starts of the names of encodings other than UTF-8.
 const ENCODINGS: &str = "latin1 latin2 ascii us-ascii utf-16 utf16 ucs-2 iso-8859 iso-2022 windows-125 cp125 shift_jis shift-jis \
                          sjis euc- gbk gb2312 gb18030 big5 koi8";
-/// How far from a name the loop or function that installs it is searched. Other libraries of a bundle are further away.
-const NEARBY_BYTES_MAX: usize = 2000;
 
 /// What a place in a script does with a global.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,8 +44,8 @@ pub(super) enum Own {
     Polyfill,
     /// It has something that does more than ours, and may choose that after a test.
     Fallback,
-    /// It has the name as a key or string, near code that sets `globalThis[variable]`.
-    Computed,
+    /// It has the name as a key or string, and may set the global in a loop or a function.
+    Indirect,
 }
 
 impl Mentions {
@@ -52,36 +53,21 @@ impl Mentions {
         if around(name, text).next().is_none() {
             return Self::default();
         }
+        let global_object = GlobalObject::of(text);
         let mut mentions = Self {
             is_mentioned: true,
-            own: needs_more_than_ours(name, text).then_some(Own::Fallback),
+            is_looked_up: around(name, text).any(is_lookup) || global_object.may_look_up(name),
+            own: own(name, text, &global_object),
             ..Self::default()
         };
         let lines: Vec<_> = [0].into_iter().chain(text.match_indices('\n').map(|(at, _)| at + 1)).collect();
-        let roots = names_of_global_this(text);
         for (before, after) in around(name, text) {
-            mentions.is_looked_up |= is_lookup(after);
-            if is_assignment(before, after, &roots) {
-                mentions.own = Some(Own::Polyfill);
-            } else if is_key_or_string(before, after) {
-                mentions.find_computed_polyfill(nearby(text, before.len()));
-            }
             if let Some((at, access)) = access(before, after) {
                 let line = lines.partition_point(|start| *start <= at);
                 mentions.accesses.insert(format!(":{line}:{})", at - lines[line - 1] + 1), access);
             }
         }
         mentions
-    }
-
-    fn find_computed_polyfill(&mut self, code: &str) {
-        let roots = names_of_global_this(code);
-        let places = || roots.iter().flat_map(|root| around(root, code));
-        if places().any(|(before, after)| sets_computed_key(before, after)) {
-            self.own.get_or_insert(Own::Computed);
-            self.is_looked_up |= places().any(|(before, _)| last_name(before) == "in")
-                || ["hasOwn", "Reflect.has"].iter().any(|call| code.contains(call));
-        }
     }
 
     pub(super) fn is_read(&self) -> bool {
@@ -107,52 +93,43 @@ fn access(before: &str, after: &str) -> Option<(usize, Access)> {
     }
 }
 
-fn is_lookup(after: &str) -> bool {
-    after.strip_prefix(QUOTES).map(str::trim_start).is_some_and(|next| next.starts_with("in ") || next.starts_with(')'))
-}
-
-fn is_assignment(before: &str, after: &str, roots: &BTreeSet<&str>) -> bool {
-    if let Some(owner) = before.trim_end_matches(QUOTES).strip_suffix(['.', '[']) {
-        return roots.contains(last_name(owner)) && is_assigned(after);
+fn own(name: &str, text: &str, global_object: &GlobalObject<'_>) -> Option<Own> {
+    let places = || around(name, text).filter(|(before, _)| !is_commented_out(before));
+    let is_member = places().any(sets_member);
+    let is_listed = is_member || places().any(|place| is_key(place) || (is_string(place) && !is_before_in(place.1)));
+    if places().any(|place| global_object.is_assignment(place)) {
+        Some(Own::Polyfill)
+    } else if needs_more_than_ours(name, text) {
+        Some(Own::Fallback)
+    } else {
+        let may_set = (is_member && global_object.may_have_other_names) || (is_listed && global_object.may_set(name));
+        may_set.then_some(Own::Indirect)
     }
-    let is_key = after.trim_start_matches(QUOTES).trim_start().starts_with([':', ',', '}']);
-    let mut calls = ["defineProperty(", "defineProperties(", "assign(", "Reflect.set("]
-        .into_iter()
-        .filter_map(|call| statement(before).rsplit_once(call)?.1.split_once(','));
-    is_key && calls.any(|(target, _)| roots.contains(target.trim()))
 }
 
-fn is_key_or_string(before: &str, after: &str) -> bool {
-    let is_key = before.trim_end().ends_with(['{', ',']) && after.starts_with(':');
-    is_key || (before.ends_with(QUOTES) && after.starts_with(QUOTES))
+/// Whether this is `owner.NAME = value`, unless the owner or the value shows that it is no polyfill.
+fn sets_member((before, after): (&str, &str)) -> bool {
+    let may_be_global = |owner| !["state", "this", "exports"].contains(&last_name(owner));
+    let is_number = after.trim_start_matches([' ', '?', '|', '=']).starts_with(|letter: char| letter.is_ascii_digit());
+    before.strip_suffix('.').is_some_and(may_be_global) && is_assigned(after) && !is_number
 }
 
-/// Whether the object at this place gets a property whose name is in a variable.
-fn sets_computed_key(before: &str, after: &str) -> bool {
-    let key = after.strip_prefix(['[', ',']).map(str::trim_start).filter(|key| key.starts_with(is_in_name));
-    let Some(rest) = key.map(|key| key.trim_start_matches(is_in_name)) else { return false };
-    ["defineProperty(", "Reflect.set("].iter().any(|call| before.ends_with(call))
-        || (after.starts_with('[') && is_assigned(rest))
+/// Any function that gets the name may look it up.
+fn is_lookup(place @ (_, after): (&str, &str)) -> bool {
+    is_string(place) && (is_before_in(after) || after[1..].trim_start().starts_with(')'))
 }
 
-fn nearby(text: &str, at: usize) -> &str {
-    &text
-        [text.floor_char_boundary(at.saturating_sub(NEARBY_BYTES_MAX))..text.floor_char_boundary(at + NEARBY_BYTES_MAX)]
+fn is_before_in(after: &str) -> bool {
+    after.trim_start_matches(QUOTES).trim_start().starts_with("in ")
 }
 
-/// Returns `globalThis`, and the variables that are set to it.
-fn names_of_global_this(text: &str) -> BTreeSet<&str> {
-    let values = around("globalThis", text)
-        .filter(|(before, after)| !before.ends_with("typeof ") && !after.starts_with(['.', '[']));
-    let variables =
-        values.filter_map(|(before, _)| statement(before).rsplit([',', '{', '(', '\n']).next()?.split_once('='));
-    variables.map(|(variable, _)| last_name(variable)).filter(|name| !name.is_empty()).chain(["globalThis"]).collect()
+/// The name of a symbol or module does not count.
+fn is_string((before, after): (&str, &str)) -> bool {
+    let is_other_name = |start: &str| ["Symbol(", "Symbol.for(", "require("].iter().any(|call| start.ends_with(call));
+    before.strip_suffix(QUOTES).is_some_and(|start| !is_other_name(start)) && after.starts_with(QUOTES)
 }
 
 fn needs_more_than_ours(name: &str, text: &str) -> bool {
-    let is_key = |(before, after): (&str, &str)| {
-        before.trim_end().ends_with(['{', ',']) && after.trim_start().starts_with([':', ',', '}'])
-    };
     let is_encoding = |label: &str| {
         ENCODINGS
             .split(' ')

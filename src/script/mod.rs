@@ -13,6 +13,7 @@ mod direct;
 mod engine;
 mod entry;
 mod fault;
+mod global_object;
 mod hook;
 mod json_sinks;
 mod keys;

@@ -116,6 +116,11 @@ async fn a_polyfill_in_a_hook_is_the_one_that_it_gets() {
         "for (const n of ['URL']) if (!Object.hasOwn(globalThis, n)) globalThis[n] = Own; return new URL().name",
         "const g = globalThis; for (const n of ['URL']) { if (n in g) continue; g[n] = Own } return new URL().name",
         "const g = globalThis; for (const n of ['crypto']) g[n] || Reflect.set(g, n, 'own'); return crypto",
+        "const install = (root) => { root.crypto ??= 'own' }; install(globalThis); return crypto",
+        "globalThis.window = globalThis.self = globalThis; self.crypto ||= 'own'; return crypto",
+        "const root = Function('return this')(); if (!root.crypto) root.crypto = 'own'; return crypto",
+        "const all = {}; all.crypto = 'own'; for (const n in all) globalThis[n] ??= all[n]; return crypto",
+        "const fill = (n, own, root) => root[n] ??= own; fill('crypto', 'own', globalThis); return crypto",
         "return (globalThis.crypto ?? { subtle: 'own' }).subtle",
         "if (!('TextEncoder' in globalThis)) globalThis.TextEncoder = Own; return new TextEncoder().name",
         "const Decoder = typeof TextDecoder !== 'undefined' ? TextDecoder : Own; return new Decoder('latin1').name",
@@ -128,9 +133,31 @@ async fn a_polyfill_in_a_hook_is_the_one_that_it_gets() {
 }
 
 #[tokio::test]
+async fn a_hook_can_install_a_table_of_polyfills_from_anywhere_in_the_script() {
+    let table = "function table() { const crypto = 'own'; class URL { name = 'own' } return { crypto, URL } }";
+    let others = "'é';".repeat(2000);
+    for install in [
+        "for (const name in own) globalThis[name] ??= own[name]",
+        "for (const name in own) if (!(name in g)) g[name] = own[name]",
+        "for (const pair of Object.entries(own)) if (!g.hasOwnProperty(pair[0])) g[pair[0]] = pair[1]",
+        "if (typeof crypto === 'undefined') Object.assign(globalThis, own)",
+        "const fill = (root) => { for (const name in own) name in root || (root[name] = own[name]) }; fill(globalThis)",
+    ] {
+        let hook = format!("const own = table(); {install}; return crypto + new URL().name");
+        let script = format!(
+            "const g = globalThis, name = 'Ada'; {table} {others} export default {{ inputs: {{ go() {{ {hook} }} }} }}"
+        );
+        let cluster = in_memory(&script, "").await;
+        let ada = Guest::join(&cluster, "ada", new_room()).await;
+        assert_eq!(ada.ask("go", Value::Null).await, Ok(json!("ownown")), "{install}");
+    }
+}
+
+#[tokio::test]
 async fn a_script_that_only_seems_to_have_a_fallback_can_use_ours() {
     let script = "const shop = { subtle: 1, font: 'latin1' }; shop.subtle++
-        const key = 'quiz'; globalThis[key] ??= ['TextEncoder', 'Array']
+        const key = Symbol.for('TextEncoder'); globalThis[key] ??= {}
+        for (const name of ['quiz']) globalThis[name] ??= ['TextEncoder', 'Array']
         export default { inputs: {
             plain: () => crypto?.randomUUID().length, member: () => globalThis.crypto.randomUUID().length,
             encode: () => new TextEncoder().encode('é'.repeat(18)).length,
@@ -145,10 +172,22 @@ async fn a_script_that_only_seems_to_have_a_fallback_can_use_ours() {
 }
 
 #[tokio::test]
+async fn a_use_at_the_top_level_overrules_the_guess() {
+    let script = "const unused = () => 'crypto' in globalThis || (globalThis.crypto = 'own')
+        crypto.randomUUID();";
+    let cluster = in_memory(&format!("{script}{PROBE}"), "").await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    assert_eq!(ada.run("typeof crypto").await, "object");
+    assert_eq!(script_log(&cluster, &ada, "WARN").await, [""; 0]);
+}
+
+#[tokio::test]
 async fn a_games_own_words_hide_no_global() {
     let script = "const poison = { subtle: 'A subtle, quiet poison', music: ['rock', 'Latin'] }
         const source = typeof globalThis === 'object' ? globalThis.crypto : null
         globalThis['store'] ??= {}
+        // globalThis.crypto ??= formerPolyfill
+        const root = globalThis, wallet = {}; wallet.crypto = 0
         export default { inputs: { test({ state }) {
             state.crypto ??= 5; Object.assign(state, { crypto: 6 })
             return [typeof source, typeof TextDecoder]
@@ -160,13 +199,13 @@ async fn a_games_own_words_hide_no_global() {
 
 #[tokio::test]
 async fn a_librarys_own_global_hides_none_of_ours() {
-    let script = format!(
-        "const key = Symbol.for('cache'); /** @type {{TextEncoder}} */ globalThis[key] ??= {{}}; {}
-        const topics = ['sport', 'crypto']
-        export default {{ inputs: {{ test: () => [typeof crypto, typeof TextEncoder] }} }}",
-        "'é';".repeat(500)
-    );
-    let cluster = in_memory(&script, "").await;
+    let script = "const key = Symbol.for('cache'); /** @type {TextEncoder} */ globalThis[key] ??= {}
+        const mark = 'loaded'; if (!(mark in globalThis)) Object.defineProperty(globalThis, mark, { value: true })
+        function a(){let e=globalThis;return e.cache}function b(t){let e={};t in e||(e[t]=1)}
+        let free = 'ark'; while (free in globalThis) free = `ark${2}`; const chosen = free; globalThis[chosen] = {}
+        const topics = ['sport', 'crypto']; Object.assign(globalThis, { topics })
+        export default { inputs: { test: () => [typeof crypto, typeof TextEncoder] } }";
+    let cluster = in_memory(script, "").await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
     assert_eq!(ada.ask("test", Value::Null).await, Ok(json!(["object", "function"])));
 }
