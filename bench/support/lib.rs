@@ -82,7 +82,11 @@ impl Options {
                     let value = value.ok_or_else(|| format!("{name} needs a whole number after it"))?;
                     options.pairs.push((name.to_owned(), value));
                 }
-                part if !part.starts_with('-') => options.part = Some(part.to_owned()),
+                part if !part.starts_with('-') => {
+                    if let Some(first) = options.part.replace(part.to_owned()) {
+                        return Err(format!("both {first} and {part} are named: name one part, or none for all"));
+                    }
+                }
                 other => return Err(format!("{other} is not understood: --quick, --json, {}", pairs.join(", "))),
             }
         }
