@@ -34,6 +34,9 @@ pub(super) struct Mentions {
     pub(super) is_mentioned: bool,
     /// Whether the script may ask with `in` or `hasOwn`, which find a getter too.
     pub(super) is_looked_up: bool,
+    /// Whether the name is in a table or list, which the script may look up under another name of `globalThis`. This is
+    /// too weak a sign to withhold a global.
+    pub(super) may_be_listed: bool,
     pub(super) own: Option<Own>,
 }
 
@@ -57,6 +60,7 @@ impl Mentions {
         let mut mentions = Self {
             is_mentioned: true,
             is_looked_up: around(name, text).any(is_lookup) || global_object.may_look_up(name),
+            may_be_listed: global_object.may_have_other_names && around(name, text).any(is_entry),
             own: own(name, text, &global_object),
             ..Self::default()
         };
@@ -112,6 +116,14 @@ fn sets_member((before, after): (&str, &str)) -> bool {
     let may_be_global = |owner| !["state", "this", "exports"].contains(&last_name(owner));
     let is_number = after.trim_start_matches([' ', '?', '|', '=']).starts_with(|letter: char| letter.is_ascii_digit());
     before.strip_suffix('.').is_some_and(may_be_global) && is_assigned(after) && !is_number
+}
+
+/// Schema libraries have `url: "URL"`, `URL: "a label"` and `URL: globalThis.URL`, which do not count.
+fn is_entry(place @ (before, after): (&str, &str)) -> bool {
+    let value = after.trim_start_matches([':', ' ']);
+    (is_key(place) && !value.starts_with(QUOTES) && !value.starts_with("globalThis."))
+        || sets_member(place)
+        || (is_string(place) && !before.trim_end_matches(QUOTES).trim_end().ends_with(':'))
 }
 
 /// Any function that gets the name may look it up.

@@ -18,7 +18,7 @@ use super::{
 pub(super) fn install<'js>(globals_js: &Object<'js>, program: Arc<Program>, scope: Arc<HookScope>) -> Result<()> {
     let js = globals_js.ctx();
     let mentions = &program.mentions[URL];
-    if !mentions.is_read() || mentions.is_looked_up || js.globals().contains_key(URL)? {
+    if !mentions.is_read() || mentions.is_looked_up || mentions.may_be_listed || js.globals().contains_key(URL)? {
         return Ok(());
     }
     let read = move |js: Ctx<'js>, stack: rquickjs::String<'js>| {

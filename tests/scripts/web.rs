@@ -116,6 +116,7 @@ async fn a_polyfill_in_a_hook_is_the_one_that_it_gets() {
         "for (const n of ['URL']) if (!Object.hasOwn(globalThis, n)) globalThis[n] = Own; return new URL().name",
         "const g = globalThis; for (const n of ['URL']) { if (n in g) continue; g[n] = Own } return new URL().name",
         "const g = globalThis; for (const n of ['crypto']) g[n] || Reflect.set(g, n, 'own'); return crypto",
+        "const g = Function('return this')(); for (const n of ['URL']) n in g || (g[n] = Own); return new URL().name",
         "const install = (root) => { root.crypto ??= 'own' }; install(globalThis); return crypto",
         "globalThis.window = globalThis.self = globalThis; self.crypto ||= 'own'; return crypto",
         "const root = Function('return this')(); if (!root.crypto) root.crypto = 'own'; return crypto",
