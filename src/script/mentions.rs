@@ -99,14 +99,14 @@ fn access(before: &str, after: &str) -> Option<(usize, Access)> {
 
 fn own(name: &str, text: &str, global_object: &GlobalObject<'_>) -> Option<Own> {
     let places = || around(name, text).filter(|(before, _)| !is_commented_out(before));
-    let is_member = places().any(sets_member);
-    let is_listed = is_member || places().any(|place| is_key(place) || (is_string(place) && !is_before_in(place.1)));
+    let is_paired = places().any(|place| sets_member(place) || has_object_value(place));
+    let is_listed = is_paired || places().any(|place| is_key(place) || (is_string(place) && !is_before_in(place.1)));
     if places().any(|place| global_object.is_assignment(place)) {
         Some(Own::Polyfill)
     } else if needs_more_than_ours(name, text) {
         Some(Own::Fallback)
     } else {
-        let may_set = (is_member && global_object.may_have_other_names) || (is_listed && global_object.may_set(name));
+        let may_set = (is_paired && global_object.may_have_other_names) || (is_listed && global_object.may_set(name));
         may_set.then_some(Own::Indirect)
     }
 }
@@ -116,6 +116,20 @@ fn sets_member((before, after): (&str, &str)) -> bool {
     let may_be_global = |owner| !["state", "this", "exports"].contains(&last_name(owner));
     let is_number = after.trim_start_matches([' ', '?', '|', '=']).starts_with(|letter: char| letter.is_ascii_digit());
     before.strip_suffix('.').is_some_and(may_be_global) && is_assigned(after) && !is_number
+}
+
+/// Whether this is `NAME: value` or `"NAME", value`, with a value that may be a polyfill.
+fn has_object_value(place @ (_, after): (&str, &str)) -> bool {
+    let value = if is_string(place) {
+        after[1..].strip_prefix([':', ','])
+    } else {
+        after.strip_prefix(':').filter(|_| is_key(place))
+    };
+    let starts_object = |letter: char| letter.is_alphabetic() || "_${(".contains(letter);
+    value.map(str::trim_start).is_some_and(|value| {
+        value.starts_with(starts_object)
+            && !["true", "false", "null", "globalThis."].iter().any(|other| value.starts_with(other))
+    })
 }
 
 /// Schema libraries have `url: "URL"`, `URL: "a label"` and `URL: globalThis.URL`, which do not count.

@@ -117,6 +117,8 @@ async fn a_polyfill_in_a_hook_is_the_one_that_it_gets() {
         "const g = globalThis; for (const n of ['URL']) { if (n in g) continue; g[n] = Own } return new URL().name",
         "const g = globalThis; for (const n of ['crypto']) g[n] || Reflect.set(g, n, 'own'); return crypto",
         "const g = Function('return this')(); for (const n of ['URL']) n in g || (g[n] = Own); return new URL().name",
+        "const g = Function('return this')(), t = { crypto: new Own() }; for (const n in t) g[n] ??= t[n]; return crypto.name",
+        "function top() { return globalThis } ((n, own) => top()[n] ??= own)('crypto', new Own()); return crypto.name",
         "const install = (root) => { root.crypto ??= 'own' }; install(globalThis); return crypto",
         "globalThis.window = globalThis.self = globalThis; self.crypto ||= 'own'; return crypto",
         "const root = Function('return this')(); if (!root.crypto) root.crypto = 'own'; return crypto",
