@@ -119,9 +119,9 @@ fn sets_member((before, after): (&str, &str)) -> bool {
 }
 
 /// Whether this is `NAME: value` or `"NAME", value`, with a value that may be a polyfill.
-fn has_object_value(place @ (_, after): (&str, &str)) -> bool {
+fn has_object_value(place @ (before, after): (&str, &str)) -> bool {
     let value = if is_string(place) {
-        after[1..].strip_prefix([':', ','])
+        after[1..].strip_prefix([':', ',']).filter(|_| !before.trim_end_matches(QUOTES).trim_end().ends_with('='))
     } else {
         after.strip_prefix(':').filter(|_| is_key(place))
     };

@@ -191,6 +191,7 @@ async fn a_games_own_words_hide_no_global() {
         globalThis['store'] ??= {}
         // globalThis.crypto ??= formerPolyfill
         const root = globalThis, wallet = {}; wallet.crypto = 0
+        let option = 'crypto', other
         export default { inputs: { test({ state }) {
             state.crypto ??= 5; Object.assign(state, { crypto: 6 })
             return [typeof source, typeof TextDecoder]
