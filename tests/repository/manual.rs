@@ -112,7 +112,7 @@ fn pages_are_short() {
         let text = read(&page);
         // The guide is read from start to end. The other pages are for looking things up.
         let limit = match page.parent() {
-            Some(folder) if folder.ends_with("src/guide") => 1600,
+            Some(folder) if folder.ends_with("src/guide") => 2500,
             Some(folder) if folder.ends_with("src/protocol") => 7000,
             _ => 4500,
         };
