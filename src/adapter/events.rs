@@ -4,21 +4,19 @@
 //! costs nothing and delays nobody. A subscriber that has missed events gets [`EventItem::Lagged`];
 //! events are never skipped silently.
 
-use std::{collections::VecDeque, fmt, sync::Arc};
+use std::{fmt, sync::Arc};
 
 use parking_lot::Mutex;
-use serde_json::Value;
 use tokio::sync::watch;
 
-use super::recipients::Recipients;
-use crate::model::{DistributedEvent, EventKind, EventPayload, Revision};
+use super::{
+    event_ring::{Entry, Ring},
+    recipients::Recipients,
+};
+use crate::model::{DistributedEvent, EventKind, Revision};
 
 /// How many events are kept for slow subscribers.
 pub const EVENTS_KEPT: usize = 65_536;
-
-/// Approximate size limit of the event buffer in bytes. Above the limit, the oldest events are dropped. A single event
-/// may exceed it.
-pub const EVENT_BYTES_KEPT: usize = 64 * 1024 * 1024;
 
 /// Which events a subscriber wants.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,80 +53,6 @@ pub enum EventItem {
     Lagged,
 }
 
-#[derive(Debug)]
-struct Ring {
-    /// The sequence number of `entries[0]`.
-    first: u64,
-    entries: VecDeque<Entry>,
-    /// The newest revision whose events are missing from the buffer. A subscriber that resumes from an older revision
-    /// receives `Lagged`.
-    forgotten: Revision,
-    capacity: usize,
-    /// The approximate memory of the entries.
-    bytes: usize,
-}
-
-#[derive(Debug, Clone)]
-enum Entry {
-    Event(Arc<DistributedEvent>),
-    Gap,
-}
-
-impl Entry {
-    fn bytes(&self) -> usize {
-        match self {
-            Self::Event(event) => size_of::<DistributedEvent>() + payload_bytes(&event.payload),
-            Self::Gap => 0,
-        }
-    }
-}
-
-fn payload_bytes(payload: &EventPayload) -> usize {
-    match payload {
-        EventPayload::Message { message_type, data, .. } => message_type.len() + json_bytes(data),
-        EventPayload::Json(data) => json_bytes(data),
-        EventPayload::Reason(reason) => reason.len(),
-        EventPayload::None | EventPayload::Migrated { .. } | EventPayload::Player(_) => 0,
-    }
-}
-
-/// The approximate memory of a value in bytes.
-fn json_bytes(value: &Value) -> usize {
-    size_of::<Value>()
-        + match value {
-            Value::String(text) => text.len(),
-            Value::Array(values) => values.iter().map(json_bytes).sum(),
-            Value::Object(fields) => fields.iter().map(|(name, value)| name.len() + 64 + json_bytes(value)).sum(),
-            Value::Null | Value::Bool(_) | Value::Number(_) => 0,
-        }
-}
-
-impl Ring {
-    fn end(&self) -> u64 {
-        self.first + self.entries.len() as u64
-    }
-
-    fn push(&mut self, entry: Entry) {
-        self.bytes += entry.bytes();
-        self.entries.push_back(entry);
-        let full = |ring: &Self| ring.entries.len() > ring.capacity || ring.bytes > EVENT_BYTES_KEPT;
-        while full(self) && self.entries.len() > 1 {
-            self.forget_first();
-        }
-    }
-
-    fn forget_first(&mut self) {
-        let Some(entry) = self.entries.pop_front() else { return };
-        self.first += 1;
-        self.bytes -= entry.bytes();
-        if let Entry::Event(event) = entry
-            && let Some(revision) = event.revision
-        {
-            self.forgotten = self.forgotten.max(revision);
-        }
-    }
-}
-
 /// Distributes a backend's events to its subscribers. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct EventHub {
@@ -161,14 +85,10 @@ impl Default for EventHub {
 impl EventHub {
     /// A hub that keeps the newest `capacity` events.
     pub fn with_capacity(capacity: usize) -> Self {
-        let entries = VecDeque::new();
-        let forgotten = Revision::default();
-        let capacity = capacity.max(1);
-        let ring = Ring { first: 0, entries, forgotten, capacity, bytes: 0 };
         let end = watch::Sender::new(Some(0));
         let published = watch::Sender::new(());
         Self {
-            ring: Arc::new(Mutex::new(ring)),
+            ring: Arc::new(Mutex::new(Ring::new(capacity))),
             end,
             published,
             wall_time: WallTime::default(),
@@ -322,7 +242,10 @@ impl EventStream {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::Value;
+
     use super::*;
+    use crate::{adapter::EVENT_BYTES_KEPT, model::EventPayload};
 
     fn event(index: u64) -> DistributedEvent {
         DistributedEvent {

@@ -12,6 +12,7 @@ mod backend;
 mod carry_over;
 pub(crate) mod death_report;
 mod error;
+mod event_ring;
 mod events;
 mod former_paths;
 pub(crate) mod import;
@@ -47,7 +48,8 @@ pub(crate) use death_report::witnessed_end;
 #[cfg(any(feature = "quic", feature = "redis"))]
 pub(crate) use death_report::{REPORT_LIFETIME, WITNESSES};
 pub use error::AdapterError;
-pub use events::{EVENT_BYTES_KEPT, EVENTS_KEPT, EventFilter, EventHub, EventItem, EventStream};
+pub use event_ring::EVENT_BYTES_KEPT;
+pub use events::{EVENTS_KEPT, EventFilter, EventHub, EventItem, EventStream};
 /// Deprecated path: import it from [`raft`](crate::raft).
 #[cfg(feature = "raft")]
 #[doc(no_inline)]

@@ -15,6 +15,7 @@ mod snapshots;
 mod stale_seats;
 pub(super) mod start;
 mod start_share;
+mod stop;
 mod table;
 pub(super) mod waitlist;
 
