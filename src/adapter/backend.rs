@@ -229,6 +229,11 @@ impl Backend {
         loaded.map(|(snapshot, logins)| Ok((RawSnapshot::of(&snapshot)?, logins))).transpose()
     }
 
+    /// Whether a save is certain to be refused for its size. A wrapper may compress it.
+    pub(crate) fn is_too_large(&self, snapshot: &RawSnapshot) -> bool {
+        self.unwrapped().is_some_and(|registry| snapshot.encoded_bytes() > registry.snapshot_bytes_max())
+    }
+
     pub(crate) async fn save_raw(
         &self,
         epoch: Epoch,
@@ -244,6 +249,11 @@ impl Backend {
 
 /// Shards that stall or lose data.
 impl Backend {
+    pub(crate) async fn is_stalled(&self, room_id: &RoomId) -> bool {
+        let Some(shards) = self.shards() else { return false };
+        shards.is_room_stalled(room_id).await
+    }
+
     /// Waits for `work`, unless the room's shard is stalled.
     pub(crate) async fn unless_stalled<T>(&self, room_id: &RoomId, work: impl Future<Output = T> + Unpin) -> Option<T> {
         let Some(shards) = self.shards() else { return Some(work.await) };

@@ -10,7 +10,9 @@ use crate::model::{RoomEpoch, RoomId, RoomRegistration, RoomType, SeatRelease, S
 /// A shard is *stalled* while it is known to take no calls. Work for several shards then goes on without it.
 #[async_trait]
 pub trait ShardedRegistry: Send + Sync {
-    /// Returns once the room's shard is stalled. Never returns if the room's id does not tell its shard.
+    /// Whether the room's shard is stalled, or the slot of the key that names that shard.
+    async fn is_room_stalled(&self, room_id: &RoomId) -> bool;
+    /// Returns once that is so.
     async fn until_stalled(&self, room_id: &RoomId);
     /// Frees seats like `release_seats`, but skips stalled shards. Returns the releases that must be sent again.
     async fn release_reachable(&self, server: &ServerEpoch, all: &[SeatRelease]) -> AdapterResult<Vec<SeatRelease>>;

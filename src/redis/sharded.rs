@@ -1,16 +1,27 @@
 //! The calls with which the room manager handles faults of single shards.
 
-use std::{future::pending, time::Duration};
+use std::{future::pending, pin::pin, time::Duration};
+
+use tokio::time::sleep;
 
 use super::{
     core::{Core, timed},
-    keys::ShardName,
+    keys::{ShardName, name_base},
 };
 use crate::{
     adapter::{AdapterResult, LostRoom, Recovery, ShardedRegistry},
     model::{RoomEpoch, RoomId, RoomRegistration, RoomType, SeatRelease, ServerEpoch, ServerId},
     util::boxed::boxed,
 };
+
+/// The time between two checks for a stall, if each needs a lookup of the room's shard.
+const LOOKUP_PAUSE: Duration = Duration::from_millis(500);
+
+impl Core {
+    fn shard_by_id(&self, room_id: &RoomId) -> Option<ShardName> {
+        ShardName::in_room_id(room_id).or_else(|| self.likely_shard(room_id))
+    }
+}
 
 impl ShardedRegistry for Core {
     fn report_loss(&self, sign: &str) {
@@ -27,10 +38,29 @@ impl ShardedRegistry for Core {
 
     boxed!(
         Core,
+        async fn is_room_stalled(&self, room_id: &RoomId) -> bool {
+            if let Some(shard) = self.shard_by_id(room_id) {
+                return self.is_stalled(&shard);
+            }
+            let Some(link) = self.link().ok().filter(|link| link.access().is_cluster()) else { return false };
+            let name = name_base(&self.options.prefix, room_id);
+            if link.is_stalled(&name) {
+                return true;
+            }
+            match link.unless_stalled(&name, pin!(self.shard_of(room_id))).await {
+                Ok(shard) => shard.is_some_and(|shard| self.is_stalled(&shard)),
+                Err(error) => error.is_temporary(),
+            }
+        },
         async fn until_stalled(&self, room_id: &RoomId) {
-            match ShardName::in_room_id(room_id).or_else(|| self.likely_shard(room_id)) {
-                Some(shard) => self.unless_stalled(&shard, pending()).await.unwrap_or_default(),
-                None => pending().await,
+            if let Some(shard) = self.shard_by_id(room_id) {
+                return self.unless_stalled(&shard, pending()).await.unwrap_or_default();
+            }
+            loop {
+                sleep(LOOKUP_PAUSE).await;
+                if self.is_room_stalled(room_id).await {
+                    return;
+                }
             }
         },
         async fn release_reachable(

@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     ConnectionId, Player, RoomError,
-    actor::{Leaver, MAILBOX_CAPACITY, RoomCommand, Stop},
+    actor::{Leaver, MAILBOX_CAPACITY, Purpose, RoomCommand, Stop},
     core::{Ended, RoomCore},
     effect::{Effect, Problem},
     migration::Forwarded,
@@ -119,8 +119,12 @@ impl RoomHandle {
     /// # Errors
     /// [`RoomError::NothingToSave`], [`RoomError::Save`], [`RoomError::Ended`].
     pub async fn save(&self) -> Result<u64, RoomError> {
+        self.save_for(Purpose::Plain).await
+    }
+
+    pub(crate) async fn save_for(&self, purpose: Purpose) -> Result<u64, RoomError> {
         let (reply, answer) = oneshot::channel();
-        self.command(RoomCommand::Save { reply }).await?;
+        self.command(RoomCommand::Save { purpose, reply }).await?;
         self.reply(answer).await.unwrap_or(Err(RoomError::Ended))
     }
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde_json::Value;
 
 use super::{
-    Countdown, FormerOwner, Hook, RoomActor, Stop, hook::BEGIN_LIMIT, is_loss, saving::Purpose, wait_for, wait_for_stop,
+    Countdown, FormerOwner, Hook, Purpose, RoomActor, Stop, hook::BEGIN_LIMIT, is_loss, wait_for, wait_for_stop,
 };
 use crate::{
     adapter::{RawSnapshot, Sealed, SnapshotContent, retry_for},

@@ -44,7 +44,7 @@ pub(crate) enum RoomCommand {
     /// Reply once all earlier commands are handled and their messages are sent.
     Settle { done: oneshot::Sender<()> },
     /// Save the state now.
-    Save { reply: oneshot::Sender<Result<u64, RoomError>> },
+    Save { purpose: Purpose, reply: oneshot::Sender<Result<u64, RoomError>> },
     /// Save the state, drop `saved`, and do nothing until `over` is cancelled.
     SaveAndPause { saved: oneshot::Sender<()>, over: CancellationToken },
     /// Move to another server.
@@ -148,4 +148,14 @@ pub(crate) struct MoveOrder {
     /// Cancelled when the migration has to wait for background work.
     pub(crate) awaits_work: CancellationToken,
     pub(crate) reply: oneshot::Sender<Result<Duration, MigrationError>>,
+}
+
+/// Why a room waits for a save.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Plain,
+    /// A move or a disposal, which loses nothing by a failure. The save fails if it would miss a call of a service.
+    Handover,
+    /// The write takes its turn among this server's last saves.
+    Stop,
 }

@@ -5,7 +5,7 @@
 
 use std::{pin::pin, sync::Arc};
 
-use super::{Hook, RoomActor, is_loss, saving::Purpose, wait_for_abandon};
+use super::{Hook, Purpose, RoomActor, is_loss, wait_for_abandon};
 use crate::{
     adapter::{Pauses, retry},
     room::{

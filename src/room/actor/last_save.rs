@@ -3,7 +3,7 @@
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::{RoomActor, restored_seats::confirm_restored_seats, saving::Purpose, wait_for_stop};
+use super::{Purpose, RoomActor, restored_seats::confirm_restored_seats, wait_for_stop};
 use crate::{
     adapter::{Pauses, Retryable, retry},
     room::RoomError,

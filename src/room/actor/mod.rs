@@ -76,7 +76,7 @@ use background::Background;
 pub(crate) use begin::Start;
 use command::Done;
 pub(crate) use command::MoveOrder;
-pub(crate) use command::{Leaver, MAILBOX_CAPACITY, PlayerJoin, RoomCommand, SeatEntry, Stop};
+pub(crate) use command::{Leaver, MAILBOX_CAPACITY, PlayerJoin, Purpose, RoomCommand, SeatEntry, Stop};
 use copying::Copying;
 use countdown::Countdown;
 pub(crate) use disposal::unregister;
@@ -91,7 +91,6 @@ pub(crate) use move_in::{FormerOwner, leave_to_others, park_failed};
 use permits::Scripted;
 use record::Record;
 use running_work::{RunningWork, WorkOutput};
-use saving::Purpose;
 use timers::{Timer, Timers};
 use view_health::ViewHealth;
 
@@ -512,7 +511,7 @@ impl RoomActor {
                 self.call_hook(Hook::RemoteMessage(&message_type, data, player_id.as_ref())).await;
             }
             RoomCommand::Settle { done } => self.gate.settle(done),
-            RoomCommand::Save { reply } => _ = reply.send(Box::pin(self.save_now(Purpose::Plain)).await),
+            RoomCommand::Save { purpose, reply } => _ = reply.send(Box::pin(self.save_now(purpose)).await),
             RoomCommand::SaveAndPause { saved, over } => Box::pin(self.save_and_pause(saved, over)).await,
             RoomCommand::MoveOut(order) => Box::pin(self.move_out(*order)).await,
         }

@@ -11,7 +11,7 @@ use tokio::{
     time::{Instant, timeout, timeout_at},
 };
 
-use super::{Leaver, RoomActor, RoomCommand, command::MoveOrder, is_loss, saving::Purpose, wait_for_abandon};
+use super::{Leaver, Purpose, RoomActor, RoomCommand, command::MoveOrder, is_loss, wait_for_abandon};
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, retry_for},
     bounds::HOLD_MS_MAX,

@@ -1,8 +1,8 @@
 //! Writes a room's last snapshot before a stop, on a link that may be too slow for the timeout of a call.
 
-use std::time::Duration;
+use std::{pin::pin, time::Duration};
 
-use tokio::time::sleep;
+use tokio::{sync::SemaphorePermit, time::sleep};
 
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, RawSnapshot, retry},
@@ -12,25 +12,40 @@ use crate::{
 
 const POLL: Duration = Duration::from_millis(100);
 
-/// Calls `write` in this snapshot's turn, and repeats it while its error is temporary.
-pub(super) async fn write_paced<F: Future<Output = AdapterResult<()>>>(
+/// Writes in this snapshot's turn. A retry needs a new turn, since one Redis master may refuse writes while others work.
+pub(super) async fn write_paced(
     shared: &Shared,
     core: &RoomCore,
     snapshot: &RawSnapshot,
-    write: impl Fn() -> F,
+    write: impl Future<Output = AdapterResult<()>>,
 ) -> AdapterResult<()> {
-    let _turn = shared.last_saves.turn(snapshot.content.bytes()).await;
-    let attempt = || async {
-        match write().await {
+    // A drain must learn of that refusal at once.
+    let turn = if shared.adapter.is_too_large(snapshot) { None } else { wait_for_turn(shared, snapshot).await };
+    let attempt = async {
+        match write.await {
             // Sending it again at once would slow the link down further.
             Err(AdapterError::Timeout(_)) if arrives_late(shared, core, snapshot.version).await => Ok(()),
             outcome => outcome,
         }
     };
-    retry(attempt).await?;
+    shared.in_turn(turn, &core.room_id, pin!(attempt)).await?;
     core.set_saved(snapshot.version);
     shared.last_saves.record_progress();
     Ok(())
+}
+
+/// Waits for a turn at which the room's shard is not stalled.
+async fn wait_for_turn<'a>(shared: &'a Shared, snapshot: &RawSnapshot) -> Option<SemaphorePermit<'a>> {
+    loop {
+        let turn = shared.last_saves.turn(snapshot.content.bytes()).await;
+        if !shared.adapter.is_stalled(&snapshot.room_id).await {
+            return turn;
+        }
+        drop(turn);
+        sleep(POLL).await;
+        // Only a request finds out that the shard is back.
+        let _ = shared.adapter.room(&snapshot.room_id, Consistency::Local).await;
+    }
 }
 
 /// Waits until a write that has timed out is stored, or a later write has overtaken it.

@@ -5,7 +5,7 @@ use std::{collections::VecDeque, pin::pin, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    Done, RoomActor,
+    Done, Purpose, RoomActor,
     errors::report_unsavable,
     guard::{HookOf, guard_call},
     is_loss,
@@ -37,16 +37,6 @@ type RefusedCalls = Vec<Arc<PendingCall>>;
 pub(super) const LAST_MAX: Duration = Duration::from_secs(5);
 /// Space in a snapshot for the count of its unlisted calls, and for the name of the logins' field.
 const SPARE_BYTES: usize = 128;
-
-/// Why a room waits for a save.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
-    Plain,
-    /// A move or a disposal, which loses nothing by a failure. The save fails if it would miss a call of a service.
-    Handover,
-    /// The write takes its turn among this server's last saves.
-    Stop,
-}
 
 impl RoomActor {
     pub(super) async fn perform(&mut self, steps: Vec<Step>) {
@@ -196,8 +186,7 @@ impl RoomActor {
         let permit = self.wait_for_permit("save").await.ok_or(RoomError::Ended)?;
         let snapshot = self.take_snapshot(if purpose == Purpose::Handover { Risk::Nothing } else { Risk::Answer });
         drop(permit);
-        // The pace is that of Raft's log. A stalled Redis shard would keep the turns from the others.
-        let paced_by = (purpose == Purpose::Stop && !self.shared.adapter.is_remote()).then_some(&*self.shared);
+        let paced_by = (purpose == Purpose::Stop).then_some(&*self.shared);
         let version = self.context.save_snapshot(snapshot, paced_by).await?;
         // A room that is not live yet would be created again after a crash.
         if self.core().has_started() {
@@ -278,10 +267,10 @@ impl RoomContext {
                         saves.verified(unsaved, record.and_then(|record| record.snapshot_version))
                     }
                     Awaited::Write(unsaved) => {
-                        let write = || write_new(&**adapter, core, &unsaved, &logins);
+                        let write = write_new(&**adapter, core, &unsaved, &logins);
                         let answer = match paced_by {
                             Some(server) => Box::pin(write_paced(server, core, &unsaved.snapshot, write)).await,
-                            None => write().await,
+                            None => write.await,
                         };
                         saves.written_now(unsaved, answer)?
                     }

@@ -11,7 +11,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::{RoomActor, is_loss, saving::Purpose, wait_for_abandon};
+use super::{Purpose, RoomActor, is_loss, wait_for_abandon};
 use crate::{
     adapter::retry,
     clock::millis,

@@ -199,7 +199,7 @@ impl DistributedRoomManager {
             peers,
             waker,
             turns: Turns::new(options.snapshot_interval),
-            last_saves: LastSaves::default(),
+            last_saves: LastSaves::new(adapter.is_remote()),
             restore_queue: RestoreQueue::default(),
             script_types: ScriptTypes::default(),
             restarts: Restarts::default(),

@@ -10,7 +10,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-/// A Raft node adds snapshots to a frame until it has this size, so no snapshot counts for more.
+/// A Raft node adds snapshots to a frame until it has this size, so there no snapshot counts for more.
 const FRAME_KIB: u32 = 256;
 /// Size limit of the snapshots in flight. It keeps the node's two frames and the next one full, each at up to twice
 /// [`FRAME_KIB`]. With less, a slow disk would need more commits.
@@ -19,19 +19,21 @@ const IN_FLIGHT_KIB: u32 = 6 * FRAME_KIB;
 #[derive(Debug)]
 pub(crate) struct LastSaves {
     in_flight: Semaphore,
+    /// The most that one snapshot counts for.
+    weight_max_kib: u32,
     stored_at: Mutex<Option<Instant>>,
 }
 
-impl Default for LastSaves {
-    fn default() -> Self {
-        Self { in_flight: Semaphore::new(IN_FLIGHT_KIB as usize), stored_at: Mutex::default() }
-    }
-}
-
 impl LastSaves {
+    /// With a remote registry, heartbeats share the snapshots' connection and wait behind every byte.
+    pub(crate) fn new(is_remote: bool) -> Self {
+        let weight_max_kib = if is_remote { IN_FLIGHT_KIB } else { FRAME_KIB };
+        Self { in_flight: Semaphore::new(IN_FLIGHT_KIB as usize), weight_max_kib, stored_at: Mutex::default() }
+    }
+
     /// Waits for a permit to write a snapshot of this size.
     pub(crate) async fn turn(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
-        let kib = u32::try_from(bytes / 1_024).unwrap_or(u32::MAX).clamp(1, FRAME_KIB);
+        let kib = u32::try_from(bytes / 1_024).unwrap_or(u32::MAX).clamp(1, self.weight_max_kib);
         self.in_flight.acquire_many(kib).await.ok()
     }
 

@@ -20,7 +20,7 @@ use crate::{
     model::{RoomId, ServerId},
     room::{
         DistributedRoomManager, DrainReport, DrainedRoom, MigrationError, RoomFate, RoomHandle, RoomMoved,
-        actor::Stop,
+        actor::{Purpose, Stop},
         core::Ended,
         manager::local_server::{LocalServer, Phase},
         migration::{RoomToMove, spread},
@@ -210,7 +210,11 @@ impl Drain {
     async fn park(&self, room: &RoomHandle, unsaved: UnsavedRooms) -> RoomFate {
         if unsaved == UnsavedRooms::Stay {
             // A stop cannot be taken back, so find out first whether the room can be saved.
-            let _ = timeout(self.local.options.migration_timeout / 4, retry(|| room.save())).await;
+            tokio::select! {
+                biased;
+                _ = retry(|| room.save_for(Purpose::Stop)) => {}
+                () = self.local.shared.last_saves.stalled_for(self.local.options.migration_timeout / 4) => {}
+            }
             if let Some(failure) = room.core().save_failure().filter(|_| !room.has_ended()) {
                 return RoomFate::Stayed { reason: format!("it cannot be saved, and keeps running: {failure}") };
             }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Hosting;
 use crate::{
@@ -56,35 +56,47 @@ impl Hosting {
 
     /// Parks the single and named rooms and those of types that sleep, and disposes of all other rooms.
     pub(crate) async fn dispose_rooms(&self) {
-        let deadline = Instant::now() + self.local.options.migration_timeout;
+        let patience = self.local.options.migration_timeout;
+        let deadline = Instant::now() + patience;
         // Repeat until the table is empty: a join that began before the shutdown may still start a room.
         while self.table.len() > 0 {
-            let rooms = self.table.rooms();
-            for room in &rooms {
-                let room_type = &room.core().saved_type;
-                // The rule is unknown while the type's first room waits for its start.
-                let is_saved = room.core().saved_version() > 0;
-                let sleeps = self
-                    .local
-                    .types
-                    .definition(room_type)
-                    .is_some_and(|of| of.may_sleep() || (is_saved && !of.is_known_to_stay_awake()));
-                let is_kept = sleeps || room_type.kind().has_fixed_id();
-                room.stop(if is_kept { Stop::Park } else { Stop::Dispose("the server is stopping".to_owned()) });
+            let (kept, disposed): (Vec<_>, Vec<_>) =
+                self.table.rooms().into_iter().partition(|room| self.is_kept(room));
+            for room in &kept {
+                room.stop(Stop::Park);
             }
-            for room in &rooms {
-                let has_ended = tokio::select! {
-                    ended = tokio::time::timeout_at(deadline, room.wait_until_ended()) => ended.is_ok(),
-                    () = self.local.lease_lost() => false,
-                };
-                if !has_ended {
+            for room in &disposed {
+                room.stop(Stop::Dispose("the server is stopping".to_owned()));
+            }
+            if !self.end_before(&kept, self.local.shared.last_saves.stalled_for(patience)).await
+                || !self.end_before(&disposed, sleep_until(deadline)).await
+            {
+                for room in self.table.rooms() {
                     log_limited!(error, room = %room.id(), "a room did not end in time");
-                    let left = self.table.rooms();
-                    self.local.shared.tally.unsaved.lock().extend(left.iter().map(|room| room.id().clone()));
-                    self.table.abort_all();
-                    return;
+                    self.local.shared.tally.unsaved.lock().insert(room.id().clone());
                 }
+                return self.table.abort_all();
             }
         }
+    }
+
+    fn is_kept(&self, room: &RoomHandle) -> bool {
+        let room_type = &room.core().saved_type;
+        // The rule is unknown while the type's first room waits for its start.
+        let is_saved = room.core().saved_version() > 0;
+        let definition = self.local.types.definition(room_type);
+        let sleeps = definition.is_some_and(|of| of.may_sleep() || (is_saved && !of.is_known_to_stay_awake()));
+        sleeps || room_type.kind().has_fixed_id()
+    }
+
+    /// Returns whether all rooms have ended before `limit`, and before the lease is lost.
+    async fn end_before(&self, rooms: &[RoomHandle], limit: impl Future<Output = ()>) -> bool {
+        tokio::select! {
+            biased;
+            _ = join_all(rooms.iter().map(RoomHandle::wait_until_ended)) => {}
+            () = limit => {}
+            () = self.local.lease_lost() => {}
+        }
+        rooms.iter().all(|room| room.core().gone.is_cancelled())
     }
 }
