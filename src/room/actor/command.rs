@@ -1,7 +1,8 @@
 //! Inputs of a room's task: commands, results of background work and stop requests.
 
-use std::time::Duration;
+use std::{ops::Range, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::{sync::oneshot, time::Instant};
 use tokio_util::sync::CancellationToken;
@@ -145,9 +146,17 @@ pub(crate) struct MoveOrder {
     pub(crate) deadline: Instant,
     /// When to freeze the room even if background work is still running. Set when the migration is postponed.
     pub(crate) forced_at: Option<Instant>,
+    pub(crate) progress: Arc<MoveProgress>,
+    pub(crate) reply: oneshot::Sender<Result<Duration, MigrationError>>,
+}
+
+/// What a drain learns about a migration, besides its outcome.
+#[derive(Debug, Default)]
+pub(crate) struct MoveProgress {
     /// Cancelled when the migration has to wait for background work.
     pub(crate) awaits_work: CancellationToken,
-    pub(crate) reply: oneshot::Sender<Result<Duration, MigrationError>>,
+    /// From the first to the last read that has shown the offer unclaimed. `None` once the target has claimed it.
+    pub(crate) unclaimed: Mutex<Option<Range<Instant>>>,
 }
 
 /// Why a room waits for a save.

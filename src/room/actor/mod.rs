@@ -75,8 +75,8 @@ use tokio::{
 use background::Background;
 pub(crate) use begin::Start;
 use command::Done;
-pub(crate) use command::MoveOrder;
 pub(crate) use command::{Leaver, MAILBOX_CAPACITY, PlayerJoin, Purpose, RoomCommand, SeatEntry, Stop};
+pub(crate) use command::{MoveOrder, MoveProgress};
 use copying::Copying;
 use countdown::Countdown;
 pub(crate) use disposal::unregister;

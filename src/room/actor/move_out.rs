@@ -45,6 +45,17 @@ impl MoveOrder {
     fn is_forced(&self) -> bool {
         self.forced_at.is_some_and(|at| at <= Instant::now())
     }
+
+    /// Records whether the target has left the offer unclaimed so far.
+    fn observe(&self, offered: &RoomEpoch, record: &RoomRegistration) {
+        let mut unclaimed = self.progress.unclaimed.lock();
+        if record.epoch != offered.epoch {
+            *unclaimed = None;
+        } else if record.migration.is_some() && Instant::now() < self.deadline {
+            let now = Instant::now();
+            unclaimed.get_or_insert(now..now).end = now;
+        }
+    }
 }
 
 impl RoomActor {
@@ -77,7 +88,7 @@ impl RoomActor {
             return;
         }
         if !self.work.of_hooks.is_empty() {
-            order.awaits_work.cancel();
+            order.progress.awaits_work.cancel();
         }
         let is_forced = order.is_forced();
         self.core().set_moving(true);
@@ -199,7 +210,11 @@ impl RoomActor {
             let record_changed = core.record_changed.notified();
             let late = order.deadline <= Instant::now();
             let frozen_room = FrozenRoom { own: &order.server.server_id, offered, version, late };
-            match self.shared.adapter.room(&core.room_id, Consistency::Linearizable).await {
+            let read = self.shared.adapter.room(&core.room_id, Consistency::Linearizable).await;
+            if let Ok(Some(record)) = &read {
+                order.observe(offered, record);
+            }
+            match read {
                 Ok(record) => match (frozen_room.next_step(record.as_ref()), record) {
                     (NextStep::Wait, _) => {}
                     (NextStep::Moved, Some(owner)) => return Ok(owner),

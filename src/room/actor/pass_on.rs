@@ -14,7 +14,6 @@ use tokio::{
     sync::oneshot,
     time::{Instant, sleep},
 };
-use tokio_util::sync::CancellationToken;
 
 use super::{MoveOrder, RoomActor, Stop};
 use crate::{
@@ -105,8 +104,8 @@ impl RoomActor {
         let deadline = Instant::now() + OFFER_MAX;
         let (reply, _) = oneshot::channel();
         let server = own.clone();
-        let awaits_work = CancellationToken::new();
-        let order = MoveOrder { server, target: target.clone(), deadline, forced_at: None, awaits_work, reply };
+        let progress = Arc::default();
+        let order = MoveOrder { server, target: target.clone(), deadline, forced_at: None, progress, reply };
         self.core().set_moving(true);
         let outcome = self.offer_saved(&order, self.context.saves.version()).await;
         self.core().set_moving(false);

@@ -14,7 +14,7 @@
 //! | to understand | read |
 //! |---|---|
 //! | what the source does next, by the room's record | `frozen_room` |
-//! | which server gets which room | `spread` |
+//! | which server gets which room | `spread`, `targets` |
 //! | messages that arrived after the freeze | `forward` |
 //! | the source's steps | `actor::move_out` |
 //! | the target's steps | `manager::hosting::migrate`, `actor::move_in` |
@@ -25,6 +25,7 @@ mod report;
 #[cfg(test)]
 mod simulation;
 mod spread;
+mod targets;
 
 use std::time::Duration;
 
@@ -32,6 +33,7 @@ pub(crate) use forward::Forwarded;
 pub(crate) use frozen_room::{FrozenRoom, NextStep};
 pub use report::{DrainReport, DrainedRoom, RoomFate};
 pub(crate) use spread::{RoomToMove, spread};
+pub(crate) use targets::Targets;
 
 use super::RoomError;
 use crate::{

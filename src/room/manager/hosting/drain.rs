@@ -8,11 +8,11 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream};
+use parking_lot::Mutex;
 use tokio::{
-    sync::{Mutex, Semaphore},
+    sync::Semaphore,
     time::{Instant, timeout},
 };
-use tokio_util::sync::CancellationToken;
 
 use super::Hosting;
 use crate::{
@@ -20,10 +20,10 @@ use crate::{
     model::{RoomId, ServerId},
     room::{
         DistributedRoomManager, DrainReport, DrainedRoom, MigrationError, RoomFate, RoomHandle, RoomMoved,
-        actor::{Purpose, Stop},
+        actor::{MoveProgress, Purpose, Stop},
         core::Ended,
         manager::local_server::{LocalServer, Phase},
-        migration::{RoomToMove, spread},
+        migration::{RoomToMove, Targets, spread},
     },
     util::{log_limit::log_limited, task::join_all},
 };
@@ -48,10 +48,11 @@ impl DistributedRoomManager {
     /// From now on this server takes no new players and no new rooms (`UNAVAILABLE`). It stays
     /// registered as draining until it is [stopped](Self::stop). The rooms are spread evenly over
     /// the servers that serve their type and have capacity. Several rooms move at a time, and each
-    /// move is limited by `migration_timeout`. A room that no server can take is saved and parked;
+    /// move is limited by `migration_timeout`. A server that takes no room for that long gets no further offer.
+    /// A room that no server can take is saved and parked;
     /// a room without a state to save is disposed of. A room whose save fails keeps running, and is
     /// reported as [stayed](RoomFate::Stayed). Safe to call again: the report is empty if this server has no rooms
-    /// left, or does not run.
+    /// left, or does not run. If this future is dropped, the server stays draining, and the next call moves the rest.
     pub async fn drain(&self) -> DrainReport {
         self.parts.drain.run(UnsavedRooms::Stay).await
     }
@@ -80,12 +81,12 @@ pub(crate) struct Drain {
     local: Arc<LocalServer>,
     hosting: Arc<Hosting>,
     /// Locked during a drain, so that only one drain runs at a time.
-    running: Mutex<()>,
+    running: tokio::sync::Mutex<()>,
 }
 
 impl Drain {
     pub(crate) fn new(hosting: Arc<Hosting>) -> Self {
-        Self { local: Arc::clone(&hosting.local), hosting, running: Mutex::default() }
+        Self { local: Arc::clone(&hosting.local), hosting, running: tokio::sync::Mutex::default() }
     }
 
     async fn run(&self, unsaved: UnsavedRooms) -> DrainReport {
@@ -97,12 +98,13 @@ impl Drain {
         }
         self.local.announce_draining().await;
         let mut drained = BTreeMap::new();
+        let targets = Mutex::default();
         // Loop, because a join that began before the drain may still start a room.
         while self.hosting.table.len() > 0 {
             tokio::select! {
                 biased;
                 () = self.local.lease_lost() => {}
-                () = self.move_rooms(&mut drained) => {}
+                () = self.move_rooms(&targets, &mut drained) => {}
             }
             let left = self.hosting.table.rooms();
             self.park_rooms(&left, unsaved, &mut drained).await;
@@ -114,23 +116,24 @@ impl Drain {
     }
 
     /// Moves the rooms that other servers can take.
-    async fn move_rooms(&self, drained: &mut BTreeMap<RoomId, DrainedRoom>) {
+    async fn move_rooms(&self, targets: &Mutex<Targets>, drained: &mut BTreeMap<RoomId, DrainedRoom>) {
         let mut excluded: HashMap<RoomId, BTreeSet<ServerId>> = HashMap::new();
         for _ in 0..ROUNDS {
             let rooms: Vec<RoomHandle> =
                 self.hosting.table.rooms().into_iter().filter(|room| !room.has_ended()).collect();
-            let servers = match self.local.adapter.servers(Consistency::Linearizable).await {
+            let mut servers = match self.local.adapter.servers(Consistency::Linearizable).await {
                 Ok(servers) => servers,
                 Err(error) => return tracing::warn!(%error, "no room was moved: the servers could not be listed"),
             };
+            servers.retain(|server| !targets.lock().silent().contains(&server.server_id));
             let to_move = |room: &RoomHandle| RoomToMove {
                 room_type: room.core().saved_type.clone(),
                 excluded: excluded.get(room.id()).cloned().unwrap_or_default(),
             };
             let rooms_to_move: Vec<RoomToMove> = rooms.iter().map(to_move).collect();
-            let targets = spread(&rooms_to_move, &servers, &self.local.options.server_id);
+            let chosen = spread(&rooms_to_move, &servers, &self.local.options.server_id);
             let plan: Vec<(RoomHandle, ServerId)> =
-                rooms.into_iter().zip(targets).filter_map(|(room, target)| Some((room, target?))).collect();
+                rooms.into_iter().zip(chosen).filter_map(|(room, target)| Some((room, target?))).collect();
             if plan.is_empty() {
                 return;
             }
@@ -138,7 +141,7 @@ impl Drain {
             let turns = &Turns { required: Semaphore::new(PARALLEL.1), preferred: Semaphore::new(parallel) };
             let mut outcomes = stream::iter(plan)
                 .map(|(room, target)| async move {
-                    let outcome = self.move_in_turn(&room, &target, turns).await;
+                    let outcome = self.move_in_turn(&room, &target, turns, targets).await;
                     (room, target, outcome)
                 })
                 .buffer_unordered(STARTED_MAX);
@@ -168,15 +171,27 @@ impl Drain {
         room: &RoomHandle,
         target: &ServerId,
         turns: &Turns,
+        targets: &Mutex<Targets>,
     ) -> Result<RoomMoved, MigrationError> {
         let turn = (turns.required.acquire().await, timeout(TURN_MAX, turns.preferred.acquire()).await);
-        let awaits_work = CancellationToken::new();
-        let mut moving = pin!(self.hosting.order_move(room, target, awaits_work.clone()));
-        if let Some(outcome) = awaits_work.run_until_cancelled(&mut moving).await {
-            return outcome;
+        if targets.lock().silent().contains(target) {
+            let reason = "it has not answered an earlier offer".to_owned();
+            return Err(MigrationError::NotTaken { target: target.clone(), reason });
         }
-        drop(turn);
-        moving.await
+        let progress = Arc::<MoveProgress>::default();
+        let mut moving = pin!(self.hosting.order_move(room, target, Arc::clone(&progress)));
+        let outcome = if let Some(outcome) = progress.awaits_work.run_until_cancelled(&mut moving).await {
+            outcome
+        } else {
+            drop(turn);
+            moving.await
+        };
+        if outcome.is_ok() {
+            targets.lock().room_taken(target, Instant::now());
+        } else if let Some(unclaimed) = progress.unclaimed.lock().take() {
+            targets.lock().offer_failed(target, unclaimed, self.local.options.migration_timeout);
+        }
+        outcome
     }
 
     /// Saves and parks rooms, and records each outcome.

@@ -6,7 +6,6 @@ use tokio::{
     sync::oneshot,
     time::{Instant, timeout_at},
 };
-use tokio_util::sync::CancellationToken;
 
 use super::Hosting;
 use crate::{
@@ -15,7 +14,7 @@ use crate::{
     registry::Rejection,
     room::{
         DistributedRoomManager, MigrationError, RoomHandle, RoomMoved,
-        actor::{MoveOrder, RoomCommand},
+        actor::{MoveOrder, MoveProgress, RoomCommand},
     },
     util::crash_point::crash_point,
 };
@@ -40,15 +39,14 @@ impl DistributedRoomManager {
 
 impl Hosting {
     pub(crate) async fn move_room(&self, room: &RoomHandle, target: &ServerId) -> Result<RoomMoved, MigrationError> {
-        self.order_move(room, target, CancellationToken::new()).await
+        self.order_move(room, target, Arc::default()).await
     }
 
-    /// Moves a room. Cancels `awaits_work` if the room must first wait for its background work.
     pub(super) async fn order_move(
         &self,
         room: &RoomHandle,
         target: &ServerId,
-        awaits_work: CancellationToken,
+        progress: Arc<MoveProgress>,
     ) -> Result<RoomMoved, MigrationError> {
         let server = self.local.registration().filter(|_| self.local.is_active()).ok_or(MigrationError::NotServing)?;
         let not_here = || MigrationError::NotHere(room.id().clone());
@@ -56,8 +54,7 @@ impl Hosting {
         let deadline = Instant::now() + self.local.options.migration_timeout;
         let players = room.player_count();
         let (reply, answer) = oneshot::channel();
-        let order =
-            Box::new(MoveOrder { server, target: target.clone(), deadline, forced_at: None, awaits_work, reply });
+        let order = Box::new(MoveOrder { server, target: target.clone(), deadline, forced_at: None, progress, reply });
         let ordered = timeout_at(deadline, room.command(RoomCommand::MoveOut(order))).await;
         ordered.map_err(|_| too_late())?.map_err(|_| not_here())?;
         let answer = timeout_at(deadline + MARGIN, answer).await.map_err(|_| too_late())?;
