@@ -14,6 +14,8 @@ pub enum AdapterError {
     Disconnected,
     /// The configuration is wrong, or the backend cannot use its data or its membership in the cluster. Nothing was
     /// changed. Retrying does not help until the cause is fixed.
+    ///
+    /// Also the error of a graceful [stop](crate::room::DistributedRoomManager::stop) that has lost a room's changes.
     #[error("{0}")]
     Startup(String),
     /// No quorum, or the backend does not answer. Nothing was changed by this call.

@@ -27,12 +27,7 @@ const DEGRADED_MAX: Duration = Duration::from_secs(7);
 /// Fails if a room has lost its last changes.
 pub(super) async fn stop(server: &Server) -> Result<(), NodeFault> {
     stop_and_disconnect(server).await?;
-    match server.manager().unsaved_rooms() {
-        0 => Ok(()),
-        rooms => {
-            Err(NodeFault::Other(format!("stopped, but the last changes of {rooms} rooms were not saved: see the log")))
-        }
-    }
+    server.manager().check_all_saved().map_err(|error| NodeFault::Other(error.to_string()))
 }
 
 async fn stop_and_disconnect(server: &Server) -> Result<(), NodeFault> {

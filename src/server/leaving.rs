@@ -29,7 +29,8 @@ impl Parts {
             }
         }
         // Stop the server first, so that no player is routed here while the node tries to leave the cluster.
-        let stopped = self.stop_rooms(true).await;
+        self.begin_stop(true).await;
+        let stopped = self.manager.stop_alone().await;
         self.close_connections(true).await;
         stopped.map_err(|error| error.to_string())?;
         leave(adapter).await?;

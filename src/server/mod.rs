@@ -63,7 +63,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 #[deprecated(note = "use `room::ManagerOptions`, and `ServerBuilder::adapter` for the backend")]
 pub type Distributed = crate::room::ManagerOptions;
 
-/// A game server. Dropping it does not stop it: call [`stop`](Self::stop).
+/// A game server. Dropping it does not stop it: call [`stop`](Self::stop). A stopped server holds its
+/// relay's port until it is dropped.
 pub struct Server {
     parts: Arc<Parts>,
     operators: Option<Operators>,
@@ -96,7 +97,17 @@ enum GatewayState {
     /// The socket is bound but not yet accepting, so connections wait in the listen backlog.
     Bound(Box<BoundGateway>),
     Open(Arc<Gateway>),
+    /// Kept until its connections have ended, so that each call of `stop` waits for them.
+    Closing(Arc<Gateway>),
     Closed,
+}
+
+impl GatewayState {
+    fn begin_closing(&mut self) -> Option<Arc<Gateway>> {
+        let (Self::Open(gateway) | Self::Closing(gateway)) = std::mem::replace(self, Self::Closed) else { return None };
+        *self = Self::Closing(Arc::clone(&gateway));
+        Some(gateway)
+    }
 }
 
 impl Server {
@@ -209,7 +220,7 @@ impl Server {
         Ok(())
     }
 
-    /// Stops this server: its rooms first, then the players' connections. It may be called again. The
+    /// Stops this server: its rooms first, then the players' connections. If this future is dropped, call it again. The
     /// adapter stays connected; the code that created it must disconnect it, right afterwards. If that would take the
     /// Raft majority away, the other servers have saved and paused their rooms.
     ///
@@ -217,28 +228,23 @@ impl Server {
     /// 5 s to read their last messages. Otherwise the rooms end, except for single and named rooms.
     ///
     /// # Errors
-    /// The backend's error, if the server could not be unregistered. The server still stops, and the cluster detects
-    /// that on its own. A backend that is only unavailable, as for the last Raft node to stop, is no error unless a
-    /// room has lost changes.
+    /// As [`DistributedRoomManager::stop`]: if a graceful stop has lost a room's changes, or the server could not be
+    /// unregistered. The server has stopped in any case.
     pub async fn stop(&self, graceful: bool) -> Result<(), ServerError> {
         let stopped = self.stop_and_unregister(graceful).await;
-        Ok(stopped.or_else(|error| self.parts.manager.excuse_lossless_stop(error))?)
+        Ok(self.parts.manager.result_of_stop(graceful, stopped)?)
     }
 
     /// Like `stop`, but fails whenever the backend has not acknowledged it.
     pub(crate) async fn stop_and_unregister(&self, graceful: bool) -> AdapterResult<()> {
-        let stopped = self.parts.stop_rooms(graceful).await;
+        self.parts.begin_stop(graceful).await;
         let closing = async {
             self.parts.close_connections(graceful).await;
             if let Some(operators) = &self.operators {
                 operators.stop().await;
             }
         };
-        match stopped {
-            Ok(true) => self.parts.manager.have_others_save(closing).await,
-            Ok(false) | Err(_) => closing.await,
-        }
-        stopped.map(drop)
+        self.parts.manager.stop_with(graceful, closing).await
     }
 
     /// Waits until this server cannot go on. Call [`stop`](Self::stop) then, as after a signal. Returns `Ok` after
@@ -354,8 +360,7 @@ impl Parts {
         }
     }
 
-    /// Returns whether this server was running.
-    async fn stop_rooms(&self, graceful: bool) -> AdapterResult<bool> {
+    async fn begin_stop(&self, graceful: bool) {
         self.stopping.cancel();
         if graceful {
             let moved = |room: &DrainedRoom| matches!(room.fate, RoomFate::Moved { .. });
@@ -366,16 +371,16 @@ impl Parts {
                 gateway.players_returned().await;
             }
         }
-        self.manager.stop_alone(graceful).await
     }
 
     async fn close_connections(&self, graceful: bool) {
-        let gateway = std::mem::replace(&mut *self.gateway.lock(), GatewayState::Closed);
+        let gateway = self.gateway.lock().begin_closing();
         match gateway {
-            GatewayState::Open(gateway) if graceful => gateway.stop_gracefully().await,
-            GatewayState::Open(gateway) => gateway.stop().await,
-            GatewayState::Bound(_) | GatewayState::Closed => {}
+            Some(gateway) if graceful => gateway.stop_gracefully().await,
+            Some(gateway) => gateway.stop().await,
+            None => {}
         }
+        *self.gateway.lock() = GatewayState::Closed;
         self.queues.stop();
         if let Some(relay) = &self.relay {
             relay.close().await;
@@ -385,7 +390,7 @@ impl Parts {
     fn gateway(&self) -> Option<Arc<Gateway>> {
         match &*self.gateway.lock() {
             GatewayState::Open(gateway) => Some(Arc::clone(gateway)),
-            GatewayState::Bound(_) | GatewayState::Closed => None,
+            GatewayState::Bound(_) | GatewayState::Closing(_) | GatewayState::Closed => None,
         }
     }
 
@@ -403,7 +408,10 @@ impl Parts {
                 *state = GatewayState::Open(gateway);
                 Ok(())
             }
-            GatewayState::Closed => Err(ServerError::Stopped),
+            stopped @ (GatewayState::Closing(_) | GatewayState::Closed) => {
+                *state = stopped;
+                Err(ServerError::Stopped)
+            }
         }
     }
 }

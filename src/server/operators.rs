@@ -2,9 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use parking_lot::Mutex;
-use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::Parts;
 use crate::{
@@ -51,7 +49,7 @@ impl OpsOptions {
 pub(super) struct Operators {
     pub(super) address: SocketAddr,
     stop: CancellationToken,
-    task: Mutex<Option<JoinHandle<()>>>,
+    task: TaskTracker,
 }
 
 impl Operators {
@@ -74,15 +72,14 @@ impl Operators {
             hosts: options.hosts,
         };
         let stop = CancellationToken::new();
-        Self { address, task: Mutex::new(Some(spawn(listener.serve(state, stop.clone())))), stop }
+        let task = TaskTracker::new();
+        spawn(task.track_future(listener.serve(state, stop.clone())));
+        task.close();
+        Self { address, stop, task }
     }
 
     pub(super) async fn stop(&self) {
         self.stop.cancel();
-        let task = self.task.lock().take();
-        if let Some(task) = task {
-            // The task has no result.
-            let _ = task.await;
-        }
+        self.task.wait().await;
     }
 }

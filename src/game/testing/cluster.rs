@@ -183,7 +183,8 @@ impl TestCluster {
     pub async fn deploy_game(&mut self, place: usize, game: &TestGame) {
         let server = self.at(place);
         if !server.dead.is_cancelled() {
-            let stopped = server.manager.stop(true).await;
+            // A room that cannot be saved does not fail the update: the test sees what has become of it.
+            let stopped = server.manager.stop_with(true, async {}).await;
             assert!(stopped.is_ok(), "{stopped:?}");
         }
         server.dead.cancel();

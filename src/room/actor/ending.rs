@@ -58,7 +58,7 @@ impl RoomActor {
             self.release_events();
         }
         tracing::debug!(room = %self.core().room_id, %ended, "a room has ended here");
-        self.shared.tally.ended(&ended);
+        self.shared.tally.ended(self.core(), &ended);
         // Set `ended` before notifying the players, so that an immediate retry sees that the room has ended.
         let _ = self.core().ended.set(ended.clone());
         match &ended {

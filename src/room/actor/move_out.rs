@@ -116,6 +116,7 @@ impl RoomActor {
         crash_point("migration::frozen").await;
         let version = self.save_now(Purpose::Handover).await.map_err(|error| self.not_saved(error))?;
         crash_point("migration::saved").await;
+        self.core().saved_for_stop.set();
         self.offer_saved(order, version).await
     }
 
@@ -277,6 +278,7 @@ impl RoomActor {
     /// as away and must be confirmed again.
     async fn continue_here(&mut self, kept: &RoomRegistration, was_elsewhere: bool) {
         self.core().set_epoch(kept.epoch);
+        self.core().saved_for_stop.clear();
         tracing::debug!(room = %kept.room_id, epoch = %kept.epoch, "a room that was offered continues here");
         if !was_elsewhere {
             return;

@@ -26,7 +26,7 @@
 //! | `health` | finds the cluster's problems, and tells the other servers about those of this one |
 //! | `events` | reacts to the backend's events |
 //!
-//! The remaining files group the public methods by subject: `lifecycle`, `players`, `operators`, `requests`,
+//! The remaining files group the public methods by subject: `starting`, `stopping`, `players`, `operators`, `requests`,
 //! `game_services`, `call_key`, `web_backend`, `delivery`, `weak`, `dev`.
 
 #[cfg(feature = "gateway")]
@@ -47,7 +47,6 @@ mod hosting;
 mod join;
 mod last_save;
 mod lease;
-mod lifecycle;
 mod local_server;
 mod old_failures;
 mod operators;
@@ -69,6 +68,8 @@ mod seed;
 #[cfg(feature = "gateway")]
 mod server_changes;
 mod sleep_rules;
+mod starting;
+mod stopping;
 #[cfg(feature = "cli")]
 mod weak;
 #[cfg(feature = "gateway")]
@@ -149,7 +150,7 @@ use crate::{
 /// How long a room waits for its background work before it is parked, and a server before it stops.
 const WORK_PATIENCE: Duration = Duration::from_secs(5);
 
-/// Manages the rooms of one server. Cheap to clone.
+/// Manages the rooms of one server. Cheap to clone. Dropping it does not stop it: call [`stop`](Self::stop).
 #[derive(Clone)]
 pub struct DistributedRoomManager {
     parts: Arc<Parts>,
@@ -168,6 +169,10 @@ struct Parts {
     events: Arc<Events>,
     /// Writes seat releases to the registry; `None` once `start` has taken it.
     release_writer: Mutex<Option<ReleaseWriter>>,
+    /// Locked during a call of `start`.
+    starting: tokio::sync::Mutex<()>,
+    /// The stop that has begun, until a caller has got its result.
+    stopping: Mutex<Option<stopping::StopTask>>,
 }
 
 impl DistributedRoomManager {
@@ -247,6 +252,8 @@ impl DistributedRoomManager {
             }),
             events: Arc::new(Events::new(Arc::clone(&hosting), Arc::clone(&handovers))),
             release_writer: Mutex::new(Some(release_writer)),
+            starting: tokio::sync::Mutex::default(),
+            stopping: Mutex::default(),
             #[cfg(feature = "gateway")]
             handovers,
             local,

@@ -41,7 +41,7 @@ struct Worker {
 
 impl Caller {
     /// Starts a worker for each service.
-    pub(in crate::room) async fn start(self: &Arc<Self>, health: &Health) {
+    pub(in crate::room) fn start(self: &Arc<Self>, health: &Health) {
         for service in self.table.all() {
             let caller = Arc::clone(self);
             let health = health.clone();
@@ -49,7 +49,10 @@ impl Caller {
             let worker = Worker { caller, service, health, problem, places, first_attempts, retries };
             spawn(self.tasks.track_future(self.stopped.clone().run_until_cancelled_owned(worker.run())).map(drop));
         }
-        // A server without such a service ends the reports. Any server that still has one resumes them.
+    }
+
+    /// A server without such a service ends the reports. Any server that still has one resumes them.
+    pub(in crate::room) async fn declare_end_service(self: Arc<Self>) {
         if let Ok(Some(backlog)) = self.adapter.writable().await
             && let Err(error) = backlog.report_room_ends(self.end_service.get()).await
         {

@@ -2,12 +2,16 @@
 
 use std::{
     collections::BTreeSet,
-    sync::atomic::{AtomicU64, Ordering},
+    sync::atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
 use parking_lot::Mutex;
 
-use crate::{model::RoomId, room::core::Ended};
+use crate::{
+    model::RoomId,
+    room::core::{Ended, RoomCore},
+    util::log_limit::log_limited,
+};
 
 /// How many rooms have started and ended on this server since the last summary.
 #[derive(Debug, Default)]
@@ -22,6 +26,8 @@ pub(crate) struct RoomTally {
     failed: AtomicU64,
     /// Rooms that were given up without their last state in a drain or a stop.
     pub(crate) unsaved: Mutex<BTreeSet<RoomId>>,
+    /// Whether a graceful stop has begun.
+    is_stopping: AtomicBool,
 }
 
 impl RoomTally {
@@ -29,7 +35,19 @@ impl RoomTally {
         self.started.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn ended(&self, ended: &Ended) {
+    pub(crate) fn begin_stop(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn ended(&self, room: &RoomCore, ended: &Ended) {
+        if self.is_stopping.load(Ordering::Relaxed)
+            && matches!(ended, Ended::Lost(_) | Ended::GivenUp(_) | Ended::Failed(_))
+            && room.has_started()
+            && !room.saved_for_stop.is_set()
+            && self.unsaved.lock().insert(room.room_id.clone())
+        {
+            log_limited!(warn, room = %room.room_id, %ended, "a room has ended during the stop, without its last save");
+        }
         let count = match ended {
             Ended::Disposed(_) => &self.disposed,
             Ended::Moved(_) => &self.moved,

@@ -57,7 +57,7 @@ impl Supervisor for RoomSupervisor {
         let reason = format!("{hook} has not returned for {} s", blocked_for.as_secs());
         let ended = core.ended.get_or_init(|| {
             let ended = outcome(stop, core.saved_version() > 0, reason.clone());
-            hosting.local.shared.tally.ended(&ended);
+            hosting.local.shared.tally.ended(core, &ended);
             ended
         });
         core.outbox.close();

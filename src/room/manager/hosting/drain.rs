@@ -59,6 +59,7 @@ impl DistributedRoomManager {
 
     /// Like [`drain`](Self::drain), but also ends the rooms that cannot be saved.
     pub(crate) async fn drain_for_stop(&self) -> DrainReport {
+        self.parts.local.shared.tally.begin_stop();
         self.parts.drain.run(UnsavedRooms::End).await
     }
 }
