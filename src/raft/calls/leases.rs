@@ -45,6 +45,8 @@ const LEARNER_CHECK_EVERY: Duration = Duration::from_millis(250);
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 /// How long a heartbeat waits for the log to be applied.
 const APPLY_MAX: Duration = Duration::from_secs(2);
+/// The longest time without a command while a deadline exists. A new leader loses the time since the last command.
+const STAMP_AGE_MAX_MS: u64 = 10_000;
 
 /// The leader's answer to a heartbeat.
 #[derive(Debug)]
@@ -177,7 +179,7 @@ impl Leases {
         let (alive, tick, limit) = self.registry.read(|registry| {
             let alive = registry.servers().filter(|server| server.status != ServerStatus::Offline);
             let alive: BTreeSet<ServerEpoch> = alive.map(ServerRegistration::server_epoch).gather();
-            (alive, registry.next_deadline().is_some_and(|deadline| deadline <= now_ms), lease_limit(registry))
+            (alive, needs_tick(registry, now_ms), lease_limit(registry))
         });
         if let Some(limit) = limit {
             watch.adapt(term, self.timing.current().lease, limit, boot);
@@ -209,6 +211,11 @@ impl Leases {
 async fn propose(leader: Arc<Leader>, due: Vec<Operation>) {
     let committed = matches!(timeout(COMMIT_MAX, leader.propose_internal(due)).await, Ok(Ok(_)));
     sleep(if committed { PAUSE_MIN } else { CHECK_EVERY }).await;
+}
+
+fn needs_tick(registry: &Registry, now_ms: u64) -> bool {
+    let next_stamp_ms = registry.now_ms().saturating_add(STAMP_AGE_MAX_MS);
+    registry.next_deadline().is_some_and(|deadline| deadline.min(next_stamp_ms) <= now_ms)
 }
 
 /// The longest lease that a leader may grant. Zero until a limit is committed; `None` if the cluster's format is too
