@@ -1,6 +1,6 @@
--- One lock. Its hash is kept for a day after the lock ends, so that the next token is larger even if Redis's clock was
--- set back.
-local FENCE_MS = 86400000
+-- One lock. Its hash is kept for five minutes after the lock ends, so that the next token is larger even if Redis's
+-- clock was set back by that much.
+local FENCE_MS = 300000
 
 local lock = read_hash(base .. 'lock') or {}
 local held = lock.deadline and tonumber(lock.deadline) > now
@@ -24,6 +24,7 @@ end
 local function release()
   if held and lock.token == call.token then
     write_hash(base .. 'lock', lock, { deadline = '0', freed_by = call.by })
+    redis.call('PEXPIRE', base .. 'lock', text(FENCE_MS))
   elseif lock.freed_by ~= call.by then
     reject('LockNotHeld')
   end
