@@ -38,7 +38,8 @@ pub struct RedisOptions {
     /// How long a server counts as alive after its last heartbeat; 30 s by default, 100 ms at least. A short
     /// lease [has a price](crate::guide::redis#choosing-the-lease).
     pub server_ttl: Duration,
-    /// TTL of an owned room, counted from its last claim or change by the owner. Zero, the default, means no expiry.
+    /// TTL of an owned room, counted from its last claim, save or change by the owner. A room whose state does not change
+    /// writes nothing, and expires even with players. Zero, the default, means no expiry.
     pub room_ttl: Duration,
     /// Size limit and TTL of snapshots. The TTL is one day by default; zero means no expiry.
     pub snapshots: SnapshotTerms,

@@ -185,10 +185,11 @@ end
 
 -- The call's room with only the fields that saves and messages need. A missing field is false.
 local function read_summary()
-  local values = redis.call('HMGET', room_key(call.room), 'id', 'owner', 'reg', 'epoch', 'snap', 'snap_by', 'unused_as_of')
+  local values = redis.call(
+    'HMGET', room_key(call.room), 'id', 'owner', 'reg', 'epoch', 'snap', 'snap_by', 'unused_as_of', 'ttl')
   return values[1] and {
     id = values[1], owner = values[2], reg = values[3], epoch = values[4], snap = values[5], snap_by = values[6],
-    unused_as_of = values[7],
+    unused_as_of = values[7], ttl = values[8],
   }
 end
 
@@ -211,6 +212,10 @@ local function set_used()
   return { 'OK' }
 end
 
+local function renew_ttl() -- rare
+  change_room(read_room(call.room), { updated = now_text })
+end
+
 -- `attachment` is the encoded snapshot. The call that saved the last one may be repeated: `by` is the name of the call.
 local function save_snapshot()
   local room = check_owned(call.room, read_summary(), call.epoch)
@@ -221,6 +226,9 @@ local function save_snapshot()
   keep_unused(room, call.by)
   -- No index of a room with an owner depends on these fields.
   redis.call('HSET', room_key(room.id), 'snap', call.version, 'snap_ttl', call.ttl_ms, 'snap_by', call.by)
+  if room.ttl ~= '0' then
+    renew_ttl()
+  end
   return { 'OK' }
 end
 
