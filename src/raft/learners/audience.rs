@@ -69,9 +69,9 @@ fn is_routine(registry: &Registry, operation: &AnyOperation) -> bool {
             registry.room(&room.room_id).is_none_or(|room| !room.room_type.kind().has_fixed_id())
         }
         // The crate's own locks are bans, which each gateway looks up in its own registry.
-        Public(Operation::AcquireLock { key, .. } | Operation::ReleaseLock { key, .. }) => {
-            !key.starts_with("roomraft:")
-        }
+        Public(
+            Operation::AcquireLock { key, .. } | Operation::ExtendLock { key, .. } | Operation::ReleaseLock { key, .. },
+        ) => !key.starts_with("roomraft:"),
         Public(
             Operation::Tick
             | Operation::RegisterRoom { .. }
@@ -80,8 +80,7 @@ fn is_routine(registry: &Registry, operation: &AnyOperation) -> bool {
             | Operation::ReleaseSeats { .. }
             | Operation::ClaimRoom(_)
             | Operation::SaveSnapshot { .. }
-            | Operation::DeleteSnapshot(_)
-            | Operation::ExtendLock { .. },
+            | Operation::DeleteSnapshot(_),
         )
         | Internal(
             InternalOperation::RegisterUnusedRoom(..)

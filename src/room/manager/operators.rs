@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::hosting::Hosting;
 use crate::{
-    adapter::{AdapterError, AdapterResult, Consistency, EventFilter, EventItem, EventStream},
+    adapter::{AdapterError, AdapterResult, Consistency, EventFilter, EventItem, EventStream, HeldLock},
     model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomClaim, RoomId, RoomRegistration, ServerId},
     registry::Rejection,
     room::{
@@ -169,17 +169,23 @@ impl DistributedRoomManager {
     ///
     /// [`join`](Self::join) and its variants then fail with `Invalid`. A player who takes a [reserved](Self::reserve)
     /// seat is removed again at once, with the same error. If the ban cannot be looked up within a second, the
-    /// join goes on.
+    /// join goes on. On Raft, the other servers learn of the ban a moment after this one.
     ///
     /// # Errors
-    /// The backend's error.
+    /// The backend's error. After that, or if this future is dropped, the new ban or any earlier one is in force. The
+    /// call may be repeated.
     pub async fn ban(&self, player_id: &PlayerId, length: Duration) -> AdapterResult<()> {
+        let key = ban_key(player_id);
         for _ in 0..BAN_ATTEMPTS {
-            self.unban(player_id).await?;
-            if self.adapter().acquire_lock(&ban_key(player_id), length).await?.is_some() {
-                return Ok(());
+            // Releasing the earlier ban first would lift it if this call failed afterwards.
+            let is_set = match self.current_ban(&key).await? {
+                Some(earlier) => self.adapter().extend_lock(&key, earlier.token, length).await?,
+                None => self.adapter().acquire_lock(&key, length).await?.is_some(),
+            };
+            if is_set {
+                return self.current_ban(&key).await.map(drop).map_err(unconfirmed);
             }
-            // Another caller set a ban meanwhile. Retry, so that the last ban wins.
+            // Another caller changed the ban meanwhile. Retry, so that the last ban wins.
             sleep(BAN_PAUSE).await;
         }
         Err(AdapterError::Unavailable(format!("others change the ban of {player_id} all the time: try again")))
@@ -191,10 +197,14 @@ impl DistributedRoomManager {
     /// The backend's error.
     pub async fn unban(&self, player_id: &PlayerId) -> AdapterResult<bool> {
         let key = ban_key(player_id);
-        match self.adapter().lock_holder(&key, Consistency::Linearizable).await? {
-            Some(ban) => self.adapter().release_lock(&key, ban.token).await,
-            None => Ok(false),
-        }
+        let Some(ban) = self.current_ban(&key).await? else { return Ok(false) };
+        let is_lifted = self.adapter().release_lock(&key, ban.token).await?;
+        self.current_ban(&key).await.map(|_| is_lifted).map_err(unconfirmed)
+    }
+
+    /// Also brings this node's registry up to date, in which joins look bans up.
+    async fn current_ban(&self, key: &str) -> AdapterResult<Option<HeldLock>> {
+        self.adapter().lock_holder(key, Consistency::Linearizable).await
     }
 
     /// Returns the remaining time of a player's ban, or `None` if there is no ban. Uses a local read, which may be
@@ -205,6 +215,14 @@ impl DistributedRoomManager {
     pub async fn banned_for(&self, player_id: &PlayerId) -> AdapterResult<Option<Duration>> {
         let ban = self.adapter().lock_holder(&ban_key(player_id), Consistency::Local).await?;
         Ok(ban.map(|ban| ban.left))
+    }
+}
+
+/// The error of a read after a write. `Unavailable` would say that nothing has changed.
+fn unconfirmed(error: AdapterError) -> AdapterError {
+    match error {
+        AdapterError::Unavailable(problem) => AdapterError::Timeout(problem),
+        other => other,
     }
 }
 
