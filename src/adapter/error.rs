@@ -21,8 +21,8 @@ pub enum AdapterError {
     /// No quorum, or the backend does not answer. Nothing was changed by this call.
     #[error("the registry is unavailable ({0}): try again")]
     Unavailable(String),
-    /// The answer did not come in time. The outcome is unknown.
-    #[error("no answer in time ({0}): the outcome is unknown, it is safe to retry")]
+    /// The answer did not come in time. The outcome is unknown: repeat only a call that is idempotent.
+    #[error("no answer in time ({0}): the outcome is unknown, and the call may still take effect")]
     Timeout(String),
     /// The caller is no longer the owner. Nothing was changed.
     #[error("the epoch is over (the current one is {present}): stop acting as the owner")]

@@ -416,7 +416,10 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
         player_id: Option<&PlayerId>,
     ) -> AdapterResult<()>;
 
-    /// Takes a lock for `ttl`; `None` if somebody else has it.
+    /// Takes a lock for `ttl`; `None` if it is held, even by this caller.
+    ///
+    /// Not idempotent. After `Timeout`, or if this future is dropped, the lock may be taken while nobody has its token.
+    /// It then stays held for `ttl`. So choose a short `ttl`, and [extend](Self::extend_lock) it while you work.
     async fn acquire_lock(&self, key: &str, ttl: Duration) -> AdapterResult<Option<LockToken>>;
     /// The current holder of a lock; `None` if the lock is free.
     async fn lock_holder(&self, key: &str, consistency: Consistency) -> AdapterResult<Option<HeldLock>>;

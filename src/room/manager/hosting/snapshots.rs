@@ -20,6 +20,11 @@ impl DistributedRoomManager {
     /// Creates a room on this server and returns when `on_create` has run. The room is kept while
     /// it is empty, until its first player has joined.
     ///
+    /// Not idempotent. After [`JoinError::Unavailable`], or if this future is dropped, the room may still be created
+    /// once the backend answers. It then runs here, is open to joins, and counts towards `capacity`. Look for such rooms
+    /// in [`rooms_by_type`](Self::rooms_by_type), and use or [dispose](RoomHandle::dispose) of them. A
+    /// [named room](crate::guide::lasting_rooms#named-rooms) is never created twice.
+    ///
     /// # Errors
     /// [`JoinError::NotFound`] if the type is not defined here, [`JoinError::Internal`] if
     /// `on_create` failed (the room is removed), otherwise as for [`join`](Self::join).
