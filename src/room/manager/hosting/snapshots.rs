@@ -59,19 +59,27 @@ impl DistributedRoomManager {
     /// [`JoinError::Unavailable`] if another server runs it or this one is full.
     pub async fn restore_from_snapshot(&self, room_id: &RoomId) -> Result<RoomHandle, JoinError> {
         let server = self.parts.local.require_accepting().await?;
-        if let Some(room) = self.room(room_id) {
+        if let Some(room) = self.room(room_id).filter(|room| room.core().has_started()) {
             return Ok(room);
         }
-        let record = self.parts.local.adapter.room(room_id, Consistency::Linearizable).await.map_err(refusal)?;
-        let record = record.ok_or_else(|| room_not_open(room_id))?;
+        let read = async || {
+            let record = self.adapter().room(room_id, Consistency::Linearizable).await.map_err(refusal)?;
+            record.ok_or_else(|| room_not_open(room_id))
+        };
+        let mut record = read().await?;
         if self.parts.local.types.definition(&record.room_type).is_none() {
             return Err(not_defined(&record.room_type));
         }
-        let record = match record.server_id.as_ref() {
-            Some(owner) if *owner == server.server_id => record,
-            Some(_) => return Err(refusal(AdapterError::Rejected(Rejection::RoomOwned(room_id.clone())))),
-            None => self.parts.hosting.claim(&server, record.room_epoch()).await.map_err(refusal)?,
-        };
+        if record.server_id.is_none() {
+            record = match self.parts.hosting.claim(&server, record.room_epoch()).await {
+                // The other claim may be this server's too.
+                Err(AdapterError::Rejected(Rejection::RoomOwned(_))) => read().await?,
+                claimed => claimed.map_err(refusal)?,
+            };
+        }
+        if record.server_id.as_ref() != Some(&server.server_id) {
+            return Err(refusal(Rejection::RoomOwned(room_id.clone()).into()));
+        }
         self.parts.hosting.start_and_wait(&server, &record).await
     }
 }
