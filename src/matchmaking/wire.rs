@@ -20,7 +20,7 @@ use crate::{
 /// A server that has tickets or matches sends a batch at least this often.
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(500);
 /// The type of the room message that carries a [`Batch`].
-pub(super) const BATCH: &str = "$tickets";
+pub(super) const BATCH: &str = crate::model::internal_events::TICKETS;
 /// The protocol version. A server on version 0 rejects a whole message if any item in it needs a later version.
 pub(super) const VERSION: u32 = 1;
 /// Size in bytes at which items are split off into a new message. Well below the 1 MiB limit of an event.

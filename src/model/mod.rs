@@ -8,6 +8,7 @@ pub(crate) mod encoding;
 mod event;
 pub(crate) mod expiry;
 mod ids;
+pub(crate) mod internal_events;
 mod json_only;
 mod login;
 mod metadata;

@@ -14,7 +14,7 @@
 use tokio::time::sleep;
 
 use super::{
-    event_codec::decode_event,
+    event_codec::{decode_event, publish_decoded},
     event_queues::{PROMPT_MAX, Verdict},
 };
 use crate::{
@@ -104,9 +104,9 @@ pub(super) fn receive(frame: &[(bool, Vec<u8>)], registry: &SharedRegistry, hub:
             }
             accepted += 1;
         }
-        events.extend(event);
+        events.push(event);
     }
-    hub.publish(events);
+    publish_decoded(hub, events);
     accepted
 }
 

@@ -4,9 +4,22 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{
+    adapter::EventHub,
     codec::{self, CodecError},
-    model::{DistributedEvent, EventKind, EventPayload, PlayerId, RoomId, ServerId},
+    model::{DistributedEvent, EventKind, EventPayload, PlayerId, Revision, RoomId, ServerId},
 };
+
+/// Stands for events that a node has missed. Earlier releases ignore it, as they do all bytes that are no event.
+pub(super) const GAP_MARKER: &[u8] = &[];
+
+/// An event on its way to another node.
+#[derive(Debug, Clone)]
+pub(super) struct Encoded {
+    pub(super) bytes: Vec<u8>,
+    /// Whether that node's subscribers are told of its loss. Each gap makes a server read its rooms again, so the
+    /// servers' own events, which are repeated where it matters, leave none.
+    pub(super) reports_loss: bool,
+}
 
 /// The wire form of an event. JSON values are sent as text, because the binary codec cannot decode them.
 #[derive(Serialize, Deserialize)]
@@ -70,6 +83,14 @@ pub(in crate::raft) fn decode_event(bytes: &[u8]) -> Option<DistributedEvent> {
     Some(DistributedEvent { kind, server_id, room_id, payload, timestamp, revision: None })
 }
 
+/// Publishes a frame's decoded events. One that is `None`, such as the [`GAP_MARKER`], is reported as missed.
+pub(super) fn publish_decoded(hub: &EventHub, events: Vec<Option<DistributedEvent>>) {
+    if events.iter().any(Option::is_none) {
+        hub.lag(Revision::default());
+    }
+    hub.publish(events.into_iter().flatten());
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -108,5 +129,6 @@ mod tests {
             assert_eq!(decode_event(&bytes[..bytes.len() - 1]), None);
         }
         assert_eq!(decode_event(b"garbage"), None);
+        assert_eq!(decode_event(GAP_MARKER), None);
     }
 }

@@ -2,6 +2,7 @@
 
 use tokio::sync::oneshot;
 
+use super::event_codec::{Encoded, GAP_MARKER};
 use crate::raft::peers::messages::ApplicationRequest;
 
 /// A frame is full once it has this many bytes.
@@ -9,10 +10,9 @@ const BYTES_MAX: usize = 1024 * 1024;
 /// Maximum number of events in a frame.
 const EVENTS_MAX: usize = 1024;
 
-/// An encoded event.
 #[derive(Debug)]
 pub(super) struct Outgoing {
-    pub(super) bytes: Vec<u8>,
+    pub(super) encoded: Encoded,
     /// Where the verdict on a conditional message goes. The condition ends once nobody waits there.
     pub(super) verdict: Option<oneshot::Sender<bool>>,
 }
@@ -24,8 +24,8 @@ pub(super) struct Frame {
 }
 
 impl Frame {
-    pub(super) fn len(&self) -> usize {
-        self.events.len()
+    pub(super) fn event_count(&self) -> usize {
+        self.events.iter().filter(|event| event.encoded.bytes != GAP_MARKER).count()
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -33,11 +33,15 @@ impl Frame {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.bytes >= BYTES_MAX || self.len() >= EVENTS_MAX
+        self.bytes >= BYTES_MAX || self.events.len() >= EVENTS_MAX
+    }
+
+    pub(super) fn reports_loss(&self) -> bool {
+        self.events.iter().any(|event| event.encoded.reports_loss)
     }
 
     pub(super) fn push(&mut self, event: Outgoing) {
-        self.bytes += event.bytes.len();
+        self.bytes += event.encoded.bytes.len();
         self.events.push(event);
     }
 
@@ -46,15 +50,15 @@ impl Frame {
     /// Conditions that have ended are dropped only now that the frame is complete. Their senders may have gone on, and
     /// a refusal would put such a message behind a later one of this frame.
     pub(super) fn seal(self) -> (ApplicationRequest, Vec<Outgoing>) {
-        let mut events = Vec::with_capacity(self.len());
+        let mut events = Vec::with_capacity(self.events.len());
         let mut conditional = Vec::new();
-        for Outgoing { bytes, verdict } in self.events {
+        for Outgoing { encoded, verdict } in self.events {
             let verdict = verdict.filter(|verdict| !verdict.is_closed());
             let is_conditional = verdict.is_some();
             if is_conditional {
-                conditional.push(Outgoing { bytes: bytes.clone(), verdict });
+                conditional.push(Outgoing { encoded: encoded.clone(), verdict });
             }
-            events.push((is_conditional, bytes));
+            events.push((is_conditional, encoded.bytes));
         }
         if conditional.is_empty() {
             return (ApplicationRequest::Publish(events.into_iter().map(|(_, bytes)| bytes).collect()), conditional);
@@ -66,9 +70,9 @@ impl Frame {
     /// refused messages whose condition has ended meanwhile.
     pub(super) fn after_verdicts(conditional: Vec<Outgoing>, accepted: usize) -> Self {
         let mut next = Self::default();
-        for (place, Outgoing { bytes, verdict }) in conditional.into_iter().enumerate() {
+        for (place, Outgoing { encoded, verdict }) in conditional.into_iter().enumerate() {
             if verdict.is_some_and(|verdict| verdict.send(place < accepted) == Err(false)) {
-                next.push(Outgoing { bytes, verdict: None });
+                next.push(Outgoing { encoded, verdict: None });
             }
         }
         next
@@ -79,9 +83,13 @@ impl Frame {
 mod tests {
     use super::*;
 
+    fn event(number: u8) -> Encoded {
+        Encoded { bytes: vec![number], reports_loss: true }
+    }
+
     fn conditional(frame: &mut Frame, number: u8) -> oneshot::Receiver<bool> {
         let (verdict, receiver) = oneshot::channel();
-        frame.push(Outgoing { bytes: vec![number], verdict: Some(verdict) });
+        frame.push(Outgoing { encoded: event(number), verdict: Some(verdict) });
         receiver
     }
 
@@ -89,7 +97,7 @@ mod tests {
     fn frame_without_a_condition_has_the_form_of_earlier_releases() {
         let mut frame = Frame::default();
         drop(conditional(&mut frame, 1));
-        frame.push(Outgoing { bytes: vec![2], verdict: None });
+        frame.push(Outgoing { encoded: event(2), verdict: None });
         assert_eq!(frame.seal().0, ApplicationRequest::Publish(vec![vec![1], vec![2]]));
     }
 

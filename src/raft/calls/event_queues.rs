@@ -1,18 +1,23 @@
 //! Sends events to other nodes' subscribers: at most once, in order per sender.
 //!
 //! Each other node has a bounded queue and a sender task, with one frame in flight at a time. Events that cannot be
-//! delivered are dropped and counted. [Conditional messages](super::conditional) share the queue, which keeps the order.
+//! delivered are dropped and counted, and the node [is told](super::event_gap) if any were the game's.
+//! [Conditional messages](super::conditional) share the queue, which keeps the order.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use metrics::counter;
 use parking_lot::Mutex;
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot},
+    sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot},
     time::Instant,
 };
 
-use super::event_frame::{Frame, Outgoing};
+use super::{
+    event_codec::Encoded,
+    event_frame::{Frame, Outgoing},
+    event_gap::Gap,
+};
 use crate::{
     adapter::{AdapterError, AdapterResult},
     raft::{
@@ -56,6 +61,7 @@ struct Queue {
     /// The queue's remaining capacity, as one permit per byte.
     free_bytes: Arc<Semaphore>,
     answers: Arc<Mutex<Answers>>,
+    lost: Arc<Notify>,
 }
 
 /// When the last frame that a node has answered was sent, and the last one with a refusal.
@@ -75,13 +81,14 @@ struct QueuedEvent {
 impl Queue {
     fn new() -> (Self, mpsc::Receiver<QueuedEvent>) {
         let (events, inbox) = mpsc::channel(QUEUE_MAX);
-        (Self { events, free_bytes: Arc::new(Semaphore::new(QUEUE_BYTES_MAX)), answers: Arc::default() }, inbox)
+        let free_bytes = Arc::new(Semaphore::new(QUEUE_BYTES_MAX));
+        (Self { events, free_bytes, answers: Arc::default(), lost: Arc::default() }, inbox)
     }
 
-    fn put(&self, bytes: Vec<u8>, verdict: Option<oneshot::Sender<bool>>) -> Option<()> {
-        let size = u32::try_from(bytes.len()).ok()?;
+    fn put(&self, encoded: Encoded, verdict: Option<oneshot::Sender<bool>>) -> Option<()> {
+        let size = u32::try_from(encoded.bytes.len()).ok()?;
         let permit = Arc::clone(&self.free_bytes).try_acquire_many_owned(size).ok()?;
-        self.events.try_send(QueuedEvent { event: Outgoing { bytes, verdict }, _permit: permit }).ok()
+        self.events.try_send(QueuedEvent { event: Outgoing { encoded, verdict }, _permit: permit }).ok()
     }
 }
 
@@ -106,12 +113,13 @@ impl EventQueues {
     ///
     /// # Errors
     /// `Unavailable` if the queue is full.
-    pub(in crate::raft) fn post(&self, to: NodeNumber, event: Vec<u8>) -> AdapterResult<()> {
+    pub(super) fn post(&self, to: NodeNumber, event: Encoded) -> AdapterResult<()> {
         let mut queues = self.queues.lock();
         let queue = queues.entry(to).or_insert_with(|| {
             let (queue, inbox) = Queue::new();
             let answers = Arc::clone(&queue.answers);
-            self.node.runtime().spawn(boxed(send_events(self.node.clone(), to, self.answer_max, inbox, answers)));
+            let gap = Gap::new(Arc::clone(&queue.lost));
+            self.node.runtime().spawn(boxed(send_events(self.node.clone(), to, self.answer_max, inbox, answers, gap)));
             queue
         });
         queue.put(event, None).ok_or_else(|| {
@@ -131,20 +139,24 @@ impl EventQueues {
     }
 
     /// Queues a conditional message; `None` if there is no space.
-    pub(super) fn post_conditional(&self, to: NodeNumber, event: Vec<u8>) -> Option<Verdict> {
+    pub(super) fn post_conditional(&self, to: NodeNumber, event: Encoded) -> Option<Verdict> {
         let (sender, verdict) = oneshot::channel();
         self.queues.lock().get(&to)?.put(event, Some(sender))?;
         Some(verdict)
     }
 
     /// Queues an encoded event for every other member. Skips members whose queue is full.
-    pub(in crate::raft) fn post_all(&self, event: &[u8]) {
+    pub(super) fn post_all(&self, event: &Encoded) {
         let others = self.node.others();
         // Drop the queues of former members. Each queue's task drains the remaining events and then exits.
         self.queues.lock().retain(|node, _| others.contains(node));
         for node in others {
-            // Delivery is at most once, and `post` counts the loss.
-            let _ = self.post(node, event.to_vec());
+            if self.post(node, event.clone()).is_err()
+                && event.reports_loss
+                && let Some(queue) = self.queues.lock().get(&node)
+            {
+                queue.lost.notify_one();
+            }
         }
     }
 }
@@ -155,22 +167,33 @@ async fn send_events(
     answer_max: Duration,
     mut inbox: mpsc::Receiver<QueuedEvent>,
     answers: Arc<Mutex<Answers>>,
+    mut gap: Gap,
 ) {
     let mut frame = Frame::default();
     loop {
         if frame.is_empty() {
-            let Some(first) = inbox.recv().await else { return };
-            frame.push(first.event);
+            let first = tokio::select! {
+                biased;
+                marker = gap.marker(), if !inbox.is_closed() => Some(Outgoing { encoded: marker, verdict: None }),
+                queued = inbox.recv() => queued.map(|queued| queued.event),
+            };
+            let Some(first) = first else { return };
+            frame.push(first);
         }
         while !frame.is_full()
             && let Ok(next) = inbox.try_recv()
         {
             frame.push(next.event);
         }
-        let count = frame.len();
+        let count = frame.event_count();
+        let reports_loss = frame.reports_loss();
         let sent = Instant::now();
         let (request, conditional) = frame.seal();
-        frame = match accepted_of(node.ask(to, request, answer_max).await) {
+        let accepted = accepted_of(node.ask(to, request, answer_max).await);
+        if accepted.is_err() && reports_loss && node.others().contains(&to) {
+            gap.lost.notify_one();
+        }
+        frame = match accepted {
             Ok(accepted) => {
                 answers.lock().record(sent, accepted < conditional.len());
                 Frame::after_verdicts(conditional, accepted)
@@ -211,10 +234,11 @@ mod tests {
     #[test]
     fn queue_enforces_its_byte_limit() {
         let (queue, mut inbox) = Queue::new();
-        let taken = (0..QUEUE_MAX).take_while(|_| queue.put(vec![0; EVENT_BYTES_MAX], None).is_some()).count();
+        let large = || Encoded { bytes: vec![0; EVENT_BYTES_MAX], reports_loss: true };
+        let taken = (0..QUEUE_MAX).take_while(|_| queue.put(large(), None).is_some()).count();
         assert_eq!(taken, QUEUE_BYTES_MAX / EVENT_BYTES_MAX);
         drop(inbox.try_recv().expect("an event"));
-        assert!(queue.put(vec![0; EVENT_BYTES_MAX], None).is_some(), "what was sent frees its bytes");
+        assert!(queue.put(large(), None).is_some(), "what was sent frees its bytes");
     }
 
     #[test]

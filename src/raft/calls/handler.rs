@@ -6,7 +6,7 @@ use tokio::time::timeout;
 
 use super::{
     conditional, death_reports,
-    event_codec::decode_event,
+    event_codec::{decode_event, publish_decoded},
     leader::Leader,
     leases::{Leases, Renewal},
     route::COMMIT_MAX,
@@ -79,7 +79,7 @@ impl PeerHandler for RequestHandler {
                 }
                 ApplicationRequest::WallClock => ApplicationResponse::WallClock(self.clock.reading()),
                 ApplicationRequest::Publish(events) => {
-                    self.hub.publish(events.iter().filter_map(|event| decode_event(event)));
+                    publish_decoded(&self.hub, events.iter().map(|event| decode_event(event)).collect());
                     ApplicationResponse::Done
                 }
                 ApplicationRequest::PublishConditional(events) => {

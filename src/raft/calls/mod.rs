@@ -14,6 +14,7 @@ mod death_reports;
 mod death_tally;
 pub(in crate::raft) mod event_codec;
 mod event_frame;
+mod event_gap;
 pub(in crate::raft) mod event_queues;
 pub(in crate::raft) mod formats;
 mod handler;
@@ -41,7 +42,7 @@ use tracing::info;
 
 use self::{
     conditional::{Finding, PresumedOwner},
-    event_codec::encode_event,
+    event_codec::{Encoded, encode_event},
     event_queues::{EVENT_BYTES_MAX, EventQueues},
     handler::RequestHandler,
     leader::Leader,
@@ -449,11 +450,11 @@ fn renewal_of(response: ApplicationResponse) -> Result<Renewal, ApplicationRespo
     }
 }
 
-fn encode_limited(event: &DistributedEvent) -> AdapterResult<Vec<u8>> {
+fn encode_limited(event: &DistributedEvent) -> AdapterResult<Encoded> {
     let encoded = encode_event(event).map_err(|error| AdapterError::Rejected(Rejection::Invalid(error.to_string())))?;
     if encoded.len() > EVENT_BYTES_MAX {
         let what = format!("the event {}", event.kind.name());
         return Err(AdapterError::TooLarge { what, bytes: encoded.len(), limit: EVENT_BYTES_MAX });
     }
-    Ok(encoded)
+    Ok(Encoded { bytes: encoded, reports_loss: !event.is_internal() })
 }
