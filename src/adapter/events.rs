@@ -4,7 +4,7 @@
 //! costs nothing and delays nobody. A subscriber that has missed events gets [`EventItem::Lagged`];
 //! events are never skipped silently.
 
-use std::{fmt, sync::Arc};
+use std::{fmt, ops::RangeInclusive, sync::Arc};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -96,6 +96,39 @@ impl EventHub {
         }
     }
 
+    /// A hub on which subscriptions with `since` yield nothing before [`connected`](Self::connected).
+    #[cfg(any(feature = "raft", feature = "redis"))]
+    pub(crate) fn unconnected() -> Self {
+        let hub = Self::default();
+        hub.ring.lock().resumable_at_connect = None;
+        hub
+    }
+
+    /// Call once the backend takes calls, since a subscriber reads the current state after `Lagged`.
+    #[cfg(any(feature = "raft", feature = "redis"))]
+    pub(crate) fn connected(&self) {
+        let mut ring = self.ring.lock();
+        let resumable = ring.resumable();
+        ring.resumable_at_connect.get_or_insert(resumable);
+        self.announce(&ring);
+    }
+
+    /// Records that the local registry was loaded at this index, without its events.
+    pub(crate) fn skip_to(&self, index: u64) {
+        self.ring.lock().skip_to(index);
+    }
+
+    /// Lets no subscription resume from before the next event that has a revision.
+    #[cfg(feature = "redis")]
+    pub(crate) fn forget_until_next(&self) {
+        self.ring.lock().has_open_gap = true;
+    }
+
+    /// Whether the local registry has not reached `revision`.
+    pub(super) fn is_behind(&self, revision: Revision) -> bool {
+        revision > *self.ring.lock().resumable().end()
+    }
+
     /// Gives the registry's events the time of day from now on.
     pub(crate) fn convert_time(&self, conversion: impl Fn(u64) -> u64 + Send + 'static) {
         *self.wall_time.0.lock() = Some(Box::new(conversion));
@@ -112,7 +145,28 @@ impl EventHub {
 
     /// Sends events to the subscribers, in this order.
     pub fn publish(&self, events: impl IntoIterator<Item = DistributedEvent>) {
+        self.push(&mut self.ring.lock(), events, Entry::Event);
+    }
+
+    /// Publishes the events of a local registry's commands up to `index`. `is_replay` tells that the node had these
+    /// commands before its restart.
+    pub(crate) fn publish_applied(&self, index: u64, mut events: Vec<DistributedEvent>, is_replay: bool) {
         let mut ring = self.ring.lock();
+        if is_replay && ring.applied >= Some(index) {
+            // This hub has outlived the restart.
+            events.clear();
+        } else {
+            ring.applied = Some(index);
+        }
+        self.push(&mut ring, events, if is_replay { Entry::Replayed } else { Entry::Event });
+    }
+
+    fn push(
+        &self,
+        ring: &mut Ring,
+        events: impl IntoIterator<Item = DistributedEvent>,
+        entry: fn(Arc<DistributedEvent>) -> Entry,
+    ) {
         let before = ring.end();
         for mut event in events {
             if event.revision.is_some()
@@ -120,10 +174,10 @@ impl EventHub {
             {
                 event.timestamp = convert(event.timestamp);
             }
-            ring.push(Entry::Event(Arc::new(event)));
+            ring.push(entry(Arc::new(event)));
         }
         if ring.end() != before {
-            self.announce(&ring);
+            self.announce(ring);
         }
         // An error only means that nobody waits.
         let _ = self.published.send(());
@@ -173,20 +227,20 @@ impl EventHub {
     /// Subscribes to events from now on, or to those after `since`.
     pub fn subscribe(&self, filter: EventFilter, since: Option<Revision>) -> EventStream {
         let ring = self.ring.lock();
-        let mut lagged = false;
-        let next = match since {
-            None => ring.end(),
-            Some(since) => {
-                lagged = since < ring.forgotten;
-                let later = |entry: &Entry| match entry {
-                    Entry::Event(event) => event.revision.is_some_and(|revision| revision > since),
-                    Entry::Gap => false,
-                };
-                let skipped = ring.entries.iter().position(later).unwrap_or(ring.entries.len());
-                ring.first + skipped as u64
-            }
+        let later = since.and_then(|_| ring.entries.iter().position(|entry| entry.revision() > since));
+        let mut stream = EventStream {
+            ring: Arc::clone(&self.ring),
+            end: self.end.subscribe(),
+            next: later.map_or(ring.end(), |skipped| ring.first + skipped as u64),
+            filter,
+            since,
+            awaits_connect: since.is_some() && ring.resumable_at_connect.is_none(),
+            lagged: false,
         };
-        EventStream { ring: Arc::clone(&self.ring), end: self.end.subscribe(), next, filter, lagged }
+        if !stream.awaits_connect {
+            stream.check_since(&ring.resumable());
+        }
+        stream
     }
 }
 
@@ -197,6 +251,9 @@ pub struct EventStream {
     end: watch::Receiver<Option<u64>>,
     next: u64,
     filter: EventFilter,
+    since: Option<Revision>,
+    /// Whether `since` is still to be checked, once the backend has connected.
+    awaits_connect: bool,
     lagged: bool,
 }
 
@@ -215,8 +272,19 @@ impl EventStream {
         }
     }
 
+    fn check_since(&mut self, resumable: &RangeInclusive<Revision>) {
+        self.lagged = self.since.is_some_and(|since| !resumable.contains(&since));
+        // A revision that the registry has not reached must not hide its next events.
+        self.since = self.since.filter(|since| since <= resumable.end());
+        self.awaits_connect = false;
+    }
+
     /// The next item, if there is one now.
     fn take(&mut self) -> Option<EventItem> {
+        if self.awaits_connect {
+            let resumable = self.ring.lock().resumable_at_connect.clone()?;
+            self.check_since(&resumable);
+        }
         if std::mem::take(&mut self.lagged) {
             return Some(EventItem::Lagged);
         }
@@ -228,12 +296,14 @@ impl EventStream {
         while self.next < ring.end() {
             let entry = ring.entries.get(usize::try_from(self.next - ring.first).ok()?)?;
             self.next += 1;
-            match entry {
+            let event = match entry {
                 Entry::Gap => return Some(EventItem::Lagged),
-                Entry::Event(event) if self.filter.matches_kind(&event.kind) => {
-                    return Some(EventItem::Event(Arc::clone(event)));
-                }
-                Entry::Event(_) => {}
+                Entry::Replayed(_) if self.since.is_none() => continue,
+                Entry::Event(event) | Entry::Replayed(event) => event,
+            };
+            let is_handled = ring.applied.is_some() && event.revision.is_some() && event.revision <= self.since;
+            if !is_handled && self.filter.matches_kind(&event.kind) {
+                return Some(EventItem::Event(Arc::clone(event)));
             }
         }
         None

@@ -26,7 +26,7 @@ use super::{
 use crate::{
     bounds::{MEMORY_SERVER_TTL, TTL_CHECK_INTERVAL},
     clock::{Clock, millis},
-    model::{DistributedEvent, NodeId, Revision, RoomId, ServerEpoch, ServerId, ServerRegistration, ServerStatus},
+    model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId, ServerRegistration, ServerStatus},
     registry::{AnyCommand, AnyOperation, Change, InternalOperation, Operation, Registry, Rejection, Reply},
     util::{gather::Gather, task::spawn},
 };
@@ -131,8 +131,7 @@ impl MemoryAdapter {
         let node_id = {
             let mut inner = shared.inner.lock();
             inner.handles += 1;
-            // Mark all earlier events as missed, since the new hub cannot replay them.
-            hub.lag(Revision { index: inner.registry.last_index(), ordinal: u32::MAX });
+            hub.skip_to(inner.registry.last_index());
             let node_id = NodeId(inner.handles);
             inner.hubs.insert(node_id, hub.clone());
             node_id
@@ -239,7 +238,7 @@ impl Inner {
             }
         }
         for hub in self.hubs.values() {
-            hub.publish(applied.events.iter().cloned());
+            hub.publish_applied(self.registry.last_index(), applied.events.clone(), false);
         }
         applied.reply
     }

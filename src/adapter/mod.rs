@@ -395,10 +395,12 @@ pub trait DistributedAdapter: Send + Sync + fmt::Debug + 'static {
     async fn delete_snapshot(&self, room: &RoomEpoch) -> AdapterResult<()>;
 
     /// Publishes an event of the application to every subscriber in the cluster, at most once, in order per
-    /// publisher. The backend itself publishes the registry's events.
+    /// publisher. The backend itself publishes the registry's events. `Ok` does not mean that the event
+    /// [has arrived](crate::adapter#your-own-events).
     async fn publish(&self, event: DistributedEvent) -> AdapterResult<()>;
-    /// Subscribes to events from now on, or to those after `since`. If these are no longer kept, the stream begins
-    /// with `Lagged`. Events from shortly before the call may arrive too. Dropping the stream unsubscribes.
+    /// Subscribes to events from now on, or to those after `since`. If this adapter does not
+    /// [have them all](crate::adapter#resuming), the stream begins with `Lagged`.
+    /// Events from shortly before the call may arrive too. Dropping the stream unsubscribes.
     ///
     /// The pattern `*` also yields the servers' [internal events](crate::adapter#internal-events), which a game should
     /// ignore: kinds that begin with `roomraft:`, and `room:message` events of reserved types such as `$order`.

@@ -335,6 +335,10 @@ impl<B: RegistryBackend> DistributedAdapter for B {
         if !self.is_open() && self.hub().is_closed() {
             return Err(AdapterError::Disconnected);
         }
+        if since.is_some_and(|since| self.hub().is_behind(since)) {
+            // The revision may come from a node that is ahead. If the read fails, the stream begins with `Lagged`.
+            let _ = self.view(Consistency::Linearizable).await;
+        }
         Ok(self.hub().subscribe(filter, since))
     }
 

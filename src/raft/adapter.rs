@@ -95,7 +95,7 @@ impl RaftAdapter {
             fixed,
             format_max,
             store_quota: None,
-            hub: EventHub::default(),
+            hub: EventHub::unconnected(),
             calls,
             node,
             changing,
@@ -454,6 +454,7 @@ impl RegistryBackend for RaftAdapter {
             let calls = self.start(&cancel).await;
             *self.starting.write() = None;
             *self.calls.write() = Some(calls?);
+            self.hub.connected();
             Ok(())
         },
         async fn close(&self) -> AdapterResult<()> {

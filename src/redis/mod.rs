@@ -317,10 +317,14 @@ impl DistributedAdapter for RedisAdapter {
                 .err()
                 .map(|error| format!("this server waits for Redis{}: {error}", at.unwrap_or_default()));
             self.core.health.update(&mut self.core.waiting.lock(), ProblemKind::WaitingServer, problem);
+            self.core.inbox.hubs().into_iter().for_each(EventHub::forget_until_next);
             *self.core.link.lock() = Some(link?);
             *session = Some(Arc::new(self.open_session().await.inspect_err(|_| *self.core.link.lock() = None)?));
             self.core.inbox.invalidate();
-            self.core.inbox.hubs().into_iter().for_each(EventHub::reopen);
+            for hub in self.core.inbox.hubs() {
+                hub.reopen();
+                hub.connected();
+            }
             Ok(())
         },
         async fn disconnect(&self) -> AdapterResult<()> {

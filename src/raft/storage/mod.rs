@@ -146,7 +146,7 @@ impl Storage {
             opened => opened?,
         };
         let Restored { snapshots, state, store } = verified.restore(log.last_purged())?;
-        let registry = SharedRegistry::new(state, snapshots, events);
+        let registry = SharedRegistry::new(state, snapshots, events, log.last());
         let write_behind = WriteBehind::new(registry.clone(), store);
         let writers = [spawn(write_behind.clone().run()), spawn(pack_writer::run(registry.clone()))];
         Ok(Self { _lock: lock, identity: Mutex::new(identity), log, registry, write_behind, writers })

@@ -34,6 +34,10 @@ impl LogStore {
         match self.0 {}
     }
 
+    pub(in crate::raft) fn last(&self) -> Option<LogId> {
+        match self.0 {}
+    }
+
     pub(in crate::raft) fn last_purged(&self) -> Option<LogId> {
         match self.0 {}
     }

@@ -22,10 +22,16 @@ pub(in crate::redis) enum Source {
 }
 
 /// An event queue with strictly increasing revisions.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(in crate::redis) struct Queue {
     pub(in crate::redis) hub: EventHub,
     last: Mutex<Revision>,
+}
+
+impl Default for Queue {
+    fn default() -> Self {
+        Self { hub: EventHub::unconnected(), last: Mutex::default() }
+    }
 }
 
 impl Queue {
@@ -43,6 +49,7 @@ impl Queue {
     pub(super) fn lag(&self, until: Revision) {
         let mut last = self.last.lock();
         *last = next_revision(*last, until);
+        self.hub.forget_until_next();
         self.hub.lag(*last);
     }
 }

@@ -108,6 +108,11 @@ impl LogStore {
         group.log().is_ok_and(|log| log.log_state().vote().is_none() && log.log_state().last().is_none())
     }
 
+    pub(in crate::raft) fn last(&self) -> Option<LogId> {
+        let group = self.shared.lock();
+        group.log().ok().and_then(|log| log.log_state().last().map(|log_id| log_id.0))
+    }
+
     /// Returns the last entry that was purged.
     pub(in crate::raft) fn last_purged(&self) -> Option<LogId> {
         let group = self.shared.lock();

@@ -70,6 +70,8 @@ pub(super) struct Wakeups {
 pub struct SharedRegistry {
     core: Arc<RwLock<Core>>,
     events: EventHub,
+    /// The end of the log at the start. The stored commit index may be older than what was applied.
+    replayed_until: Option<LogId>,
     pub(in crate::raft) dir: Arc<DataDir>,
     pub(in crate::raft) packs: Arc<Packs>,
     pub(in crate::raft) snapshots: Arc<Snapshots>,
@@ -78,10 +80,17 @@ pub struct SharedRegistry {
 }
 
 impl SharedRegistry {
-    pub(in crate::raft) fn new(state: StateView, snapshots: Snapshots, events: EventHub) -> Self {
+    pub(in crate::raft) fn new(
+        state: StateView,
+        snapshots: Snapshots,
+        events: EventHub,
+        replayed_until: Option<LogId>,
+    ) -> Self {
+        events.skip_to(state.registry.last_index());
         Self {
             core: Arc::new(RwLock::new(Core { state, unwritten: None })),
             events,
+            replayed_until,
             dir: Arc::clone(&snapshots.dir),
             packs: Arc::clone(&snapshots.packs),
             snapshots: Arc::new(snapshots),
@@ -151,7 +160,7 @@ impl SharedRegistry {
         log_id: LogId,
         change: impl FnOnce(&mut StateView) -> EntryApplied,
     ) -> io::Result<Vec<Reply>> {
-        let (replies, events) = {
+        let (replies, events, index) = {
             let Core { state, unwritten } = &mut *self.core.write();
             self.dir.check_open()?;
             let EntryApplied { replies, changes, private, events } = change(state);
@@ -161,9 +170,11 @@ impl SharedRegistry {
             for change in changes {
                 self.note(change, state, unwritten);
             }
-            (replies, events)
+            (replies, events, state.registry.last_index())
         };
-        self.events.publish(events);
+        // A later leader may have replaced the end of that log.
+        let is_replay = self.replayed_until.is_some_and(|last| log_id <= last && log_id.index <= last.index);
+        self.events.publish_applied(index, events, is_replay);
         Ok(replies)
     }
 
@@ -226,6 +237,7 @@ impl SharedRegistry {
             self.touch(&mut core.unwritten).is_everything = true;
             std::mem::replace(&mut core.state, state)
         };
+        self.events.skip_to(revision.index);
         self.events.lag(revision);
         former
     }
