@@ -36,6 +36,8 @@ async fn stop_and_disconnect(server: &Server) -> Result<(), NodeFault> {
         stopped.await;
         return disconnect(server).await;
     };
+    // The end of the process frees the directory, and loading a large one takes long.
+    raft.abandon_opening();
     tokio::select! {
         is_unregistered = &mut stopped => {
             let is_healthy = is_unregistered && raft.status().is_some_and(|status| status.quorum);

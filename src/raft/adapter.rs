@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     calls::{CallTimeouts, RaftCalls, leases::Renewal, wall_clocks},
     config::RaftConfig,
-    member::{RaftNode, StoppingNode, parts::RaftNodeError, status::RaftStatus},
+    member::{NodeThread, RaftNode, parts::RaftNodeError, status::RaftStatus},
     quota::meter::SpaceMeter,
     recovery,
     timing::FixedTimeouts,
@@ -61,6 +61,24 @@ impl RaftOptions {
 }
 
 /// An adapter that runs one node of a Raft cluster.
+///
+/// ```no_run
+/// # use std::{path::Path, sync::Arc};
+/// # use roomraft::prelude::*;
+/// # async fn run() -> Result<(), Box<dyn std::error::Error>> {
+/// let security = ClusterSecurity::Secret(ClusterSecret::read(Path::new("secret"))?);
+/// let mut config = RaftConfig::new("s1".parse()?, "data/s1".into(), security);
+/// config.listen = "10.0.0.1:7400".parse()?;
+/// config.peers = ["10.0.0.1:7400", "10.0.0.2:7400", "10.0.0.3:7400"].map(String::from).into();
+/// let adapter = Arc::new(RaftAdapter::new(RaftOptions::new(config)));
+/// let manager = DistributedRoomManager::new(adapter.clone(), ManagerOptions::new("s1", "s1.example.com", 3000)?);
+/// manager.start().await?; // a new cluster forms once all three have started
+///
+/// let stopped = manager.stop(true).await;
+/// adapter.disconnect().await?;
+/// stopped?;
+/// # Ok(()) }
+/// ```
 #[derive(Debug)]
 pub struct RaftAdapter {
     options: RaftOptions,
@@ -75,8 +93,10 @@ pub struct RaftAdapter {
     changing: Mutex<()>,
     /// Cancels a startup that is still searching for the cluster, since the search has no timeout.
     starting: RwLock<Option<CancellationToken>>,
-    /// The last node that was told to stop. A dropped `connect` cannot wait for it.
-    stopping: RwLock<StoppingNode>,
+    /// The thread of a node that has not opened its data directory yet.
+    opening: RwLock<Option<NodeThread>>,
+    /// The thread of the last node that was told to stop. A dropped call leaves both threads to the next one.
+    stopping: RwLock<Option<NodeThread>>,
 }
 
 impl RaftAdapter {
@@ -100,6 +120,7 @@ impl RaftAdapter {
             node,
             changing,
             starting,
+            opening: RwLock::default(),
             stopping: RwLock::default(),
         }
     }
@@ -208,6 +229,12 @@ impl RaftAdapter {
         self.running()
     }
 
+    /// Keeps `disconnect` from waiting for a data directory that a dropped `connect` is still loading.
+    #[cfg(feature = "cli")]
+    pub(crate) fn abandon_opening(&self) {
+        *self.opening.write() = None;
+    }
+
     fn running(&self) -> Option<RaftNode> {
         self.node.borrow().clone()
     }
@@ -218,14 +245,20 @@ impl RaftAdapter {
 
     fn begin_stop(&self) {
         if let Some(node) = self.node.send_replace(None) {
-            *self.stopping.write() = node.begin_stop();
+            *self.stopping.write() = Some(node.begin_stop());
         }
     }
 
     async fn stopped(&self) -> AdapterResult<()> {
-        let stopping = std::mem::take(&mut *self.stopping.write());
-        let problem = || AdapterError::Startup("consensus did not stop, and was given up".to_owned());
-        stopping.ended().await.then_some(()).ok_or_else(problem)
+        for slot in [&self.opening, &self.stopping] {
+            let Some(thread) = slot.read().clone() else { continue };
+            let has_ended = thread.ended().await;
+            *slot.write() = None;
+            if !has_ended {
+                return Err(AdapterError::Startup("consensus did not stop, and was given up".to_owned()));
+            }
+        }
+        Ok(())
     }
 
     /// Starts the node. If its data directory turns out to be outdated, restarts the node as a new member.
@@ -242,7 +275,9 @@ impl RaftAdapter {
     async fn start_once(&self, cancel: &CancellationToken) -> AdapterResult<RaftCalls> {
         let RaftOptions { node: config, call_max, clock, .. } = self.options.clone();
         let times = CallTimeouts { answer_max: config.timing.request, call_max };
-        let node = RaftNode::start_with(config, self.fixed, self.hub.clone()).await;
+        let on_thread = |thread| *self.opening.write() = Some(thread);
+        let node = RaftNode::start_with(config, self.fixed, self.hub.clone(), on_thread).await;
+        *self.opening.write() = None;
         let node = node.map_err(|error| start_error(&error))?;
         self.node.send_replace(Some(node.clone()));
         let meter = Arc::new(SpaceMeter::new(&self.options.node, self.store_quota, node.registry().clone()).await);

@@ -119,6 +119,17 @@ struct Session {
     _tasks: [AbortOnDropHandle<()>; 6],
 }
 
+/// Closes the link if `connect` fails or is dropped.
+struct LinkGuard<'a>(Option<&'a Core>);
+
+impl Drop for LinkGuard<'_> {
+    fn drop(&mut self) {
+        if let Some(core) = self.0 {
+            *core.link.lock() = None;
+        }
+    }
+}
+
 impl RedisAdapter {
     /// Creates an adapter without connecting it.
     pub fn new(options: RedisOptions) -> Self {
@@ -319,7 +330,9 @@ impl DistributedAdapter for RedisAdapter {
             self.core.health.update(&mut self.core.waiting.lock(), ProblemKind::WaitingServer, problem);
             self.core.inbox.hubs().into_iter().for_each(EventHub::forget_until_next);
             *self.core.link.lock() = Some(link?);
-            *session = Some(Arc::new(self.open_session().await.inspect_err(|_| *self.core.link.lock() = None)?));
+            let mut guard = LinkGuard(Some(&self.core));
+            *session = Some(Arc::new(self.open_session().await?));
+            guard.0.take();
             self.core.inbox.invalidate();
             for hub in self.core.inbox.hubs() {
                 hub.reopen();

@@ -19,8 +19,8 @@ pub(in crate::raft) mod voter;
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
+use futures_util::future::{self, BoxFuture, FutureExt};
 use openraft::{Instant as _, async_runtime::WatchReceiver, raft::TransferLeaderRequest};
-use parking_lot::Mutex;
 use tokio::{
     sync::{oneshot, watch},
     time::timeout,
@@ -81,7 +81,7 @@ struct Shared {
     /// The fatal error, if one has occurred.
     fatal: watch::Receiver<Option<String>>,
     stopping: CancellationToken,
-    thread: Mutex<Option<OwnThread>>,
+    thread: NodeThread,
 }
 
 impl Drop for Shared {
@@ -103,15 +103,16 @@ impl RaftNode {
     /// # Errors
     /// [`RaftNodeError`]; nothing is left running then.
     pub async fn start(config: RaftConfig, events: EventHub) -> Result<Self, RaftNodeError> {
-        Self::start_with(config, FixedTimeouts::default(), events).await
+        Self::start_with(config, FixedTimeouts::default(), events, drop).await
     }
 
     /// Like [`start`](Self::start), but the timeouts in `fixed` never adapt to network latency, even if they have their
-    /// default values.
+    /// default values. `on_thread` gets the thread at once, so that a caller who drops this future can await its end.
     pub(in crate::raft) async fn start_with(
         config: RaftConfig,
         fixed: FixedTimeouts,
         events: EventHub,
+        on_thread: impl FnOnce(NodeThread),
     ) -> Result<Self, RaftNodeError> {
         config.validate()?;
         let timing = Timing::new(&config, fixed);
@@ -121,9 +122,11 @@ impl RaftNode {
         let stopping = CancellationToken::new();
         let signals = Signals { joined: joined_sender, fatal: fatal_sender, stopping: stopping.clone() };
         let thread = OwnThread::start("raft", run::run(config, timing, events, started, signals));
-        let thread = thread.map_err(RaftNodeError::Thread)?;
+        let thread = NodeThread(thread.map_err(RaftNodeError::Thread)?.ended().boxed().shared());
+        on_thread(thread.clone());
+        let stop_if_dropped = stopping.drop_guard();
         let parts = starting.await.map_err(|_| RaftNodeError::Raft("its thread ended".to_owned()))??;
-        let thread = Mutex::new(Some(thread));
+        let stopping = stop_if_dropped.disarm();
         Ok(Self { shared: Arc::new(Shared { parts, joined, fatal, stopping, thread }) })
     }
 
@@ -391,21 +394,20 @@ impl RaftNode {
         self.begin_stop().ended().await
     }
 
-    pub(in crate::raft) fn begin_stop(&self) -> StoppingNode {
+    pub(in crate::raft) fn begin_stop(&self) -> NodeThread {
         self.shared.stopping.cancel();
-        StoppingNode(self.shared.thread.lock().take())
+        self.shared.thread.clone()
     }
 }
 
-/// A node that may still be closing its data directory.
-#[derive(Debug, Default)]
-pub(in crate::raft) struct StoppingNode(Option<OwnThread>);
+/// The thread of a node, which holds the data directory until it ends.
+#[derive(Debug, Clone)]
+pub(in crate::raft) struct NodeThread(future::Shared<BoxFuture<'static, ()>>);
 
-impl StoppingNode {
+impl NodeThread {
     /// Returns false on timeout.
     pub(in crate::raft) async fn ended(self) -> bool {
-        let Some(thread) = self.0 else { return true };
-        let stopped = timeout(STOP_MAX, thread.ended()).await.is_ok();
+        let stopped = timeout(STOP_MAX, self.0).await.is_ok();
         if !stopped {
             warn!("consensus does not stop, perhaps because the disk hangs: the next start rebuilds the store");
         }
