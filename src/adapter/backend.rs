@@ -3,7 +3,7 @@
 //! Nothing is cached, since the data format rises while a server runs. A call that stands for a public one does not
 //! look behind a wrapper, which must see every room and snapshot: it may encrypt them.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
 
 use tokio::time::timeout;
 
@@ -19,6 +19,7 @@ use crate::{
         SeatRelease, ServerEpoch, ServerId, ServerRegistration,
     },
     registry::{Evidence, RoomDetails},
+    util::gather::Gather,
 };
 
 /// Any adapter, with this crate's private methods.
@@ -171,6 +172,28 @@ impl Backend {
             }
             _ => self.register_room(server, room).await,
         }
+    }
+
+    /// Lists rooms on online servers that match a query for open rooms, oldest first, by a local read. The list has at
+    /// least the oldest one, and that of each group of servers.
+    pub(crate) async fn open_rooms(
+        &self,
+        query: &RoomQuery,
+        mut groups: Vec<Vec<ServerId>>,
+    ) -> AdapterResult<Vec<RoomRegistration>> {
+        if let RoomQuery { room_type: Some(room_type), limit: None, offset: None, .. } = query
+            && query.metadata.is_empty()
+            && let Some(registry) = self.unwrapped()
+        {
+            groups.extend(query.server_id.clone().map(|server_id| vec![server_id]));
+            let rooms = registry.oldest_open_rooms(room_type, &groups).await?;
+            return Ok(rooms.into_iter().filter(|room| query.matches(room)).collect());
+        }
+        let mut rooms = self.rooms(query, Consistency::Local).await?;
+        let servers = self.server_list(Freshness::Current).await?;
+        let online: BTreeSet<_> = servers.iter().map(|server| &server.server_id).gather();
+        rooms.retain(|room| room.server_id.as_ref().is_some_and(|owner| online.contains(owner)));
+        Ok(rooms)
     }
 
     /// Whether only joins have needed the room so far.

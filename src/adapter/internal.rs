@@ -12,7 +12,7 @@ use crate::{
     health::HealthProblem,
     model::{
         Epoch, NewRoom, NodeId, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins,
-        Seat, ServerEpoch, ServerRegistration,
+        Seat, ServerEpoch, ServerId, ServerRegistration,
     },
     registry::{
         BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, RoomDetails, RoomImport,
@@ -97,6 +97,13 @@ pub trait InternalRegistry: Send + Sync {
     async fn carry_details(&self, room: &RoomEpoch, carried: CarriedDetails) -> AdapterResult<()>;
     /// Disposes of a room without claiming it. Fails with `RoomOwned` if it has an owner or another epoch.
     async fn dispose_ownerless(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()>;
+    /// Lists a few open rooms on online servers, oldest first, by a local read. They include the oldest of the type, and
+    /// that of each group of servers.
+    async fn oldest_open_rooms(
+        &self,
+        room_type: &RoomType,
+        groups: &[Vec<ServerId>],
+    ) -> AdapterResult<Vec<RoomRegistration>>;
     /// Lists a room's seats, by a local read.
     async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>>;
     /// Reads a room's private record; `None` if there is no such room.

@@ -15,7 +15,7 @@ use crate::{
     health::HealthProblem,
     model::{
         Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, Seat,
-        ServerEpoch, ServerRegistration, ServerStatus,
+        ServerEpoch, ServerId, ServerRegistration, ServerStatus,
     },
     registry::{
         BacklogSummary, CALL_PAGE, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence, Format,
@@ -241,6 +241,14 @@ impl<B: RegistryBackend> InternalRegistry for B {
 
     async fn dispose_ownerless(&self, room: &RoomEpoch, reason: &str) -> AdapterResult<()> {
         outcome::done(propose(self, InternalOperation::DisposeOwnerless(room.clone(), reason.to_owned())).await?)
+    }
+
+    async fn oldest_open_rooms(
+        &self,
+        room_type: &RoomType,
+        groups: &[Vec<ServerId>],
+    ) -> AdapterResult<Vec<RoomRegistration>> {
+        self.look(Consistency::Local, |registry| registry.oldest_open_rooms(room_type, groups)).await
     }
 
     async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>> {

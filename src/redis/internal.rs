@@ -23,7 +23,7 @@ use crate::{
     health::{HealthProblem, ProblemKind},
     model::{
         Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, Seat,
-        ServerEpoch, ServerRegistration,
+        ServerEpoch, ServerId, ServerRegistration,
     },
     registry::{
         BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, Rejection, RoomDetails, RoomImport,
@@ -184,6 +184,13 @@ impl InternalRegistry for Core {
                 Err(AdapterError::Rejected(Rejection::RoomUnknown(_))) => Ok(None),
                 answer => records::details(&answer?.fields()?).map(Some),
             }
+        },
+        async fn oldest_open_rooms(
+            &self,
+            room_type: &RoomType,
+            groups: &[Vec<ServerId>],
+        ) -> AdapterResult<Vec<RoomRegistration>> {
+            self.read_oldest_open(room_type, groups).await
         },
         async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>> {
             self.read_seats(room_id).await

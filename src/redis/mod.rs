@@ -413,7 +413,7 @@ impl DistributedAdapter for RedisAdapter {
             self.core.totals(server_id).await
         },
         async fn find_available_room(&self, room_type: &RoomType) -> AdapterResult<Option<RoomRegistration>> {
-            self.core.find_available_room(room_type).await
+            Ok(self.core.read_oldest_open(room_type, &[]).await?.into_iter().next())
         },
         async fn reserve_seat(&self, request: SeatRequest) -> AdapterResult<SeatGrant> {
             timed(self.core.reserve_seat(&request)).await

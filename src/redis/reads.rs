@@ -164,21 +164,20 @@ impl Core {
         Ok(oldest_first(all).collect())
     }
 
-    /// Returns the oldest joinable room of `room_type`.
-    pub(super) async fn find_available_room(&self, room_type: &RoomType) -> AdapterResult<Option<RoomRegistration>> {
-        let mut oldest: Option<Numbered> = None;
-        for shard in ShardName::of_type(room_type, self.shard_count()) {
-            let call = arguments!({ "op": "find" });
-            let fields = self.shard_plain(&scripts::READS, &shard, call).await?.fields()?;
-            if fields.is_empty() {
-                continue;
-            }
-            let number = records::room_number(&fields)?;
-            if oldest.as_ref().is_none_or(|(oldest, _)| number < *oldest) {
-                oldest = Some((number, records::room(&fields)?));
-            }
+    /// Reads from each shard its oldest open room, and that of each group of servers.
+    pub(super) async fn read_oldest_open(
+        &self,
+        room_type: &RoomType,
+        groups: &[Vec<ServerId>],
+    ) -> AdapterResult<Vec<RoomRegistration>> {
+        let shards: Vec<_> = ShardName::of_type(room_type, self.shard_count()).collect();
+        let call = arguments!({ "op": "oldest_open", "groups": groups });
+        let reads = shards.iter().map(|shard| self.shard_plain(&scripts::READS, shard, call.clone()));
+        let mut all = Vec::new();
+        for answer in try_join_all(reads).await? {
+            all.extend(numbered_rooms(answer)?);
         }
-        Ok(oldest.map(|(_, room)| room))
+        Ok(oldest_first(all).collect())
     }
 
     pub(super) async fn sleeping_room_count(&self) -> AdapterResult<u64> {

@@ -119,7 +119,12 @@ impl Registry {
         self.oldest_with(&self.types.get(room_type)?.open, Scope { room_type, owner: None }, wanted)
     }
 
-    fn open_room_of(&self, server_id: &ServerId, room_type: &RoomType, wanted: &Metadata) -> Option<RoomNumber> {
+    pub(super) fn open_room_of(
+        &self,
+        server_id: &ServerId,
+        room_type: &RoomType,
+        wanted: &Metadata,
+    ) -> Option<RoomNumber> {
         let open = self.servers.get(server_id)?.open.get(room_type)?;
         self.oldest_with(open, Scope { room_type, owner: Some(server_id) }, wanted)
     }

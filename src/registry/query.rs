@@ -97,6 +97,15 @@ impl Registry {
         self.rooms.get(&number).map(|room| &room.registration)
     }
 
+    /// Returns the oldest open room of a type, and that of each group of servers; oldest first.
+    pub(crate) fn oldest_open_rooms(&self, room_type: &RoomType, groups: &[Vec<ServerId>]) -> Vec<RoomRegistration> {
+        let any = Metadata::default();
+        let of_group =
+            |group: &Vec<ServerId>| group.iter().filter_map(|id| self.open_room_of(id, room_type, &any)).min();
+        let numbers = groups.iter().filter_map(of_group).chain(self.open_room(room_type, &any)).collect();
+        self.numbered(&numbers).map(|room| room.registration.clone()).collect()
+    }
+
     /// Returns the seats of a room in order of their ids; empty if there is no such room.
     pub fn seats(&self, room_id: &RoomId) -> Vec<Seat> {
         let Some(room) = self.room_record(room_id) else { return Vec::new() };

@@ -9,19 +9,41 @@ local function room()
   return { 'OK', record(found or {}) }
 end
 
--- The oldest room that accepts players.
-local function find()
+-- The oldest room that accepts players, in any of these indexes of open rooms.
+local function oldest_in(names)
   while true do
-    local first = redis.call('ZRANGE', base .. 'open', 0, 0)[1]
-    if not first then
-      return { 'OK', {} }
+    local oldest, oldest_number, oldest_key
+    for _, name in ipairs(names) do
+      local first = redis.call('ZRANGE', base .. name, '0', '0')[1]
+      local number = first and tonumber(string.sub(first, 1, 16))
+      if first and (not oldest or number < oldest_number) then
+        oldest, oldest_number, oldest_key = first, number, base .. name
+      end
     end
-    local found = read_room(id_of(first))
-    if standing_of(found) == 'open' then
-      return { 'OK', record(found) }
+    local found = oldest and read_room(id_of(oldest))
+    if not oldest or found and standing_of(found) == 'open' then
+      return found
+    elseif found then
+      relist(found)
     end
-    relist(found)
+    redis.call('ZREM', oldest_key, oldest)
   end
+end
+
+-- The oldest open room, and that of each group of servers.
+local function oldest_open()
+  local list = { oldest_in({ 'open' }) }
+  for _, group in ipairs(call.groups) do
+    local names = {}
+    for i, server_id in ipairs(group) do
+      names[i] = 'open:' .. registration(server_id, server_status(server_id).epoch or '0')
+    end
+    list[#list + 1] = oldest_in(names)
+  end
+  for i, found in ipairs(list) do
+    list[i] = record(found)
+  end
+  return { 'OK', list }
 end
 
 local function index()

@@ -1,9 +1,11 @@
 //! Routes a player without reserving a seat.
 
+use std::sync::Arc;
+
 use crate::{
     adapter::{AdapterResult, Consistency, Freshness},
     model::{RoomQuery, RoomRegistration, RoomType, RoutingRequest, RoutingResult, ServerId, ServerRegistration},
-    room::manager::DistributedRoomManager,
+    room::manager::{DistributedRoomManager, local_server::Phase},
     routing::Plan,
 };
 
@@ -25,25 +27,31 @@ impl DistributedRoomManager {
             ..request.query.clone().unwrap_or_default()
         };
         adapter.fetch_batch().await;
-        let rooms = adapter.rooms(&query, Consistency::Local).await?;
         let Some(room_type) = room_type else {
-            let open = route_to_open_room(&rooms, own);
+            let open = route_to_open_room(&adapter.open_rooms(&query, vec![vec![own.clone()]]).await?, own);
             return Ok(open.unwrap_or_else(|| unavailable("no room is open, and the request has no room type")));
         };
-        let servers = adapter.server_list(Freshness::Cached).await?;
+        let mut servers = adapter.server_list(Freshness::Cached).await?;
+        if self.parts.local.phase() == Phase::Draining {
+            // The list may be older than the drain.
+            Arc::make_mut(&mut servers).retain(|server| server.server_id != *own);
+        }
         let request = RoutingRequest { room_type: Some(room_type.clone()), ..request.clone() };
-        let tiers = match self.parts.placement.plan(request, &servers) {
-            Plan::Nearest(tiers) => tiers,
-            Plan::Anywhere(candidates) => match route_to_open_room(&rooms, own) {
-                Some(open) => return Ok(open),
-                None => vec![candidates],
-            },
+        let is_listed = |server_id: &ServerId| servers.iter().any(|server| server.server_id == *server_id);
+        let (nearest, candidates) = match self.parts.placement.plan(request, &servers) {
+            Plan::Nearest(tiers) => {
+                (tiers.into_iter().find(|tier| tier.iter().any(is_listed)).unwrap_or_default(), Vec::new())
+            }
+            Plan::Anywhere(candidates) => (Vec::new(), candidates),
         };
-        let found = tiers.iter().find_map(|tier| route_to_tier(tier, &rooms, &servers, own));
+        let rooms = adapter.open_rooms(&query, vec![vec![own.clone()], nearest.clone()]).await?;
+        let found = route_to_tier(&nearest, &rooms, &servers, own)
+            .or_else(|| route_to_open_room(&rooms, own))
+            .or_else(|| route_to_tier(&candidates, &[], &servers, own));
         if matches!(found, Some(RoutingResult::Create | RoutingResult::Redirect { room_id: None, .. })) {
             self.parts.placement.forecast.lock().advance_turn();
         }
-        Ok(found.or_else(|| route_to_open_room(&rooms, own)).unwrap_or_else(|| self.no_route(&room_type, &servers)))
+        Ok(found.unwrap_or_else(|| self.no_route(&room_type, &servers)))
     }
 
     /// Names the reason why no server can create a room of this type.
@@ -85,7 +93,7 @@ fn route_to_room(room: &RoomRegistration, own: &ServerId) -> RoutingResult {
 /// Routes to an open room. Prefers a local room, then the oldest.
 fn route_to_open_room(rooms: &[RoomRegistration], own: &ServerId) -> Option<RoutingResult> {
     let here = rooms.iter().find(|room| room.server_id.as_ref() == Some(own));
-    here.or_else(|| rooms.iter().find(|room| room.server_id.is_some())).map(|room| route_to_room(room, own))
+    here.or_else(|| rooms.first()).map(|room| route_to_room(room, own))
 }
 
 fn route_to_new_room(server: &ServerRegistration, own: &ServerId) -> RoutingResult {
