@@ -182,7 +182,7 @@ impl TestPlayer {
         }
         let dead = self.current_server().map(|server| server.dead).unwrap_or_default();
         let message = tokio::select! {
-            message = self.seen.queue.recv() => message,
+            Some(message) = self.seen.queue.recv() => Some(message),
             () = dead.cancelled() => None,
         };
         match message {

@@ -172,6 +172,7 @@ pub struct SendQueue {
     load: Arc<Load>,
     /// The size of the last dequeued message, which is being written to the socket.
     writing: usize,
+    closed: CancellationToken,
 }
 
 impl Connection {
@@ -193,8 +194,9 @@ impl Connection {
             overrun: AtomicBool::new(false),
             gateway_reconnects: AtomicBool::new(false),
         });
-        let sends = SendQueue { messages, load: Arc::clone(&load), writing: 0 };
-        (Self::on(Queue::Own { messages: queue, load }), sends)
+        let connection = Self::on(Queue::Own { messages: queue, load: Arc::clone(&load) });
+        let closed = connection.0.closed.clone();
+        (connection, SendQueue { messages, load, writing: 0, closed })
     }
 
     /// Creates the connection of a relayed player.
@@ -467,13 +469,17 @@ impl Load {
 }
 
 impl SendQueue {
-    /// Receives the next message, or `None` once all senders are dropped. Marks the previous message as written.
+    /// Receives the next message, and marks the previous one as written. Cancel-safe.
+    ///
+    /// Returns `None` once the queue is empty and the connection is closed or dropped. Close the socket then.
     pub async fn recv(&mut self) -> Option<Outgoing> {
-        loop {
-            if let Queued::Message(message) = self.next().await? {
+        let closed = self.closed.clone();
+        while let Some(next) = closed.run_until_cancelled(self.next()).await {
+            if let Queued::Message(message) = next? {
                 return Some(message);
             }
         }
+        self.try_recv().ok()
     }
 
     /// Receives the next item, which is either a message or the marker for a partly written batch.
@@ -492,8 +498,11 @@ impl SendQueue {
     /// Receives the next message without waiting. Marks the previous message as written.
     ///
     /// # Errors
-    /// If the queue is empty, or all senders are dropped.
+    /// If the queue is empty: `Disconnected` once the connection is closed or dropped, and `Empty` before.
     pub fn try_recv(&mut self) -> Result<Outgoing, TryRecvError> {
+        if self.closed.is_cancelled() {
+            self.messages.close();
+        }
         loop {
             self.count_written();
             let next = self.messages.try_recv()?;
