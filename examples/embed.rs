@@ -20,7 +20,7 @@ use std::{error::Error, sync::Arc, time::Duration};
 
 use roomraft::{
     adapter::{EventFilter, EventItem},
-    game::hosted,
+    game,
     model::{RoomQuery, RoutingRequest},
     prelude::*,
     room::{Connection, JoinOutcome, JoinRequest, JoinTarget, Outgoing, SendQueue},
@@ -108,14 +108,15 @@ async fn start(adapter: Adapter, name: &str, server_port: u16) -> Result<Distrib
         ..ManagerOptions::default()
     };
     let manager = DistributedRoomManager::new(adapter, options);
-    manager.define("counter", Counter::CONFIG, hosted::<Counter>)?;
+    game::define::<Counter>(&manager, "counter")?;
     manager.start().await?;
     Ok(manager)
 }
 
 async fn stop(manager: &DistributedRoomManager) -> Result<()> {
-    manager.stop(true).await?;
-    Ok(manager.adapter().disconnect().await?)
+    let stopped = manager.stop(true).await;
+    manager.adapter().disconnect().await?;
+    Ok(stopped?)
 }
 
 /// Joins through one server, and follows a redirect as the player's client would.
@@ -125,7 +126,7 @@ async fn join(
     name: &str,
 ) -> Result<(RoomId, SendQueue)> {
     // Call `connection.close()` when the socket ends.
-    let (connection, queue) = Connection::new(64);
+    let (connection, queue) = Connection::new(1024);
     let counter = RoomType::new("counter")?;
     let player = PlayerId::new(name)?;
     let mut outcome =

@@ -69,8 +69,8 @@ mod views;
 
 pub use exact::Exact;
 pub use history::History;
-pub(crate) use hosted::define;
-pub use hosted::hosted;
+pub(crate) use hosted::define_kind;
+pub use hosted::{define, hosted};
 #[cfg(feature = "cli")]
 pub(crate) use hosted::{define_as, hosted_as};
 pub use room::Room;

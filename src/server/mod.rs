@@ -158,7 +158,7 @@ impl Server {
     }
 
     fn define_room<R: Room>(&self, name: &str, kind: RoomKind) -> Result<(), InvalidRoomType> {
-        game::define::<R>(&self.parts.manager, name, kind)?;
+        game::define_kind::<R>(&self.parts.manager, name, kind)?;
         self.check_saved_at_start::<R>(name, Arc::new(Settings::of::<R>()));
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 use serde::Serialize;
 
 use crate::{
-    game::{Room, define},
+    game::{Room, define_kind},
     model::RoomKind,
     room::{DistributedRoomManager, InvalidRoomType, ServiceError, ServiceRequest, services::Handler},
 };
@@ -33,18 +33,18 @@ impl TestGame {
 
     /// Adds a room type, replacing any with the same name.
     pub fn room<R: Room>(self, room_type: &str) -> Self {
-        self.with(room_type, |manager, name| define::<R>(manager, name, RoomKind::Ordinary))
+        self.with(room_type, |manager, name| define_kind::<R>(manager, name, RoomKind::Ordinary))
     }
 
     /// Adds a [single room](crate::guide::lasting_rooms#single-rooms), replacing any with the same name.
     pub fn single<R: Room>(self, name: &str) -> Self {
-        self.with(name, |manager, name| define::<R>(manager, name, RoomKind::Single))
+        self.with(name, |manager, name| define_kind::<R>(manager, name, RoomKind::Single))
     }
 
     /// Adds a type of [named rooms](crate::guide::lasting_rooms#named-rooms), replacing any with the same name. Players join with
     /// [`TestCluster::join_room`](crate::game::TestCluster::join_room).
     pub fn named<R: Room>(self, room_type: &str) -> Self {
-        self.with(room_type, |manager, name| define::<R>(manager, name, RoomKind::Named))
+        self.with(room_type, |manager, name| define_kind::<R>(manager, name, RoomKind::Named))
     }
 
     /// Shares a clone of this value with the rooms of each server: see
