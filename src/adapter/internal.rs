@@ -12,7 +12,7 @@ use crate::{
     health::HealthProblem,
     model::{
         Epoch, NewRoom, NodeId, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins,
-        Seat, ServerEpoch, ServerId, ServerRegistration,
+        Seat, SeatId, ServerEpoch, ServerId, ServerRegistration,
     },
     registry::{
         BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, RoomDetails, RoomImport,
@@ -104,6 +104,13 @@ pub trait InternalRegistry: Send + Sync {
         room_type: &RoomType,
         groups: &[Vec<ServerId>],
     ) -> AdapterResult<Vec<RoomRegistration>>;
+    /// Lists the seats that rooms of a type hold for an address, except in stalled shards. Some may have just expired.
+    async fn seats_held_for(
+        &self,
+        address_hash: u64,
+        room_type: &RoomType,
+        consistency: Consistency,
+    ) -> AdapterResult<Vec<(RoomId, SeatId)>>;
     /// Lists a room's seats, by a local read.
     async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>>;
     /// Reads a room's private record; `None` if there is no such room.

@@ -14,7 +14,7 @@ use crate::{
     clock::{Clock, millis},
     health::HealthProblem,
     model::{
-        Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, Seat,
+        Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, Seat, SeatId,
         ServerEpoch, ServerId, ServerRegistration, ServerStatus,
     },
     registry::{
@@ -249,6 +249,15 @@ impl<B: RegistryBackend> InternalRegistry for B {
         groups: &[Vec<ServerId>],
     ) -> AdapterResult<Vec<RoomRegistration>> {
         self.look(Consistency::Local, |registry| registry.oldest_open_rooms(room_type, groups)).await
+    }
+
+    async fn seats_held_for(
+        &self,
+        address_hash: u64,
+        room_type: &RoomType,
+        consistency: Consistency,
+    ) -> AdapterResult<Vec<(RoomId, SeatId)>> {
+        self.look(consistency, |registry| registry.seats_held_for(address_hash, room_type)).await
     }
 
     async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>> {

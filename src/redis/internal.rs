@@ -22,7 +22,7 @@ use crate::{
     clock::{Clock, ClockReading},
     health::{HealthProblem, ProblemKind},
     model::{
-        Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, Seat,
+        Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, Seat, SeatId,
         ServerEpoch, ServerId, ServerRegistration,
     },
     registry::{
@@ -191,6 +191,14 @@ impl InternalRegistry for Core {
             groups: &[Vec<ServerId>],
         ) -> AdapterResult<Vec<RoomRegistration>> {
             self.read_oldest_open(room_type, groups).await
+        },
+        async fn seats_held_for(
+            &self,
+            address_hash: u64,
+            room_type: &RoomType,
+            _consistency: Consistency,
+        ) -> AdapterResult<Vec<(RoomId, SeatId)>> {
+            self.read_held(address_hash, room_type).await
         },
         async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>> {
             self.read_seats(room_id).await

@@ -81,6 +81,24 @@ impl Core {
         Ok(seats.map(|seat| (seat.player_id, seat.seat_id)).collect())
     }
 
+    /// Reads the index `held` of `seats.lua`. Most joins find nothing, so this does without a script.
+    pub(super) async fn read_held(
+        &self,
+        address_hash: u64,
+        room_type: &RoomType,
+    ) -> AdapterResult<Vec<(RoomId, SeatId)>> {
+        let shards = ShardName::of_type(room_type, self.shard_count()).filter(|shard| !self.is_stalled(shard));
+        let reads = shards.map(|shard| async move {
+            let key = format!("{}held", shard_base(&self.options.prefix, &shard));
+            let read = redis::Cmd::zrangebylex(key, format!("[{address_hash:020}"), format!("({address_hash:020}~"));
+            redis::from_redis_value::<Vec<String>>(self.link()?.query(&read).await?)
+                .map_err(|error| AdapterError::Damaged(format!("the held seats in Redis: {error}")))
+        });
+        // A member has the hash in 20 digits, the room's number in 16, the seat's id in 32, and the room's id.
+        let parse = |member: &String| Some((RoomId::new(member.get(68..)?).ok()?, member.get(36..68)?.parse().ok()?));
+        Ok(try_join_all(reads).await?.iter().flatten().filter_map(parse).collect())
+    }
+
     /// Returns the rooms that match `query`. Reads in chunks, so the result may or may not reflect concurrent changes.
     pub(super) async fn rooms(&self, query: &RoomQuery) -> AdapterResult<Vec<RoomRegistration>> {
         let shards = self.shards_to_search(query).await?;

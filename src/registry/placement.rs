@@ -20,7 +20,7 @@ use super::{
     limits,
     records::{Room, RoomNumber, Server},
 };
-use crate::model::{Metadata, NewRoom, RoomState, RoomType, SeatId, SeatRequest, ServerId};
+use crate::model::{Metadata, NewRoom, RoomId, RoomState, RoomType, SeatId, SeatRequest, ServerId};
 
 /// The room type, metadata filter and options of a join.
 #[derive(Debug, Clone, Copy)]
@@ -145,16 +145,23 @@ impl Registry {
         if !self.is_known_by_address(request.address_hash) {
             return None;
         }
-        let first = (request.address_hash, 0, SeatId(0));
-        let last = (request.address_hash, u64::MAX, SeatId(u128::MAX));
-        let fits = |number: &RoomNumber| {
-            self.rooms.get(number).is_some_and(|room| {
-                let registration = &room.registration;
-                registration.room_type == *room_type
-                    && registration.server_id.as_ref() == Some(&request.caller.server_id)
-            })
-        };
-        self.held_by_address.range(first..=last).map(|(_, number, _)| *number).find(fits)
+        let is_own = |room: &&Room| room.registration.server_id.as_ref() == Some(&request.caller.server_id);
+        self.held_for(request.address_hash, room_type).map(|(room, _)| room).find(is_own).map(|room| room.number)
+    }
+
+    /// Lists the seats that rooms of a type hold for an address, oldest room first.
+    pub(crate) fn seats_held_for(&self, address_hash: u64, room_type: &RoomType) -> Vec<(RoomId, SeatId)> {
+        let seats = self.held_for(address_hash, room_type);
+        seats.map(|(room, seat_id)| (room.registration.room_id.clone(), seat_id)).collect()
+    }
+
+    fn held_for(&self, address_hash: u64, room_type: &RoomType) -> impl Iterator<Item = (&Room, SeatId)> {
+        let first = (address_hash, 0, SeatId(0));
+        let last = (address_hash, u64::MAX, SeatId(u128::MAX));
+        self.held_by_address.range(first..=last).filter_map(move |(_, number, seat_id)| {
+            let room = self.rooms.get(number).filter(|room| room.registration.room_type == *room_type)?;
+            Some((&**room, *seat_id))
+        })
     }
 
     fn first_fit(&self, room_type: &RoomType, candidates: &[ServerId]) -> Option<&Arc<Server>> {

@@ -6,7 +6,10 @@ use super::{END_LIMIT, Joins, Round, in_a_room, room_ended, seats::seat_target};
 use crate::{
     adapter::{Consistency, Creator},
     clock::millis,
-    model::{Metadata, PlayerId, Preferences, RoomId, RoomQuery, RoomType, SeatId, SeatRequest, ServerEpoch},
+    model::{
+        Metadata, PlayerId, Preferences, RoomId, RoomQuery, RoomType, SeatId, SeatRequest, ServerEpoch,
+        encoding::address_hash,
+    },
     room::{
         Connection, DistributedRoomManager, GroupRequest, JoinError, JoinOutcome, JoinRequest, JoinTarget, Redirect,
         RoomHandle,
@@ -47,6 +50,8 @@ impl DistributedRoomManager {
 
     /// Joins a player to an open room of a type, or to a new one created with `options`.
     ///
+    /// After a redirect, the same call on that server gives the player the seat that is held for its id.
+    ///
     /// # Errors
     /// As [`join`](Self::join).
     pub async fn join_or_create(
@@ -58,7 +63,11 @@ impl DistributedRoomManager {
     ) -> Result<JoinOutcome, JoinError> {
         let metadata = Metadata::default();
         let target = JoinTarget::Type { room_type: room_type.clone(), options, metadata };
-        self.join(JoinRequest::new(target, player_id, connection)).await
+        let address_hash = address_hash::of_player(&player_id);
+        let mut join = Join::parse(JoinRequest { address_hash, ..JoinRequest::new(target, player_id, connection) })?;
+        join.may_have_held_seat = true;
+        join.is_known_by_player = true;
+        self.enter_detached(EntryRequest::join(join)).await
     }
 
     /// Alias of [`join_or_create`](Self::join_or_create), named as in `@esengine/server`. Both methods search the whole

@@ -15,7 +15,7 @@ use crate::{
     adapter::{AdapterError, Consistency},
     model::{
         LockToken, Metadata, Preferences, RoomId, RoomType, RoutingRequest, SeatRequest,
-        encoding::address_hash::presents_reservation,
+        encoding::address_hash::{of_player, presents_reservation},
     },
     registry::Rejection,
     room::{
@@ -128,7 +128,8 @@ impl Search<'_> {
     async fn near_rooms(&self, consistency: Consistency) -> Result<Option<Vec<RoomId>>, JoinError> {
         let SeatChoice { room_type, metadata, preferences, .. } = self.choice;
         // Only the registry finds the seat that is held for a redirected client without its reservation.
-        if self.seat.address_hash != 0 && !presents_reservation(self.seat.address_hash) {
+        let hash = self.seat.address_hash;
+        if hash != 0 && !presents_reservation(hash) && hash != of_player(&self.seat.player_id) {
             return Ok(None);
         }
         let request = RoutingRequest {

@@ -5,6 +5,7 @@
 
 mod attempt;
 mod fewer_seats;
+mod held_seat;
 mod named;
 mod pending_rooms;
 mod reconnect;
@@ -13,7 +14,7 @@ mod shortcut;
 
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
-use futures_util::FutureExt;
+use futures_util::{FutureExt, future::OptionFuture};
 use tokio::{
     sync::oneshot,
     time::{Instant, timeout},
@@ -32,7 +33,7 @@ use crate::{
         actor::{Leaver, RoomCommand, SeatEntry},
         core::Ended,
         entry::{
-            attempt::{Attempt, Entered, EntryRequest, Goal, NoGateway, PlayerGateway, Requester},
+            attempt::{Attempt, Entered, EntryRequest, Goal, Join, NoGateway, PlayerGateway, Requester},
             policy::{CALL_MAX, Next, Policy, Setback},
             session::LocalSession,
             token::SessionToken,
@@ -44,8 +45,8 @@ use crate::{
 
 /// How long to wait for a room to start or to end.
 const END_LIMIT: Duration = Duration::from_secs(10);
-/// On a Redis Cluster, a ban's master may be down while the room's is not.
-const BAN_LOOKUP_MAX: Duration = Duration::from_secs(1);
+/// On a Redis Cluster, the master of a ban or of a held seat may be down while the room's is not.
+const LOOKUP_MAX: Duration = Duration::from_secs(1);
 
 pub(super) struct Joins {
     local: Arc<LocalServer>,
@@ -95,7 +96,7 @@ impl DistributedRoomManager {
     /// A gateway looks up bans itself, and only for players with a login.
     async fn enter_unless_banned(&self, mut request: EntryRequest) -> Result<Entered, JoinError> {
         let reserved_in = match &mut request.goal {
-            Goal::Join(join) => self.check_ban(&join.request.player_id).await.map(|()| None)?,
+            Goal::Join(join) => self.look_up_player(join).await.map(|()| None)?,
             Goal::Reconnect { token, .. } => self.room_of_unused_seat(token),
         };
         let entered = self.parts.joins.enter(request, &mut NoGateway).await?;
@@ -110,9 +111,19 @@ impl DistributedRoomManager {
         Ok(entered)
     }
 
+    /// Checks for a ban, and finds the player's held seats. On Redis both share a round trip.
+    async fn look_up_player(&self, join: &mut Join) -> Result<(), JoinError> {
+        let room_type = join.request.target.room_type().filter(|_| join.is_known_by_player);
+        let lookup = |room_type| self.parts.joins.held_seats(join.request.address_hash, room_type, Consistency::Local);
+        let held = OptionFuture::from(room_type.map(lookup));
+        let (allowed, held) = tokio::join!(biased; self.check_ban(&join.request.player_id), held);
+        join.held_seats = held.unwrap_or_default();
+        allowed
+    }
+
     /// A failed lookup bars nobody.
     async fn check_ban(&self, player_id: &PlayerId) -> Result<(), JoinError> {
-        let Ok(Ok(Some(left))) = timeout(BAN_LOOKUP_MAX, self.banned_for(player_id)).await else { return Ok(()) };
+        let Ok(Ok(Some(left))) = timeout(LOOKUP_MAX, self.banned_for(player_id)).await else { return Ok(()) };
         Err(JoinError::Invalid(format!("player {player_id} is banned for another {} s", left.as_secs() + 1)))
     }
 
@@ -373,5 +384,7 @@ fn room_ended(problem: &str) -> Attempt {
 }
 
 fn in_a_room(player_id: &PlayerId) -> JoinError {
-    JoinError::Invalid(format!("player {player_id} is in a room already: leave it first"))
+    JoinError::Invalid(format!(
+        "player {player_id} is in a room already: leave it first, or reconnect with the session token"
+    ))
 }

@@ -50,6 +50,9 @@ impl Joins {
                 }
                 self.reserve_in(seat, &room_id, join).await
             }
+            (JoinTarget::Type { room_type, .. }, _) if join.is_known_by_player => {
+                Box::pin(self.reserve_held_or_any(seat, room_type.clone(), join)).await
+            }
             (JoinTarget::Type { room_type, .. }, _) => self.reserve_any(seat, room_type.clone(), join).await,
             (JoinTarget::Private { room_type, options, metadata }, _) => {
                 join.budget.check()?;
@@ -68,7 +71,12 @@ impl Joins {
     }
 
     /// Takes a seat in any open room of a type, or in a new one.
-    async fn reserve_any(&self, seat: &SeatRequest, room_type: RoomType, join: &mut Join) -> Result<Found, JoinError> {
+    pub(super) async fn reserve_any(
+        &self,
+        seat: &SeatRequest,
+        room_type: RoomType,
+        join: &mut Join,
+    ) -> Result<Found, JoinError> {
         // A join for a private room never falls back to another room.
         if room_type.kind().is_unlisted() {
             return Err(JoinError::NotFound("the private room is full, locked or gone".to_owned()));

@@ -1,0 +1,60 @@
+//! Gives a player who repeats `join_or_create` after a redirect the seat that is held for it.
+//!
+//! Such a join has the hash of its player's id as its address. The registry hands that seat over only if this server has
+//! no open room, and would otherwise take a second one. So the join looks for the seat first.
+
+use tokio::time::timeout;
+
+use super::{Joins, LOOKUP_MAX};
+use crate::{
+    adapter::Consistency,
+    model::{RoomId, RoomRegistration, RoomType, SeatId, SeatRequest},
+    room::{JoinError, entry::attempt::Join, manager::seats::Found},
+};
+
+impl Joins {
+    /// A failed lookup finds nothing.
+    pub(super) async fn held_seats(
+        &self,
+        address_hash: u64,
+        room_type: &RoomType,
+        consistency: Consistency,
+    ) -> Vec<(RoomId, SeatId)> {
+        let Some(registry) = self.local.adapter.internal() else { return Vec::new() };
+        let lookup = timeout(LOOKUP_MAX, registry.seats_held_for(address_hash, room_type, consistency));
+        lookup.await.ok().and_then(Result::ok).unwrap_or_default()
+    }
+
+    /// Takes one of the join's held seats if it is on this server, or else any seat.
+    pub(super) async fn reserve_held_or_any(
+        &self,
+        seat: &SeatRequest,
+        room_type: RoomType,
+        join: &mut Join,
+    ) -> Result<Found, JoinError> {
+        for (room_id, _) in std::mem::take(&mut join.held_seats) {
+            if let Some(grant) = self.seats.confirm_by_player(seat, &room_id).await? {
+                return Ok(Found::Here(Box::new(grant)));
+            }
+        }
+        let found = self.reserve_any(seat, room_type, join).await?;
+        if let Found::Here(grant) = &found
+            && !self.local.adapter.is_remote()
+        {
+            self.free_missed_seats(seat.address_hash, &grant.room).await;
+        }
+        Ok(found)
+    }
+
+    /// Frees the seats that the lookup has missed, because the player was here before this node had applied the hold. A
+    /// linearizable lookup would cost every join a round trip to the quorum.
+    async fn free_missed_seats(&self, address_hash: u64, joined: &RoomRegistration) {
+        let lookup = |consistency| self.held_seats(address_hash, &joined.room_type, consistency);
+        if joined.seat_count > joined.player_count || !lookup(Consistency::Local).await.is_empty() {
+            for (room_id, seat_id) in lookup(Consistency::Linearizable).await {
+                self.seats.give_back(room_id, seat_id);
+                self.local.shared.seat_releases.flush().await;
+            }
+        }
+    }
+}
