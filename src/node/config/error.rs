@@ -53,7 +53,7 @@ pub(crate) fn clap_line(error: &clap::Error) -> String {
         return format!("{body}{place}: it {problem}");
     }
     match error.get(ContextKind::SuggestedArg).or_else(|| error.get(ContextKind::SuggestedSubcommand)) {
-        Some(ContextValue::String(meant)) => format!("{body}{place}: did you mean {meant}?"),
+        Some(ContextValue::String(similar)) => format!("{body}{place}: did you mean {}?", meant_flag(error, similar)),
         Some(ContextValue::Strings(meant)) if !meant.is_empty() => {
             format!("{body}{place}: did you mean {}?", meant.join(" or "))
         }
@@ -61,6 +61,15 @@ pub(crate) fn clap_line(error: &clap::Error) -> String {
             format!("{body}: put a value that begins with a dash after = or after --, or see --help")
         }
         _ => format!("{body}{place}: see --help"),
+    }
+}
+
+/// Corrects clap's suggestion, which goes by spelling alone. That suggestion shows that the command has the other flag too.
+fn meant_flag<'a>(error: &clap::Error, similar: &'a str) -> &'a str {
+    match error.get(ContextKind::InvalidArg).map(ToString::to_string).as_deref() {
+        Some("--redis") if similar.starts_with("--redis-") => "--redis-url",
+        Some("--join") if similar == "--origins" => "--peers",
+        _ => similar,
     }
 }
 
