@@ -64,7 +64,11 @@ impl Hosting {
     pub(crate) fn on_sharing(&self, other: &ServerId, awaits_absent: bool) {
         match &mut *self.sharing.lock() {
             Some(sharing) => {
-                sharing.started.insert(other.clone());
+                if sharing.started.insert(other.clone()) && *other != self.local.options.server_id {
+                    // It has missed this server's earlier messages, and must notice if this one is lost.
+                    let own = PeerMessage::Sharing { awaits_absent: sharing.awaits_absent };
+                    self.local.shared.peers.send_soon(Some(other.clone()), own);
+                }
                 if !awaits_absent && std::mem::take(&mut sharing.awaits_absent) {
                     self.claim_now.notify_one();
                 }
