@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by a panic")]
 
 mod backlog;
+mod calls;
 mod full_cluster;
 mod memory;
 mod raft;

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use test_support::ports::free_address;
 
 /// The cluster secret. All cases share it, because deriving its key takes more CPU time than a typical case.
-static SECRET: LazyLock<ClusterSecret> =
+pub static SECRET: LazyLock<ClusterSecret> =
     LazyLock::new(|| ClusterSecret::parse("the secret of the contract's clusters").unwrap());
 
 /// Sets up a single-node cluster.

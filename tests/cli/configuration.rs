@@ -21,6 +21,8 @@ fn invalid_flag_is_named_in_the_error() {
         ("node", &["--secret-file", "cert secret"]),
         ("node --nosuch 1", &["--nosuch"]),
         ("node --capcity 1", &["--capcity", "did you mean --capacity"]),
+        ("node --redis redis://127.0.0.1:1", &["did you mean --redis-url"]),
+        ("node --join 127.0.0.1:1", &["did you mean --peers"]),
         ("nod", &["nod", "did you mean node"]),
         ("node --adapter memory surplus", &["surplus"]),
         ("node --adapter", &["--adapter"]),

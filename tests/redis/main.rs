@@ -10,6 +10,8 @@ mod databases;
 mod founding;
 mod growth;
 mod handles;
+mod last_saves;
+mod library_calls;
 mod nodes;
 mod proxies;
 mod recovery;

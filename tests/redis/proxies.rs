@@ -73,6 +73,39 @@ async fn forward(client: TcpStream, port: u16, word: String, report: mpsc::Unbou
     Ok(())
 }
 
+/// Returns the URL of a proxy whose connections together carry at most 64 KiB to Redis in each `period`.
+pub async fn throttled(redis: &RedisServer, period: Duration) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("redis://{}", listener.local_addr().unwrap());
+    let port = redis.port;
+    let free_at = Arc::new(Mutex::new(Instant::now()));
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            tokio::spawn(throttle(client, port, period, Arc::clone(&free_at)));
+        }
+    });
+    url
+}
+
+async fn throttle(client: TcpStream, port: u16, period: Duration, free_at: Arc<Mutex<Instant>>) -> io::Result<()> {
+    let redis = TcpStream::connect(("127.0.0.1", port)).await?;
+    client.set_nodelay(true).and(redis.set_nodelay(true))?;
+    let (mut requests, mut to_client) = client.into_split();
+    let (mut replies, mut to_redis) = redis.into_split();
+    tokio::spawn(async move { io::copy(&mut replies, &mut to_client).await });
+    let mut chunk = vec![0; 1 << 16];
+    while let length @ 1.. = requests.read(&mut chunk).await? {
+        let due = {
+            let mut free_at = free_at.lock();
+            *free_at = Instant::now().max(*free_at) + period * u32::try_from(length).unwrap() / (1 << 16);
+            *free_at
+        };
+        sleep_until(due).await;
+        to_redis.write_all(&chunk[..length]).await?;
+    }
+    Ok(())
+}
+
 /// What a [`counting`] proxy has passed on.
 #[derive(Debug, Default)]
 pub struct Traffic {

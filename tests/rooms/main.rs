@@ -27,6 +27,7 @@ mod manager;
 mod migration;
 mod options;
 mod outages;
+mod own_connections;
 mod panic_reports;
 mod panic_senders;
 mod pauses;

@@ -55,6 +55,24 @@ async fn lock_keeps_its_ttl_when_former_leader_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_leader_of_a_quiet_cluster_adds_at_most_ten_seconds_to_a_lock() {
+    let clock = Clock::manual(1_000_000);
+    let nodes = place(|options| options.clock = clock.clone());
+    nodes.connect().await;
+    let handles = &nodes.handles;
+    let lock = async |key| handles[0].acquire_lock(key, Duration::from_secs(40)).await.unwrap();
+    assert!(lock("held").await.is_some());
+    let stamp = || handles[0].node().unwrap().registry().view().now_ms();
+    let first = nodes.leader().expect("a write needs a leader");
+    clock.advance(Duration::from_secs(35));
+    until("a newer stamp", async || (stamp() >= 1_025_000).then_some(()).ok_or(stamp())).await;
+    lead(handles, (first + 1) % 3).await;
+    assert_eq!(lock("held").await, None);
+    clock.advance(Duration::from_secs(15));
+    assert!(lock("held").await.is_some());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn held_lock_stays_visible_when_cluster_time_lags_the_wall_clock() {
     let clock = Clock::manual(1_000_000);
     let nodes = place(|options| options.clock = clock.clone());

@@ -1,0 +1,120 @@
+//! A stop saves large rooms on a slow link, and past a master that takes none.
+
+use std::{sync::Arc, time::Duration};
+
+use nix::sys::signal::Signal;
+use roomraft::{adapter::Consistency, game, prelude::*, room::GroupRequest};
+use test_support::{
+    redis::{RedisCluster, RedisServer},
+    wait::DEADLINE,
+};
+
+use crate::proxies::throttled;
+
+const TYPES: [&str; 6] = ["arena", "bingo", "chess", "darts", "golf", "poker"];
+
+#[derive(Default, Serialize, Deserialize)]
+struct World {
+    map: String,
+}
+
+impl Room for World {
+    type Input = ();
+
+    fn on_remote_request(&mut self, _: &mut RoomContext, _: RoomRequest) -> Result<Value, RoomError> {
+        self.map = "x".repeat(400_000);
+        Ok(Value::Null)
+    }
+}
+
+async fn start(redis: RedisOptions) -> DistributedRoomManager {
+    let options = ManagerOptions {
+        migration_timeout: Duration::from_secs(5),
+        snapshot_interval: Duration::ZERO,
+        ..ManagerOptions::default()
+    };
+    let manager = DistributedRoomManager::new(Arc::new(RedisAdapter::new(redis)), options);
+    for name in TYPES {
+        game::define::<World>(&manager, name).unwrap();
+    }
+    manager.start().await.unwrap();
+    manager
+}
+
+/// The id of a private room does not tell its shard.
+async fn large_rooms(manager: &DistributedRoomManager, room_type: &str, count: usize, private: bool) -> Vec<RoomId> {
+    let mut rooms = Vec::new();
+    for number in 0..count {
+        let room_type = room_type.parse().unwrap();
+        let room_id = if private {
+            let request =
+                GroupRequest { private, ..GroupRequest::new(room_type, vec![format!("p{number}").parse().unwrap()]) };
+            manager.reserve(request).await.unwrap().room_id
+        } else {
+            manager.create(&room_type, Value::Null).await.unwrap().id().clone()
+        };
+        manager.request::<()>(room_id.as_str(), "fill", &Value::Null, DEADLINE).await.unwrap();
+        rooms.push(room_id);
+    }
+    rooms
+}
+
+async fn assert_parked_whole(manager: &DistributedRoomManager, rooms: &[RoomId]) {
+    for room_id in rooms {
+        let saved = manager.adapter().load_snapshot(room_id).await.unwrap().expect("a snapshot");
+        assert_eq!(saved.state["state"]["map"].as_str().map(str::len), Some(400_000));
+        assert_eq!(manager.adapter().room(room_id, Consistency::Linearizable).await.unwrap().unwrap().server_id, None);
+    }
+}
+
+/// The saves take longer than the timeout of a stop, and than the lease.
+async fn assert_saved_on_a_slow_link(end: impl AsyncFnOnce(&DistributedRoomManager)) {
+    let redis = RedisServer::start(&[]);
+    let url = throttled(&redis, Duration::from_millis(25)).await;
+    let manager = start(RedisOptions { server_ttl: Duration::from_secs(5), ..RedisOptions::new([url]) }).await;
+    let rooms = large_rooms(&manager, "arena", 50, false).await;
+    end(&manager).await;
+    assert_parked_whole(&manager, &rooms).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn stop_goes_on_while_saves_arrive() {
+    assert_saved_on_a_slow_link(async |manager| manager.stop(true).await.unwrap()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn drain_goes_on_while_saves_arrive() {
+    assert_saved_on_a_slow_link(async |manager| assert_eq!(manager.drain().await.stayed(), 0)).await;
+}
+
+async fn assert_others_are_saved(fault: fn(&RedisServer)) {
+    let redis = RedisCluster::start();
+    redis.never_fails_over();
+    let manager = start(RedisOptions::new(redis.urls())).await;
+    let master = |name: &str| redis.owner(&format!("{{{name}#0}}"));
+    let lost = TYPES.into_iter().find(|name| master(name) != redis.owner("{servers}")).unwrap();
+    let lost_private = TYPES.into_iter().find(|name| master(&format!("{name}$private")) == master(lost)).unwrap();
+    // Rooms take their turns in the order of their ids.
+    let kept = TYPES.into_iter().rfind(|name| master(name) != master(lost)).unwrap();
+    large_rooms(&manager, lost, 10, false).await;
+    large_rooms(&manager, lost_private, 10, true).await;
+    let rooms = large_rooms(&manager, kept, 10, false).await;
+    fault(&redis.servers[master(lost)]);
+    let error = manager.stop(true).await.unwrap_err();
+    assert!(error.to_string().contains("20 rooms"), "{error}");
+    assert_parked_whole(&manager, &rooms).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn silent_master_costs_no_room_of_the_others() {
+    assert_others_are_saved(|master| master.signal(Signal::SIGSTOP)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn full_master_costs_no_room_of_the_others() {
+    assert_others_are_saved(|master| master.wait_for(&["config", "set", "maxmemory", "1"], "OK")).await;
+}

@@ -1,0 +1,104 @@
+//! What locks, saves and routes keep in Redis, and read from it.
+
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use roomraft::{
+    adapter::Consistency,
+    clock::Clock,
+    model::{
+        NewRoom, NewServer, RoomRegistration, RoomSnapshot, RoomState, RoomTypeSpec, RoutingRequest, RoutingResult,
+        SeatId, SeatRequest, SeatTarget, ServerEpoch, TokenHash,
+    },
+    prelude::*,
+};
+use test_support::redis::RedisServer;
+
+use crate::handles::connected;
+
+fn one_seat() -> RoomTypeSpec {
+    RoomTypeSpec { max_players: 1, ..RoomTypeSpec::default() }
+}
+
+async fn server(adapter: &RedisAdapter) -> ServerEpoch {
+    let room_types = [("arena".parse().unwrap(), one_seat())].into();
+    let server = NewServer { capacity: 3_000, room_types, ..NewServer::new("s1".parse().unwrap(), "127.0.0.1", 1) };
+    ServerEpoch { server_id: server.server_id.clone(), epoch: adapter.register_server(server).await.unwrap() }
+}
+
+async fn room(adapter: &RedisAdapter, server: &ServerEpoch) -> RoomRegistration {
+    let room = NewRoom { state: RoomState::Live, ..NewRoom::new("arena".parse().unwrap(), one_seat()) };
+    adapter.register_room(server, room).await.unwrap()
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn lock_is_kept_for_five_minutes_after_its_end() {
+    let redis = RedisServer::start(&[]);
+    let adapter = connected(RedisOptions::new([redis.url()])).await;
+    let minutes_kept =
+        || redis.cli(&["ttl", redis.cli(&["keys", "*lock:*"]).trim()]).trim().parse::<u64>().unwrap().div_ceil(60);
+    let token = adapter.acquire_lock("trade", Duration::from_hours(1)).await.unwrap().unwrap();
+    assert_eq!(minutes_kept(), 65);
+    assert!(adapter.release_lock("trade", token).await.unwrap());
+    assert_eq!(minutes_kept(), 5);
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn save_renews_the_ttl_of_a_room() {
+    let redis = RedisServer::start(&[]);
+    let clock = Clock::manual(1_000_000);
+    let options =
+        RedisOptions { room_ttl: Duration::from_secs(4), clock: clock.clone(), ..RedisOptions::new([redis.url()]) };
+    let adapter = connected(options).await;
+    let RoomRegistration { room_id, room_type, epoch, .. } = room(&adapter, &server(&adapter).await).await;
+    let mut snapshot = RoomSnapshot {
+        room_id,
+        room_type,
+        state: Value::Null,
+        players: Vec::new(),
+        was_joined: false,
+        version: 0,
+        timestamp: 0,
+    };
+    for _ in 0..3 {
+        clock.advance(Duration::from_secs(3));
+        snapshot.version += 1;
+        adapter.save_snapshot(epoch, &snapshot).await.unwrap();
+    }
+    clock.advance(Duration::from_secs(4));
+    assert_eq!(adapter.room(&snapshot.room_id, Consistency::Linearizable).await.unwrap(), None);
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn route_reads_few_records_behind_2000_full_rooms() {
+    let redis = RedisServer::start(&[]);
+    let adapter =
+        connected(RedisOptions { server_ttl: Duration::from_hours(1), ..RedisOptions::new([redis.url()]) }).await;
+    let caller = server(&adapter).await;
+    let full_room = async |_| {
+        let target = SeatTarget::Room(room(&adapter, &caller).await.room_id);
+        let request = SeatRequest {
+            seat_id: SeatId::random(),
+            player_id: "ada".parse().unwrap(),
+            target,
+            caller: caller.clone(),
+            token: TokenHash([0; 32]),
+            hold_ms: 1,
+            address_hash: 0,
+        };
+        adapter.reserve_seat(request).await
+    };
+    for _ in 0..40 {
+        try_join_all((0..50).map(full_room)).await.unwrap();
+    }
+    let open = room(&adapter, &caller).await;
+    let lobby = DistributedRoomManager::new(std::sync::Arc::new(adapter), ManagerOptions::new("lobby", "", 1).unwrap());
+    let request = RoutingRequest { room_type: Some(open.room_type), ..RoutingRequest::new("bob".parse().unwrap()) };
+    let before = redis.statistic("cmdstat_hgetall");
+    let route = lobby.route(&request).await.unwrap();
+    assert_eq!(route, RoutingResult::Redirect { server_address: open.server_address, room_id: Some(open.room_id) });
+    assert!(redis.statistic("cmdstat_hgetall") - before < 50.0);
+}
