@@ -176,8 +176,8 @@ pub(crate) struct NodeArguments {
     /// Report no problem if rooms sleep on a Redis without an append-only file [default: false]
     #[arg(long, help_heading = "Redis", env = "ROOMRAFT_REDIS_ACCEPT_NO_AOF", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) redis_accept_no_aof: Option<bool>,
-    /// Time to live in Redis of a room that has an owner, counted from its last change or save, unless its type sleeps;
-    /// 0 = no expiry [default: 0]
+    /// Time to live in Redis of a room that has an owner, counted from its last change or save, unless its type sleeps.
+    /// An unchanged room is not saved, and expires; 0 = no expiry [default: 0]
     #[arg(long, help_heading = "Redis", env = "ROOMRAFT_ROOM_TTL_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) room_ttl_ms: Option<i64>,
     /// Time to live in Redis of the snapshot of a room that is not running, unless its type sleeps; 0 = no expiry
