@@ -17,7 +17,7 @@ use tokio::{
 };
 
 use crate::fixtures::{
-    cluster::{Guest, bare, flaky_backend, probe_type, seats, serving},
+    cluster::{Guest, bare, flaky_backend, probe_type, say, seats, serving},
     probe::Script,
     virtual_cluster::VirtualCluster,
 };
@@ -99,13 +99,28 @@ async fn hard_stop_after_a_dropped_graceful_one_deletes_no_snapshot() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn hard_stop_waits_for_no_drain() {
+async fn hard_stop_waits_for_no_drain_and_fails_the_graceful_one() {
     let (cluster, manager) = with_rooms(1).await;
     cluster.handles[0].unavailable.store(true, Ordering::SeqCst);
-    let mut drain = Box::pin(manager.drain());
-    timeout(SECOND, &mut drain).await.expect_err("it waits for the backend");
+    let mut graceful = Box::pin(manager.stop(true));
+    timeout(SECOND, &mut graceful).await.expect_err("it waits for the backend");
     cluster.handles[0].unavailable.store(false, Ordering::SeqCst);
     timeout(SECOND, manager.stop(false)).await.expect("no wait").expect("a stop");
+    assert!(matches!(graceful.await, Err(AdapterError::Startup(_))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn stop_reports_a_panic_only_if_it_comes_during_the_drain() {
+    for is_earlier in [true, false] {
+        let (_cluster, manager) = with_rooms(1).await;
+        let ann = Guest::new("ann");
+        manager.save_snapshot(&ann.enter(&manager).await.room_id).await.expect("a save");
+        say(&manager, &ann, "panic", Value::Null).await;
+        if is_earlier {
+            manager.rooms()[0].wait_until_ended().await;
+        }
+        assert_eq!(manager.stop(true).await.is_ok(), is_earlier);
+    }
 }
 
 #[tokio::test(start_paused = true)]

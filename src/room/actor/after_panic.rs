@@ -27,6 +27,7 @@ impl RoomActor {
         if !self.core().has_started() {
             return Ended::Failed(reason);
         }
+        self.shared.tally.state_dropped(self.core(), &reason);
         // Discard the failed hook's output along with its state.
         while self.receivers.effects.try_recv().is_ok() {}
         self.gate.drop_last_hook();

@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeSet,
+    fmt::Display,
     sync::atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
@@ -26,8 +27,7 @@ pub(crate) struct RoomTally {
     failed: AtomicU64,
     /// Rooms that were given up without their last state in a drain or a stop.
     pub(crate) unsaved: Mutex<BTreeSet<RoomId>>,
-    /// Whether a graceful stop has begun.
-    is_stopping: AtomicBool,
+    is_draining: AtomicBool,
 }
 
 impl RoomTally {
@@ -35,18 +35,24 @@ impl RoomTally {
         self.started.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn begin_stop(&self) {
-        self.is_stopping.store(true, Ordering::Relaxed);
+    pub(crate) fn begin_drain(&self) {
+        self.is_draining.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn ended(&self, room: &RoomCore, ended: &Ended) {
-        if self.is_stopping.load(Ordering::Relaxed)
-            && matches!(ended, Ended::Lost(_) | Ended::GivenUp(_) | Ended::Failed(_))
+    /// Records that a room's state is dropped. That counts as unsaved once a drain has begun.
+    pub(crate) fn state_dropped(&self, room: &RoomCore, cause: &dyn Display) {
+        if self.is_draining.load(Ordering::Relaxed)
             && room.has_started()
             && !room.saved_for_stop.is_set()
             && self.unsaved.lock().insert(room.room_id.clone())
         {
-            log_limited!(warn, room = %room.room_id, %ended, "a room has ended during the stop, without its last save");
+            log_limited!(warn, room = %room.room_id, %cause, "a room has ended during the drain, without its last save");
+        }
+    }
+
+    pub(crate) fn ended(&self, room: &RoomCore, ended: &Ended) {
+        if matches!(ended, Ended::Lost(_) | Ended::GivenUp(_) | Ended::Failed(_)) {
+            self.state_dropped(room, ended);
         }
         let count = match ended {
             Ended::Disposed(_) => &self.disposed,

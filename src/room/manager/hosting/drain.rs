@@ -59,7 +59,6 @@ impl DistributedRoomManager {
 
     /// Like [`drain`](Self::drain), but also ends the rooms that cannot be saved.
     pub(crate) async fn drain_for_stop(&self) -> DrainReport {
-        self.parts.local.shared.tally.begin_stop();
         self.parts.drain.run(UnsavedRooms::End).await
     }
 }
@@ -97,6 +96,7 @@ impl Drain {
         if self.local.phase() != Phase::Draining {
             return DrainReport::default();
         }
+        self.local.shared.tally.begin_drain();
         self.local.announce_draining().await;
         let mut drained = BTreeMap::new();
         let targets = Mutex::default();

@@ -8,7 +8,7 @@ use super::Hosting;
 use crate::{
     adapter::{AdapterResult, Consistency},
     model::{RoomQuery, RoomState, RoomUpdate, ServerEpoch},
-    room::{RoomHandle, actor::Stop},
+    room::{RoomHandle, actor::Stop, core::Ended},
     util::{log_limit::log_limited, task::join_all},
 };
 
@@ -76,6 +76,12 @@ impl Hosting {
                     self.local.shared.tally.unsaved.lock().insert(room.id().clone());
                 }
                 return self.table.abort_all();
+            }
+            for core in disposed.iter().map(RoomHandle::core) {
+                // A graceful stop that this one has cut short must report them.
+                if let Some(ended @ Ended::Disposed(_)) = core.ended.get() {
+                    self.local.shared.tally.state_dropped(core, ended);
+                }
             }
         }
     }
