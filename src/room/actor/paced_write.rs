@@ -2,7 +2,10 @@
 
 use std::{pin::pin, time::Duration};
 
-use tokio::{sync::SemaphorePermit, time::sleep};
+use tokio::{
+    sync::SemaphorePermit,
+    time::{Instant, sleep},
+};
 
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, RawSnapshot, retry},
@@ -22,7 +25,10 @@ pub(super) async fn write_paced(
     // A drain must learn of that refusal at once.
     let turn = if shared.adapter.is_too_large(snapshot) { None } else { wait_for_turn(shared, snapshot).await };
     let attempt = async {
-        match write.await {
+        let sent = Instant::now();
+        let outcome = write.await;
+        shared.last_saves.adapt(snapshot.content.bytes(), outcome.is_ok().then(|| sent.elapsed()));
+        match outcome {
             // Sending it again at once would slow the link down further.
             Err(AdapterError::Timeout(_)) if arrives_late(shared, core, snapshot.version).await => Ok(()),
             outcome => outcome,

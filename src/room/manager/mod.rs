@@ -204,7 +204,7 @@ impl DistributedRoomManager {
             peers,
             waker,
             turns: Turns::new(options.snapshot_interval),
-            last_saves: LastSaves::new(adapter.is_remote()),
+            last_saves: LastSaves::new(adapter.is_remote().then(|| adapter.lease().length)),
             restore_queue: RestoreQueue::default(),
             script_types: ScriptTypes::default(),
             restarts: Restarts::default(),
