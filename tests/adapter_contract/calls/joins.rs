@@ -22,6 +22,8 @@ pub async fn redirected_players_get_their_held_seats(setup: &mut Setup) {
         let Ok(JoinOutcome::Redirect(redirect)) = join(&other, player).await else { panic!("no redirect") };
         held.push(redirect.room_id);
     }
+    // A retry holds a second seat, until the player arrives.
+    join(&other, &players[8]).await.unwrap();
     for (player, held) in players.iter().zip(held).rev() {
         let Ok(JoinOutcome::Joined(joined)) = join(&owner, player).await else { panic!("no seat") };
         assert_eq!(joined.room_id, held);

@@ -50,7 +50,8 @@ impl DistributedRoomManager {
 
     /// Joins a player to an open room of a type, or to a new one created with `options`.
     ///
-    /// After a redirect, the same call on that server gives the player the seat that is held for its id.
+    /// After a redirect, the same call on that server gives the player the seat that is held for its id. Each redirect
+    /// holds a seat for `seat_hold`, and a player with 32 unused ones gets `Unavailable`.
     ///
     /// # Errors
     /// As [`join`](Self::join).

@@ -32,29 +32,37 @@ impl Joins {
         room_type: RoomType,
         join: &mut Join,
     ) -> Result<Found, JoinError> {
-        for (room_id, _) in std::mem::take(&mut join.held_seats) {
-            if let Some(grant) = self.seats.confirm_by_player(seat, &room_id).await? {
+        let held = std::mem::take(&mut join.held_seats);
+        for (room_id, _) in &held {
+            if let Some(grant) = self.seats.confirm_by_player(seat, room_id).await? {
+                if held.len() > 1 {
+                    self.free_held_seats(seat.address_hash, &room_type).await;
+                }
                 return Ok(Found::Here(Box::new(grant)));
             }
         }
         let found = self.reserve_any(seat, room_type, join).await?;
         if let Found::Here(grant) = &found
-            && !self.local.adapter.is_remote()
+            && self.may_have_missed_seat(seat.address_hash, &grant.room).await
         {
-            self.free_missed_seats(seat.address_hash, &grant.room).await;
+            self.free_held_seats(seat.address_hash, &grant.room.room_type).await;
         }
         Ok(found)
     }
 
-    /// Frees the seats that the lookup has missed, because the player was here before this node had applied the hold. A
-    /// linearizable lookup would cost every join a round trip to the quorum.
-    async fn free_missed_seats(&self, address_hash: u64, joined: &RoomRegistration) {
-        let lookup = |consistency| self.held_seats(address_hash, &joined.room_type, consistency);
-        if joined.seat_count > joined.player_count || !lookup(Consistency::Local).await.is_empty() {
-            for (room_id, seat_id) in lookup(Consistency::Linearizable).await {
-                self.seats.give_back(room_id, seat_id);
-                self.local.shared.seat_releases.flush().await;
-            }
+    /// Whether the player may have come before this node had applied its hold. A linearizable lookup would cost every
+    /// join a round trip to the quorum.
+    async fn may_have_missed_seat(&self, address_hash: u64, joined: &RoomRegistration) -> bool {
+        !self.local.adapter.is_remote()
+            && (joined.seat_count > joined.player_count
+                || !self.held_seats(address_hash, &joined.room_type, Consistency::Local).await.is_empty())
+    }
+
+    /// Frees the seats that this server still holds for a player who has joined.
+    async fn free_held_seats(&self, address_hash: u64, room_type: &RoomType) {
+        for (room_id, seat_id) in self.held_seats(address_hash, room_type, Consistency::Linearizable).await {
+            self.seats.give_back(room_id, seat_id);
         }
+        self.local.shared.seat_releases.flush().await;
     }
 }
