@@ -128,6 +128,9 @@ async fn serve_socket(
     let first = timeout(PATIENCE, read_line(&mut reader)).await??;
     let outcome = match &first.split(' ').collect::<Vec<_>>()[..] {
         ["join", name] if let Ok(name) = name.parse() => {
+            if manager.player_room(&name).and_then(|room| room.player(&name)).is_some_and(|seat| !seat.connected()) {
+                manager.leave(&name, "it has come back without its token").await;
+            }
             manager.join_or_create(&"table".parse()?, name, connection.clone(), Value::Null).await
         }
         ["reconnect", token, unreachable @ ..] => {

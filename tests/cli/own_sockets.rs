@@ -107,8 +107,14 @@ async fn play(redis: Option<&RedisServer>) {
     stopping.shows("serving").await;
 
     servers.get_mut(&heir).expect("a server").child.kill().await.expect("a kill");
-    assert_ne!(common_server(&mut players).await, heir);
+    let last = common_server(&mut players).await;
     add_up_to(8, &mut players).await;
+
+    // A new process has no token.
+    players[1].child.kill().await.expect("a kill");
+    players[0].types("1").await;
+    players[0].shows(r#"{"sum":9}"#).await;
+    Program::start(folder.path(), &format!("play bob {last}")).shows("playing at ").await;
     for server in servers.values_mut() {
         let _ = server.child.kill().await;
     }
