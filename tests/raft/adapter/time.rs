@@ -64,11 +64,14 @@ async fn new_leader_of_a_quiet_cluster_adds_at_most_ten_seconds_to_a_lock() {
     assert!(lock("held").await.is_some());
     let stamp = || handles[0].node().unwrap().registry().view().now_ms();
     let first = nodes.leader().expect("a write needs a leader");
-    clock.advance(Duration::from_secs(35));
-    until("a newer stamp", async || (stamp() >= 1_025_000).then_some(()).ok_or(stamp())).await;
+    for step in 1..=3 {
+        clock.advance(Duration::from_secs(10));
+        until("a newer stamp", async || (stamp() == 1_000_000 + step * 10_000).then_some(()).ok_or(stamp())).await;
+    }
+    clock.advance(Duration::from_secs(5));
     lead(handles, (first + 1) % 3).await;
     assert_eq!(lock("held").await, None);
-    clock.advance(Duration::from_secs(15));
+    clock.advance(Duration::from_secs(10));
     assert!(lock("held").await.is_some());
 }
 
