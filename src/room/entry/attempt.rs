@@ -50,10 +50,8 @@ pub(crate) struct Join {
     /// Whether a seat may already be held for this player id, because the client followed a redirect but dropped the
     /// reservation.
     pub(crate) may_have_held_seat: bool,
-    /// Whether the request's address hash is that of its player's id.
-    pub(crate) is_known_by_player: bool,
-    /// The seats that were held under that hash when the join began.
-    pub(crate) held_seats: Vec<(RoomId, SeatId)>,
+    /// The seats that were held for the player when the join began. `None` unless its address hash is that of its id.
+    pub(crate) held_seats: Option<Vec<(RoomId, SeatId)>>,
     pub(crate) budget: RoomBudget,
     /// The fallback target if the first room refuses the player or is lost with its server.
     pub(crate) wanted: Option<Public<JoinTarget>>,
@@ -116,8 +114,7 @@ impl Join {
             may_rejoin: false,
             is_side_seat: None,
             may_have_held_seat: false,
-            is_known_by_player: false,
-            held_seats: Vec::new(),
+            held_seats: None,
             budget: RoomBudget::Unlimited,
             wanted: None,
             names_room,

@@ -65,10 +65,7 @@ impl DistributedRoomManager {
         let metadata = Metadata::default();
         let target = JoinTarget::Type { room_type: room_type.clone(), options, metadata };
         let address_hash = address_hash::of_player(&player_id);
-        let mut join = Join::parse(JoinRequest { address_hash, ..JoinRequest::new(target, player_id, connection) })?;
-        join.may_have_held_seat = true;
-        join.is_known_by_player = true;
-        self.enter_detached(EntryRequest::join(join)).await
+        self.join(JoinRequest { address_hash, ..JoinRequest::new(target, player_id, connection) }).await
     }
 
     /// Alias of [`join_or_create`](Self::join_or_create), named as in `@esengine/server`. Both methods search the whole

@@ -32,7 +32,7 @@ impl Joins {
         room_type: RoomType,
         join: &mut Join,
     ) -> Result<Found, JoinError> {
-        let held = std::mem::take(&mut join.held_seats);
+        let held = join.held_seats.take().unwrap_or_default();
         for (room_id, _) in &held {
             if let Some(grant) = self.seats.confirm_by_player(seat, room_id).await? {
                 if held.len() > 1 {

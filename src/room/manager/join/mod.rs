@@ -27,9 +27,9 @@ use super::{
 };
 use crate::{
     adapter::Consistency,
-    model::{PlayerId, RoomId, RoomState, RoomType, ServerEpoch},
+    model::{PlayerId, RoomId, RoomState, RoomType, ServerEpoch, encoding::address_hash::of_player},
     room::{
-        JoinError, JoinOutcome, Responder, RoomHandle,
+        JoinError, JoinOutcome, JoinRequest, Responder, RoomHandle,
         actor::{Leaver, RoomCommand, SeatEntry},
         core::Ended,
         entry::{
@@ -113,11 +113,12 @@ impl DistributedRoomManager {
 
     /// Checks for a ban, and finds the player's held seats. On Redis both share a round trip.
     async fn look_up_player(&self, join: &mut Join) -> Result<(), JoinError> {
-        let room_type = join.request.target.room_type().filter(|_| join.is_known_by_player);
-        let lookup = |room_type| self.parts.joins.held_seats(join.request.address_hash, room_type, Consistency::Local);
-        let held = OptionFuture::from(room_type.map(lookup));
-        let (allowed, held) = tokio::join!(biased; self.check_ban(&join.request.player_id), held);
-        join.held_seats = held.unwrap_or_default();
+        let JoinRequest { target, player_id, address_hash, .. } = &join.request;
+        let room_type = target.room_type().filter(|_| *address_hash == of_player(player_id));
+        let lookup =
+            room_type.map(|room_type| self.parts.joins.held_seats(*address_hash, room_type, Consistency::Local));
+        let (allowed, held) = tokio::join!(biased; self.check_ban(player_id), OptionFuture::from(lookup));
+        join.held_seats = held;
         allowed
     }
 

@@ -50,7 +50,7 @@ impl Joins {
                 }
                 self.reserve_in(seat, &room_id, join).await
             }
-            (JoinTarget::Type { room_type, .. }, _) if join.is_known_by_player => {
+            (JoinTarget::Type { room_type, .. }, _) if join.held_seats.is_some() => {
                 Box::pin(self.reserve_held_or_any(seat, room_type.clone(), join)).await
             }
             (JoinTarget::Type { room_type, .. }, _) => self.reserve_any(seat, room_type.clone(), join).await,
