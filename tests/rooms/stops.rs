@@ -110,7 +110,7 @@ async fn hard_stop_waits_for_no_drain_and_fails_the_graceful_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn stop_reports_a_panic_only_if_it_comes_during_the_drain() {
+async fn stop_reports_a_panic_only_if_it_comes_during_the_stop() {
     for is_earlier in [true, false] {
         let (_cluster, manager) = with_rooms(1).await;
         let ann = Guest::new("ann");

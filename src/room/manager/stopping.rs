@@ -30,8 +30,8 @@ impl DistributedRoomManager {
     /// returns. So disconnect the adapter right afterwards, also after an error.
     ///
     /// # Errors
-    /// The server has stopped in any case. `Startup` if `graceful` is set and a room has lost changes since
-    /// the drain began, or the backend could not confirm its last state.
+    /// The server has stopped in any case. `Startup` if `graceful` is set and a room has lost changes in
+    /// the stop, or the backend could not confirm its last state.
     ///
     /// The backend's error if the server could not be unregistered; its lease then ends by itself. A backend that
     /// is only unavailable, as for the last Raft node to stop, is no error unless a room has lost changes.

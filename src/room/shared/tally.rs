@@ -27,7 +27,7 @@ pub(crate) struct RoomTally {
     failed: AtomicU64,
     /// Rooms that were given up without their last state in a drain or a stop.
     pub(crate) unsaved: Mutex<BTreeSet<RoomId>>,
-    is_draining: AtomicBool,
+    is_stopping: AtomicBool,
 }
 
 impl RoomTally {
@@ -35,18 +35,18 @@ impl RoomTally {
         self.started.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn begin_drain(&self) {
-        self.is_draining.store(true, Ordering::Relaxed);
+    pub(crate) fn begin_stop(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
     }
 
-    /// Records that a room's state is dropped. That counts as unsaved once a drain has begun.
+    /// Records that a room's state is dropped. That counts as unsaved once a graceful stop has begun.
     pub(crate) fn state_dropped(&self, room: &RoomCore, cause: &dyn Display) {
-        if self.is_draining.load(Ordering::Relaxed)
+        if self.is_stopping.load(Ordering::Relaxed)
             && room.has_started()
             && !room.saved_for_stop.is_set()
             && self.unsaved.lock().insert(room.room_id.clone())
         {
-            log_limited!(warn, room = %room.room_id, %cause, "a room has ended during the drain, without its last save");
+            log_limited!(warn, room = %room.room_id, %cause, "a room has ended during the stop, without its last save");
         }
     }
 

@@ -96,7 +96,9 @@ impl Drain {
         if self.local.phase() != Phase::Draining {
             return DrainReport::default();
         }
-        self.local.shared.tally.begin_drain();
+        if unsaved == UnsavedRooms::End {
+            self.local.shared.tally.begin_stop();
+        }
         self.local.announce_draining().await;
         let mut drained = BTreeMap::new();
         let targets = Mutex::default();
