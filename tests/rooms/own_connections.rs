@@ -1,6 +1,6 @@
 //! What a program with its own sockets relies on.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use roomraft::{
     game,
@@ -10,7 +10,7 @@ use roomraft::{
 use tokio::{sync::mpsc::error::TryRecvError, time::timeout};
 
 use crate::fixtures::{
-    cluster::{Guest, backend, joined, probe_type, seats, serving},
+    cluster::{Guest, backend, flaky_backend, joined, probe_type, record, redirected, seats, serving},
     probe::Script,
 };
 
@@ -60,4 +60,28 @@ async fn define_applies_all_constants_of_a_room() {
     manager.create(&party, Value::Null).await.expect("capacity");
     ann.enter(&manager).await;
     joined(join().await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn player_gets_its_held_seat_although_the_first_lookup_misses_it() {
+    // With one seat, the held room is full and the registry chooses the other.
+    for size in [1, 4] {
+        let (backend, flaky) = flaky_backend();
+        let owner = serving(&(flaky.clone() as _), "s1", seats(size), &Script::saving()).await;
+        let other = serving(&backend, "s2", seats(size), &Script::saving()).await;
+        let probe = probe_type();
+        let rooms = [owner.create(&probe, Value::Null).await, owner.create(&probe, Value::Null).await];
+        let ann = Guest::new("ann");
+        let join = async |at: &DistributedRoomManager| {
+            at.join_or_create(&probe, ann.id.clone(), ann.connection.clone(), Value::Null).await
+        };
+        let held = redirected(join(&other).await).room_id;
+        // Lets the other tasks finish, so that the lookups of the ban and the seat are the next two reads.
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        flaky.failed_reads.store(2, Ordering::SeqCst);
+        assert_eq!(joined(join(&owner).await).room_id, held);
+        for (room, taken) in rooms.into_iter().zip([1, 0]) {
+            assert_eq!(record(&backend, room.expect("capacity").id()).await.expect("a room").seat_count, taken);
+        }
+    }
 }

@@ -25,7 +25,7 @@ impl Joins {
         lookup.await.ok().and_then(Result::ok).unwrap_or_default()
     }
 
-    /// Takes one of the join's held seats if it is on this server, or else any seat.
+    /// Takes one of the join's held seats if it is on this server, or else any seat. Frees the others that are held here.
     pub(super) async fn reserve_held_or_any(
         &self,
         seat: &SeatRequest,
@@ -33,21 +33,37 @@ impl Joins {
         join: &mut Join,
     ) -> Result<Found, JoinError> {
         let held = join.held_seats.take().unwrap_or_default();
-        for (room_id, _) in &held {
+        let mut found = self.take_held_or_any(seat, &held, &room_type, join).await?;
+        let Found::Here(grant) = &found else { return Ok(found) };
+        if held.len() < 2 && !self.may_have_missed_seat(seat.address_hash, &grant.room).await {
+            return Ok(found);
+        }
+        let mut unused = self.held_seats(seat.address_hash, &room_type, Consistency::Linearizable).await;
+        unused.retain(|(room_id, _)| self.hosting.table.room(room_id).is_some());
+        let was_held_there = held.iter().chain(&unused).any(|(room_id, _)| *room_id == grant.room.room_id);
+        if !was_held_there && !unused.is_empty() {
+            self.free(vec![(grant.room.room_id.clone(), grant.seat.seat_id)]).await;
+            let request = SeatRequest { seat_id: SeatId::random(), ..seat.clone() };
+            found = self.take_held_or_any(&request, &unused, &room_type, join).await?;
+            unused.retain(|(_, seat_id)| !matches!(&found, Found::Here(grant) if grant.seat.seat_id == *seat_id));
+        }
+        self.free(unused).await;
+        Ok(found)
+    }
+
+    async fn take_held_or_any(
+        &self,
+        seat: &SeatRequest,
+        held: &[(RoomId, SeatId)],
+        room_type: &RoomType,
+        join: &mut Join,
+    ) -> Result<Found, JoinError> {
+        for (room_id, _) in held {
             if let Some(grant) = self.seats.confirm_by_player(seat, room_id).await? {
-                if held.len() > 1 {
-                    self.free_held_seats(seat.address_hash, &room_type).await;
-                }
                 return Ok(Found::Here(Box::new(grant)));
             }
         }
-        let found = self.reserve_any(seat, room_type, join).await?;
-        if let Found::Here(grant) = &found
-            && self.may_have_missed_seat(seat.address_hash, &grant.room).await
-        {
-            self.free_held_seats(seat.address_hash, &grant.room.room_type).await;
-        }
-        Ok(found)
+        self.reserve_any(seat, room_type.clone(), join).await
     }
 
     /// Whether the player may have come before this node had applied its hold. A linearizable lookup would cost every
@@ -58,11 +74,12 @@ impl Joins {
                 || !self.held_seats(address_hash, &joined.room_type, Consistency::Local).await.is_empty())
     }
 
-    /// Frees the seats that this server still holds for a player who has joined.
-    async fn free_held_seats(&self, address_hash: u64, room_type: &RoomType) {
-        for (room_id, seat_id) in self.held_seats(address_hash, room_type, Consistency::Linearizable).await {
-            self.seats.give_back(room_id, seat_id);
+    async fn free(&self, seats: Vec<(RoomId, SeatId)>) {
+        if !seats.is_empty() {
+            for (room_id, seat_id) in seats {
+                self.seats.give_back(room_id, seat_id);
+            }
+            self.local.shared.seat_releases.flush().await;
         }
-        self.local.shared.seat_releases.flush().await;
     }
 }
