@@ -54,7 +54,7 @@ impl LastSaves {
     pub(crate) fn adapt(&self, bytes: usize, took: Option<Duration>) {
         let Some(lease) = self.remote_lease else { return };
         let is_quick = took.is_some_and(|took| took < QUICK_WRITE.min(lease / 8));
-        let step = self.counted_kib(bytes) / 2;
+        let step = self.counted_kib(bytes) / 3;
         let mut window = self.window_kib.lock();
         let changed = if is_quick { *window + step } else { window.saturating_sub(step) };
         *window = changed.clamp(IN_FLIGHT_KIB, WINDOW_MAX_KIB);
