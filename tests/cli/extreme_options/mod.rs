@@ -96,7 +96,11 @@ async fn run(case: &Case, adapters: Adapters) -> Outcome {
         let _ = timeout(SHORT_TRY, play(&case.setup, &servers)).await;
     }
     for server in &servers {
-        server.stop(true).await?;
+        match server.stop(true).await {
+            // A small value may rule out saving, as a snapshot limit of one byte does.
+            Err(error) if !case.is_large && error.to_string().contains("rooms were not saved") => {}
+            stopped => stopped?,
+        }
         server.manager().adapter().disconnect().await?;
     }
     Ok(())
