@@ -48,11 +48,11 @@ impl DistributedRoomManager {
     /// From now on this server takes no new players and no new rooms (`UNAVAILABLE`). It stays
     /// registered as draining until it is [stopped](Self::stop). The rooms are spread evenly over
     /// the servers that serve their type and have capacity. Several rooms move at a time, and each
-    /// move is limited by `migration_timeout`. A server that takes no room for that long gets no further offer.
-    /// A room that no server can take is saved and parked;
-    /// a room without a state to save is disposed of. A room whose save fails keeps running, and is
-    /// reported as [stayed](RoomFate::Stayed). Safe to call again: the report is empty if this server has no rooms
-    /// left, or does not run. If this future is dropped, the server stays draining, and the next call moves the rest.
+    /// move is limited by `migration_timeout`. A server that takes no room for that long gets no further offer. A room
+    /// that no server can take is saved and parked; a room without a state to save is disposed of. A room whose save
+    /// fails keeps running, and is reported as [stayed](RoomFate::Stayed). Safe to call again: the report is empty if
+    /// this server has no rooms left, or does not run. If this future is dropped, the server stays draining, and the
+    /// next call moves the rest.
     pub async fn drain(&self) -> DrainReport {
         self.parts.drain.run(UnsavedRooms::Stay).await
     }
