@@ -24,7 +24,7 @@ const SCRIPT: &str = "
       view: (state) => (spin(state, 'view'), {}),
     }";
 
-/// Starts a node with one worker, and so with four permits, and one player in each of its rooms.
+/// Starts a node with one worker, and so with 16 permits, and one player in each of its rooms.
 async fn rooms() -> (Cluster, Vec<Guest>) {
     let mut cluster = nodes(1, SCRIPT, ";chat=sync", &MEMORY);
     cluster.nodes[0].set_variable("TOKIO_WORKER_THREADS", "1");
@@ -56,13 +56,13 @@ async fn endless_loops_in_all_rooms_of_a_type_take_few_threads() {
         // The first loop holds the only worker. Once that has ended, the others get threads of their own.
         until("loops beside the worker", async || {
             other.call("ListRooms", json!({ "roomType": "chat" })).await.expect("an answer");
-            counts.extend(Some(busy_threads(cluster.any())).filter(|count| *count >= 4));
+            counts.extend(Some(busy_threads(cluster.any())).filter(|count| *count >= 16));
             if counts.len() < 30 { Err(counts.len()) } else { Ok(()) }
         })
         .await;
         // A thread that hands the worker over is runnable for a moment too.
         counts.sort_unstable();
-        assert!(counts[counts.len() / 2] <= 6, "{place}: {counts:?}");
+        assert!(counts[counts.len() / 2] <= 18, "{place}: {counts:?}");
     }
 }
 

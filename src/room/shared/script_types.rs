@@ -8,7 +8,9 @@ use tokio::{runtime::Handle, sync::Semaphore};
 use crate::model::RoomType;
 
 /// How many slow calls of one type may run at once, for each worker thread.
-const SLOW_CALLS_PER_WORKER: usize = 4;
+const SLOW_CALLS_PER_WORKER: usize = 16;
+/// Half of the 512 blocking threads that Tokio has by default.
+const SLOW_CALLS_MAX: usize = 256;
 
 #[derive(Debug, Default)]
 pub(crate) struct ScriptTypes(RwLock<BTreeMap<RoomType, Arc<ScriptType>>>);
@@ -26,7 +28,7 @@ impl ScriptTypes {
     /// Call this on the rooms' runtime.
     #[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only a node runs scripts"))]
     pub(crate) fn insert(&self, room_type: RoomType, load_time: Duration) {
-        let permits = SLOW_CALLS_PER_WORKER * Handle::current().metrics().num_workers();
+        let permits = (SLOW_CALLS_PER_WORKER * Handle::current().metrics().num_workers()).min(SLOW_CALLS_MAX);
         let script = ScriptType { load_time, slow_hooks: Arc::new(Semaphore::new(permits)) };
         self.0.write().insert(room_type, Arc::new(script));
     }
