@@ -128,7 +128,7 @@ pub enum ProblemKind {
     ///
     /// Repair what it asks; the log has its errors.
     FailingAdmission,
-    /// A room's shared view has not worked since its restore, and a player is connected. The room refuses new players.
+    /// A room's shared view has not worked since its restore, and a player is connected. A public room refuses joins.
     ///
     /// Fix the view, or roll the release back.
     FailingView,

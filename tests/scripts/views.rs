@@ -12,7 +12,7 @@ use test_support::{
     wait::until,
 };
 
-use crate::fixture::{Guest, PROBE, game, in_memory, metric, nodes, operate, write_script};
+use crate::fixture::{Guest, PROBE, game, in_memory, metric, new_room, nodes, operate, write_script};
 
 const OLD: &str = "export default {
   state: () => ({ heroes: {}, joins: 0 }),
@@ -137,6 +137,18 @@ async fn the_seats_of_a_match_enter_a_room_that_refuses_others() {
     until("the problem", async || failing_view(cluster.any()).await).await;
     let (_late, place) = late.play().await;
     assert_eq!(early.heard("$state").await.expect("a state")["second"], place.player_id);
+}
+
+#[tokio::test]
+async fn a_named_or_private_room_admits_the_player_that_its_view_needs() {
+    for (settings, room) in [("named: true", JoinOptions::named(game(), "club")), ("", new_room())] {
+        let cluster = in_memory(&DUEL.replace("matchSize: 2", settings), "").await;
+        let mut ada = Guest::join(&cluster, "ada", room).await;
+        ada.client.send("fail", Value::Null).await.expect("sent");
+        until("the problem", async || failing_view(cluster.any()).await).await;
+        let bob = Guest::join(&cluster, "bob", ada.room()).await;
+        ada.sees(&json!({ "second": bob.seat.player_id })).await;
+    }
 }
 
 #[tokio::test]

@@ -5,8 +5,8 @@
 //! | the view has failed | result |
 //! |---|---|
 //! | ever since the room's restore, and a player is connected | a problem in the status |
-//! | the same, in a room that was restored with players | new players are refused |
-//! | for [`NEWCOMER_WAIT`] after a join, always with a player connected | new players are refused |
+//! | the same, in a public room that was restored with players | new players are refused |
+//! | for [`NEWCOMER_WAIT`] after a join, always with a player connected, in a public room | new players are refused |
 
 use std::time::Duration;
 
@@ -54,18 +54,19 @@ impl ViewHealth {
 
     /// Returns whether the failure is a problem for the status.
     pub(super) fn failed(&mut self, failure: Failure, now: Instant) -> bool {
-        // A view may need players, so its failure in an empty room proves nothing. A refusal lasts there only if those
-        // who are refused can play elsewhere.
-        let keeps_refusing = failure.is_public && self.refuses_joins(now);
-        if !failure.has_connected_player && !keeps_refusing {
+        // A view may need players, so its failure in an empty room proves nothing.
+        if !failure.has_connected_player && !self.refuses_joins(now) {
             self.first_join = None;
             self.refuses_from = None;
             return false;
         }
         let restore = self.restore.filter(|restore| !restore.awaits_tick && failure.has_connected_player);
-        let at_once = restore.filter(|restore| restore.has_players).map(|_| now);
-        let after_wait = self.first_join.map(|joined| joined + NEWCOMER_WAIT);
-        self.refuses_from = [self.refuses_from, at_once, after_wait].into_iter().flatten().min();
+        // The next player may be the one that the view needs, so refuse only those who can play elsewhere.
+        if failure.is_public {
+            let at_once = restore.filter(|restore| restore.has_players).map(|_| now);
+            let after_wait = self.first_join.map(|joined| joined + NEWCOMER_WAIT);
+            self.refuses_from = [self.refuses_from, at_once, after_wait].into_iter().flatten().min();
+        }
         restore.is_some()
     }
 
@@ -108,7 +109,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn joins_are_refused_exactly_while_the_view_is_proven_broken(
+        fn joins_are_refused_exactly_while_a_public_view_is_proven_broken(
             restore in proptest::option::of(any::<(bool, bool)>()),
             is_public: bool,
             events in proptest::collection::vec(event(), 0..30),
@@ -141,7 +142,8 @@ mod tests {
                     evidence.clear();
                     has_failed_restore = false;
                 }
-                prop_assert_eq!(health.refuses_joins(now), has_failed_restore || has_failed_a_newcomer(&evidence));
+                let is_broken = has_failed_restore || has_failed_a_newcomer(&evidence);
+                prop_assert_eq!(health.refuses_joins(now), is_public && is_broken);
             }
         }
     }
