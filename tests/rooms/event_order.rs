@@ -1,14 +1,15 @@
 //! A hook's messages arrive after the hook's state changes.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use roomraft::prelude::*;
-use tokio::time::Instant;
+use tokio::{sync::Semaphore, time::Instant};
 
 use crate::fixtures::{
     cluster::{Guest, backend, say},
+    flaky::Flaky,
     sandbox::{
-        Step::{Broadcast, CountViews, Dispose, Grow, Panic, Put, PutOwn, Save, Tell},
+        Step::{Broadcast, CountViews, Dispose, Grow, Metadata, Panic, Put, PutOwn, Save, Tell},
         Table, received, server,
     },
 };
@@ -65,6 +66,39 @@ async fn first_player_gets_the_state_at_once() {
     let (mut ann, start) = (Guest::new("ann"), Instant::now());
     ann.enter(&manager).await;
     ann.next_of("$state").await;
+    assert_eq!(start.elapsed(), Duration::ZERO);
+}
+
+#[tokio::test(start_paused = true)]
+async fn work_without_a_hook_does_not_delay_the_next_patch() {
+    for (step, flush_ms) in [(Save, 0), (Metadata(json!("red")), 0), (Put(json!(1)), 10)] {
+        let flush = Duration::from_millis(flush_ms);
+        let mut table = Table::new(RoomConfig::new().flush_interval(flush)).await;
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        table.run([Put(json!(1)), step]).await;
+        table.ann.next_of("$state").await;
+        tokio::time::sleep(Duration::from_millis(60)).await;
+        let start = Instant::now();
+        table.run([Put(json!(2))]).await;
+        assert_eq!(table.ann.next_of("$state").await["value"], 2);
+        assert_eq!(start.elapsed(), flush);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn change_during_a_save_is_shown_once_that_is_stored() {
+    let backend = Arc::new(Flaky::new(&Arc::default()));
+    let manager = server(&(Arc::clone(&backend) as _), "s1", RoomConfig::new()).await;
+    let mut ann = Guest::new("ann");
+    ann.enter(&manager).await;
+    received(&mut ann).await;
+    let saves = backend.save_gate.get_or_init(|| Semaphore::new(0));
+    say(&manager, &ann, "run", json!([Put(json!(1)), Save])).await;
+    say(&manager, &ann, "run", json!([Put(json!(2))])).await;
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    let start = Instant::now();
+    saves.add_permits(1);
+    while ann.next_of("$state").await["value"] != 2 {}
     assert_eq!(start.elapsed(), Duration::ZERO);
 }
 

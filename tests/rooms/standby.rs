@@ -1,13 +1,16 @@
 //! Failover from a standby's copy. Two servers share the memory backend and are partners over loopback.
 
 use std::{
-    sync::{Arc, atomic::Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
 use roomraft::{
     adapter::Consistency,
-    game::hosted,
+    game::{define, hosted},
     internals::{Attribute, Partners, RoomImport, import_room},
     model::{NewServer, NodeId, RoomSnapshot, RoomTypeSpec},
     prelude::*,
@@ -83,6 +86,7 @@ impl Server {
         let manager = DistributedRoomManager::new(Arc::clone(&backend) as _, options);
         manager.define("copied", RoomConfig::new(), hosted::<R>).expect("a type");
         manager.define("uncopied", RoomConfig::new(), hosted::<Board<0>>).expect("a type");
+        define::<Viewed>(&manager, "viewed").expect("a type");
         let partners = Partners::start(endpoint.clone(), manager.clone()).expect("an attribute");
         endpoint.serve(Arc::new(partners.clone()));
         manager.start().await.expect("a start");
@@ -247,6 +251,48 @@ async fn explicit_save_supersedes_the_standby_copy_even_if_state_is_unchanged() 
     assert_eq!(pair.copied(&room), Some(7));
     pair.kill_owner().await;
     assert_eq!(pair.score_after_takeover(&room).await, 1);
+}
+
+/// Counts its views, each of which starts the pause between patches.
+#[derive(Default, Serialize, Deserialize)]
+struct Viewed {
+    score: u64,
+}
+
+static VIEWS: AtomicU64 = AtomicU64::new(0);
+
+impl Room for Viewed {
+    type Input = ();
+    const CONFIG: RoomConfig = RoomConfig::new().patch_rate(1000);
+    const SAVING: SaveConfig = Board::<100>::SAVING;
+
+    fn on_join(&mut self, _: &mut RoomContext, _: &Player) -> Result<(), RoomError> {
+        self.score = 1;
+        Ok(())
+    }
+
+    fn on_remote_message(&mut self, _: &mut RoomContext, _: &str, score: Value) {
+        self.score = score.as_u64().expect("a score");
+    }
+
+    fn view(&self) -> impl Serialize {
+        VIEWS.fetch_add(1, Ordering::SeqCst);
+        self
+    }
+}
+
+#[tokio::test]
+async fn copy_causes_no_patch() {
+    let pair = Pair::start().await;
+    let room = pair.settled("viewed").await;
+    pair.set_and_copy(&room, 2).await;
+    let before = VIEWS.load(Ordering::SeqCst);
+    for score in 10..20 {
+        pair.set_and_copy(&room, score).await;
+    }
+    // The patch of the move before these may still have been due.
+    let views = VIEWS.load(Ordering::SeqCst) - before;
+    assert!((1..=11).contains(&views), "{views} views for ten moves");
 }
 
 #[tokio::test]

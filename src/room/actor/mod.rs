@@ -81,7 +81,7 @@ use copying::Copying;
 use countdown::Countdown;
 pub(crate) use disposal::unregister;
 use ended_room::EndedRoom;
-use gate::Gate;
+use gate::{Activity, Gate};
 use guard::{HookOf, guard_call};
 pub(crate) use hook::HOOK_LIMIT;
 use hook::Hook;
@@ -204,6 +204,18 @@ enum Item {
     Command(RoomCommand),
 }
 
+impl Item {
+    fn activity(&self, hooks_before: u64) -> Activity {
+        match self {
+            // Not the timer of snapshots: in a quiet room it alone shows the changes of a Rust view of shared data.
+            Self::Timer(Timer::Copy | Timer::Flush)
+            | Self::Effect(Effect::Copy)
+            | Self::Done(Done::Written(..) | Done::Updated { .. }) => Activity::Housekeeping { hooks_before },
+            _ => Activity::Play,
+        }
+    }
+}
+
 impl RoomActor {
     pub(crate) fn new(
         room: Box<dyn RoomHooks>,
@@ -258,11 +270,13 @@ impl RoomActor {
         // Reuse one future: creating it on each iteration costs more than most hooks.
         let mut stop = self.receivers.stop.clone();
         let mut stopped = pin!(wait_for_stop(&mut stop));
+        let mut activity = Activity::Play;
         loop {
-            self.finish_hook().await?;
+            self.finish_hook(activity).await?;
             if let Some(order) = self.due_move() {
                 self.copy_soon();
                 Box::pin(self.move_out(order)).await;
+                activity = Activity::Play;
                 continue;
             }
             let item = self.next(stopped.as_mut()).await;
@@ -271,6 +285,7 @@ impl RoomActor {
             }
             self.wait_for_lease().await?;
             self.gate.close();
+            activity = item.activity(self.context.hooks_begun);
             self.handle_item(item).await;
         }
     }
@@ -284,7 +299,7 @@ impl RoomActor {
                 self.wait_for_lease().await?;
                 self.gate.close();
                 self.handle_command(command).await;
-                self.finish_hook().await?;
+                self.finish_hook(Activity::Play).await?;
             }
             if let Err(error) = self.wait_until_idle(Instant::now() + self.shared.work_patience).await {
                 self.ending.take().map_or(Ok(()), Err)?;
@@ -295,7 +310,7 @@ impl RoomActor {
     }
 
     /// Applies the last hook's effects and passes its output to the gate.
-    async fn finish_hook(&mut self) -> Result<(), Ended> {
+    async fn finish_hook(&mut self, activity: Activity) -> Result<(), Ended> {
         if let Some(panicked) = self.ending.take_if(|ended| matches!(ended, Ended::Panicked(_))) {
             return Err(panicked);
         }
@@ -304,7 +319,7 @@ impl RoomActor {
         for _ in 0..2 {
             self.apply_effects().await?;
             self.gate.awaits_on_error = false;
-            self.pass_gate().await;
+            self.pass_gate(activity).await;
             self.ending.take().map_or(Ok(()), Err)?;
             if !self.gate.awaits_on_error {
                 break;

@@ -11,7 +11,7 @@ use tokio::{
     time::{Instant, timeout, timeout_at},
 };
 
-use super::{Leaver, Purpose, RoomActor, RoomCommand, command::MoveOrder, is_loss, wait_for_abandon};
+use super::{Activity, Leaver, Purpose, RoomActor, RoomCommand, command::MoveOrder, is_loss, wait_for_abandon};
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, retry_for},
     bounds::HOLD_MS_MAX,
@@ -140,7 +140,7 @@ impl RoomActor {
         self.end_waits_without_space();
         let answers_deadline = deadline.min(Instant::now() + FROZEN_FOR_ANSWERS_MAX);
         loop {
-            if let Err(ended) = self.finish_hook().await {
+            if let Err(ended) = self.finish_hook(Activity::Play).await {
                 self.ending = Some(ended);
                 return Err(MigrationError::NotHere(self.core().room_id.clone()));
             }

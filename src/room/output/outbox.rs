@@ -114,6 +114,10 @@ impl Outbox {
         queue.order = if awaits { Order::AwaitingState } else { Order::StateFirst };
     }
 
+    pub(crate) fn is_awaiting_state(&self) -> bool {
+        self.queue.lock().order == Order::AwaitingState
+    }
+
     pub(crate) fn has_events(&self) -> bool {
         !self.queue.lock().events.is_empty()
     }

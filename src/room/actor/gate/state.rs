@@ -2,7 +2,7 @@
 
 use tokio::time::Instant;
 
-use super::{PatchSchedule, event_order::Step};
+use super::{Activity, PatchSchedule, event_order::Step};
 use crate::room::{
     Problem,
     actor::{
@@ -12,6 +12,14 @@ use crate::room::{
 };
 
 impl RoomActor {
+    /// Even an empty patch starts the pause between patches, for which the next input would have to wait.
+    pub(super) fn may_need_patch(&self, activity: Activity) -> bool {
+        activity != (Activity::Housekeeping { hooks_before: self.context.hooks_begun })
+            || self.gate.needs_full_state
+            || self.gate.outbox.is_awaiting_state()
+            || self.gate.outbox.has_events()
+    }
+
     /// Sends a patch if one is due. The gate holds patches like any other message.
     pub(super) async fn show_state(&mut self) {
         if matches!(self.gate.schedule, PatchSchedule::Never) {
