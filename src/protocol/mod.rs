@@ -50,6 +50,8 @@ pub(crate) use packet::refusal_reason;
 pub use packet::{Packet, PacketError};
 #[cfg(feature = "gateway")]
 pub(crate) use packet::{call_id, encode_refusal, is_message, is_step};
+#[cfg(any(feature = "gateway", feature = "client"))]
+pub(crate) use packet::{encode_heartbeat, heartbeat_number};
 pub(crate) use readable::check_readable;
 #[cfg(feature = "gateway")]
 pub(crate) use readable::is_reserved;

@@ -50,7 +50,7 @@ pub enum Packet {
         /// The message data.
         data: Value,
     },
-    /// A sign that the connection works, which the server sends back: `[9]`.
+    /// A sign that the connection works, which the server sends back: `[9]`. `[9, n]` is decoded as this too.
     Heartbeat,
 }
 
@@ -114,6 +114,18 @@ impl Packet {
     }
 }
 
+/// Encodes `[9, n]`, or `[9]` without a number.
+#[cfg(any(feature = "gateway", feature = "client"))]
+pub(crate) fn encode_heartbeat(number: Option<i64>) -> String {
+    number.map_or_else(|| Packet::Heartbeat.encode(), |number| json!([HEARTBEAT, number]).to_string())
+}
+
+/// Extracts the integer `n` from `[9, n]`.
+#[cfg(any(feature = "gateway", feature = "client"))]
+pub(crate) fn heartbeat_number(text: &[u8]) -> Option<i64> {
+    safe_integer(&second_element(text, HEARTBEAT)?)
+}
+
 /// Encodes an error packet with the refusal reason as its fifth element.
 #[cfg(feature = "gateway")]
 pub(crate) fn encode_refusal(id: &Value, code: &ErrorCode, message: &str, reason: RefusalReason) -> String {
@@ -129,8 +141,7 @@ pub(crate) fn refusal_reason(text: &str) -> Option<RefusalReason> {
 
 /// Extracts a request's id without parsing the rest of the packet, which may be malformed or over a limit.
 pub(crate) fn call_id(text: &[u8]) -> Option<Value> {
-    let rest = after_kind(text, REQUEST)?.trim_ascii_start().strip_prefix(b",")?;
-    leading_scalar(rest).map(|(id, _)| id)
+    second_element(text, REQUEST)
 }
 
 /// Whether `text` starts like a message packet. Does not parse the rest.
@@ -143,6 +154,11 @@ pub(crate) fn is_message(text: &[u8]) -> bool {
 #[cfg(feature = "gateway")]
 pub(crate) fn is_step(text: &[u8]) -> bool {
     after_kind(text, STEP).is_some()
+}
+
+fn second_element(text: &[u8], kind: i64) -> Option<Value> {
+    let rest = after_kind(text, kind)?.trim_ascii_start().strip_prefix(b",")?;
+    leading_scalar(rest).map(|(element, _)| element)
 }
 
 fn after_kind(text: &[u8], expected: i64) -> Option<&[u8]> {

@@ -174,7 +174,7 @@ impl State {
             Some(0) => (packet[2].clone(), &packet[3], Some(json!([1, id, joined]))),
             Some(3) => (packet[2]["type"].clone(), &packet[2]["data"], None),
             Some(8) => (json!("step"), packet, None),
-            _ => (json!("heartbeat"), &Value::Null, Some(json!([9]))),
+            _ => (json!("heartbeat"), &Value::Null, Some(packet.clone())),
         };
         self.requester = self.requester.take().or_else(|| data["client"].as_str().map(str::to_owned));
         let sent = json!({ "name": name, "data": data, "to": to });

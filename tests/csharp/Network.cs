@@ -19,7 +19,7 @@ sealed class Server
 
     public static void Accept(JsonValue packet, FakeSocket socket)
     {
-        if (packet[0].As<int>() == 9) socket.Receive("[9]");
+        if (packet[0].As<int>() == 9) socket.Receive(packet.ToString());
         if (packet[0].As<int>() == 0)
             socket.Receive($"[1, {packet[1]}, {{'roomId': 'room', 'playerId': 'ada', 'sessionToken': 'secret'}}]");
     }

@@ -103,7 +103,7 @@ static class Scenarios
             {
                 id = _room.Id, playerId = _room.PlayerId, token = _room.Token, team = _room.Team, status = Lower(_room.Status),
                 address = _room.Address, state = _room.State, own = _room.Own, ping = _room.Ping?.TotalMilliseconds,
-                turnMs = _room.TimeLeft("turn")?.TotalMilliseconds,
+                turnMs = _room.TimeLeft("turn")?.TotalMilliseconds, serverTick = _room.Clock.Tick,
             };
             var connects = _network.Sockets.Skip(attempts).Select(socket => socket.Url.ToString());
             var seen = Of(new { open = _network.OpenCount, results = _results, room, list = _list, waiting = _waiting, connects });

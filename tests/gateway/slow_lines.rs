@@ -27,6 +27,23 @@ async fn idle_timeout(server: &Server) {
 }
 
 #[tokio::test]
+async fn echo_repeats_a_heartbeats_integer_and_nothing_else() {
+    let server = limited(GatewayConfig::default()).await;
+    let mut raw = Raw::to(&server).await;
+    for (heartbeat, echo) in [
+        (json!([9, 0]), json!([9, 0])),
+        (json!([9.0, 7.0, "more"]), json!([9, 7])),
+        (json!([9, 1_800_000_000_000_u64]), json!([9, 1_800_000_000_000_u64])),
+        (json!([9]), json!([9])),
+        (json!([9, "text"]), json!([9])),
+        (json!([9, [7]]), json!([9])),
+    ] {
+        raw.say(heartbeat).await;
+        assert_eq!(raw.packet().await, echo);
+    }
+}
+
+#[tokio::test]
 async fn slow_upload_gets_busy_notices_and_no_timeout() {
     let server = impatient_server().await;
     let mut raw = Raw::to(&server).await;

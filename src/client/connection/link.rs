@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde_json::Value;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
-use super::heartbeat::{Heartbeat, Verdict};
+use super::heartbeat::{Heartbeat, Kind, Verdict};
 use crate::{
     client::{
         ClientError, address,
@@ -14,7 +14,7 @@ use crate::{
         message::Message,
         net::{Arrival, Closure, FromRoom, Wire, WireOptions},
     },
-    protocol::{Packet, message},
+    protocol::{Packet, encode_heartbeat, message},
 };
 
 /// The kind of the short packet of a step.
@@ -108,6 +108,11 @@ impl Link {
         self.heartbeat.ping
     }
 
+    /// The ping for the clock of steps, which periodic heartbeats do not move.
+    pub(in crate::client) fn clock_ping(&self) -> Option<Duration> {
+        self.heartbeat.clock_ping
+    }
+
     pub(in crate::client) fn is_transferring(&self) -> bool {
         self.heartbeat.is_transferring()
     }
@@ -164,10 +169,15 @@ impl Link {
         });
     }
 
-    pub(in crate::client) fn send_heartbeat(&mut self, now: Duration) {
+    /// Sends a heartbeat that starts a deadline.
+    pub(in crate::client) fn check(&mut self, now: Duration) {
+        self.send_heartbeat(Kind::Check, now);
+    }
+
+    fn send_heartbeat(&mut self, kind: Kind, now: Duration) {
         self.next_tick = self.next_tick.map(|_| now + TICK);
-        self.heartbeat.on_sent(now, self.sent_count, self.unconfirmed_bytes);
-        self.wire.send(Packet::Heartbeat.encode());
+        let number = self.heartbeat.on_sent(kind, now, self.sent_count, self.unconfirmed_bytes);
+        self.wire.send(encode_heartbeat(Some(number)));
     }
 
     /// Fails the open calls, and returns whether there were any.
@@ -191,9 +201,9 @@ impl Link {
         }
         while turn.is_due(self.next_tick?) {
             self.next_tick = Some(turn.after(TICK));
-            match self.heartbeat.tick(!self.unconfirmed.is_empty()) {
+            match self.heartbeat.tick(if self.unconfirmed.is_empty() { 0 } else { self.sent_count }) {
                 Verdict::Wait => {}
-                Verdict::Send => self.send_heartbeat(turn.now),
+                Verdict::Send(kind) => self.send_heartbeat(kind, turn.now),
                 Verdict::Silent => {
                     let server = address::without_query(&self.url);
                     let age = self.heartbeat.age;
@@ -227,12 +237,12 @@ impl Link {
                 self.answer(&id, Err(ClientError::Refused { code, message }))
             }
             Arrival::Packet(Packet::Message { name, data }) => self.take_notice(name, data, turn),
-            Arrival::Packet(Packet::Heartbeat) => {
-                let count = self.heartbeat.on_reply(turn.now);
+            Arrival::Echo(number) => {
+                let count = self.heartbeat.on_reply(turn.now, number);
                 self.confirm(count);
                 None
             }
-            Arrival::Packet(Packet::Request { .. }) => None,
+            Arrival::Packet(Packet::Request { .. } | Packet::Heartbeat) => None,
         }
     }
 

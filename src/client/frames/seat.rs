@@ -76,7 +76,7 @@ impl<S: DeserializeOwned, O: DeserializeOwned> Seat<S, O> {
         let versions = self.versions();
         let last = events.pop_if(|event| matches!(event, SeatEvent::Left(_)));
         self.facts = facts;
-        self.steps.timeline.lock().ping = self.ping();
+        self.steps.timeline.lock().ping = self.clock_ping();
         self.follow(ticks, &mut events);
         self.steps.timeline.lock().on_breaks(self.facts.breaks);
         self.read(&self.facts.states.clone(), &mut events);
@@ -253,6 +253,10 @@ impl<S, O> Seat<S, O> {
     /// Tests the connection, or tries for a new one, without the usual wait. Call it when the app resumes.
     pub fn check_connection(&self) {
         self.with_player(Player::check_connection);
+    }
+
+    fn clock_ping(&self) -> Option<Duration> {
+        self.with_player(|player| player.session.link()?.clock_ping())?
     }
 
     fn ping(&self) -> Option<Duration> {

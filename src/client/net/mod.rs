@@ -13,7 +13,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::value::RawValue;
 
 use super::{ClientConfig, error::refusal_text, exceeded::Exceeded, message::Message};
-use crate::protocol::{Packet, StateUpdate, message::ROOM_MESSAGE, refusal_reason};
+use crate::protocol::{Packet, StateUpdate, heartbeat_number, message::ROOM_MESSAGE, refusal_reason};
 
 /// A state machine. A call advances it, and returns the time of the next call, or `None` if it has ended. The waker
 /// asks for an earlier call.
@@ -58,6 +58,8 @@ pub(super) enum Arrival {
     Opened,
     Room(Box<FromRoom>),
     Packet(Packet),
+    /// A heartbeat's echo, with its number if it has one.
+    Echo(Option<i64>),
     Binary(Bytes),
     /// A text that is no packet, and why.
     Unreadable(String),
@@ -115,6 +117,7 @@ impl WireEvent {
                 let message = refusal_text(&message, refusal_reason(text));
                 Some(Self(Arrival::Packet(Packet::Error { id, code, message })))
             }
+            Ok(Packet::Heartbeat) => Some(Self(Arrival::Echo(heartbeat_number(text.as_bytes())))),
             Ok(packet) => Some(Self(Arrival::Packet(packet))),
             // Later versions add kinds of packets.
             Err(_) if serde_json::from_str::<Vec<IgnoredAny>>(text).is_ok() => None,

@@ -147,7 +147,7 @@ impl Session {
     /// Sends a heartbeat now, or ends a backoff.
     pub(super) fn check(&mut self, turn: &Turn<'_>) {
         self.search().into_iter().for_each(Search::hurry);
-        self.link().into_iter().for_each(|link| link.send_heartbeat(turn.now));
+        self.link().into_iter().for_each(|link| link.check(turn.now));
     }
 
     /// Closes the connection. Returns the messages that may not have arrived, and those that were never sent.

@@ -96,7 +96,7 @@ pub(super) struct Target {
 #[derive(Debug, Default)]
 pub(in crate::client) struct Timeline {
     pub(in crate::client) clock: Clock,
-    /// The round trip of the last heartbeat.
+    /// The round trip of the last heartbeat that had a deadline, and met it.
     pub(in crate::client) ping: Option<Duration>,
     /// They outlast a prediction: those of one that has stopped may still be on their way.
     pub(super) inputs: Inputs,

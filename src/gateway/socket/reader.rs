@@ -27,7 +27,7 @@ use super::{
 };
 use crate::{
     gateway::shared::Shared,
-    protocol::{MESSAGE_BYTES_MAX, Packet, check_message, message},
+    protocol::{MESSAGE_BYTES_MAX, Packet, check_message, encode_heartbeat, heartbeat_number, message},
     room::{Connection, Outgoing},
 };
 
@@ -161,6 +161,9 @@ impl Reader {
             // messages may have been lost, reply with `$busy` instead.
             Action::Reply(Packet::Heartbeat) if self.state.is_delivery_uncertain.load(Ordering::Acquire) => {
                 self.connection.send(busy(json!({})));
+            }
+            Action::Reply(Packet::Heartbeat) => {
+                self.connection.send(Outgoing::Text(encode_heartbeat(heartbeat_number(bytes)).into()));
             }
             Action::Reply(packet) => {
                 if matches!(packet, Packet::Message { .. }) {

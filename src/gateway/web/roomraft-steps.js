@@ -23,19 +23,19 @@ text===t&&!n&&(p.seen!==void 0&&p.seen++,p.seen===i||Math.abs((p.seen??NaN)-(i??
 parse(t)].concat($??[]))}interrupt(t){this.#mustRepeat=!0,this.#isAfterRollback||=t}sentAt(t){let i=t>this.#applied?this.#kept.find(({number:e})=>e===t):void 0;return i?.
 resentAt===void 0?i?.madeAt:void 0}onReport(t,i,e){let[r,a]=[t+i,this.#mustRepeat];if(this.#applied=t,this.#isAfterRollback)for(let $ of this.#kept)$.isRolledBack=!0;if(this.
 #mustRepeat=this.#isAfterRollback=!1,r===this.#lastNumber)return[];let s=this.#kept.filter(({number:$})=>$>r);if(s[0]?.number!==r+1){this.#lastNumber=r,this.#kept=
-[],this.#implied=void 0;return}if(!a&&e-(s[0].resentAt??s[0].madeAt)<1e3)return[];this.#implied=void 0;for(let $ of s)$.resentAt=e;return s.map(({number:$,text:p,seen:n,madeAt:h,isRolledBack:v})=>[
-$,JSON.parse(p)].concat(v||e-h>2e3?[null,!0]:n??[]))}};function defer(t){globalThis.queueMicrotask?globalThis.queueMicrotask(t):Promise.resolve().then(t)}function preciseNow(){return globalThis.performance?.
-now?.()??Date.now()}function warn(t){globalThis.console?.warn(`roomraft: ${t}`)}var FIRST_TICK_MS=3e3,UNDRAWN_MS=250,TIMELINES=new WeakMap,Timeline=class{clock=new Clock;inputs=new Inputs;targets=new Set;hasPrediction=!1;#room;#warnsAt=preciseNow()+
+[],this.#implied=void 0;return}if(!a&&e-(s[0].resentAt??s[0].madeAt)<1e3)return[];this.#implied=void 0;for(let $ of s)$.resentAt=e;return s.map(({number:$,text:p,seen:n,madeAt:v,isRolledBack:h})=>[
+$,JSON.parse(p)].concat(h||e-v>2e3?[null,!0]:n??[]))}},CLOCK_PING=Symbol.for("roomraft.clockPing");function defer(t){globalThis.queueMicrotask?globalThis.queueMicrotask(t):Promise.resolve().then(t)}function preciseNow(){
+return globalThis.performance?.now?.()??Date.now()}function warn(t){globalThis.console?.warn(`roomraft: ${t}`)}var FIRST_TICK_MS=3e3,UNDRAWN_MS=250,TIMELINES=new WeakMap,Timeline=class{clock=new Clock;inputs=new Inputs;targets=new Set;hasPrediction=!1;#room;#warnsAt=preciseNow()+
 FIRST_TICK_MS;static of(t){let i=TIMELINES.get(t)??new this(t);return TIMELINES.set(t,i),i}constructor(t){this.#room=t,t.onTick((e,r)=>this.clock.onTick(e,r,preciseNow()));let i=e=>{this.clock.
-restart(),this.inputs.interrupt(e)};t.onRollback(()=>i(!0)),t.onStatus(()=>i(!1))}get isAdaptive(){return Array.from(this.targets).some(({delayMs:t})=>t==="auto")}get seen(){let t=Array.from(this.targets).
-filter(({tick:i})=>i>-1/0).reverse();return(t.find(({delayMs:i,at:e})=>i==="auto"&&t[0].at-e<=UNDRAWN_MS)??t[0])?.tick}onDrawn(t,i,e){t.tick=i,t.at=e,this.targets.delete(t)&&this.targets.add(t)}warnWithoutTicks(){
-this.clock.rate>0||this.#room.status!=="playing"||preciseNow()<=this.#warnsAt||(this.#warnsAt=1/0,warn("the room reports no ticks: `predict` and `interpolate` need `const STEPS\
-: bool = true` in the room"))}},Unsmoothed=class{#before;#isDecided=!1;check(t,i){if(this.#isDecided)return;let e={},r=i.smooth?.length===0&&Object.keys(i.angles??{}).length===
-0;this.#isDecided=r||hasSmoothed(this.#before,t,i,e),this.#before=t;let a=e.changedItem??(e.hasEmptyPart?void 0:e.changed);this.#isDecided||!a||(this.#isDecided=
-!0,warn(`nothing is smoothed: ${JSON.stringify(a)} changes, but \`smooth\` names no field of the value`))}};function hasSmoothed(t,i,e,r,a="",s="value"){if(typeof i=="number")return typeof t=="number"&&
-t!==i&&(r[s.endsWith("]")?"changedItem":"changed"]??=s),isSmooth(a,e)||typeof e.angles?.[a]=="number";if(typeof i=="string"||typeof i=="boolean")return!1;let[$,p]=[Object.keys(i??{}),Array.isArray(i)];
-return r.hasEmptyPart||=$.length===0,$.some(n=>hasSmoothed(t?.[n],i[n],e,r,p?a:n,p?`${s}[${n}]`:`${s}.${n}`))}function notify(t=[],...i){for(let e of Array.from(t))try{e(...i)}catch(r){defer(()=>{throw r})}}
-var DELAY_MS=100,SPARE_MS=1e3,BRIDGE_MS=80,SPEED_MIN=.75,Interpolation=class{#frames;#tick=-1/0;#advancedAt=0;#era=-1;#waiting=[];#shown;#unsmoothed=new Unsmoothed;#timeline;#options;#read;#stop;constructor(t,i,e){
+restart(),this.inputs.interrupt(e)};t.onRollback(()=>i(!0)),t.onStatus(()=>i(!1))}get roundTripMs(){let t=this.#room;return this.clock.roundTripMs??(CLOCK_PING in t?t[CLOCK_PING]:t.ping)??0}get isAdaptive(){
+return Array.from(this.targets).some(({delayMs:t})=>t==="auto")}get seen(){let t=Array.from(this.targets).filter(({tick:i})=>i>-1/0).reverse();return(t.find(({delayMs:i,at:e})=>i==="auto"&&t[0].at-e<=
+UNDRAWN_MS)??t[0])?.tick}onDrawn(t,i,e){t.tick=i,t.at=e,this.targets.delete(t)&&this.targets.add(t)}warnWithoutTicks(){this.clock.rate>0||this.#room.status!=="playing"||preciseNow()<=this.#warnsAt||
+(this.#warnsAt=1/0,warn("the room reports no ticks: `predict` and `interpolate` need `const STEPS: bool = true` in the room"))}},Unsmoothed=class{#before;#isDecided=!1;check(t,i){
+if(this.#isDecided)return;let e={},r=i.smooth?.length===0&&Object.keys(i.angles??{}).length===0;this.#isDecided=r||hasSmoothed(this.#before,t,i,e),this.#before=t;let a=e.
+changedItem??(e.hasEmptyPart?void 0:e.changed);this.#isDecided||!a||(this.#isDecided=!0,warn(`nothing is smoothed: ${JSON.stringify(a)} changes, but \`smooth\` names no field of the valu\
+e`))}};function hasSmoothed(t,i,e,r,a="",s="value"){if(typeof i=="number")return typeof t=="number"&&t!==i&&(r[s.endsWith("]")?"changedItem":"changed"]??=s),isSmooth(a,e)||typeof e.angles?.[a]=="numbe\
+r";if(typeof i=="string"||typeof i=="boolean")return!1;let[$,p]=[Object.keys(i??{}),Array.isArray(i)];return r.hasEmptyPart||=$.length===0,$.some(n=>hasSmoothed(t?.[n],i[n],e,r,p?a:n,p?`${s}[${n}]`:`${s}\
+.${n}`))}function notify(t=[],...i){for(let e of Array.from(t))try{e(...i)}catch(r){defer(()=>{throw r})}}var DELAY_MS=100,SPARE_MS=1e3,BRIDGE_MS=80,SPEED_MIN=.75,Interpolation=class{#frames;#tick=-1/0;#advancedAt=0;#era=-1;#waiting=[];#shown;#unsmoothed=new Unsmoothed;#timeline;#options;#read;#stop;constructor(t,i,e){
 this.#timeline=Timeline.of(t),this.#options=e,this.#read=()=>copy(i(t)),this.#frames=[{tick:-1/0,value:this.#read()}],this.#shown={delayMs:e.delayMs??DELAY_MS,
 tick:-1/0,at:0},(e.isTarget??!0)&&this.#timeline.targets.add(this.#shown),this.#stop=t.onTick(r=>this.#add(r,this.#read()))}get[Symbol.toStringTag](){return"Int\
 erpolation"}value(){let[{clock:t},i]=[this.#timeline,preciseNow()];t.onFrame(i),this.#timeline.warnWithoutTicks(),t.rate===0&&this.#stop&&(this.#frames[0].value=this.#read());
@@ -64,13 +64,13 @@ return Math.min(this.#options.aheadMs??AHEAD_MS,AHEAD_MS_MAX)}#step(t,i){let{clo
 stringify(this.#options.input(copy(this.#predicted))??null);this.#room.send("$step",this.#inputs.add(r,this.#timeline.seen,e.rate,t,i)),this.#predicted=
 this.#apply(this.#predicted,r),this.#shown=this.#apply(this.#shown,r)}this.#shown=blend(this.#predicted,this.#shown,Math.exp(-e.tickMs/FADE_MS),
 this.#options)}#reconcile(t,i,e){let[r,a]=[preciseNow(),this.#inputs.sentAt(t)];a!==void 0&&e!==void 0&&this.#timeline.clock.onRoundTrip(Math.max(r-a-e,0));let s=this.#inputs.
-onReport(t,i,r);for(let o of s??[])this.#room.send("$step",o);let $=copy(this.#options.read(this.#room));this.#unsmoothed.check($,this.#options);let p=this.#inputs.
-unanswered.reduce((o,l)=>this.#apply(o,l),$);this.correctedBy+=gap(p,this.#predicted,this.#options),this.#predicted=p,(!s||this.#advancedAt===void 0)&&(this.#shown=
-this.#shownBefore=p);let{tickMs:n,roundTripMs:h=this.#room.ping??0}=this.#timeline.clock,v=this.#timeline.isAdaptive?this.#aheadMs()-AHEAD_MARGIN_MS-h:0;this.#pace.
+onReport(t,i,r);for(let h of s??[])this.#room.send("$step",h);let $=copy(this.#options.read(this.#room));this.#unsmoothed.check($,this.#options);let p=this.#inputs.
+unanswered.reduce((h,o)=>this.#apply(h,o),$);this.correctedBy+=gap(p,this.#predicted,this.#options),this.#predicted=p,(!s||this.#advancedAt===void 0)&&(this.#shown=
+this.#shownBefore=p);let{tickMs:n}=this.#timeline.clock,v=this.#timeline.isAdaptive?this.#aheadMs()-AHEAD_MARGIN_MS-this.#timeline.roundTripMs:0;this.#pace.
 onReport(i,n,r,v,this.#timeline.clock.isPageSlow(r)),this.#advancedAt??=r}#apply(t,i){if(t==null||i==="null")return t;let e=this.#options.step(copy(t),JSON.parse(i));if(e===
 void 0)throw new TypeError("`step` must return the new value");return e}};function predict(t,i){return new Prediction(t,i)}function interpolate(t,i,e={}){return new Interpolation(t,i,e)}function serverClock(t){
-let{clock:i}=Timeline.of(t),e=()=>i.roundTripMs??t.ping;return{roundTripMs:e,tick:()=>i.arriving(preciseNow()+(e()??0)/2)}}function checkSteps(t,{read:i,step:e,tolerance:r=1e-9}){if(!(t.length>1))throw new Error(
-"the trace has no steps");for(let a=1;a<t.length;a++){let[s,{input:$}]=[i(t[a-1]),t[a]],p=difference(copy(e(copy(s),copy($))),i(t[a]),r,"value");if(p)throw new Error(`step ${a}, with ${JSON.stringify(
-$)} from ${JSON.stringify(s)}: ${p}`)}}function difference(t,i,e,r){if(Object(t)===t&&Object(i)===i)return Object.keys({...t,...i}).map(a=>difference(t[a],i[a],e,`${r}.${a}`)).find(Boolean);if(!(typeof t==
-"number"&&typeof i=="number"&&Math.abs(t-i)<=e||(t??null)===(i??null)))return`${r} is ${JSON.stringify(t)} here, and ${JSON.stringify(i)} on the server`}
+let i=Timeline.of(t),{clock:e}=i;return{roundTripMs:()=>e.roundTripMs??t.ping,tick:()=>e.arriving(preciseNow()+i.roundTripMs/2)}}function checkSteps(t,{read:i,step:e,tolerance:r=1e-9}){if(!(t.length>1))
+throw new Error("the trace has no steps");for(let a=1;a<t.length;a++){let[s,{input:$}]=[i(t[a-1]),t[a]],p=difference(copy(e(copy(s),copy($))),i(t[a]),r,"value");if(p)throw new Error(`step ${a}, with ${JSON.
+stringify($)} from ${JSON.stringify(s)}: ${p}`)}}function difference(t,i,e,r){if(Object(t)===t&&Object(i)===i)return Object.keys({...t,...i}).map(a=>difference(t[a],i[a],e,`${r}.${a}`)).find(Boolean);
+if(!(typeof t=="number"&&typeof i=="number"&&Math.abs(t-i)<=e||(t??null)===(i??null)))return`${r} is ${JSON.stringify(t)} here, and ${JSON.stringify(i)} on the server`}
 export { checkSteps, interpolate, predict, serverClock };

@@ -190,7 +190,7 @@ export interface Room {
   readonly status: Status
   /** The URL of the current connection; empty while there is none. */
   readonly address: string
-  /** The last measured round-trip time in milliseconds; `undefined` before the first measurement. */
+  /** The last completed round trip in milliseconds, measured at least every 5 s; `undefined` before the first. */
   readonly ping: number | undefined
 
   /**

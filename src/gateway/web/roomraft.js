@@ -39,10 +39,10 @@ try{globalThis.sessionStorage.removeItem(e),t&&globalThis.sessionStorage.setItem
 Probe=class{#works;#failedAt=new Map;async onConnected(e){this.#failedAt.delete(e),this.#works===void 0&&(this.#works=!1,this.#works=await answersHttp(e))}onFailed(e){
 this.#failedAt.set(e,Date.now())}async isStillDown(e){let t=Date.now()-(this.#failedAt.get(e)??-1/0);if(!this.#works||t>=PROBE_ONLY_MS)return!1;let i=await answersHttp(e);return i===
 void 0&&this.#failedAt.delete(e),!i}};async function answersHttp(e){let t=withoutQuery(e).replace(/^ws/,"http").replace(/\/?$/,"/roomraft.js"),i=new globalThis.AbortController,r=setTimeout(()=>i.
-abort(),PROBE_TIMEOUT_MS);try{return(await globalThis.fetch(t,{method:"HEAD",cache:"no-store",signal:i.signal})).ok}catch{return i.signal.aborted?void 0:!1}finally{clearTimeout(r)}}var STEP_MS=1e3,THROTTLED_MS_MAX=12e4;
-function countdown(e,t,i){let r=()=>setTimeout(s,Math.min(e,STEP_MS)),a=stopwatch(),s=()=>{let n=a();!untilShown&&!i?.()&&(e-=n),e>0?$=r():t()},$=r();return()=>clearTimeout($)}function stopwatch(){let e=Date.
-now();return()=>{let t=Date.now()-e;return e+=t,globalThis.document?.hidden&&t<=THROTTLED_MS_MAX?Math.max(t,STEP_MS):STEP_MS}}function subscribe(e,t){return e.add(t),()=>{e.delete(t)}}function notify(e=[],...t){
-for(let i of Array.from(e))try{i(...t)}catch(r){defer(()=>{throw r})}}var EARLY_MAX=1e3,ANY_TYPE="*",OWN="$own",ERROR="$error",Inbox=class{#handlers=new Map;#early=[];#droppedCount=0;#keepsMessages;constructor(e){
+abort(),PROBE_TIMEOUT_MS);try{return(await globalThis.fetch(t,{method:"HEAD",cache:"no-store",signal:i.signal})).ok}catch{return i.signal.aborted?void 0:!1}finally{clearTimeout(r)}}var CLOCK_PING=Symbol.
+for("roomraft.clockPing"),STEP_MS=1e3,THROTTLED_MS_MAX=12e4;function countdown(e,t,i){let r=()=>setTimeout(s,Math.min(e,STEP_MS)),a=stopwatch(),s=()=>{let n=a();!untilShown&&!i?.()&&(e-=n),e>0?$=r():t()},
+$=r();return()=>clearTimeout($)}function stopwatch(){let e=Date.now();return()=>{let t=Date.now()-e;return e+=t,globalThis.document?.hidden&&t<=THROTTLED_MS_MAX?Math.max(t,STEP_MS):STEP_MS}}function subscribe(e,t){
+return e.add(t),()=>{e.delete(t)}}function notify(e=[],...t){for(let i of Array.from(e))try{i(...t)}catch(r){defer(()=>{throw r})}}var EARLY_MAX=1e3,ANY_TYPE="*",OWN="$own",ERROR="$error",Inbox=class{#handlers=new Map;#early=[];#droppedCount=0;#keepsMessages;constructor(e){
 this.#keepsMessages=e}on(e,t){let i=this.#handlers.get(e);i||this.#handlers.set(e,i=new Set),this.#early&&defer(()=>this.#flush());let r=subscribe(i,t);return()=>{
 r(),this.#awaitsHandler&&(this.#early??=[])}}deliver(e,t){e===ERROR&&!this.#handlers.get(e)?.size&&warn(t?.message),this.#pass(e,t)}reportLimit(e){setTimeout(()=>this.deliver(
 ERROR,{message:e}))}get #awaitsHandler(){return this.#keepsMessages&&Array.from(this.#handlers).every(([e,t])=>e===ERROR||!t.size)}#pass(e,t){let i=e===ERROR&&this.#handlers.
@@ -50,13 +50,16 @@ get(e)?.size&&this.#awaitsHandler;if(!this.#early||i)return this.#notify(e,t);e=
 t])<=EARLY_MAX||this.#early.filter(isMessage).length<=EARLY_MAX)&&(this.#early.splice(this.#early.findIndex(isMessage),1),this.#droppedCount++)}#notify(e,t){e!==
 ANY_TYPE&&notify(this.#handlers.get(e),t),typeof e=="string"&&notify(this.#handlers.get(ANY_TYPE),t,e)}#flush(){let e=this.#early;if(!e)return;let t=this.#awaitsHandler;
 this.#early=t?[]:void 0;for(let[i,r]of e)this.#pass(i,r);t||!this.#droppedCount||(this.reportLimit(`dropped the oldest ${this.#droppedCount} messages: only ${EARLY_MAX}\
- are kept until a handler is added`),this.#droppedCount=0)}};function isMessage([e]){return e!==OWN}var Heartbeat=class{tolerance=1;ping;age=0;#pending=[];#hasReceived=!0;#downloadSeconds=0;get isTransferring(){
-return this.#downloadSeconds>0||this.#pending[0]?.uploadSeconds>this.age}tick(e,t){if(this.#downloadSeconds>0)return this.#downloadSeconds-=t,"send";if(this.age+=t,this.
-#pending.length){if(this.age<3*this.tolerance+this.#pending[0].uploadSeconds)return;if(!this.#hasReceived)return"silent";this.#pending=[]}if(!this.#hasReceived||
-e||this.ping===void 0)return"send";this.#hasReceived=!1}onSent(e,t,i){this.#pending.push({at:e,sentCount:t,uploadSeconds:Math.floor(i/32768)}),this.#restart()}onPacket(){this.#hasReceived=
-!0,this.#downloadSeconds=0}onBusy({bytes:e=0,receiving:t}){this.#downloadSeconds=Math.ceil(e/8192),t&&this.#restart()}onReply(e){let t=this.#pending.shift();return t&&(this.
-ping=e-t.at),t?.sentCount??0}#restart(){this.age=0,this.#hasReceived=!1}},PACKET={request:0,response:1,error:2,message:3,step:8,heartbeat:9},STEP_TYPE="$step",BINARY=Symbol("binary"),HANDSHAKE=0,
-CLOSE_TOO_LARGE=1009,UNKNOWN_CAPABILITY=/; unknown fields: ((addresses|listShifts|reasons)(, |$))+$/,Link=class{heartbeat=new Heartbeat;hasOpened=!1;messageBytesMax=1/0;isSilent=!1;unconfirmed=[];error;#readsSteps=!1;#addresses;#socket;#label;#timeoutMs;#sentCount=0;#lastId=HANDSHAKE;#requests=new Map;#ticker;#lap=stopwatch();#backlog=[];#onMessage;#onClose;constructor({
+ are kept until a handler is added`),this.#droppedCount=0)}};function isMessage([e]){return e!==OWN}var Heartbeat=class{tolerance=1;ping;clockPing;age=0;#pending=[];#unanswered=[];#lastNumber=0;#secondsSinceSent=0;#checkedCount=0;#echoesNumbers=!1;#hasReceived=!0;#downloadSeconds=0;get isTransferring(){
+return this.#downloadSeconds>0||this.#pending[0]?.uploadSeconds>this.age}tick(e,t){if(this.#downloadSeconds>0)return this.#downloadSeconds-=t,"check";this.age+=t,this.#secondsSinceSent+=
+t;let i=this.#echoesNumbers&&this.#secondsSinceSent>=4?"periodic":void 0;if(this.#pending.length){if(this.age<3*this.tolerance+this.#pending[0].uploadSeconds)return i;if(!this.
+#hasReceived)return"silent";this.#pending=[]}return!this.#hasReceived||e>this.#checkedCount||this.ping===void 0?"check":(this.#hasReceived=!1,i)}onSent(e,t,i,r){
+let a=Math.floor(i/32768),s={number:++this.#lastNumber,at:e,sentCount:t,uploadSeconds:a,isCheck:r};return this.#unanswered.push(s),this.#secondsSinceSent=0,r&&(this.#pending.
+push(s),this.#restart()),s.number}onPacket(){this.#hasReceived=!0,this.#downloadSeconds=0}onBusy({bytes:e=0,receiving:t}){this.#downloadSeconds=Math.ceil(e/8192),t&&this.
+#restart()}onReply(e,t){this.#echoesNumbers=typeof t=="number";let i=this.#echoesNumbers?this.#unanswered.find(a=>a.number===t):this.#pending[0];if(!i)return 0;
+this.#unanswered=this.#unanswered.filter(a=>a.number>i.number),this.ping=e-i.at;let r=i.isCheck&&this.#pending.shift();return r&&(this.#checkedCount=r.sentCount),r===i&&
+(this.clockPing=this.ping),i.sentCount}#restart(){this.age=0,this.#hasReceived=!1}},PACKET={request:0,response:1,error:2,message:3,step:8,heartbeat:9},STEP_TYPE="$step",BINARY=Symbol("\
+binary"),HANDSHAKE=0,CLOSE_TOO_LARGE=1009,UNKNOWN_CAPABILITY=/; unknown fields: ((addresses|listShifts|reasons)(, |$))+$/,Link=class{heartbeat=new Heartbeat;hasOpened=!1;messageBytesMax=1/0;isSilent=!1;unconfirmed=[];error;#readsSteps=!1;#addresses;#socket;#label;#timeoutMs;#sentCount=0;#lastId=HANDSHAKE;#requests=new Map;#ticker;#lap=stopwatch();#backlog=[];#onMessage;#onClose;constructor({
 Socket:e,attemptMs:t,addresses:i},r){this.url=r,this.#addresses=i,this.#label=withoutQuery(r),this.#timeoutMs=t;let a=this.#socket=openSocket(e,r);links.add(this),watchPageCache(),
 a.binaryType="arraybuffer",a.onopen=()=>{if(this.error)return a.close();this.hasOpened=!0,this.#requests.get(HANDSHAKE)?.resolve(this),this.#startTicker()},a.onmessage=({data:s})=>{try{
 this.#read(s)}catch($){this.close(`${this.#label} sent an unreadable packet: ${$.message}`)}},a.onerror=s=>{this.close(`the connection to ${this.#label} failed${s?.message?`: ${s.
@@ -64,55 +67,56 @@ message}`:""}`)},a.onclose=s=>this.#closedByServer(s),this.opened=this.#expect(H
 a=JSON.stringify([PACKET.request,r,e,t]),s=this.#expect(r,i,`answer ${e}`);return this.error||this.#socket.send(a),s}send(e){this.#sentCount++,this.unconfirmed.push(e),this.error||
 this.#socket.send(e)}sendStep(e){let t=this.#readsSteps?[PACKET.step].concat(e):[PACKET.message,"RoomMessage",{type:STEP_TYPE,data:e}];return this.error||this.#socket.send(JSON.
 stringify(t)),!0}listen(e,t){this.#onMessage=e,this.#onClose=t;for(let[i,r]of this.#backlog.splice(0))e(i,r);this.error&&t(this.error)}check(){this.error||(this.#startTicker(),
-this.#sendHeartbeat())}close(e="the client closed the connection"){if(!this.error){this.error=new RoomraftError("CONNECTION_CLOSED",e),links.delete(this),clearInterval(this.#ticker);for(let{
-reject:t}of this.#requests.values())t(this.error);this.#socket.close(),this.#onClose?.(this.error)}}#closedByServer({code:e,reason:t}){let i=`${this.#label} clo\
-sed the connection (${[e,t].join(" ").trim()})`;if(e===CLOSE_TOO_LARGE){i+=": a packet exceeds its message size limit";for(let{reject:r}of this.#requests.values())r(new RoomraftError("INVALID_\
-REQUEST",i))}this.close(i)}#expect(e,t,i){if(this.error)return Promise.reject(this.error);let r=countdown(t,()=>{let a=`${this.#label} did not ${i} within ${t/1e3} s`;this.#requests.
+this.#sendHeartbeat(!0))}close(e="the client closed the connection"){if(!this.error){this.error=new RoomraftError("CONNECTION_CLOSED",e),links.delete(this),clearInterval(this.#ticker);
+for(let{reject:t}of this.#requests.values())t(this.error);this.#socket.close(),this.#onClose?.(this.error)}}#closedByServer({code:e,reason:t}){let i=`${this.#label}\
+ closed the connection (${[e,t].join(" ").trim()})`;if(e===CLOSE_TOO_LARGE){i+=": a packet exceeds its message size limit";for(let{reject:r}of this.#requests.values())r(new RoomraftError("INVA\
+LID_REQUEST",i))}this.close(i)}#expect(e,t,i){if(this.error)return Promise.reject(this.error);let r=countdown(t,()=>{let a=`${this.#label} did not ${i} within ${t/1e3} s`;this.#requests.
 get(e)?.reject(new RoomraftError("TIMEOUT",a))},()=>this.heartbeat.isTransferring);return new Promise((a,s)=>{this.#requests.set(e,{resolve:a,reject:s,sentCount:this.#sentCount})}).finally(
 ()=>{r(),this.#requests.delete(e)})}#read(e){if(this.error)return;if(this.heartbeat.onPacket(),typeof e!="string")return this.#pass(BINARY,e);let[t,i,r,a,s]=JSON.parse(e);if(t===
-PACKET.message)return this.#pass(i,r);if(t===PACKET.heartbeat)return this.#confirm(this.heartbeat.onReply(preciseNow()));let $=(t===PACKET.response||t===PACKET.error)&&this.#requests.
+PACKET.message)return this.#pass(i,r);if(t===PACKET.heartbeat)return this.#confirm(this.heartbeat.onReply(preciseNow(),i));let $=(t===PACKET.response||t===PACKET.error)&&this.#requests.
 get(i);$&&(this.#backlog=[],this.#confirm($.sentCount),t===PACKET.response?$.resolve(r):$.reject(new RoomraftError(r,a?.replace(UNKNOWN_CAPABILITY,""),s?.reason)))}#pass(e,t){e===
 "$busy"?this.#onBusy(t):e==="$limits"?[this.messageBytesMax,this.#readsSteps]=[t.messageBytes,t.steps]:e==="$addresses"?this.#addresses.learn(t.addresses,this.url):this.#onMessage?
 this.#onMessage(e,t):this.#backlog.push([e,t])}#onBusy(e){this.#lap=stopwatch(),this.heartbeat.onBusy(e)}#confirm(e){this.unconfirmed.splice(0,this.unconfirmed.
 length-(this.#sentCount-e))}#startTicker(){clearInterval(this.#ticker),this.#lap=stopwatch(),this.#ticker=setInterval(()=>this.#tick(),1e3)}#tick(){
-let e=this.heartbeat.tick(this.unconfirmed.length>0,Math.floor(this.#lap()/1e3));e==="send"&&this.#sendHeartbeat(),e==="silent"&&(this.isSilent=!0,this.close(`${this.#label} ha\
-s been silent for ${this.heartbeat.age} s`))}#sendHeartbeat(){this.heartbeat.onSent(preciseNow(),this.#sentCount,totalLength(this.unconfirmed)),this.#socket.send(`[${PACKET.heartbeat}\
-]`)}};function totalLength(e){return e.reduce((t,{length:i})=>t+i,0)}function openSocket(e,t){try{return new e(t)}catch(i){let{name:r,message:a}=i,s=r==="SecurityError"&&t.startsWith("ws:")?" (an http\
-s: page needs wss:)":"",$=`cannot connect to ${t}${s}: ${a}`;throw new BlockedAddressError("INVALID_REQUEST",$.split(t).join(withoutQuery(t)))}}var Moments=class{#isPairAnnounced=!1;#held;observe(e){
-e==="$both"&&(this.#isPairAnnounced=!0),e==="$restored"&&this.reset()}reset(){this.#isPairAnnounced=!1,this.#held=void 0}receive(e,t){let i=this.#held?[this.#held]:
-[],r=this.#isPairAnnounced&&!e;this.reset(),r?this.#held=t:i.push(t);for(let a of i.map(s=>s()))a()}};function decodeUtf8(e,t,i){if(i-t>4096&&globalThis.TextDecoder)return new globalThis.
-TextDecoder("utf-8",{ignoreBOM:!0}).decode(e.subarray(t,i));let r="";for(let a=t;a<i;){let s=[];for(;a<i&&s.length<4096;){let $=e[a++],n=$<128?0:$<224?1:$<240?2:3,o=n?$&63>>n:$;for(;n--;)o=o<<6|e[a++]&
-63;s.push(o)}r+=String.fromCodePoint(...s)}return r}function utf8Length(e){let t=0;for(let i=0;i<e.length;i++){let r=e.charCodeAt(i),a=r>=55296&&r<57344;t+=r<128?1:r<2048||a?2:3}return t}var REQUEST="\
-$request",QUEUED_MAX=200,QUEUED_KIB_MAX=64,Outbox=class{#queue=[];#hasReportedOverflow=!1;#reportLimit;constructor(e){this.#reportLimit=e}send(e,t){if(e.type===STEP_TYPE)
-return t?.sendStep(e.data)??!1;let i=JSON.stringify([PACKET.message,"RoomMessage",e]);return t?this.#transmit(i,t):this.#enqueue(i)}flush(e){for(let t of this.drain())this.#transmit(
-t,e)}drain(){return this.#hasReportedOverflow=!1,this.#queue.splice(0)}#transmit(e,t){if(fits(e,t))return t.send(e),!0;let[{type:i}]=toMessages([e]);return this.#reportLimit(
-`"${i}" was not sent: it exceeds the server's message size limit of ${t.messageBytesMax} bytes`),!1}#enqueue(e){return this.#queue.length<QUEUED_MAX&&totalLength(this.#queue)+e.
-length<=QUEUED_KIB_MAX*1024?(this.#queue.push(e),!0):(this.#hasReportedOverflow||this.#reportLimit(`a message was not sent: the reconnect queue holds ${QUEUED_MAX} messages and\
- ${QUEUED_KIB_MAX} KiB`),this.#hasReportedOverflow=!0,!1)}};function fits(e,{messageBytesMax:t}){return e.length*3<=t||utf8Length(e)<=t}function withoutRequests(e){return e.filter(({type:t})=>t!==
-REQUEST&&t!==STEP_TYPE)}function toMessages(e){return e.map(t=>JSON.parse(t)[2])}var PENDING_MAX=100,REPEAT_MS=2e3,Requests=class{#client=Math.random().toString(36).slice(2);#lastId=0;#pending=new Map;#link;#onIdle=()=>{};constructor(e){
-this.#link=e}get isIdle(){return!this.#pending.size}untilIdle(){return new Promise(e=>this.#onIdle=e)}async request(e,t,i){if(typeof e!="string")throw new TypeError("the type o\
-f a request must be a string");if(!(i>0))throw new TypeError("timeoutMs must be a positive number");if(this.#pending.size>=PENDING_MAX)throw new RoomraftError("RATE_LIMITED",`"${e}" was not se\
-nt: ${PENDING_MAX} requests are unanswered already`);let r=JSON.stringify({type:e,data:t}),a=++this.#lastId,s=countdown(i,()=>this.#giveUp(a,`no answer within ${i/1e3} s`),()=>this.#link()?.
-heartbeat.isTransferring);return new Promise(($,n)=>{this.#pending.set(a,{type:e,content:r,wasSent:!1,resolve:$,reject:n}),this.#send(a)}).finally(s)}receive({client:e,id:t,data:i,error:r}){
-let a=e===this.#client?this.#take(t):void 0;r?a?.reject(new RoomraftError(r.code,r.message)):a?.resolve(i)}repeatAll(){for(let e of this.#pending.keys())this.#send(e)}giveUpAll(e){
-for(let t of this.#pending.keys())this.#giveUp(t,e)}#send(e){let[t,i]=[this.#pending.get(e),this.#link()];if(!t||!i||i.error)return;let r=this.#pending.
-keys().next().value,a=`{"client":"${this.#client}","id":${e},"oldest":${r},${t.content.slice(1)}`,s=`[${PACKET.message},"RoomMessage",{"type":"${REQUEST}","data":${a}}]`;if(!fits(s,i))return this.
-#giveUp(e,`it exceeds the server's message size limit of ${i.messageBytesMax} bytes`,"INVALID_REQUEST");t.wasSent=!0,i.send(s),this.#repeatLater(e,t)}#repeatLater(e,t){let i=()=>this.
-#link()?.heartbeat.isTransferring?this.#repeatLater(e,t):this.#send(e);clearTimeout(t.timer),t.timer=setTimeout(i,REPEAT_MS)}#giveUp(e,t,i="UNAVAILABLE"){let r=this.#take(
-e);if(!r)return;let a=r.wasSent?"may or may not have been handled":"was not sent";r.reject(new RoomraftError(r.wasSent?"TIMEOUT":i,`"${r.type}" ${a}: ${t}`))}#take(e){let t=this.#pending.
-get(e);return this.#pending.delete(e),clearTimeout(t?.timer),this.isIdle&&this.#onIdle(),t}},Rollbacks=class{handlers=new Set;#hasUnsaved=!1;#epoch;observe(e,t){(e===BINARY||
-e==="RoomMessage"&&t.type!=="$left")&&(this.#hasUnsaved=!0),e==="$saved"&&(this.#hasUnsaved=!1),!(e!=="$restored"||t.epoch===this.#epoch)&&(this.#epoch=t.epoch,this.#hasUnsaved&&
-notify(this.handlers))}},FAILOVER_MS=3e3,EXTRA_WAIT_MS=4e3,SHORT_WAIT_MS=250,Connector=class{#config;#attempts=new Set;#replacedCount=0;#isClosed=!1;constructor(e){this.
-#config=e}connectAny(e,t){return t.length>1?this.#connect(e,t,this.#config.addresses.isLearned(e)?this.#shortWaitMs:FAILOVER_MS):(this.#abortRivals(e),this.connect(
-e))}connect(e){return this.#connect(e,[e],Math.max(FAILOVER_MS,this.#config.handshakeMs*1.5))}connectBriefly(e){return this.#connect(e,[e],this.#shortWaitMs)}close(){this.
-#isClosed=!0;for(let e of this.#attempts)e.close()}get #shortWaitMs(){return SHORT_WAIT_MS+2*this.#config.handshakeMs}async #connect(e,t,i){let r=await this.#config.
-probe?.isStillDown(e);if(untilShown&&await untilShown,r||this.#isClosed)throw new RoomraftError("CONNECTION_CLOSED",`${withoutQuery(e)} cannot be reached`);let a=this.#live().find(n=>n.
-url===e)??this.#start(e),s=()=>{},$=await new Promise((n,o)=>{let v=()=>o(new RoomraftError("TIMEOUT",`${withoutQuery(e)} did not accept the connection in time`));s=countdown(i+this.#replacedCount*
-EXTRA_WAIT_MS,v),a.opened.catch(o);for(let p of this.#live())t.includes(p.url)&&p.opened.then(n,()=>{})}).finally(()=>s());return this.#attempts.delete($),this.#replacedCount=0,
-$}#start(e){this.#abortRivals(e);let t=Date.now(),i=new Link(this.#config,e);return this.#attempts.add(i),i.opened.then(()=>{this.#config.handshakeMs=Date.now()-
-t,this.#config.probe?.onConnected(e)},()=>{this.#attempts.delete(i)&&i.error&&!this.#isClosed&&this.#config.probe?.onFailed(e),i.close()}),i}#abortRivals(e){let t=this.
-#config.isFirefox?"hostname":"host";for(let i of this.#live())i.hasOpened||parseUrl(i.url)[t]!==parseUrl(e)[t]||(this.#attempts.delete(i),this.#replacedCount++,i.close())}#live(){
-return Array.from(this.#attempts).filter(e=>!e.error)}},BACKOFF_MIN_MS=100,BACKOFF_MAX_MS=2e3,REDIRECTS_MAX=8,Search=class{#config;#connector;#unreachable;#silent;#link;#failure;#stopReason;#reject=()=>{};#endBackoff=()=>{};#isFirstRound=!0;#hasAsked=!1;#isAbandoned=!1;#relayedPast;#offered="";#hasAccepted=!1;constructor(e,t=[],i=void 0){
+let e=this.heartbeat.tick(this.unconfirmed.length?this.#sentCount:0,Math.floor(this.#lap()/1e3));(e==="check"||e==="periodic")&&this.#sendHeartbeat(e==="check"),e==="silent"&&(this.
+isSilent=!0,this.close(`${this.#label} has been silent for ${this.heartbeat.age} s`))}#sendHeartbeat(e){let t=this.heartbeat.onSent(preciseNow(),this.#sentCount,totalLength(this.
+unconfirmed),e);this.#socket.send(`[${PACKET.heartbeat},${t}]`)}};function totalLength(e){return e.reduce((t,{length:i})=>t+i,0)}function openSocket(e,t){try{return new e(t)}catch(i){let{name:r,
+message:a}=i,s=r==="SecurityError"&&t.startsWith("ws:")?" (an https: page needs wss:)":"",$=`cannot connect to ${t}${s}: ${a}`;throw new BlockedAddressError("INVALID_REQUEST",$.split(t).join(withoutQuery(
+t)))}}var Moments=class{#isPairAnnounced=!1;#held;observe(e){e==="$both"&&(this.#isPairAnnounced=!0),e==="$restored"&&this.reset()}reset(){this.#isPairAnnounced=!1,this.
+#held=void 0}receive(e,t){let i=this.#held?[this.#held]:[],r=this.#isPairAnnounced&&!e;this.reset(),r?this.#held=t:i.push(t);for(let a of i.map(s=>s()))a()}};function decodeUtf8(e,t,i){
+if(i-t>4096&&globalThis.TextDecoder)return new globalThis.TextDecoder("utf-8",{ignoreBOM:!0}).decode(e.subarray(t,i));let r="";for(let a=t;a<i;){let s=[];for(;a<i&&s.length<4096;){let $=e[a++],n=$<128?
+0:$<224?1:$<240?2:3,o=n?$&63>>n:$;for(;n--;)o=o<<6|e[a++]&63;s.push(o)}r+=String.fromCodePoint(...s)}return r}function utf8Length(e){let t=0;for(let i=0;i<e.length;i++){let r=e.charCodeAt(i),a=r>=55296&&
+r<57344;t+=r<128?1:r<2048||a?2:3}return t}var REQUEST="$request",QUEUED_MAX=200,QUEUED_KIB_MAX=64,Outbox=class{#queue=[];#hasReportedOverflow=!1;#reportLimit;constructor(e){this.
+#reportLimit=e}send(e,t){if(e.type===STEP_TYPE)return t?.sendStep(e.data)??!1;let i=JSON.stringify([PACKET.message,"RoomMessage",e]);return t?this.#transmit(i,t):this.#enqueue(
+i)}flush(e){for(let t of this.drain())this.#transmit(t,e)}drain(){return this.#hasReportedOverflow=!1,this.#queue.splice(0)}#transmit(e,t){if(fits(e,t))return t.send(e),
+!0;let[{type:i}]=toMessages([e]);return this.#reportLimit(`"${i}" was not sent: it exceeds the server's message size limit of ${t.messageBytesMax} bytes`),!1}#enqueue(e){return this.#queue.
+length<QUEUED_MAX&&totalLength(this.#queue)+e.length<=QUEUED_KIB_MAX*1024?(this.#queue.push(e),!0):(this.#hasReportedOverflow||this.#reportLimit(`a message was not sent\
+: the reconnect queue holds ${QUEUED_MAX} messages and ${QUEUED_KIB_MAX} KiB`),this.#hasReportedOverflow=!0,!1)}};function fits(e,{messageBytesMax:t}){return e.length*3<=t||utf8Length(e)<=t}function withoutRequests(e){
+return e.filter(({type:t})=>t!==REQUEST&&t!==STEP_TYPE)}function toMessages(e){return e.map(t=>JSON.parse(t)[2])}var PENDING_MAX=100,REPEAT_MS=2e3,Requests=class{#client=Math.random().toString(
+36).slice(2);#lastId=0;#pending=new Map;#link;#onIdle=()=>{};constructor(e){this.#link=e}get isIdle(){return!this.#pending.size}untilIdle(){return new Promise(
+e=>this.#onIdle=e)}async request(e,t,i){if(typeof e!="string")throw new TypeError("the type of a request must be a string");if(!(i>0))throw new TypeError("timeoutMs must be a positive number");
+if(this.#pending.size>=PENDING_MAX)throw new RoomraftError("RATE_LIMITED",`"${e}" was not sent: ${PENDING_MAX} requests are unanswered already`);let r=JSON.stringify({type:e,data:t}),a=++this.
+#lastId,s=countdown(i,()=>this.#giveUp(a,`no answer within ${i/1e3} s`),()=>this.#link()?.heartbeat.isTransferring);return new Promise(($,n)=>{this.#pending.set(a,{type:e,
+content:r,wasSent:!1,resolve:$,reject:n}),this.#send(a)}).finally(s)}receive({client:e,id:t,data:i,error:r}){let a=e===this.#client?this.#take(t):void 0;r?a?.reject(new RoomraftError(
+r.code,r.message)):a?.resolve(i)}repeatAll(){for(let e of this.#pending.keys())this.#send(e)}giveUpAll(e){for(let t of this.#pending.keys())this.#giveUp(t,e)}#send(e){
+let[t,i]=[this.#pending.get(e),this.#link()];if(!t||!i||i.error)return;let r=this.#pending.keys().next().value,a=`{"client":"${this.#client}","id":${e},"oldest":${r},${t.
+content.slice(1)}`,s=`[${PACKET.message},"RoomMessage",{"type":"${REQUEST}","data":${a}}]`;if(!fits(s,i))return this.#giveUp(e,`it exceeds the server's message size limit of ${i.messageBytesMax}\
+ bytes`,"INVALID_REQUEST");t.wasSent=!0,i.send(s),this.#repeatLater(e,t)}#repeatLater(e,t){let i=()=>this.#link()?.heartbeat.isTransferring?this.#repeatLater(e,t):this.
+#send(e);clearTimeout(t.timer),t.timer=setTimeout(i,REPEAT_MS)}#giveUp(e,t,i="UNAVAILABLE"){let r=this.#take(e);if(!r)return;let a=r.wasSent?"may or may not have been handled":
+"was not sent";r.reject(new RoomraftError(r.wasSent?"TIMEOUT":i,`"${r.type}" ${a}: ${t}`))}#take(e){let t=this.#pending.get(e);return this.#pending.delete(e),clearTimeout(t?.timer),
+this.isIdle&&this.#onIdle(),t}},Rollbacks=class{handlers=new Set;#hasUnsaved=!1;#epoch;observe(e,t){(e===BINARY||e==="RoomMessage"&&t.type!=="$left")&&(this.#hasUnsaved=
+!0),e==="$saved"&&(this.#hasUnsaved=!1),!(e!=="$restored"||t.epoch===this.#epoch)&&(this.#epoch=t.epoch,this.#hasUnsaved&&notify(this.handlers))}},FAILOVER_MS=3e3,EXTRA_WAIT_MS=4e3,
+SHORT_WAIT_MS=250,Connector=class{#config;#attempts=new Set;#replacedCount=0;#isClosed=!1;constructor(e){this.#config=e}connectAny(e,t){return t.length>1?this.#connect(
+e,t,this.#config.addresses.isLearned(e)?this.#shortWaitMs:FAILOVER_MS):(this.#abortRivals(e),this.connect(e))}connect(e){return this.#connect(e,[e],Math.max(FAILOVER_MS,
+this.#config.handshakeMs*1.5))}connectBriefly(e){return this.#connect(e,[e],this.#shortWaitMs)}close(){this.#isClosed=!0;for(let e of this.#attempts)e.close()}get #shortWaitMs(){
+return SHORT_WAIT_MS+2*this.#config.handshakeMs}async #connect(e,t,i){let r=await this.#config.probe?.isStillDown(e);if(untilShown&&await untilShown,r||this.#isClosed)throw new RoomraftError(
+"CONNECTION_CLOSED",`${withoutQuery(e)} cannot be reached`);let a=this.#live().find(n=>n.url===e)??this.#start(e),s=()=>{},$=await new Promise((n,o)=>{let v=()=>o(new RoomraftError("TI\
+MEOUT",`${withoutQuery(e)} did not accept the connection in time`));s=countdown(i+this.#replacedCount*EXTRA_WAIT_MS,v),a.opened.catch(o);for(let p of this.#live())t.includes(p.url)&&p.
+opened.then(n,()=>{})}).finally(()=>s());return this.#attempts.delete($),this.#replacedCount=0,$}#start(e){this.#abortRivals(e);let t=Date.now(),i=new Link(this.#config,
+e);return this.#attempts.add(i),i.opened.then(()=>{this.#config.handshakeMs=Date.now()-t,this.#config.probe?.onConnected(e)},()=>{this.#attempts.delete(i)&&i.error&&!this.
+#isClosed&&this.#config.probe?.onFailed(e),i.close()}),i}#abortRivals(e){let t=this.#config.isFirefox?"hostname":"host";for(let i of this.#live())i.hasOpened||parseUrl(
+i.url)[t]!==parseUrl(e)[t]||(this.#attempts.delete(i),this.#replacedCount++,i.close())}#live(){return Array.from(this.#attempts).filter(e=>!e.error)}},BACKOFF_MIN_MS=100,
+BACKOFF_MAX_MS=2e3,REDIRECTS_MAX=8,Search=class{#config;#connector;#unreachable;#silent;#link;#failure;#stopReason;#reject=()=>{};#endBackoff=()=>{};#isFirstRound=!0;#hasAsked=!1;#isAbandoned=!1;#relayedPast;#offered="";#hasAccepted=!1;constructor(e,t=[],i=void 0){
 this.#relayedPast=i,this.#config=e,this.#connector=new Connector(e),this.#unreachable=new Set(t),this.#silent=t}run(e,t,i,r){let a=countdown(i,()=>{let s=`${t.map(
 withoutQuery).join(", ")} did not answer ${e.name} within ${i/1e3} s`;this.stop(this.#failure??new RoomraftError("TIMEOUT",s))},()=>r?.()||!this.#link?.error&&this.#link?.heartbeat.
 isTransferring);return new Promise((s,$)=>{this.#reject=$,this.#retry(e,t).then(s,$)}).finally(()=>{a(),this.#connector.close()})}backOff(e){let t=Math.min(Math.max(e/4,BACKOFF_MIN_MS),
@@ -162,41 +166,41 @@ e=>this.#settleFirstState=e);constructor(e){this.#config=e,this.#inbox=new Inbox
 !e.freezeState)}static async enter(e,t,{onEnd:i,urls:r=e.addresses.ordered(),signal:a}){throwIfAborted(a);let s=new this(e);s.#onEnd=i;for(let o of WAKE_EVENTS)globalThis.addEventListener?.(o,
 s.#wake);let $=()=>{},n=new Promise(o=>$=()=>o(s.#abandon()));a?.addEventListener("abort",$);try{let o=s.#takeSeat(new Search(e),t,r,e.timeoutMs);(await(a?Promise.race([o,n]):o))?.
 state&&s.state===void 0&&await s.#awaitFirstState(),throwIfAborted(a)}catch(o){throw s.#finish(),throwIfAborted(a),o}finally{a?.removeEventListener("abort",$)}return s}get[Symbol.toStringTag](){
-return"Room"}get status(){return this.#status}get address(){return this.#link?.url??""}get ping(){return this.#link?.heartbeat.ping}timeLeft(e){let t=this.#deadlines.get(
-e);return t===void 0?void 0:Math.max(t-Date.now(),0)}send(e,t){return this.#status!=="left"&&this.#outbox.send({type:e,data:t},this.#link)}async request(e,t,{timeoutMs:i=this.#config.
-timeoutMs}={}){if(this.#leaving||this.#status==="left")throw new RoomraftError("UNAVAILABLE",`"${e}" was not sent: the player has left the room`);if(!this.token)throw new RoomraftError(
-"INVALID_REQUEST",`"${e}" was not sent: spectators cannot make requests`);return this.#requests.request(e,t,i)}onMessage(e,t){return this.#inbox.on(e,t)}onBinary(e){return this.#inbox.
-on(BINARY,e)}onStatus(e){return subscribe(this.#statusHandlers,e)}onState(e){return this.state!==void 0&&defer(()=>notify([e],this.state,this.state)),subscribe(this.#stateHandlers,e)}onOwn(e){
-return this.own!==void 0&&defer(()=>notify([e],this.own)),subscribe(this.#ownHandlers,e)}onTick(e){return subscribe(this.#tickHandlers,e)}onRollback(e){return subscribe(this.#rollbacks.
-handlers,e)}leave(){return this.#leaving??=this.#leave(),this.#leaving}async #leave(){this.#onEnd?.(this.id),this.#requests.isIdle||await this.#requests.
-untilIdle();for(let e=LEAVE_TIMEOUT_MS;this.#link&&e>0&&(await this.#link.request("LeaveRoom",{},e).catch(t=>t))?.code==="RATE_LIMITED";e-=LEAVE_RETRY_MS)await new Promise(t=>setTimeout(
-t,LEAVE_RETRY_MS));this.#finish()}async #awaitFirstState(){let e=()=>this.#finish(new RoomraftError("TIMEOUT","the room did not send its state")),t=countdown(this.#config.
-timeoutMs,e,()=>this.#link?.heartbeat.isTransferring),i=await this.#firstState;if(t(),i)throw i}#receive(e,t){if(this.#rollbacks.observe(e,t),this.#moments.observe(
-e),e===BINARY)this.#receiveBinary(t);else if(e==="RoomMessage")this.#receiveMessage(t);else if(e==="$redirect"){let i=new RoomraftError("UNAVAILABLE","the room has moved to another ser\
-ver");this.#reconnect(i,this.#config.addresses.redirectTarget(t.address,this.address))}else if(e==="$timers")this.#deadlines=new Map(Object.entries(t).map(([i,r])=>[i,Date.now()+
-r]));else if(e==="$tick")notify(this.#tickHandlers,...t);else if(e==="$restored")this.#requests.repeatAll();else if(e==="$uncertain"){let i=withoutRequests(t.messages),r=new RoomraftError(
-"UNAVAILABLE","the room's server was lost");i.length&&notify(this.#statusHandlers,this.#status,{error:r,uncertain:i,unsent:[]})}}#receiveBinary(e){let t=new Reader(e,this.#config);
-if(!t.isState)return this.#inbox.deliver(BINARY,e);this.#moments.receive(t.isOwn,()=>{if(t.isOwn)return this.#setOwn(t.read(this.own).value);let{value:i,changes:r}=t.read(this.
-state);return this.#setState(i,r,i===r)})}#receiveMessage(e){let{type:t,data:i}=e;if(t==="$response")return this.#requests.receive(i);if(t==="$own")return this.#moments.
-receive(!0,()=>this.#setOwn(updated(this.own,e,this.#config)));if(t==="$state")return this.#moments.receive(!1,()=>this.#setJsonState(e));if(this.#inbox.deliver(
-t,i),t!=="$left")return;let r=new RoomraftError("REMOVED",i.reason,i.reason===UNFILLED?"unfilled":void 0);i.canReconnect?this.#reconnect(r):this.#finish(r)}#setJsonState(e){let t=this.
-#setState(updated(this.state,e,this.#config),e.data,e.whole);return()=>{t(),this.#inbox.deliver("$state",e.data)}}#setState(e,t,i){return this.state=e,i&&this.own!==void 0&&
-(this.own=void 0,setTimeout(()=>this.own===void 0&&this.#setOwn(void 0)(),OWN_STATE_WAIT_MS)),this.#settleFirstState(),()=>notify(this.#stateHandlers,e,t)}#setOwn(e){return this.
-own=e,()=>{notify(this.#ownHandlers,e),this.#inbox.deliver("$own",e)}}async #takeSeat(e,t,i,r,a){this.#search=e;let{link:s,response:$,relayedPast:n}=await e.run(t,i,r,a);
-return this.#relayedPast=n,this.#search=void 0,this.#status==="left"?(giveUpSeat(s),s.close()):(this.#link=s,s.heartbeat.tolerance=this.#tolerance,this.#connectedAt=
-Date.now(),this.id=$.roomId,this.playerId=$.playerId,this.token=$.sessionToken,this.#outbox.flush(s),this.#requests.repeatAll(),this.#setStatus("playing"),s.listen((o,v)=>{this.
-#link===s&&(this.ping!==void 0&&(this.#tolerance=s.heartbeat.tolerance=1),this.#receive(o,v))},o=>this.#link===s&&this.#reconnect(o)),$)}async #reconnect(e,t){
-if(this.#leaving&&this.#requests.isIdle)return this.#finish();if(!this.#link)return;let{url:i,isSilent:r,error:a}=this.#link;r&&(this.#tolerance=Math.min(
-this.#tolerance*2,4));let{addresses:s,capabilities:$}=this.#config;a&&s.onFailed(i);let n=Array.from(new Set([t??[],a?[]:i,s.ordered(),i].flat())),o=!t&&Date.now()-this.#connectedAt<
-SHORT_LIVED_MS;if(this.#shortLivedCount=o?this.#shortLivedCount+1:0,this.#setStatus("reconnecting",e,this.#disconnect()),this.status!=="reconnecting")return;let v=this.
-#search=new Search(this.#config,r?[i]:[],this.#relayedPast),p=this.token?{name:"ReconnectRoom",input:{sessionToken:this.token,...$}}:{name:"JoinRoom",input:{roomId:this.id,watch:!0,
-...$}},h=Date.now(),l=()=>globalThis.document?.hidden&&Date.now()-h<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>1&&await v.backOff(this.#shortLivedCount*1e3),await this.#takeSeat(
-v,p,n,RECONNECT_TIMEOUT_MS,l)}catch(c){this.#finish(c)}}#finish(e){if(this.#status!=="left"){for(let t of WAKE_EVENTS)globalThis.removeEventListener?.(t,this.#wake);this.
-#search?.stop(),this.id&&this.#onEnd?.(this.id,e),this.#settleFirstState(e),this.#requests.giveUpAll(e?.message??"the player has left the room"),this.#setStatus(
-"left",e,this.#disconnect(),this.#outbox.drain())}}#disconnect(){let e=this.#link;return this.#link=void 0,this.#moments.reset(),e?.close(),e?.unconfirmed??
-[]}#setStatus(e,t,i=[],r=[]){this.#status=e,notify(this.#statusHandlers,e,{error:t,uncertain:withoutRequests(toMessages(i)),unsent:toMessages(r)})}#abandon(){this.#search?.
-abandon(),this.#search=void 0,this.#link&&giveUpSeat(this.#link),this.#finish()}#wake=()=>{this.#search?.wake(),this.#link?.check()}};function giveUpSeat(e){
-e.request("LeaveRoom",{}).catch(()=>{})}var RoomList=class{#config;#call;#handler;#rooms=new Map;#search;#link;#isStopped=!1;constructor(e,t,i){
+return"Room"}get status(){return this.#status}get address(){return this.#link?.url??""}get ping(){return this.#link?.heartbeat.ping}get[CLOCK_PING](){return this.#link?.
+heartbeat.clockPing}timeLeft(e){let t=this.#deadlines.get(e);return t===void 0?void 0:Math.max(t-Date.now(),0)}send(e,t){return this.#status!=="left"&&this.#outbox.send({type:e,
+data:t},this.#link)}async request(e,t,{timeoutMs:i=this.#config.timeoutMs}={}){if(this.#leaving||this.#status==="left")throw new RoomraftError("UNAVAILABLE",`"${e}" was\
+ not sent: the player has left the room`);if(!this.token)throw new RoomraftError("INVALID_REQUEST",`"${e}" was not sent: spectators cannot make requests`);return this.#requests.request(e,t,i)}onMessage(e,t){
+return this.#inbox.on(e,t)}onBinary(e){return this.#inbox.on(BINARY,e)}onStatus(e){return subscribe(this.#statusHandlers,e)}onState(e){return this.state!==void 0&&defer(()=>notify(
+[e],this.state,this.state)),subscribe(this.#stateHandlers,e)}onOwn(e){return this.own!==void 0&&defer(()=>notify([e],this.own)),subscribe(this.#ownHandlers,e)}onTick(e){return subscribe(
+this.#tickHandlers,e)}onRollback(e){return subscribe(this.#rollbacks.handlers,e)}leave(){return this.#leaving??=this.#leave(),this.#leaving}async #leave(){
+this.#onEnd?.(this.id),this.#requests.isIdle||await this.#requests.untilIdle();for(let e=LEAVE_TIMEOUT_MS;this.#link&&e>0&&(await this.#link.request("LeaveRoom",
+{},e).catch(t=>t))?.code==="RATE_LIMITED";e-=LEAVE_RETRY_MS)await new Promise(t=>setTimeout(t,LEAVE_RETRY_MS));this.#finish()}async #awaitFirstState(){let e=()=>this.#finish(new RoomraftError(
+"TIMEOUT","the room did not send its state")),t=countdown(this.#config.timeoutMs,e,()=>this.#link?.heartbeat.isTransferring),i=await this.#firstState;if(t(),i)throw i}#receive(e,t){
+if(this.#rollbacks.observe(e,t),this.#moments.observe(e),e===BINARY)this.#receiveBinary(t);else if(e==="RoomMessage")this.#receiveMessage(t);else if(e==="$redirect"){let i=new RoomraftError(
+"UNAVAILABLE","the room has moved to another server");this.#reconnect(i,this.#config.addresses.redirectTarget(t.address,this.address))}else if(e==="$timers")this.#deadlines=new Map(
+Object.entries(t).map(([i,r])=>[i,Date.now()+r]));else if(e==="$tick")notify(this.#tickHandlers,...t);else if(e==="$restored")this.#requests.repeatAll();else if(e==="$uncertain"){let i=withoutRequests(
+t.messages),r=new RoomraftError("UNAVAILABLE","the room's server was lost");i.length&&notify(this.#statusHandlers,this.#status,{error:r,uncertain:i,unsent:[]})}}#receiveBinary(e){
+let t=new Reader(e,this.#config);if(!t.isState)return this.#inbox.deliver(BINARY,e);this.#moments.receive(t.isOwn,()=>{if(t.isOwn)return this.#setOwn(t.read(this.own).value);
+let{value:i,changes:r}=t.read(this.state);return this.#setState(i,r,i===r)})}#receiveMessage(e){let{type:t,data:i}=e;if(t==="$response")return this.#requests.receive(i);if(t===
+"$own")return this.#moments.receive(!0,()=>this.#setOwn(updated(this.own,e,this.#config)));if(t==="$state")return this.#moments.receive(!1,()=>this.#setJsonState(
+e));if(this.#inbox.deliver(t,i),t!=="$left")return;let r=new RoomraftError("REMOVED",i.reason,i.reason===UNFILLED?"unfilled":void 0);i.canReconnect?this.#reconnect(r):this.#finish(
+r)}#setJsonState(e){let t=this.#setState(updated(this.state,e,this.#config),e.data,e.whole);return()=>{t(),this.#inbox.deliver("$state",e.data)}}#setState(e,t,i){
+return this.state=e,i&&this.own!==void 0&&(this.own=void 0,setTimeout(()=>this.own===void 0&&this.#setOwn(void 0)(),OWN_STATE_WAIT_MS)),this.#settleFirstState(),()=>notify(this.#stateHandlers,
+e,t)}#setOwn(e){return this.own=e,()=>{notify(this.#ownHandlers,e),this.#inbox.deliver("$own",e)}}async #takeSeat(e,t,i,r,a){this.#search=e;let{link:s,response:$,
+relayedPast:n}=await e.run(t,i,r,a);return this.#relayedPast=n,this.#search=void 0,this.#status==="left"?(giveUpSeat(s),s.close()):(this.#link=s,s.heartbeat.tolerance=this.
+#tolerance,this.#connectedAt=Date.now(),this.id=$.roomId,this.playerId=$.playerId,this.token=$.sessionToken,this.#outbox.flush(s),this.#requests.repeatAll(),this.#setStatus(
+"playing"),s.listen((o,v)=>{this.#link===s&&(this.ping!==void 0&&(this.#tolerance=s.heartbeat.tolerance=1),this.#receive(o,v))},o=>this.#link===s&&this.#reconnect(
+o)),$)}async #reconnect(e,t){if(this.#leaving&&this.#requests.isIdle)return this.#finish();if(!this.#link)return;let{url:i,isSilent:r,error:a}=this.#link;
+r&&(this.#tolerance=Math.min(this.#tolerance*2,4));let{addresses:s,capabilities:$}=this.#config;a&&s.onFailed(i);let n=Array.from(new Set([t??[],a?[]:i,s.ordered(),i].flat())),
+o=!t&&Date.now()-this.#connectedAt<SHORT_LIVED_MS;if(this.#shortLivedCount=o?this.#shortLivedCount+1:0,this.#setStatus("reconnecting",e,this.#disconnect()),this.
+status!=="reconnecting")return;let v=this.#search=new Search(this.#config,r?[i]:[],this.#relayedPast),p=this.token?{name:"ReconnectRoom",input:{sessionToken:this.token,...$}}:{
+name:"JoinRoom",input:{roomId:this.id,watch:!0,...$}},h=Date.now(),l=()=>globalThis.document?.hidden&&Date.now()-h<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>1&&await v.backOff(this.#shortLivedCount*
+1e3),await this.#takeSeat(v,p,n,RECONNECT_TIMEOUT_MS,l)}catch(c){this.#finish(c)}}#finish(e){if(this.#status!=="left"){for(let t of WAKE_EVENTS)globalThis.removeEventListener?.(
+t,this.#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.id,e),this.#settleFirstState(e),this.#requests.giveUpAll(e?.message??"the player has left the roo\
+m"),this.#setStatus("left",e,this.#disconnect(),this.#outbox.drain())}}#disconnect(){let e=this.#link;return this.#link=void 0,this.#moments.reset(),
+e?.close(),e?.unconfirmed??[]}#setStatus(e,t,i=[],r=[]){this.#status=e,notify(this.#statusHandlers,e,{error:t,uncertain:withoutRequests(toMessages(i)),unsent:toMessages(r)})}#abandon(){
+this.#search?.abandon(),this.#search=void 0,this.#link&&giveUpSeat(this.#link),this.#finish()}#wake=()=>{this.#search?.wake(),this.#link?.
+check()}};function giveUpSeat(e){e.request("LeaveRoom",{}).catch(()=>{})}var RoomList=class{#config;#call;#handler;#rooms=new Map;#search;#link;#isStopped=!1;constructor(e,t,i){
 this.#config=e,this.#call={name:"WatchRooms",input:{...t,addresses:!0}},this.#handler=i}async start(){return await this.#connect(),new Promise((e,t)=>{let{timeoutMs:i}=this.
 #config,r=countdown(i,()=>{this.#stop(),t(new RoomraftError("TIMEOUT",`no server sent the list within ${i/1e3} s`))},()=>!this.#link?.error&&this.#link?.heartbeat.isTransferring);
 this.#follow(()=>{r(),e(()=>this.#stop())})})}#stop(){this.#isStopped=!0,this.#search?.stop()}async #connect(){let{addresses:e,timeoutMs:t}=this.#config;

@@ -221,7 +221,7 @@ impl Player {
         json!({
             "id": joined.room_id, "playerId": joined.player_id, "token": joined.session_token, "team": seat.team(),
             "status": status, "address": seat.address(), "state": seat.state(), "own": seat.own(), "ping": ping,
-            "turnMs": turn,
+            "turnMs": turn, "serverTick": seat.server_tick(),
         })
     }
 }

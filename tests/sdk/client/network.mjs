@@ -7,7 +7,7 @@ import { Client } from "../../../src/gateway/web/roomraft.js"
 
 /** @type {Respond} Accepts every request. */
 export function accept([kind, id], socket) {
-  if (kind === 9) socket.receive(9)
+  if (kind === 9) socket.receive(9, id)
   if (kind === 0) socket.receive(1, id, { roomId: "room", playerId: "ada", sessionToken: "secret", rooms: [] })
 }
 

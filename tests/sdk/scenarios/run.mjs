@@ -1,6 +1,7 @@
 // Plays the scenarios with the JavaScript client. README.md describes them.
 import { readdirSync, readFileSync } from "node:fs"
 import { inspect, isDeepStrictEqual } from "node:util"
+import { serverClock } from "../../../src/gateway/web/roomraft-steps.js"
 import { Network } from "../client/network.mjs"
 
 const SEAT = { success: true, roomId: "room", playerId: "ada", sessionToken: "secret" }
@@ -55,6 +56,7 @@ class Run {
     }
     const { id, playerId, token, team, status, address, state, own, ping } = this.room ?? {}
     const room = { id, playerId, token, team, status, address, state, own, ping, turnMs: this.room?.timeLeft("turn") }
+    room.serverTick = this.room && serverClock(this.room).tick()
     return { ...seen, room, open: network.openCount, connects: network.sockets.slice(attempts).map(({ url }) => url) }
   }
 
@@ -128,7 +130,7 @@ class Run {
     const at = rules.findIndex(({ on }) => matches(on, packet))
     const { send = ["accept"], afterMs, once } = rules[at] ?? {}
     if (once) rules.splice(at, 1)
-    const accepted = { 0: [[1, id, SEAT]], 3: [], 9: [[9]] }[kind]
+    const accepted = { 0: [[1, id, SEAT]], 3: [], 9: [[9, id]] }[kind]
     setTimeout(() => this.#deliver(send.flatMap((answer) => (answer === "accept" ? accepted : [answer])), socket, id), afterMs)
   }
 

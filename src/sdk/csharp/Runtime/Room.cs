@@ -126,10 +126,12 @@ namespace Roomraft
         /// <summary>The URL of the current connection; empty while there is none.</summary>
         public string Address => _seat.Link?.Url ?? "";
 
-        /// <summary>The last measured round-trip time; null before the first measurement.</summary>
+        /// <summary>The last completed round trip, measured at least every 5 s; null before the first.</summary>
         public TimeSpan? Ping => _context.Loop.Run(() =>
             _seat.Link?.Heartbeat.PingMs == null
                 ? (TimeSpan?)null : TimeSpan.FromMilliseconds(_seat.Link.Heartbeat.PingMs.Value));
+
+        internal double? ClockPingMs => _context.Loop.Run(() => _seat.Link?.Heartbeat.ClockPingMs);
 
         /// <summary>
         /// The state that all players see, as of the join or the last <see cref="Update"/>. JSON null if there is none.

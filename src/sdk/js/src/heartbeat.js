@@ -2,8 +2,14 @@
 //
 // A WebSocket shows nothing of a message until it is complete, and a heartbeat queues behind it. So the server announces
 // large messages, and reports progress while it receives one.
+//
+// A check is a heartbeat with a deadline. A periodic heartbeat has none, and keeps the ping current.
+
+/** @typedef {{ number: number, at: number, sentCount: number, uploadSeconds: number, isCheck: boolean }} Sent */
 
 const SILENT_SECONDS = 3
+/** Within the promised 5 s, also if ticks are late. */
+const PERIOD_SECONDS = 4
 /** The slowest supported download. */
 const DOWNLOAD_BYTES_PER_SECOND = 8 * 1024
 /** The slowest supported upload without progress reports: to an older server, or through a proxy that buffers. */
@@ -14,11 +20,21 @@ export class Heartbeat {
   tolerance = 1
   /** @type {number | undefined} The last round trip in milliseconds. */
   ping
-  /** Seconds since the last heartbeat or sign of progress. */
+  /** @type {number | undefined} That of the last check that met its deadline. */
+  clockPing
+  /** Seconds since the last check or sign of progress. */
   age = 0
-  /** @type {{ at: number, sentCount: number, uploadSeconds: number }[]} Unanswered heartbeats. */
+  /** @type {Sent[]} The checks whose deadline runs. */
   #pending = []
-  /** Whether anything arrived since the last tick or heartbeat. */
+  /** @type {Sent[]} All heartbeats whose echo may still come. */
+  #unanswered = []
+  #lastNumber = 0
+  #secondsSinceSent = 0
+  /** How many messages need no further check. */
+  #checkedCount = 0
+  /** Older servers echo no number, so the echo of a periodic heartbeat would be taken for a check's. */
+  #echoesNumbers = false
+  /** Whether anything arrived since the last tick or check. */
   #hasReceived = true
   /** How much longer the announced message may take. */
   #downloadSeconds = 0
@@ -30,35 +46,47 @@ export class Heartbeat {
 
   /**
    * Call once a second.
-   * @param {boolean} hasUnconfirmed Whether messages wait for the confirmation that a heartbeat's reply gives.
+   * @param {number} lastUnconfirmed The number of the newest message that no echo has confirmed, or 0.
    * @param {number} seconds Since the last call or `$busy`: more than one on a hidden page.
-   * @returns {"send" | "silent" | undefined}
+   * @returns {"check" | "periodic" | "silent" | undefined}
    */
-  tick(hasUnconfirmed, seconds) {
+  tick(lastUnconfirmed, seconds) {
     if (this.#downloadSeconds > 0) {
       this.#downloadSeconds -= seconds
       // The server's pings queue behind the message too, so it gets no pongs.
-      return "send"
+      return "check"
     }
     this.age += seconds
+    this.#secondsSinceSent += seconds
+    const withoutCheck = this.#echoesNumbers && this.#secondsSinceSent >= PERIOD_SECONDS ? "periodic" : undefined
     if (this.#pending.length) {
-      if (this.age < SILENT_SECONDS * this.tolerance + this.#pending[0].uploadSeconds) return
+      if (this.age < SILENT_SECONDS * this.tolerance + this.#pending[0].uploadSeconds) return withoutCheck
       if (!this.#hasReceived) return "silent"
       // The server drops heartbeats above its rate limit.
       this.#pending = []
     }
-    if (!this.#hasReceived || hasUnconfirmed || this.ping === undefined) return "send"
+    if (!this.#hasReceived || lastUnconfirmed > this.#checkedCount || this.ping === undefined) return "check"
     this.#hasReceived = false
+    return withoutCheck
   }
 
   /**
    * @param {number} at
    * @param {number} sentCount How many messages were sent before this heartbeat.
    * @param {number} bytesAhead The size of those that are unconfirmed.
+   * @param {boolean} isCheck
+   * @returns {number} The heartbeat's number.
    */
-  onSent(at, sentCount, bytesAhead) {
-    this.#pending.push({ at, sentCount, uploadSeconds: Math.floor(bytesAhead / UPLOAD_BYTES_PER_SECOND) })
-    this.#restart()
+  onSent(at, sentCount, bytesAhead, isCheck) {
+    const uploadSeconds = Math.floor(bytesAhead / UPLOAD_BYTES_PER_SECOND)
+    const sent = { number: ++this.#lastNumber, at, sentCount, uploadSeconds, isCheck }
+    this.#unanswered.push(sent)
+    this.#secondsSinceSent = 0
+    if (isCheck) {
+      this.#pending.push(sent)
+      this.#restart()
+    }
+    return sent.number
   }
 
   onPacket() {
@@ -74,12 +102,20 @@ export class Heartbeat {
 
   /**
    * @param {number} at
+   * @param {number | undefined} number
    * @returns {number} How many messages the reply confirms, counted from the connection's first.
    */
-  onReply(at) {
-    const heartbeat = this.#pending.shift()
-    if (heartbeat) this.ping = at - heartbeat.at
-    return heartbeat?.sentCount ?? 0
+  onReply(at, number) {
+    this.#echoesNumbers = typeof number === "number"
+    const answered = this.#echoesNumbers ? this.#unanswered.find((sent) => sent.number === number) : this.#pending[0]
+    if (!answered) return 0
+    this.#unanswered = this.#unanswered.filter((sent) => sent.number > answered.number)
+    this.ping = at - answered.at
+    // The late echo of an earlier check also shows that the server is alive.
+    const check = answered.isCheck && this.#pending.shift()
+    if (check) this.#checkedCount = check.sentCount
+    if (check === answered) this.clockPing = this.ping
+    return answered.sentCount
   }
 
   #restart() {

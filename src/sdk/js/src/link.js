@@ -122,7 +122,7 @@ export class Link {
   check() {
     if (this.error) return
     this.#startTicker()
-    this.#sendHeartbeat()
+    this.#sendHeartbeat(true)
   }
 
   close(reason = "the client closed the connection") {
@@ -170,7 +170,7 @@ export class Link {
     if (typeof packet !== "string") return this.#pass(BINARY, packet)
     const [kind, id, data, message, detail] = JSON.parse(packet)
     if (kind === PACKET.message) return this.#pass(id, data)
-    if (kind === PACKET.heartbeat) return this.#confirm(this.heartbeat.onReply(preciseNow()))
+    if (kind === PACKET.heartbeat) return this.#confirm(this.heartbeat.onReply(preciseNow(), id))
     const request = (kind === PACKET.response || kind === PACKET.error) && this.#requests.get(id)
     if (!request) return
     this.#backlog = []
@@ -209,16 +209,17 @@ export class Link {
   }
 
   #tick() {
-    const action = this.heartbeat.tick(this.unconfirmed.length > 0, Math.floor(this.#lap() / 1_000))
-    if (action === "send") this.#sendHeartbeat()
+    const action = this.heartbeat.tick(this.unconfirmed.length ? this.#sentCount : 0, Math.floor(this.#lap() / 1_000))
+    if (action === "check" || action === "periodic") this.#sendHeartbeat(action === "check")
     if (action !== "silent") return
     this.isSilent = true
     this.close(`${this.#label} has been silent for ${this.heartbeat.age} s`)
   }
 
-  #sendHeartbeat() {
-    this.heartbeat.onSent(preciseNow(), this.#sentCount, totalLength(this.unconfirmed))
-    this.#socket.send(`[${PACKET.heartbeat}]`)
+  /** @param {boolean} isCheck */
+  #sendHeartbeat(isCheck) {
+    const number = this.heartbeat.onSent(preciseNow(), this.#sentCount, totalLength(this.unconfirmed), isCheck)
+    this.#socket.send(`[${PACKET.heartbeat},${number}]`)
   }
 }
 

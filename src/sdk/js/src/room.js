@@ -1,3 +1,4 @@
+import { CLOCK_PING } from "./clock_ping.js"
 import { countdown } from "./countdown.js"
 import { RoomraftError, throwIfAborted } from "./error.js"
 import { notify, subscribe } from "./handlers.js"
@@ -129,6 +130,10 @@ export class Room {
 
   get ping() {
     return this.#link?.heartbeat.ping
+  }
+
+  get [CLOCK_PING]() {
+    return this.#link?.heartbeat.clockPing
   }
 
   /** @type {PublicRoom["timeLeft"]} */

@@ -143,8 +143,8 @@ func _answer(packet: Array, socket: FakeSocket) -> void:
 			named.merge({"name": message.type, "data": message.get("data")}, true)
 		[8, ..]:
 			named.merge({"name": "short step", "data": packet.slice(1)}, true)
-		[9]:
-			accepted = [[9]]
+		[9, ..]:
+			accepted = [packet]
 	sent.append(named)
 	if named.name == "$request" and _requester.is_empty():
 		_requester = named.data.client

@@ -98,6 +98,7 @@ func _observe(attempt_count: int) -> void:
 		_seen.room.status = _status()
 		_seen.room.ping = _milliseconds(_room.round_trip())
 		_seen.room.turnMs = _milliseconds(_room.time_left("turn"))
+		_seen.room.serverTick = _room.server_tick()
 
 
 func _record(call_name: String, input: Dictionary, label: String) -> void:

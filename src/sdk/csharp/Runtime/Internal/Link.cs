@@ -124,7 +124,7 @@ namespace Roomraft.Internal
         {
             if (Error != null) return;
             ScheduleTick();
-            SendHeartbeat();
+            SendHeartbeat(isCheck: true);
         }
 
         public void Close(string reason = "the client closed the connection")
@@ -232,7 +232,7 @@ namespace Roomraft.Internal
             Heartbeat.OnPacket();
             var kind = packet[0].Number;
             if (kind == MessagePacket) Pass(new Incoming { Name = packet[1].StringOrNull, Data = packet[2], Size = size });
-            if (kind == HeartbeatPacket) Confirm(Heartbeat.OnReply(_loop.Now));
+            if (kind == HeartbeatPacket) Confirm(Heartbeat.OnReply(_loop.Now, packet[1]));
             var request = kind == ResponsePacket || kind == ErrorPacket ? Take(packet[1].Number) : null;
             if (request == null) return;
             _unheard.Clear();
@@ -281,17 +281,18 @@ namespace Roomraft.Internal
         void Tick()
         {
             ScheduleTick();
-            var verdict = Heartbeat.Tick(Unconfirmed.Count > 0);
-            if (verdict == Heartbeat.Verdict.Send) SendHeartbeat();
+            var verdict = Heartbeat.Tick(Unconfirmed.Count > 0 ? _sentCount : 0);
+            if (verdict == Heartbeat.Verdict.Check) SendHeartbeat(isCheck: true);
+            if (verdict == Heartbeat.Verdict.Periodic) SendHeartbeat(isCheck: false);
             if (verdict != Heartbeat.Verdict.Silent) return;
             IsSilent = true;
             Close($"{_label} has been silent for {Heartbeat.Age} s");
         }
 
-        void SendHeartbeat()
+        void SendHeartbeat(bool isCheck)
         {
-            Heartbeat.OnSent(_loop.Now, _sentCount, Unconfirmed.Sum(packet => (long)packet.Length));
-            Transmit($"[{HeartbeatPacket}]");
+            var number = Heartbeat.OnSent(_loop.Now, _sentCount, Unconfirmed.Sum(packet => (long)packet.Length), isCheck);
+            Transmit($"[{HeartbeatPacket},{number}]");
         }
 
         sealed class Pending

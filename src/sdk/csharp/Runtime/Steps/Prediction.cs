@@ -141,7 +141,7 @@ namespace Roomraft
             CorrectedBy += Smoothing.Gap(predicted, _predicted);
             _predicted = predicted;
             if (repeats == null || _advancedAt == null) _shown = _shownBefore = predicted;
-            var spareMs = _clock.IsAdaptive ? AheadMs - AheadMarginMs - (_clock.RoundTripMs ?? 0) : 0;
+            var spareMs = _clock.IsAdaptive ? AheadMs - AheadMarginMs - _clock.ClockRoundTripMs : 0;
             _pace.OnReport(report.Waiting, _clock.TickMs, _clock.Now, spareMs, _clock.IsGameSlow);
             _advancedAt = _advancedAt ?? _clock.Now;
         }

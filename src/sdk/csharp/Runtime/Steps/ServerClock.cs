@@ -59,13 +59,16 @@ namespace Roomraft
         /// <summary>
         /// The tick that the room is at now, with a fraction; null until a state arrives, also after a reconnect.
         /// </summary>
-        public double? Tick => Arriving(Now + (RoundTripMs ?? 0) / 2);
+        public double? Tick => Arriving(Now + ClockRoundTripMs / 2);
 
         /// <summary>
         /// The round trip to the room's server in milliseconds, measured with each step. Without a prediction, it is
         /// <see cref="Room.Ping"/>.
         /// </summary>
         public double? RoundTripMs => _roundTripMs ?? _room.Ping?.TotalMilliseconds;
+
+        /// <summary>The round trip that the clock counts with.</summary>
+        internal double ClockRoundTripMs => _roundTripMs ?? _room.ClockPingMs ?? 0;
 
         /// <summary>Ticks a second; 0 before the first tick.</summary>
         internal int Rate { get; private set; }

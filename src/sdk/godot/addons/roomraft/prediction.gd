@@ -186,8 +186,7 @@ func _reconcile(_tick: int, applied: int, waiting: int, held_ms: float) -> void:
 func _spare_ms() -> float:
 	if not _timeline.is_adaptive():
 		return 0.0
-	var round_trip_ms := _timeline.round_trip_ms()
-	return _ahead_ms() - _AHEAD_MARGIN_MS - (0.0 if is_nan(round_trip_ms) else round_trip_ms)
+	return _ahead_ms() - _AHEAD_MARGIN_MS - _timeline.clock_round_trip_ms()
 
 
 func _apply(before: Variant, input: Variant) -> Variant:

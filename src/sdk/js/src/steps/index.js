@@ -22,9 +22,10 @@ export function interpolate(room, read, options = {}) {
 
 /** @param {Room} room @returns {import("roomraft/steps").ServerClock} */
 export function serverClock(room) {
-  const { clock } = Timeline.of(room)
+  const timeline = Timeline.of(room)
+  const { clock } = timeline
   const roundTripMs = () => clock.roundTripMs ?? room.ping
-  return { roundTripMs, tick: () => clock.arriving(preciseNow() + (roundTripMs() ?? 0) / 2) }
+  return { roundTripMs, tick: () => clock.arriving(preciseNow() + timeline.roundTripMs / 2) }
 }
 
 /** @param {any[]} trace @param {Pick<PredictOptions, "read" | "step"> & { tolerance?: number }} options */

@@ -116,8 +116,8 @@ export class Prediction {
     this.correctedBy += gap(predicted, this.#predicted, this.#options)
     this.#predicted = predicted
     if (!repeats || this.#advancedAt === undefined) this.#shown = this.#shownBefore = predicted
-    const { tickMs, roundTripMs = this.#room.ping ?? 0 } = this.#timeline.clock
-    const spareMs = this.#timeline.isAdaptive ? this.#aheadMs() - AHEAD_MARGIN_MS - roundTripMs : 0
+    const { tickMs } = this.#timeline.clock
+    const spareMs = this.#timeline.isAdaptive ? this.#aheadMs() - AHEAD_MARGIN_MS - this.#timeline.roundTripMs : 0
     this.#pace.onReport(waiting, tickMs, now, spareMs, this.#timeline.clock.isPageSlow(now))
     this.#advancedAt ??= now
   }

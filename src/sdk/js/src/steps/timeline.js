@@ -1,5 +1,6 @@
 import { Clock } from "./clock.js"
 import { Inputs } from "./inputs.js"
+import { CLOCK_PING } from "../clock_ping.js"
 import { preciseNow, warn } from "../runtime.js"
 
 /** @typedef {import("roomraft").Room} Room */
@@ -42,6 +43,13 @@ export class Timeline {
     }
     room.onRollback(() => interrupt(true))
     room.onStatus(() => interrupt(false))
+  }
+
+  /** The round trip that the clock counts with. A game may pass a room of its own, which has only `ping`. */
+  get roundTripMs() {
+    /** @type {Room & { [CLOCK_PING]?: number }} */
+    const room = this.#room
+    return this.clock.roundTripMs ?? (CLOCK_PING in room ? room[CLOCK_PING] : room.ping) ?? 0
   }
 
   /** Whether the game has chosen the adaptive delay. Only then is its rewind sized for a longer input buffer. */

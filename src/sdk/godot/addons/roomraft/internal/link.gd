@@ -127,10 +127,11 @@ func send_step(data: Array) -> void:
 	_write(_Json.stringify([STEP] + data) if _reads_steps else message_packet("$step", data))
 
 
-func send_heartbeat() -> void:
+func send_heartbeat(is_check := true) -> void:
 	_ticked_at = _context.awake_ms()
-	heartbeat.on_sent(_context.now_ms(), _sent_count, total_length(unconfirmed))
-	_write("[%d]" % HEARTBEAT)
+	var unconfirmed_bytes := total_length(unconfirmed)
+	var number := heartbeat.on_sent(_context.now_ms(), _sent_count, unconfirmed_bytes, is_check)
+	_write("[%d,%d]" % [HEARTBEAT, number])
 
 
 func is_transferring() -> bool:
@@ -176,8 +177,10 @@ func _handle(packet: Variant, on_message: Callable) -> void:
 		[MESSAGE, var message_name, var data, ..]:
 			if not _handle_notice(message_name, data) and on_message.is_valid():
 				on_message.call(message_name, data)
-		[HEARTBEAT, ..]:
-			_confirm(heartbeat.on_reply(_context.now_ms()))
+		[HEARTBEAT]:
+			_confirm(heartbeat.on_reply(_context.now_ms(), null))
+		[HEARTBEAT, var number, ..]:
+			_confirm(heartbeat.on_reply(_context.now_ms(), number))
 		[RESPONSE, var id, var output, ..]:
 			_answer(id, output, null)
 		[FAILURE, var id, var code, var message, {"reason": var reason, ..}, ..]:
@@ -284,7 +287,9 @@ func _check_times() -> void:
 	if _context.awake_ms() - _ticked_at < TICK_MS:
 		return
 	_ticked_at = _context.awake_ms()
-	if heartbeat.tick(not unconfirmed.is_empty()):
+	if heartbeat.tick(0 if unconfirmed.is_empty() else _sent_count):
 		send_heartbeat()
 	elif heartbeat.is_silent:
 		close("%s has been silent for %d s" % [_label, heartbeat.age])
+	elif heartbeat.is_periodic_due():
+		send_heartbeat(false)

@@ -174,6 +174,7 @@ func _poll_link(polled: _Link) -> void:
 	if polled != link:
 		return
 	timeline.ping_ms = link.heartbeat.ping_ms
+	timeline.clock_ping_ms = link.heartbeat.clock_ping_ms
 	if link.final_error:
 		finish(link.final_error)
 	elif link.error:

@@ -20,6 +20,7 @@ var inputs := _Inputs.new()
 # The instance id of the newest prediction. Only that one makes steps.
 var prediction_id := 0
 var ping_ms := NAN
+var clock_ping_ms := NAN
 
 # By instance id, what each interpolation has shown, in the order in which they were drawn.
 var _shown := {}
@@ -46,9 +47,14 @@ func round_trip_ms() -> float:
 	return ping_ms if is_nan(clock.round_trip_ms) else clock.round_trip_ms
 
 
+# The round trip that the clock counts with.
+func clock_round_trip_ms() -> float:
+	var ms := clock_ping_ms if is_nan(clock.round_trip_ms) else clock.round_trip_ms
+	return 0.0 if is_nan(ms) else ms
+
+
 func server_tick() -> float:
-	var round_trip := round_trip_ms()
-	return clock.arriving(platform.now_ms() + (0.0 if is_nan(round_trip) else round_trip / 2.0))
+	return clock.arriving(platform.now_ms() + clock_round_trip_ms() / 2.0)
 
 
 func on_drawn(interpolation: Object, tick: float) -> void:
