@@ -2,13 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use roomraft::prelude::*;
+use roomraft::{game::hosted, prelude::*};
 use tokio::{sync::Semaphore, time::Instant};
 
 use crate::fixtures::{
-    cluster::{Guest, backend, say},
+    cluster::{Guest, backend, bare, say},
     flaky::Flaky,
     sandbox::{
+        Sandbox,
         Step::{Broadcast, CountViews, Dispose, Grow, Metadata, Panic, Put, PutOwn, Save, Tell},
         Table, received, server,
     },
@@ -69,18 +70,28 @@ async fn first_player_gets_the_state_at_once() {
     assert_eq!(start.elapsed(), Duration::ZERO);
 }
 
+/// Seats a player in a room without periodic snapshots, whose timer would cause a patch at a random time.
+async fn quiet_room(backend: &Arc<dyn DistributedAdapter>, config: RoomConfig) -> (DistributedRoomManager, Guest) {
+    let manager = bare(backend, "s1", |options| options.snapshot_interval = Duration::ZERO);
+    manager.define("probe", config, hosted::<Sandbox>).expect("a valid type");
+    manager.start().await.expect("connected");
+    let mut ann = Guest::new("ann");
+    ann.enter(&manager).await;
+    received(&mut ann).await;
+    (manager, ann)
+}
+
 #[tokio::test(start_paused = true)]
 async fn work_without_a_hook_does_not_delay_the_next_patch() {
     for (step, flush_ms) in [(Save, 0), (Metadata(json!("red")), 0), (Put(json!(1)), 10)] {
         let flush = Duration::from_millis(flush_ms);
-        let mut table = Table::new(RoomConfig::new().flush_interval(flush)).await;
-        tokio::time::sleep(Duration::from_millis(200)).await;
-        table.run([Put(json!(1)), step]).await;
-        table.ann.next_of("$state").await;
+        let (manager, mut ann) = quiet_room(&backend(), RoomConfig::new().flush_interval(flush)).await;
+        say(&manager, &ann, "run", json!([Put(json!(1)), step])).await;
+        ann.next_of("$state").await;
         tokio::time::sleep(Duration::from_millis(60)).await;
         let start = Instant::now();
-        table.run([Put(json!(2))]).await;
-        assert_eq!(table.ann.next_of("$state").await["value"], 2);
+        say(&manager, &ann, "run", json!([Put(json!(2))])).await;
+        assert_eq!(ann.next_of("$state").await["value"], 2);
         assert_eq!(start.elapsed(), flush);
     }
 }
@@ -88,10 +99,7 @@ async fn work_without_a_hook_does_not_delay_the_next_patch() {
 #[tokio::test(start_paused = true)]
 async fn change_during_a_save_is_shown_once_that_is_stored() {
     let backend = Arc::new(Flaky::new(&Arc::default()));
-    let manager = server(&(Arc::clone(&backend) as _), "s1", RoomConfig::new()).await;
-    let mut ann = Guest::new("ann");
-    ann.enter(&manager).await;
-    received(&mut ann).await;
+    let (manager, mut ann) = quiet_room(&(Arc::clone(&backend) as _), RoomConfig::new()).await;
     let saves = backend.save_gate.get_or_init(|| Semaphore::new(0));
     say(&manager, &ann, "run", json!([Put(json!(1)), Save])).await;
     say(&manager, &ann, "run", json!([Put(json!(2))])).await;
