@@ -16,8 +16,8 @@ pub(crate) fn matches(pattern: &Value, value: &Value) -> bool {
         }),
         Value::Object(fields) if fields.contains_key("exactly") => fields["exactly"] == *value,
         Value::Object(fields) if fields.contains_key("min") || fields.contains_key("max") => {
-            let size = value.as_array().map_or(value.as_u64(), |items| items.len().try_into().ok());
-            let bounds = pattern["min"].as_u64().unwrap_or(0)..=pattern["max"].as_u64().unwrap_or(u64::MAX);
+            let size = value.as_array().map_or(value.as_f64(), |items| Value::from(items.len()).as_f64());
+            let bounds = pattern["min"].as_f64().unwrap_or(0.0)..=pattern["max"].as_f64().unwrap_or(f64::MAX);
             size.is_some_and(|size| bounds.contains(&size))
         }
         Value::Object(fields) => fields.iter().all(|(name, pattern)| matches(pattern, &value[name])),
