@@ -56,7 +56,7 @@ impl Backend {
         self.roomraft_internal_registry(Sealed)
     }
 
-    fn shards(&self) -> Option<&dyn ShardedRegistry> {
+    pub(super) fn shards(&self) -> Option<&dyn ShardedRegistry> {
         self.internal()?.sharded()
     }
 

@@ -165,6 +165,10 @@ impl<'a> Carrier<'a> {
         let creator = if details.is_some_and(|details| details.is_unused) { Creator::Join } else { Creator::Game };
         let copy = self.to.register_room_for(creator, &self.server, self.new_room(room, details)).await?.room_epoch();
         crash_point("carry_over::registered").await;
+        // Idempotency keys use this time to tell a room from a later one of the same name.
+        if let Some(shards) = self.to.shards() {
+            shards.set_created_at(&copy, room.created_at).await?;
+        }
         // Lock the room before saving the snapshot. A retry after a crash skips every room that has a snapshot, so the
         // opposite order could leave the room unlocked.
         let max_players =

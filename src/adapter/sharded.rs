@@ -32,4 +32,6 @@ pub trait ShardedRegistry: Send + Sync {
     fn awaits_recoveries(&self) -> bool;
     /// Parks a room that no longer runs here, if the backend has lost it and that provably undoes nothing.
     async fn recover_room(&self, room: &LostRoom) -> AdapterResult<Recovery>;
+    /// Gives the caller's copy of a room the original's time of creation, and moves its shard's clock past that time.
+    async fn set_created_at(&self, room: &RoomEpoch, created_at: u64) -> AdapterResult<()>;
 }

@@ -33,7 +33,12 @@ use crate::{
 };
 
 impl Core {
-    async fn change_room(&self, operation: &str, room: &RoomEpoch, mut call: Arguments) -> AdapterResult<()> {
+    pub(super) async fn change_room(
+        &self,
+        operation: &str,
+        room: &RoomEpoch,
+        mut call: Arguments,
+    ) -> AdapterResult<()> {
         call.extend(room_arguments(operation, room));
         self.room_call(&scripts::ROOMS, &room.room_id, call, &[]).await.map(drop)
     }

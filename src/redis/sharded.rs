@@ -7,6 +7,7 @@ use tokio::time::sleep;
 use super::{
     core::{Core, timed},
     keys::{ShardName, name_base},
+    scripts::arguments::{arguments, number},
 };
 use crate::{
     adapter::{AdapterResult, LostRoom, Recovery, ShardedRegistry},
@@ -81,6 +82,9 @@ impl ShardedRegistry for Core {
         },
         async fn recover_room(&self, room: &LostRoom) -> AdapterResult<Recovery> {
             self.recover(room).await
+        },
+        async fn set_created_at(&self, room: &RoomEpoch, created_at: u64) -> AdapterResult<()> {
+            self.change_room("set_created", room, arguments!({ "created": number(created_at) })).await
         }
     );
 }

@@ -173,6 +173,13 @@ local function carry_details()
   return { 'OK' }
 end
 
+local function set_created()
+  change_room(owned_room(call.room, call.epoch), { created = call.created })
+  -- The other backend's clock may be ahead, and a recovery ignores an end mark from before the room's creation.
+  advance_clock(tonumber(call.created) * 1000)
+  return { 'OK' }
+end
+
 local function dispose_ownerless()
   local room = read_room(call.room)
   if room and (room.owner or room.epoch ~= call.epoch) then
