@@ -9,7 +9,7 @@ use std::{
 use parking_lot::Mutex;
 use roomraft::{
     adapter::carry_over,
-    game::{TestCluster, TestGame, TestRoom, hosted},
+    game::{TestCluster, TestGame, TestPlayer, TestRoom, hosted},
     internals::{BacklogSummary, CallChange, CallContent, ServiceCall, StoredCall, internal_registry},
     prelude::*,
     room::RoomOrder,
@@ -204,6 +204,37 @@ async fn requests_outlive_an_empty_room_and_its_server() {
     database.lock().is_down = false;
     wait_for_rows(&database, 2_001).await;
     assert_eq!(ids(&database).len(), 2_001);
+}
+
+/// Returns a player who has entered an empty room 8 s into its wait for an answer.
+async fn enter_waiting_room(cluster: &TestCluster) -> TestPlayer {
+    let mut ada = cluster.join("ada").await;
+    ada.request("write", ("row", 1)).await.expect("an answer");
+    cluster.manager(0).leave(ada.id(), "left").await;
+    sleep(SECOND * 8).await;
+    cluster.join_room("bob", ada.room_id(), Value::Null).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn entry_cancels_the_idle_wait() {
+    let (cluster, database) = start(1, true).await;
+    let mut bob = enter_waiting_room(&cluster).await;
+    sleep(SECOND * 60).await;
+    database.lock().is_down = false;
+    wait_for_rows(&database, 1).await;
+    bob.sees(|state| state["answers"] == json!([1])).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_wait_starts_again_after_a_visit() {
+    let (cluster, _) = start(1, true).await;
+    let bob = enter_waiting_room(&cluster).await;
+    let owner = cluster.manager(0);
+    owner.leave(bob.id(), "left").await;
+    sleep(SECOND * 9).await;
+    assert!(record(owner.adapter(), bob.room_id()).await.is_some());
+    sleep(SECOND * 6).await;
+    assert_eq!(record(owner.adapter(), bob.room_id()).await, None);
 }
 
 #[tokio::test(start_paused = true)]

@@ -162,6 +162,7 @@ impl RoomActor {
         self.core().set_joined();
         self.note_entry();
         self.keep_empty = KeepEmpty::default();
+        self.context.with_calls(|calls| calls.set_room_idle(false));
         let has_sent_state = self.context.state_sent_to.take().is_some_and(|sent_to| sent_to == *player.id());
         // Godot's addons from before `listShifts` would then return from the join without signalling that state.
         let announces_state = has_sent_state && entry.connection.reads_list_shifts();

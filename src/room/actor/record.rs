@@ -79,7 +79,7 @@ impl RoomActor {
             return;
         }
         self.timers.vacancy = Some(Instant::now() + VACANCY_RETRY);
-        self.context.with_calls(|calls| calls.set_room_idle());
+        self.context.with_calls(|calls| calls.set_room_idle(true));
         if self.record.is_busy || !self.absent.returning.is_empty() || self.context.has_open_requests() {
             return;
         }

@@ -80,7 +80,7 @@ impl RoomActor {
             return false;
         }
         self.context.expire_requests();
-        self.context.with_calls(|calls| calls.set_room_idle());
+        self.context.with_calls(|calls| calls.set_room_idle(true));
         let has_requests = self.context.has_open_requests() || self.context.owes_remote_answers();
         let is_due_soon = self.context.next_timer_in().is_some_and(|wait| Some(wait) <= self.saving.sleep_after);
         let has_input = !self.receivers.mailbox.is_empty() || !self.receivers.effects.is_empty();

@@ -164,8 +164,8 @@ impl Caller {
             Some(Some(outcome)) => return outcome,
             Some(None) => {}
         }
-        let idle = async {
-            room.gone.run_until_cancelled(pending.room_is_idle.cancelled()).await;
+        let gone = async {
+            room.gone.cancelled().await;
             sleep(IDLE_WAIT).await;
         };
         let mut outcome = pending.outcome.subscribe();
@@ -174,7 +174,8 @@ impl Caller {
             biased;
             _ = outcome.wait_for(Option::is_some) => {}
             () = sleep(timeout) => {}
-            () = idle => {}
+            () = pending.until_idle_for(IDLE_WAIT) => {}
+            () = gone => {}
             () = self.repeat(pending, room), if !timeout.is_zero() => {}
         }
         let outcome = pending.outcome.borrow().clone();

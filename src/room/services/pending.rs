@@ -82,9 +82,9 @@ pub(crate) struct PendingCall {
     /// Cancelled once no crash can undo the hook that made the call.
     #[serde(skip)]
     pub(in crate::room) committed: CancellationToken,
-    /// Cancelled when the call keeps an empty room from ending or sleeping.
+    /// Whether the call keeps an empty room from ending or sleeping.
     #[serde(skip)]
-    pub(super) room_is_idle: CancellationToken,
+    room_is_idle: watch::Sender<bool>,
     #[serde(skip)]
     pub(super) outcome: watch::Sender<Option<Outcome>>,
     #[serde(skip)]
@@ -106,6 +106,17 @@ impl PendingCall {
 
     pub(super) fn is_refused(&self) -> bool {
         self.is_refused.load(Ordering::Acquire)
+    }
+
+    /// Returns once the room has been idle for `time` without a break.
+    pub(super) async fn until_idle_for(&self, time: Duration) {
+        let mut is_idle = self.room_is_idle.subscribe();
+        loop {
+            _ = is_idle.wait_for(|is_idle| *is_idle).await;
+            if tokio::time::timeout(time, is_idle.changed()).await.is_err() {
+                return;
+            }
+        }
     }
 
     /// How much longer the room waits for the answer.
@@ -163,7 +174,7 @@ impl PendingCalls {
             is_accepted: AtomicBool::new(false),
             is_refused: AtomicBool::new(false),
             committed: CancellationToken::new(),
-            room_is_idle: CancellationToken::new(),
+            room_is_idle: watch::Sender::default(),
             outcome: watch::Sender::default(),
             awaiting: Mutex::default(),
         });
@@ -212,8 +223,10 @@ impl PendingCalls {
         }
     }
 
-    /// Limits the wait for the answers, because the room wants to end or to sleep.
-    pub(in crate::room) fn set_room_idle(&self) {
-        self.0.iter().for_each(|pending| pending.room_is_idle.cancel());
+    /// Limits the wait for the answers while the room wants to end or to sleep.
+    pub(in crate::room) fn set_room_idle(&self, is_idle: bool) {
+        for pending in &self.0 {
+            pending.room_is_idle.send_if_modified(|was_idle| std::mem::replace(was_idle, is_idle) != is_idle);
+        }
     }
 }
