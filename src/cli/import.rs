@@ -1,11 +1,14 @@
 //! `roomraft import`: stores an exported room in a running cluster.
 
 use std::{
+    collections::{BTreeMap, BTreeSet},
     io::{self, Read},
     path::{Path, PathBuf},
 };
 
 use clap::Args;
+use serde::Deserialize;
+use serde_json::{Value, value::RawValue};
 
 use super::{
     Failure,
@@ -14,6 +17,9 @@ use super::{
     query::{ChangeRequest, query_string},
 };
 use crate::{model::RoomFile, util::saved_text::text_file};
+
+/// How many fields of each kind a warning names.
+const NAMED_MAX: usize = 20;
 
 /// Create a room from a file that `export` wrote, or replace a room's state
 ///
@@ -47,6 +53,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     for field in answer["unknownFields"].as_array().into_iter().flatten() {
         output::error(&format!("warning: the game ignores {}", output::cell(field)));
     }
+    output::warnings(misspelling_warning(&file.saved["state"]).as_slice());
     if let Some(reason) = answer["notRunning"].as_str() {
         output::error(&format!("warning: the room is stored, but does not run yet: {reason}"));
     }
@@ -68,6 +75,26 @@ fn read(path: &Path) -> Result<RoomFile, String> {
         text_file::read(path)?
     };
     RoomFile::parse(&text).map_err(|problem| format!("{} is not an exported room: {problem}", path.display()))
+}
+
+/// Compares a script's state with the top-level names that its file lists. Scripts may add and delete fields, so only
+/// both together suggest a misspelling.
+fn misspelling_warning(room: &Value) -> Option<String> {
+    let listed = BTreeSet::<String>::deserialize(&room["fields"]).ok()?;
+    let state: BTreeMap<String, &RawValue> = serde_json::from_str(room["json"].as_str()?).ok()?;
+    let missing = quoted(listed.iter().filter(|name| !state.contains_key(*name)))?;
+    let unlisted = quoted(state.keys().filter(|name| !listed.contains(*name)))?;
+    Some(format!(
+        "the script's state lacks {missing}, but has {unlisted}: if a name is misspelled, correct it and import again \
+         with --replace"
+    ))
+}
+
+/// Returns `None` if there are no names.
+fn quoted<'a>(mut names: impl Iterator<Item = &'a String>) -> Option<String> {
+    let first: Vec<_> = names.by_ref().take(NAMED_MAX).map(|name| format!("{name:?}")).collect();
+    let more = if names.next().is_some() { " and more" } else { "" };
+    (!first.is_empty()).then(|| first.join(", ") + more)
 }
 
 fn path(arguments: &Arguments) -> String {

@@ -154,6 +154,26 @@ async fn an_export_can_be_edited_and_a_broken_one_is_refused() {
 }
 
 #[tokio::test]
+async fn an_import_warns_only_if_one_name_is_missing_and_another_is_new() {
+    let cluster = in_memory("export default { state: () => ({ rating: 1000 }) }", ",named=true").await;
+    let _ada = Guest::join(&cluster, "ada", JoinOptions::named(game(), "ada")).await;
+    let import = |state: &str| {
+        let mut file = exported(&cluster, "game:ada");
+        file["saved"]["state"]["json"] = json!(state);
+        fs::write(cluster.folder.path().join("room.json"), file.to_string()).expect("written");
+        let ended = operate(&cluster, &["import", "room.json", "--as", "game:copy", "--replace"]);
+        assert_eq!(ended.code, Some(0), "{}", ended.stderr);
+        ended.stderr
+    };
+    for intended in [r#"{"rating":1050}"#, r#"{"rating":1050,"title":"master"}"#, "{}"] {
+        assert!(!import(intended).contains("misspelled"), "{intended}");
+    }
+    let misspelled = r#"{"Rating":1050}"#;
+    assert!(import(misspelled).contains(r#"warning: the script's state lacks "rating", but has "Rating""#));
+    assert_eq!(exported(&cluster, "game:copy")["saved"]["state"]["json"], misspelled);
+}
+
+#[tokio::test]
 #[ignore = "needs npm"]
 async fn a_game_with_chess_js_reaches_mate_through_a_kill() {
     let mut cluster = nodes(3, "", "", &[]);
