@@ -103,7 +103,8 @@ pub enum ProblemKind {
     ///
     /// Start what the message names.
     WaitingServer,
-    /// A node among `--peers` belongs to another cluster, or has another secret.
+    /// A node among `--peers` belongs to another cluster, or has another secret. Or this node is a cluster of one, and
+    /// has refused a node of another cluster within the last minute.
     ///
     /// Correct the secret or `--peers`. To merge two clusters, export the rooms of one, and start its nodes with empty
     /// data directories.

@@ -12,6 +12,7 @@ use std::{
 
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::model::{NodeId, ServerId};
 
@@ -115,13 +116,15 @@ pub struct Identity {
     cluster: Arc<RwLock<Option<ClusterId>>>,
     /// The data format that the cluster uses. Peers that cannot read it are refused.
     format: Arc<AtomicU32>,
+    /// The latest refusal of an authenticated node of another cluster.
+    foreign_refusal: Arc<RwLock<Option<(Instant, Refusal)>>>,
 }
 
 impl Identity {
     /// Creates an identity. `cluster_id` is `None` for a node that has not joined a cluster.
     pub fn new(node_id: NodeId, server_id: ServerId, cluster_id: Option<ClusterId>) -> Self {
         let format = Arc::new(AtomicU32::new(FORMAT_MIN));
-        Self { node_id, server_id, cluster: Arc::new(RwLock::new(cluster_id)), format }
+        Self { node_id, server_id, cluster: Arc::new(RwLock::new(cluster_id)), format, foreign_refusal: Arc::default() }
     }
 
     /// Returns the node id.
@@ -177,9 +180,20 @@ impl Identity {
             return Err(Refusal::Impostor { server_id });
         }
         match (self.cluster_id(), other.cluster_id) {
-            (Some(ours), Some(theirs)) if ours != theirs => Err(Refusal::ForeignCluster { ours, theirs, server_id }),
+            (Some(ours), Some(theirs)) if ours != theirs => {
+                let refusal = Refusal::ForeignCluster { ours, theirs, server_id };
+                *self.foreign_refusal.write() = Some((Instant::now(), refusal.clone()));
+                Err(refusal)
+            }
             _ => Ok(()),
         }
+    }
+
+    /// Returns the latest refusal of a node of another cluster, until it is a minute old.
+    #[cfg_attr(not(feature = "raft"), allow(dead_code, reason = "only Raft nodes form clusters"))]
+    pub(crate) fn recent_foreign_refusal(&self) -> Option<Refusal> {
+        let (refused_at, refusal) = self.foreign_refusal.read().clone()?;
+        (refused_at.elapsed() < Duration::from_mins(1)).then_some(refusal)
     }
 }
 
@@ -209,6 +223,25 @@ mod tests {
         let refusal = check(Some(1), Some(2)).expect_err("another cluster");
         let words = refusal.to_string();
         assert!(words.contains(&ClusterId(1).to_string()) && words.contains(&ClusterId(2).to_string()), "{words}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn foreign_node_is_remembered_for_a_minute_after_its_last_refusal() {
+        let own = identity(Some(1));
+        for _ in 0..2 {
+            let refusal = own.check(&identity(Some(2)).hello(), &[node_name(NodeId(7))]).expect_err("another cluster");
+            tokio::time::advance(Duration::from_secs(59)).await;
+            assert_eq!(own.recent_foreign_refusal(), Some(refusal));
+        }
+        tokio::time::advance(Duration::from_secs(1)).await;
+        assert_eq!(own.recent_foreign_refusal(), None);
+    }
+
+    #[test]
+    fn impostor_is_not_remembered_as_a_foreign_node() {
+        let own = identity(Some(1));
+        own.check(&identity(Some(2)).hello(), &[node_name(NodeId(8))]).expect_err("another node's certificate");
+        assert_eq!(own.recent_foreign_refusal(), None);
     }
 
     #[test]

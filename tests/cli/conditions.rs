@@ -51,6 +51,33 @@ async fn peers_that_have_formed_separate_clusters_fail_the_check() {
 
 #[tokio::test]
 #[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
+async fn first_node_on_a_new_disk_fails_the_check_until_it_has_peers() {
+    let mut cluster = Cluster::started(3, &[]).await;
+    let secret = cluster.folder.path().join("secret").display().to_string();
+    let mut first = Node::new(cluster.folder.path(), "s1").with(&["--secret-file", &secret]);
+    first.listen.clone_from(&cluster.nodes[0].listen);
+    cluster.nodes[0].kill();
+    std::fs::remove_dir_all(&first.data_dir).expect("a new disk");
+    first.start();
+    until_check_gives(&first, 3, "this node is a cluster of one").await;
+    first.ready().await;
+
+    first.kill();
+    let mut first = first.with(&["--peers", &cluster.nodes[1].listen]);
+    first.start();
+    // Now the larger cluster refuses this node too, and must not go on reporting that.
+    until_listed(&first, "refused_peer", &cluster.nodes[1].listen).await;
+
+    first.kill();
+    std::fs::remove_dir_all(&first.data_dir).expect("an empty directory");
+    first.start();
+    for node in [&first, &cluster.nodes[1]] {
+        until_check_gives(node, 0, "").await;
+    }
+}
+
+#[tokio::test]
+#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn log_names_a_dead_server_and_the_new_leader() {
     let mut cluster = Cluster::started(3, &[]).await;
     let dead = cluster.leader().await;

@@ -111,7 +111,8 @@ impl MemberMonitor {
             let addresses = self.addresses_of(&polled, seeks, &polling).await;
             let (round, report) = tokio::join!(self.round(&members, &addresses, &mut refused), self.report(&polling));
             all_answered = leader.is_some() && polled.keys().all(|node| round.applied.contains_key(node));
-            self.links.health().update(&mut refusal, ProblemKind::RefusedPeer, round.refusal);
+            let problem = round.refusal.or_else(|| self.refusal_while_alone(members.len()));
+            self.links.health().update(&mut refusal, ProblemKind::RefusedPeer, problem);
             let lacks_report = polling.wants_report() && report.is_none();
             unreported_since = lacks_report.then(|| unreported_since.unwrap_or_else(Instant::now));
             let mut applied = report.unwrap_or_else(|| self.applied.lock().clone());
@@ -128,6 +129,13 @@ impl MemberMonitor {
             }
             sleep(if all_answered { ASK_EVERY } else { ASK_AGAIN }).await;
         }
+    }
+
+    /// A node without peers forms a new cluster if it has lost its disk. The only sign is that its former cluster still
+    /// connects to it.
+    fn refusal_while_alone(&self, member_count: usize) -> Option<String> {
+        let refusal = self.links.recent_foreign_refusal().filter(|_| member_count == 1)?;
+        Some(format!("this node is a cluster of one, and another cluster tries to reach it: {refusal}"))
     }
 
     fn log_awaited(

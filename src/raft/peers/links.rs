@@ -20,7 +20,7 @@ use super::{
 use crate::{
     codec::{self, CodecError},
     health::Health,
-    quic::{Endpoint, Peer, QuicError, write_message},
+    quic::{Endpoint, Peer, QuicError, Refusal, write_message},
     raft::{
         storage::binding::RecordFile,
         types::{Member, NodeNumber},
@@ -191,6 +191,10 @@ impl Links {
         if let Some(endpoint) = &*self.shared.endpoint.read() {
             endpoint.identity().require_format(number);
         }
+    }
+
+    pub(in crate::raft) fn recent_foreign_refusal(&self) -> Option<Refusal> {
+        self.shared.endpoint.read().as_ref()?.identity().recent_foreign_refusal()
     }
 
     /// Aborts log replication to any follower that is behind `index`.
