@@ -1,18 +1,30 @@
 //! `move-to-redis` copies rooms from a Raft node to Redis.
 
-use std::process::{Command, Stdio};
+use std::{
+    path::Path,
+    process::{Command, Stdio},
+};
 
-use roomraft::{adapter::Consistency, model::RoomRegistration, prelude::*};
+use roomraft::{adapter::Consistency, clock::Clock, model::RoomRegistration, prelude::*};
 use test_support::{
     command::{ended, roomraft},
     player::Player,
     process::{Cluster, Node},
     redis::RedisServer,
     wait::until,
-    web_backend::{BACKEND_KEY, persist},
+    web_backend::{BACKEND_KEY, call, persist},
 };
 
 const ROOM: [&str; 2] = ["--room", "world=relay,auto_dispose=false"];
+const BANK: &str = "export default {
+    settings: { named: true },
+    state: () => ({ credits: 0 }),
+    onRemoteRequest(room, type) {
+        if (type === 'pay') room.request('bank:ada', 'credit')
+        if (type === 'credit') room.state.credits++
+        return room.state.credits
+    },
+}";
 
 /// An empty Redis, and a Raft node with one public and one private room. Each room stores its own id as state.
 struct Move {
@@ -132,6 +144,7 @@ async fn interrupted_move_can_be_rerun_immediately() {
     game.expect(&format!("lock {}", game.rooms[1]), 0, "");
     game.expect("drain", 0, "2 parked");
     game.expect("backup --output backup", 0, "2 rooms");
+    let drained_at = Clock::system().wall_ms();
     game.raft.nodes[0].kill();
     let adapter = game.adapter().await;
     for (point, is_saved) in [("registered", false), ("saved", true)] {
@@ -145,6 +158,9 @@ async fn interrupted_move_can_be_rerun_immediately() {
         paused.kill().await.expect("kill -9");
     }
     game.expect("move-to-redis --input backup", 0, "2 already in Redis");
+    for room_id in &game.rooms {
+        assert!(record(&adapter, room_id).await.is_some_and(|room| room.created_at < drained_at));
+    }
     assert!(record(&adapter, &game.rooms.remove(1)).await.is_some_and(|room| room.is_locked));
     game.rejoin().await;
 }
@@ -173,4 +189,52 @@ async fn move_to_redis_copies_idempotency_keys() {
     game.expect("drain", 0, "3 parked");
     game.expect("move-to-redis", 0, "3 rooms copied");
     assert_eq!(create(&game.rejoin().await).await, room);
+}
+
+/// Starts a node with the type `bank`.
+async fn start_bank(node: &mut Node, folder: &Path) {
+    std::fs::write(folder.join("bank.js"), BANK).expect("written");
+    node.run_in(folder);
+    node.set_variable("ROOMRAFT_ROOM", "bank=bank.js");
+    node.set_variable("ROOMRAFT_BACKEND_KEY", BACKEND_KEY);
+    node.start();
+    node.ready().await;
+}
+
+/// Returns a node on Redis. Before the move, `bank:ada` has handled `credit` and a script's request, but the registry has
+/// stored neither answer.
+async fn move_unfinished_requests(game: &mut Move, credit: &Value) -> Node {
+    let old = &mut game.raft.nodes[0];
+    "delivery::answered=pause;backend::done=pause".clone_into(&mut old.failpoints);
+    start_bank(old, game.raft.folder.path()).await;
+    let until_logged = async |text| until(text, async || old.log().contains(text).then_some(()).ok_or(())).await;
+    assert_eq!(call(&old.ops, "request", None, &json!({ "roomId": "bank:bob", "type": "pay" })).await.0, 200);
+    until_logged("crash point delivery::answered").await;
+    tokio::select! {
+        reply = call(&old.ops, "request", Some("credit"), credit) => panic!("it has finished: {reply:?}"),
+        () = until_logged("crash point backend::done") => {}
+    }
+    game.expect("drain", 0, "2 parked");
+    game.expect("move-to-redis", 0, "2 rooms copied");
+    game.raft.nodes[0].kill();
+    let mut new = Node::new(game.raft.folder.path(), "r1").with(&["--redis-url", &game.redis.url()]);
+    start_bank(&mut new, game.raft.folder.path()).await;
+    new
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server, and --all-features for its failpoint"]
+async fn unfinished_requests_take_effect_once_after_the_move() {
+    let raft = Cluster::new(1, &["--bootstrap-expect", "1"]);
+    let mut game = Move { raft, redis: RedisServer::start(&[]), rooms: Vec::new() };
+    let credit = json!({ "roomId": "bank:ada", "type": "credit" });
+    let node = move_unfinished_requests(&mut game, &credit).await;
+    let ops = [node.ops.clone()];
+    assert_eq!(persist(&ops, "request", "credit", &credit).await["answer"], 2);
+    until("an empty backlog", async || {
+        let services = node.http("/services").await?;
+        if services["services"] == json!({}) { Ok(()) } else { Err(services.to_string()) }
+    })
+    .await;
+    assert_eq!(persist(&ops, "request", "read", &json!({ "roomId": "bank:ada", "type": "read" })).await["answer"], 2);
 }
