@@ -27,6 +27,7 @@ async function visit(servers) {
     const searchMs = Math.round(performance.now() - began)
     const result = await play(duel)
     if (result) console.log(JSON.stringify({ duel: duel.id, ...result, searchMs }))
+    duel.leave()
   }
 }
 

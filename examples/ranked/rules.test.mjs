@@ -19,7 +19,7 @@ test("two rounds win, and credit both profiles and the board", () => {
 
   const loser = fakeRoom(profile)
   profile.onRemoteRequest(loser, "result", room.requests[1].data)
-  assert.deepEqual(loser.state, { name: "Guest", rating: 976, wins: 0, losses: 1 })
+  assert.deepEqual([loser.state.rating, loser.state.wins, loser.state.losses], [976, 0, 1])
 })
 
 test("a player who shows nothing in time loses the round", () => {
@@ -40,7 +40,45 @@ test("the first to leave loses", () => {
   const room = startedDuel()
   duel.onLeave(room, ADA)
   duel.onLeave(room, BOB)
+  assert.deepEqual(room.requests, [], "a room that ends now pays nothing")
+  room.skipTo("forfeit")
   assert.deepEqual([room.state.result.winner, room.requests.length], ["bob", 3])
+})
+
+test("a forfeit pays once, with a restore before and after it", () => {
+  const room = duelBeforeLastSign()
+  duel.onLeave(room, BOB)
+  duel.onRestore(room)
+  room.skipTo("forfeit")
+  duel.onRestore(room)
+  room.skipTo("round")
+  duel.onLeave(room, ADA)
+  assert.deepEqual([room.hasEnded, room.requests.length, room.timeLeft("forfeit")], [true, 3, undefined])
+})
+
+test("a finished duel stays for 10 s, also if a forfeit was due", () => {
+  const room = duelBeforeLastSign()
+  duel.onLeave(room, ADA)
+  duel.inputs.show(room, BOB, "scissors")
+  assert.deepEqual([room.hasEnded, room.timeLeft("round"), room.timeLeft("forfeit")], [false, 10_000, undefined])
+  assert.throws(() => duel.inputs.show(room, BOB, "rock"), /next round/)
+  room.skipTo("round")
+  assert.deepEqual([room.hasEnded, room.requests.length], [true, 3])
+})
+
+test("a round has its whole time again after an outage", () => {
+  const room = duelBeforeLastSign()
+  const whole = room.timeLeft("round")
+  room.setTimer("round", 0)
+  duel.onRestore(room)
+  assert.equal(room.timeLeft("round"), whole)
+})
+
+test("a duel ends without a result if the opponent never comes", () => {
+  const room = fakeRoom(duel)
+  duel.onJoin(room, ADA, { name: "Ada", skill: 1000 })
+  room.skipTo("round")
+  assert.deepEqual([room.hasEnded, room.requests], [true, []])
 })
 
 test("a sign is secret and final", () => {
@@ -74,23 +112,35 @@ function startedDuel() {
   return room
 }
 
+/** Ada has won a round, and has shown rock in the next. */
+function duelBeforeLastSign() {
+  const room = startedDuel()
+  for (const [player, sign] of [[ADA, "rock"], [BOB, "scissors"], [ADA, "rock"]]) duel.inputs.show(room, player, sign)
+  return room
+}
+
 /** Has what these rules use of a `room`. `skipTo` fires a timer without its wait. */
 function fakeRoom(rules, key) {
-  const timers = new Set()
+  const timers = new Map()
   const room = {
     key,
     state: rules.state(),
+    hasEnded: false,
     requests: [],
     request: (to, type, data) => room.requests.push({ to, type, data }),
-    setTimer: (name) => timers.add(name),
+    setTimer: (name, ms, data) => timers.set(name, { ms, data }),
+    cancelTimer: (name) => timers.delete(name),
+    timeLeft: (name) => timers.get(name)?.ms,
     skipTo(name) {
+      const timer = timers.get(name)
       assert.ok(timers.delete(name), `the timer ${name} is not set`)
-      rules.onTimer(room, name)
+      rules.onTimer(room, name, timer.data)
     },
     refuse: (text) => assert.fail(text),
     dispose: () => (room.hasEnded = true),
     lock() {},
     save() {},
   }
+  rules.onCreate?.(room)
   return room
 }

@@ -5,6 +5,8 @@ import type { Profile } from "./profile"
 
 const ROUNDS_TO_WIN = 2
 const ROUND_MS = 20_000
+/** A finished duel stays this long for a player who is reconnecting. */
+const RESULT_MS = 10_000
 const POINTS_MAX = 32
 /** Each beats the one before it. */
 const SIGNS = ["rock", "paper", "scissors"]
@@ -22,6 +24,9 @@ export default defineRoom({
   settings: { matchSize: 2, teams: 2, profile: "profile", shownTimers: ["round"] },
   state: (): State => ({ seats: [], round: 0, result: null }),
 
+  onCreate: startClock,
+  // Timers run on while no server does, and an outage must not decide a round.
+  onRestore: startClock,
   onJoin(room, { id }, { name, skill }: Profile) {
     room.state.seats.push({ id, name, rating: skill, score: 0, sign: null, lastSign: null })
     if (room.state.seats.length < 2) return
@@ -29,9 +34,11 @@ export default defineRoom({
     nextRound(room)
   },
   onLeave(room, player) {
+    if (room.state.result) return
     const others = room.state.seats.filter(({ id }) => id !== player.id)
-    if (room.state.round > 0) finish(room, others[0])
-    else if (!room.state.result) room.state.seats = others
+    if (room.state.round === 0) room.state.seats = others
+    // Players also leave when an operator ends the room. No timer fires then, so nobody loses points.
+    else if (room.timeLeft("forfeit") === undefined) room.setTimer("forfeit", 0, others[0].id)
   },
 
   inputs: {
@@ -43,9 +50,13 @@ export default defineRoom({
       if (room.state.seats.every((each) => each.sign)) endRound(room)
     },
   },
-  onTimer(room) {
-    if (room.state.seats.some((seat) => seat.sign)) endRound(room)
-    else end(room, "Nobody has played.")
+  onTimer(room, name, winnerId: string) {
+    const { seats, round, result } = room.state
+    if (result) room.dispose("The duel is over.")
+    else if (name === "forfeit") finish(room, seatOf(room.state, winnerId))
+    else if (round === 0) room.dispose("Your opponent has not come. Please search again.")
+    else if (seats.some((seat) => seat.sign)) endRound(room)
+    else room.dispose("Nobody has played.")
   },
 
   view: (state) => ({ ...state, seats: state.seats.map(({ sign, ...seat }) => ({ ...seat, isReady: sign !== null })) }),
@@ -55,9 +66,14 @@ function seatOf(state: State, playerId: string) {
   return state.seats.find(({ id }) => id === playerId)!
 }
 
+/** One timer limits the wait for the opponent, each round, and the time after the result. */
+function startClock(room: Duel) {
+  room.setTimer("round", room.state.result ? RESULT_MS : ROUND_MS)
+}
+
 function nextRound(room: Duel) {
   room.state.round++
-  room.setTimer("round", ROUND_MS)
+  startClock(room)
   // No crash may repeat a round whose signs the players have seen.
   room.save()
 }
@@ -82,14 +98,13 @@ function finish(room: Duel, winner: Seat) {
   room.request(`profile:${winner.id}`, "result", { hasWon: true, points })
   room.request(`profile:${loser.id}`, "result", { hasWon: false, points: -points })
   room.request("board:main", "result", [entry(winner, points), entry(loser, -points)])
-  end(room, "The duel is over.")
+
+  room.state.round = 0
+  for (const seat of room.state.seats) seat.sign = null
+  room.cancelTimer("forfeit")
+  startClock(room)
 }
 
 function entry({ id, name, rating }: Seat, points: number): Entry {
   return { id, name, rating: rating + points, time: Date.now() }
-}
-
-function end(room: Duel, reason: string) {
-  room.state.round = 0
-  room.dispose(reason)
 }

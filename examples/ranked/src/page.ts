@@ -44,9 +44,11 @@ async function joinBoard() {
 async function playDuel() {
   setText("news", "Looking for an opponent …")
   const duel = await client.findMatch<"duel">("duel")
-  duel.onState(({ seats, round }) => {
+  duel.onState(({ seats, round, result }) => {
+    if (result) return
     setText("news", round ? `Round ${round}` : "Waiting for your opponent …")
-    setList("seats", seats.map(({ name, rating, score, lastSign }) => `${name} (${rating}): ${score} ${lastSign ?? ""}`))
+    setList("seats", seats.map(({ id, name, rating, score, lastSign }) =>
+      `${name} (${id === playerId ? "you, " : ""}${rating}): ${score} ${lastSign ?? ""}`))
     element<HTMLFieldSetElement>("signs").disabled = !round || seats.some(({ id, isReady }) => id === playerId && isReady)
   })
   for (const button of element("signs").querySelectorAll("button")) {
@@ -55,7 +57,11 @@ async function playDuel() {
   const clock = setInterval(() => setText("round", `${Math.ceil((duel.timeLeft("round") ?? 0) / 1000)} s`), 200)
 
   element("duel").hidden = false
-  const reason = await new Promise((resolve) => duel.onStatus((status, { error }) => status === "left" && resolve(error?.message)))
+  const reason = await new Promise<string | void>((resolve) => {
+    duel.onState(({ result }) => result && resolve())
+    duel.onStatus((status, { error }) => status === "left" && resolve(error?.message))
+  })
+  duel.leave()
   element("duel").hidden = true
   clearInterval(clock)
   const { result } = duel.state
