@@ -9,16 +9,16 @@ const KEPT = 200
 export interface Entry { id: string; name: string; rating: number; time: number }
 
 export default defineRoom({
-  settings: { named: true, besideOtherSeats: true, maxPlayers: 1000, reconnectGraceMs: 0, patchRate: 1 },
+  settings: { named: true, besideOtherSeats: true, maxPlayers: 1000, reconnectGraceMs: 5000, patchRate: 1 },
   state: () => ({ duels: 0, best: [] as Entry[] }),
 
   checkCreate(room) {
     if (room.key !== "main") room.refuse("There is no such board.")
   },
 
-  onRemoteRequest({ state }, type, entries: Entry[]) {
+  onRemoteRequest({ state }, type, data) {
     if (type !== "result") throw new Error(`unknown request ${type}`)
-    for (const entry of entries) {
+    for (const entry of data as Entry[]) {
       const known = state.best.find(({ id }) => id === entry.id)
       // Results arrive in any order.
       if (!known) state.best.push(entry)

@@ -11,8 +11,9 @@ export default defineRoom({
   settings: {
     named: true,
     besideOtherSeats: true,
+    // Long enough to change servers in an update.
+    reconnectGraceMs: 5000,
     // A profile takes a place of --capacity until it sleeps.
-    reconnectGraceMs: 0,
     sleepAfterMs: 1000,
     expireAfterMs: 180 * DAY_MS,
   },
@@ -28,12 +29,14 @@ export default defineRoom({
     },
   },
 
-  onRemoteRequest({ state }, type, credit: Credit) {
+  onRemoteRequest(room, type, data) {
+    const { state } = room
     if (type === "$profile") {
       // With attributes of their own, two friends could always meet.
       return { name: state.name, skill: state.rating, attributes: {} }
     }
     if (type !== "result") throw new Error(`unknown request ${type}`)
+    const credit: Credit = data
     state.rating += credit.points
     state[credit.hasWon ? "wins" : "losses"]++
   },
