@@ -5,6 +5,11 @@ import { context } from "esbuild"
 import { createServer } from "vite"
 import { gameFlags, options } from "./bundle.mjs"
 
+const rules = await context(options)
+// A context's first build writes each file again, and a server that starts meanwhile could read an empty one.
+await rules.rebuild()
+await rules.watch()
+
 const flags = process.argv.slice(2).filter((flag) => flag !== "--host")
 const server = spawn("roomraft", ["dev", "--data-dir", ".", ...gameFlags, ...flags], { stdio: "inherit" })
 server.on("error", (error) => {
@@ -14,8 +19,6 @@ server.on("error", (error) => {
 server.on("exit", (code) => process.exit(code ?? 1))
 process.on("exit", () => server.kill())
 
-const rules = await context(options)
-await rules.watch()
 const page = await createServer({ server: { host: process.argv.includes("--host") } })
 await page.listen()
 page.printUrls()
