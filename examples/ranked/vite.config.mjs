@@ -1,4 +1,7 @@
+import { inline } from "./inline.mjs"
+
 export default {
+  plugins: [inline],
   build: { outDir: "dist/web" },
   // The terminal also shows the room's errors.
   clearScreen: false,

@@ -1,7 +1,8 @@
 import react from "@vitejs/plugin-react"
+import { inline } from "./inline.mjs"
 
 export default {
-  plugins: [react()],
+  plugins: [react(), inline],
   build: { outDir: "dist/web" },
   // The terminal also shows the room's errors.
   clearScreen: false,

@@ -34,6 +34,7 @@ async fn starter_plays_in_chromium_through_a_kill_and_an_update() {
     // No turn must run out on a slow machine.
     insert(&game.join("src/rules.ts"), "const TURN_MS = ", "100 * ");
     shell(&game, &snippet(TUTORIAL, "Test and build", "sh"));
+    assert_page_is_one_file(&game);
     // Projects with this option need a name for each inferred type.
     insert(&game.join("tsconfig.json"), r#""strict": true,"#, r#""declaration": true,"#);
     let mut cluster = Cluster::new(3, &[]);
@@ -84,7 +85,7 @@ fn install(folder: &Path) -> PathBuf {
 }
 
 /// Copies the files and sets the variables of the Containerfile, with the cluster's folder as the image's root.
-fn follow_recipe(game: &Path, cluster: &mut Cluster) {
+pub(crate) fn follow_recipe(game: &Path, cluster: &mut Cluster) {
     let recipe = fs::read_to_string(game.join("Containerfile")).expect("the recipe");
     let root = cluster.folder.path().display();
     for (from, to) in recipe.lines().filter_map(|line| line.strip_prefix("COPY ")?.split_once(' ')) {
@@ -93,9 +94,15 @@ fn follow_recipe(game: &Path, cluster: &mut Cluster) {
     let variables = recipe.split_once("\nENV ").expect("variables").1.split_whitespace();
     for (name, value) in variables.filter_map(|variable| variable.split_once('=')) {
         for node in &mut cluster.nodes {
-            node.set_variable(name, &value.replacen('/', &format!("{root}/"), 1));
+            node.set_variable(name, &value.replace("/game/", &format!("{root}/game/")));
         }
     }
+}
+
+/// During an update, the node that is asked for a second file may have another release.
+pub(crate) fn assert_page_is_one_file(game: &Path) {
+    let files = fs::read_dir(game.join("dist/web")).expect("a folder").map(|file| file.expect("a file").file_name());
+    assert_eq!(files.collect::<Vec<_>>(), ["index.html"]);
 }
 
 async fn enter(browser: &Browser, cluster: &Cluster, name: &str) -> Page {
