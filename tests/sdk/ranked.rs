@@ -1,15 +1,22 @@
 //! Starts `examples/ranked` as its page of the manual says, and plays it in Chromium.
 
+use std::path::Path;
+
 use serde_json::json;
-use test_support::{manual::snippet, process::Node};
+use test_support::{
+    manual::snippet,
+    process::{Cluster, Node},
+};
 
 use crate::{
     chromium::{Browser, Page},
-    starter::{insert, shell},
+    starter::{assert_page_is_one_file, follow_recipe, insert, shell},
 };
 
 const GUIDE: &str = "src/guide/ranked.md";
 const TEXT: &str = "document.body.innerText";
+/// Breaks a page whose script is inlined without escapes.
+const MARKUP: &str = "</script><!--<script>$&";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium and npm"]
@@ -23,7 +30,13 @@ async fn guests_in_chromium_play_a_ranked_duel_on_plain_http() {
     let game = folder.path().join("ranked");
     // No round must run out on a slow machine.
     insert(&game.join("src/duel.ts"), "const ROUND_MS = ", "100 * ");
-    shell(&game, "npm test; npm run build");
+    shell(&game, "npm test");
+    // The page must not wait for the end of a finished duel.
+    insert(&game.join("src/duel.ts"), "const RESULT_MS = ", "100 * ");
+    insert(&game.join("src/page.ts"), "\"./client\"\n", &format!("document.title = {MARKUP:?}\n"));
+    assert_dev_writes_only_edited_rules(&game);
+    shell(&game, "npm run build");
+    assert_page_is_one_file(&game);
     let command = snippet(GUIDE, "Run it", "sh");
     let flags: Vec<_> = command.split_whitespace().skip(2).filter(|word| *word != "\\").collect();
     let mut node = Node::new(folder.path(), "s1").with(&flags);
@@ -35,6 +48,9 @@ async fn guests_in_chromium_play_a_ranked_duel_on_plain_http() {
     let browser = Browser::with_flags(&["--host-resolver-rules=MAP *.test 127.0.0.1", "--no-proxy-server"]);
     let mut ada = enter(&browser, &node, "ada").await;
     let mut bob = enter(&browser, &node, "bob").await;
+    assert_eq!(ada.run("document.title").await, Ok(json!(MARKUP)));
+    shows(&mut ada, "<ada> (you, 1000)").await;
+    shows(&mut ada, "<bob> (1000)").await;
     for round in ["Round 1", "Round 2"] {
         shows(&mut ada, round).await;
         ada.reload().await;
@@ -48,6 +64,26 @@ async fn guests_in_chromium_play_a_ranked_duel_on_plain_http() {
     bob.reload().await;
     shows(&mut bob, "<bob>: 984 points").await;
     shows(&mut bob, "<ada>: 1016\n<bob>: 984").await;
+
+    let mut image = Cluster::new(1, &["--adapter", "memory"]);
+    follow_recipe(&game, &mut image);
+    image.start().await;
+    enter(&browser, image.any(), "cy").await;
+}
+
+/// A server that starts while its script is written reads an empty file. The stand-in for it edits one type's rules.
+fn assert_dev_writes_only_edited_rules(game: &Path) {
+    let script = r#"
+        mkdir stand-in
+        echo '#!/bin/sh
+            : > started
+            echo "export const isEdited = true" >> src/board.ts
+            until grep -q isEdited dist/rooms/board.js; do sleep 0.1; done' > stand-in/roomraft
+        chmod +x stand-in/roomraft
+        PATH=$PWD/stand-in:$PATH timeout 120 node dev.mjs
+        test ! dist/rooms/duel.js -nt started
+    "#;
+    shell(game, script);
 }
 
 async fn enter(browser: &Browser, node: &Node, name: &str) -> Page {
