@@ -79,16 +79,16 @@ spec:
             # Relayed players and room copies over UDP. Crash markers and ROOMRAFT_FAST_FAILOVER need TCP too.
             - name: ROOMRAFT_RELAY
               value: 0.0.0.0:7401
-            # The first three found the cluster; later ones ask these to join.
+            # The first three found the cluster; later ones ask these to join. Do not set --bootstrap-expect:
+            # with it, a later pod can found an empty cluster with two of them while the third has the restored data.
             - name: ROOMRAFT_PEERS
               value: roomraft-0.roomraft-nodes:7400,roomraft-1.roomraft-nodes:7400,roomraft-2.roomraft-nodes:7400
-            - name: ROOMRAFT_BOOTSTRAP_EXPECT
-              value: "3"
             # Players only know the one address.
             - name: ROOMRAFT_REDIRECT
               value: never
+            # So many rooms of a small script fit into the memory limit below. Change the two together.
             - name: ROOMRAFT_CAPACITY
-              value: "10000"
+              value: "4000"
             # Without a CPU limit, the default is one thread for each core of the machine.
             - name: TOKIO_WORKER_THREADS
               valueFrom: { resourceFieldRef: { resource: requests.cpu, divisor: "1" } }
