@@ -12,6 +12,11 @@ x-node: &node
   restart: unless-stopped
   # Its rooms move to the other nodes first.
   stop_grace_period: 30s
+  # It checks the cluster, so all containers are unhealthy while one is down. Compose restarts none for that.
+  healthcheck:
+    test: [CMD, /roomraft, status, --check]
+    interval: 10s
+    start_period: 60s
 
 x-settings: &settings
   ROOMRAFT_SECRET: ${ROOMRAFT_SECRET:?see the first lines of this file}
