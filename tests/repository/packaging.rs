@@ -1,4 +1,4 @@
-//! Checks the archive of the binary, and the recipe for an image of a game as far as that needs no container engine.
+//! Checks the archive of the binary, and the deployment files as far as that needs no container engine.
 
 use std::{fs, path::Path, process::Command};
 
@@ -7,6 +7,7 @@ use test_support::{command::ended, manual::snippet};
 use crate::manual::{ROOT, between, read};
 
 const RECIPE: &str = "examples/deploy/game.Containerfile";
+const MANIFEST: &str = "examples/deploy/kubernetes.yaml";
 
 #[test]
 fn archive_of_the_binary_has_the_licences_of_its_dependencies() {
@@ -24,6 +25,9 @@ fn archive_of_the_binary_has_the_licences_of_its_dependencies() {
     assert!(of("tokio").is_some_and(|text| text.contains("Permission is hereby granted")));
     assert!(of("libmimalloc-sys").is_some_and(|text| text.contains("Microsoft")), "the licence of its C code");
     assert_eq!(of("proptest"), None, "only the tests use it");
+    assert!(of("openraft").is_some_and(|text| text.contains("Databend Authors")), "it has no licence file");
+    let without_text: Vec<_> = licences.split("\n======== ").skip(1).filter(|part| part.lines().count() < 10).collect();
+    assert!(without_text.is_empty(), "{without_text:#?}");
 }
 
 #[test]
@@ -53,6 +57,27 @@ fn cargo_resolves_a_game_from_the_files_that_its_image_copies() {
 fn image_of_a_game_has_the_settings_of_the_image_of_roomraft() {
     let settings = |file| between(&read(file), "\nUSER ", "\nENTRYPOINT ").next().expect("settings").to_owned();
     assert_eq!(settings(RECIPE), settings("examples/deploy/Containerfile"));
+}
+
+/// With it, later pods can form an empty cluster beside a restored one.
+#[test]
+fn manifest_leaves_bootstrap_expect_unset() {
+    assert!(!read(MANIFEST).contains("BOOTSTRAP_EXPECT"));
+}
+
+#[test]
+fn restore_has_the_image_user_and_volume_of_the_manifest() {
+    for key in [" image: ", " runAsUser: ", " fsGroup: ", " storage: "] {
+        let value = |file| between(&read(file), key, "\n").next().expect(key).to_owned();
+        assert_eq!(value("examples/deploy/restore.yaml"), value(MANIFEST));
+    }
+}
+
+#[test]
+fn unit_runs_in_the_folder_of_its_configuration() {
+    let unit = read("examples/deploy/roomraft.service");
+    let folder = between(&unit, "\nWorkingDirectory=", "\n").next().expect("a working directory");
+    assert!(unit.contains(&format!("ROOMRAFT_CONFIG={folder}/node.toml")));
 }
 
 /// Returns the output of `script`, in which `$0` is the repository.
