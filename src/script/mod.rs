@@ -13,15 +13,14 @@ mod direct;
 mod engine;
 mod entry;
 mod fault;
-mod global_object;
 mod hook;
 mod json_sinks;
 mod keys;
 mod limits;
 mod log;
 mod memory;
-mod mentions;
 mod outline;
+mod polyfills;
 mod program;
 mod request;
 mod room;
@@ -29,8 +28,6 @@ mod room_type;
 mod rules;
 mod source_map;
 mod state_check;
-mod text_search;
-mod trial;
 mod type_metrics;
 mod url_watch;
 mod walk;
@@ -76,7 +73,7 @@ impl Script {
     /// The error names the file, and the line if there is one.
     pub(crate) fn load(path: &Path, is_dev: bool) -> Result<Self, String> {
         let program = Arc::new(Program::compile(path, is_dev)?);
-        trial::choose_web_globals(&program);
+        polyfills::choose_web_globals(&program);
         Self::run_once(&program).map_err(|fault| program.explain(&fault))
     }
 

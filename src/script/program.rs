@@ -14,7 +14,7 @@ use super::{
     keys::Names,
     limits::{MEMORY_BYTES_MAX, STACK_BYTES_MAX},
     log::ScriptLog,
-    mentions::Mentions,
+    polyfills::Mentions,
     source_map::SourceMap,
     warnings::{URL_REMEDY, WATCHED},
     web,

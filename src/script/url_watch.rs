@@ -9,7 +9,7 @@ use rquickjs::{Ctx, Exception, Function, Object, Result, Value};
 use super::{
     calls::HookScope,
     fault::OrFault,
-    mentions::Access,
+    polyfills::Access,
     program::{Program, URL},
     walk,
 };

@@ -13,7 +13,7 @@ use rquickjs::{ArrayBuffer, Ctx, Exception, Function, Object, Result, convert::L
 
 use super::{
     calls::HookScope,
-    mentions::{Access, Mentions},
+    polyfills::{Access, Mentions},
     walk,
 };
 

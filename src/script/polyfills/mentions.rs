@@ -17,7 +17,7 @@ const ENCODINGS: &str = "latin1 latin2 ascii us-ascii utf-16 utf16 ucs-2 iso-885
 
 /// What a place in a script does with a global.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Access {
+pub(in crate::script) enum Access {
     /// `typeof NAME` or `globalThis.NAME`, which are `undefined` without it.
     Test,
     /// `NAME` alone, which throws without it.
@@ -28,21 +28,21 @@ pub(super) enum Access {
 
 /// All mentions of one global in a script.
 #[derive(Debug, Default)]
-pub(super) struct Mentions {
+pub(in crate::script) struct Mentions {
     /// All but the tests, by the end of their frame in a stack: `:LINE:COLUMN)`.
     accesses: BTreeMap<String, Access>,
     pub(super) is_mentioned: bool,
     /// Whether the script may ask with `in` or `hasOwn`, which find a getter too.
-    pub(super) is_looked_up: bool,
+    pub(in crate::script) is_looked_up: bool,
     /// Whether the name is in a table or list, which the script may look up under another name of `globalThis`. This is
     /// too weak a sign to withhold a global.
-    pub(super) may_be_listed: bool,
-    pub(super) own: Option<Own>,
+    pub(in crate::script) may_be_listed: bool,
+    pub(in crate::script) own: Option<Own>,
 }
 
 /// What a script seems to bring in place of our global.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Own {
+pub(in crate::script) enum Own {
     /// It assigns the global.
     Polyfill,
     /// It has something that does more than ours, and may choose that after a test.
@@ -52,7 +52,7 @@ pub(super) enum Own {
 }
 
 impl Mentions {
-    pub(super) fn of(name: &str, text: &str) -> Self {
+    pub(in crate::script) fn of(name: &str, text: &str) -> Self {
         if around(name, text).next().is_none() {
             return Self::default();
         }
@@ -74,12 +74,12 @@ impl Mentions {
         mentions
     }
 
-    pub(super) fn is_read(&self) -> bool {
+    pub(in crate::script) fn is_read(&self) -> bool {
         !self.accesses.is_empty()
     }
 
     /// Returns how the script in `file` has reached the getter that has this `stack`.
-    pub(super) fn access_in(&self, stack: &str, file: &str) -> Access {
+    pub(in crate::script) fn access_in(&self, stack: &str, file: &str) -> Access {
         let place = stack.lines().find_map(|frame| Some(frame.rsplit_once(file)?.1));
         place.and_then(|place| self.accesses.get(place)).copied().unwrap_or(Access::Test)
     }

@@ -6,10 +6,11 @@
 
 use std::sync::Arc;
 
-use super::{engine::Engine, fault::FaultKind, mentions::Own, program::Program, warnings::Warning, web::NAMES};
+use super::mentions::Own;
+use crate::script::{engine::Engine, fault::FaultKind, program::Program, warnings::Warning, web::NAMES};
 
 /// Leaves out each global that the script defines itself, or that keeps it from loading.
-pub(super) fn choose_web_globals(program: &Arc<Program>) {
+pub(in crate::script) fn choose_web_globals(program: &Arc<Program>) {
     if !NAMES.iter().any(|name| program.mentions[name].is_mentioned) {
         return;
     }
