@@ -53,7 +53,8 @@ impl Pair {
             match manager.join(request).await? {
                 JoinOutcome::Joined(joined) => return Ok(joined),
                 JoinOutcome::Redirect(redirect) => {
-                    (target, reservation) = (JoinTarget::Room(redirect.room_id), redirect.reservation);
+                    target = JoinTarget::Room(redirect.room_id);
+                    reservation = redirect.reservation;
                 }
             }
         }

@@ -39,7 +39,8 @@ impl Ticket {
     #[must_use]
     pub fn with_region(mut self, region: Option<String>) -> Self {
         let fixed = Arc::make_mut(&mut self.fixed);
-        (fixed.region_key, fixed.region) = (region.as_deref().map(key), region);
+        fixed.region_key = region.as_deref().map(key);
+        fixed.region = region;
         self
     }
 
@@ -56,7 +57,8 @@ impl Ticket {
     #[must_use]
     pub fn with_attributes(mut self, attributes: Metadata) -> Self {
         let fixed = Arc::make_mut(&mut self.fixed);
-        (fixed.attributes_key, fixed.attributes) = (attributes_key(&attributes), attributes);
+        fixed.attributes_key = attributes_key(&attributes);
+        fixed.attributes = attributes;
         self
     }
 

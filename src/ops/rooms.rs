@@ -45,7 +45,8 @@ pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<Roo
     let is_filtered = search.is_some() || asleep.is_some();
     if is_filtered {
         // The registry lacks these filters, so read all rooms and paginate here.
-        (query.limit, query.offset) = (None, None);
+        query.limit = None;
+        query.offset = None;
     }
     state.manager.adapter().fetch_batch().await;
     match read_rooms(state.manager.adapter().as_ref(), &query).await {

@@ -58,7 +58,10 @@ impl ShownState {
         match name {
             BOTH => self.is_pair_announced = true,
             // Discard a half-received pair of updates. A full state follows.
-            RESTORED => (self.is_pair_announced, self.held) = (false, None),
+            RESTORED => {
+                self.is_pair_announced = false;
+                self.held = None;
+            }
             _ => {}
         }
     }

@@ -137,7 +137,8 @@ impl Drop for Unanswered {
     fn drop(&mut self) {
         let mut queues = self.queues.lock();
         let Some(queue) = queues.get_mut(&self.kind) else { return };
-        (queue.unanswered, queue.next) = (queue.unanswered - 1, None);
+        queue.unanswered -= 1;
+        queue.next = None;
         if queue.unanswered == 0 {
             queues.remove(&self.kind);
         }

@@ -79,12 +79,15 @@ impl Core {
             let known = if is_kept { counter.count } else { 0 };
             let (count, is_recovering) = self.increment(base, known).await?;
             if count <= known {
-                (counter.loss.noticed_at, counter.loss.intact_at) = (Some(Instant::now()), counter.intact_at);
+                counter.loss.noticed_at = Some(Instant::now());
+                counter.loss.intact_at = counter.intact_at;
                 self.data_loss.report(&format!("a write to {base} is undone"));
             } else if !is_recovering {
                 counter.intact_at = Some(sent_at);
             }
-            (counter.count, counter.probed_at, counter.loss.is_recovering) = (count, Some(sent_at), is_recovering);
+            counter.count = count;
+            counter.probed_at = Some(sent_at);
+            counter.loss.is_recovering = is_recovering;
         }
         Ok(counter.loss)
     }

@@ -83,7 +83,8 @@ impl Backlog {
             let mut record =
                 self.take(&new.call.id).unwrap_or_else(|| CallRecord { stored: new.clone(), due_ms, claim: None });
             if record.stored.has_failed {
-                (record.stored.has_failed, record.due_ms) = (new.has_failed, due_ms);
+                record.stored.has_failed = new.has_failed;
+                record.due_ms = due_ms;
             }
             record.stored.reply_to.clone_from(&new.reply_to);
             self.put(record);
@@ -147,7 +148,8 @@ impl Backlog {
                 CallChange::Fail(_) => FAILED_CALL_KEPT_MS,
             };
             if let CallChange::Postpone(_, error) | CallChange::Fail(error) = change {
-                (stored.error, stored.unfinished) = (error.clone(), 0);
+                stored.error.clone_from(error);
+                stored.unfinished = 0;
                 stored.has_failed = matches!(change, CallChange::Fail(_));
             }
             self.put(CallRecord { stored, due_ms: now_ms.saturating_add(pause_ms), claim: None });

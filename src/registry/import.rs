@@ -86,8 +86,11 @@ impl Registry {
                 probation.record(format, epoch, Evidence::Innocent);
             }
             let record = &mut room.registration;
-            (record.epoch, record.failure, record.options) = (epoch, None, String::new());
-            (record.is_locked, record.metadata) = (import.is_locked, import.spec.metadata.clone());
+            record.epoch = epoch;
+            record.failure = None;
+            record.options = String::new();
+            record.is_locked = import.is_locked;
+            record.metadata = import.spec.metadata.clone();
         });
         let payload = EventPayload::Json(json!({ "imported": true }));
         effects.room_event(EventKind::RoomUpdated, None, &import.room_id, payload);

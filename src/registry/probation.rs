@@ -155,7 +155,8 @@ impl Registry {
                 if format >= Format::Ninth && probation.pause_ms == 0 {
                     record.details.backoff = RetryBackoff::default();
                 }
-                (probation.judged, probation.pause_ms) = (room.epoch, pause_ms);
+                probation.judged = room.epoch;
+                probation.pause_ms = pause_ms;
             }
         });
         self.park_with_reason(effects, number, reason, pause_ms..=*GIVEN_UP_PAUSES_MS.end());

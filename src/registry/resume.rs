@@ -76,7 +76,8 @@ impl Registry {
             }
         }
         for (room_type, mut sleeping) in std::mem::take(&mut self.sleeping_types) {
-            (sleeping.counts_from, sleeping.next_batch_at) = (moved(sleeping.counts_from), 0);
+            sleeping.counts_from = moved(sleeping.counts_from);
+            sleeping.next_batch_at = 0;
             self.sleeping_types.insert(room_type, sleeping);
         }
         self.backlog.shift_times(moved);

@@ -22,7 +22,8 @@ impl RoomSettings {
     }
 
     pub(super) fn keep_max_players(&mut self) {
-        (self.has_own_max_players, self.shrinks_to) = (true, None);
+        self.has_own_max_players = true;
+        self.shrinks_to = None;
     }
 }
 

@@ -36,7 +36,8 @@ impl Registry {
         }
         self.change_room(effects, number, |room| {
             room.leave_owner(RoomState::Parked, now_ms);
-            (room.registration.options, room.registration.failure) = (sleep.note(), None);
+            room.registration.options = sleep.note();
+            room.registration.failure = None;
             // The map is already empty, but only `clear` releases its memory.
             room.seats.clear();
         });

@@ -102,7 +102,8 @@ mod tests {
         fn change(&mut self, backlog: &mut Backlog<u32>) {
             let rest = backlog.take_rest();
             *backlog = Backlog::new();
-            (self.count, self.sent) = (0, VecDeque::new());
+            self.count = 0;
+            self.sent = VecDeque::new();
             for message in rest {
                 self.hear(backlog.say(message), message);
             }

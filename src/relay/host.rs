@@ -276,7 +276,8 @@ async fn enter(
             let player_data = serde_json::from_str(&player_data).map_err(malformed)?;
             let request = JoinRequest::new(JoinTarget::Room(room_id), player_id, connection.clone());
             let mut join = Join::parse(JoinRequest { reservation, player_data, respond, address_hash, ..request })?;
-            (join.may_rejoin, join.is_side_seat) = (may_rejoin, Some(is_side_seat));
+            join.may_rejoin = may_rejoin;
+            join.is_side_seat = Some(is_side_seat);
             EntryRequest::join(join)
         }
     };

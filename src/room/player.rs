@@ -335,7 +335,8 @@ impl Player {
 
     pub(crate) fn disconnect(&self, cause: DisconnectCause) {
         let mut state = self.inner.state.lock();
-        (state.connection, state.disconnect_cause) = (None, cause);
+        state.connection = None;
+        state.disconnect_cause = cause;
     }
 
     /// Whether this is a spectator. Spectators have an empty session token.

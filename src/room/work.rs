@@ -50,7 +50,8 @@ impl Progress {
     }
 
     pub(super) fn start(&mut self, server: &ServerWork) {
-        (self.stage, self.tracked) = (Some("running"), Some(server.tracker.token()));
+        self.stage = Some("running");
+        self.tracked = Some(server.tracker.token());
     }
 
     pub(super) fn await_closure(&mut self) {

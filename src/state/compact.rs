@@ -339,7 +339,9 @@ impl<'a> Encoder<'a> {
             self.steps.truncate(start);
             return self.count(level, AGAIN, 0);
         }
-        (level.skipped, level.counted, level.last) = (0, None, Some(inner..self.steps.len()));
+        level.skipped = 0;
+        level.counted = None;
+        level.last = Some(inner..self.steps.len());
     }
 
     fn step(&mut self, level: &mut Level, step: u8) {

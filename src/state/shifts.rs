@@ -38,7 +38,8 @@ impl CostliestPair {
     pub(super) fn note(&mut self, position: Position, bytes: usize) {
         let (previous, previous_bytes) = self.previous;
         if bytes.min(previous_bytes) > self.bytes {
-            (self.first, self.bytes) = (Some(previous), bytes.min(previous_bytes));
+            self.first = Some(previous);
+            self.bytes = bytes.min(previous_bytes);
         }
         self.previous = (position, bytes);
     }
@@ -167,7 +168,8 @@ impl<'a> Shifts<'a> {
         let mut end = position.1;
         let mut items = 0;
         while end < self.children.new.end && (items < 2 || end - position.1 < SAMPLE_NODES_MIN) {
-            (end, items) = (self.both.new.after(end), items + 1);
+            end = self.both.new.after(end);
+            items += 1;
         }
         let nodes = end - position.1;
         Sample { nodes, differences: self.compare(position, nodes, usize::MAX).0, gain_min: (items / 2).max(2) }
@@ -190,7 +192,8 @@ impl<'a> Shifts<'a> {
                     return Some(candidate);
                 }
                 if differences <= limit {
-                    (best, limit) = (Some(candidate), differences - 1);
+                    best = Some(candidate);
+                    limit = differences - 1;
                 }
             }
             if self.budget == 0 {
@@ -216,7 +219,8 @@ impl<'a> Shifts<'a> {
                 (Node::Name(one), Node::Name(other)) if std::ptr::eq(*one, *other) => true,
                 _ => old.is_same_node(before + compared, new, now + compared),
             };
-            (differences, compared) = (differences + usize::from(!is_same), compared + 1);
+            differences += usize::from(!is_same);
+            compared += 1;
         }
         (differences, compared)
     }

@@ -59,7 +59,8 @@ impl Cluster {
         std::fs::write(folder.join("secret"), ClusterSecret::generate())?;
         let ports = free_ports(count)?;
         let peers: Vec<String> = ports.iter().map(|[listen, ..]| address(*listen)).collect();
-        (self.program, self.peers) = (program.to_vec(), peers.join(","));
+        self.program = program.to_vec();
+        self.peers = peers.join(",");
         for (number, ports) in ports.iter().enumerate() {
             let node = Node::start(folder, &format!("s{}", number + 1), *ports, program, &self.peers)?;
             self.nodes.push(node);

@@ -164,7 +164,8 @@ impl Search {
     /// Begins on an open connection, where the player is logged in.
     pub(in crate::client) fn begin_on(&mut self, link: Link, turn: &Turn<'_>) {
         self.prefer(link.url());
-        (self.link, self.next) = (Some(link), 1);
+        self.link = Some(link);
+        self.next = 1;
         self.ask(self.input.clone(), turn);
     }
 
@@ -252,12 +253,15 @@ impl Search {
     }
 
     fn start_attempt(&mut self, turn: &Turn<'_>) -> Option<News> {
-        (self.input, self.hops, self.offer) = (self.goal.input.clone(), 0, None);
+        self.input = self.goal.input.clone();
+        self.hops = 0;
+        self.offer = None;
         self.stage = if let Some(url) = self.urls.get(self.next) {
             self.next += 1;
             Stage::Dialing(self.dialer.dial_any(url, &self.urls, turn), None)
         } else {
-            (self.next, self.round) = (0, self.round.saturating_add(1));
+            self.next = 0;
+            self.round = self.round.saturating_add(1);
             let outage = turn.now.saturating_sub(self.started_at);
             Stage::Pausing(turn.after(turn.context.backoff_in_round(self.round, outage)))
         };
@@ -374,9 +378,11 @@ impl Search {
                     offer.input[UNREACHABLE] = address.as_str().into();
                 }
                 let has_failed = turn.context.memory.lock().addresses.has_failed(&url, turn.now);
-                (self.offer, self.is_brief) = (offer, has_failed && self.may_report_unreachable());
+                self.offer = offer;
+                self.is_brief = has_failed && self.may_report_unreachable();
                 let dial = self.dialer.dial(&url, self.is_brief, turn);
-                (self.stage, self.hops) = (Stage::Dialing(dial, Some(output)), self.hops + 1);
+                self.stage = Stage::Dialing(dial, Some(output));
+                self.hops += 1;
             }
         }
         Some(News::Redirected(address))
@@ -464,7 +470,8 @@ impl Search {
         if !matches!((&self.problem, &problem), (Some(Problem::Refusal(_)), Problem::Other(_))) {
             self.problem = Some(problem);
         }
-        (self.link, self.stage) = (None, Stage::Starting);
+        self.link = None;
+        self.stage = Stage::Starting;
         None
     }
 

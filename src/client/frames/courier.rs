@@ -61,7 +61,8 @@ impl Courier {
 
     fn on_seated(&self, seat: Joined, team: Option<usize>, has_state: bool) {
         let mut mailbox = self.shared.mailbox.lock();
-        (mailbox.facts.joined, mailbox.facts.team) = (Some(seat), team);
+        mailbox.facts.joined = Some(seat);
+        mailbox.facts.team = team;
         if !has_state {
             change_status(&mut mailbox, Status::Joining, Status::Playing, SeatEvent::Joined);
         }
@@ -83,7 +84,8 @@ impl Courier {
             Report::Reconnected => {
                 let seat = self.shared.player.lock().session.seat.clone();
                 let mut mailbox = self.shared.mailbox.lock();
-                (mailbox.facts.joined, mailbox.timers) = (seat, Timers::default());
+                mailbox.facts.joined = seat;
+                mailbox.timers = Timers::default();
                 change_status(&mut mailbox, Status::Reconnecting, Status::Playing, SeatEvent::Reconnected);
             }
             Report::RolledBack => {

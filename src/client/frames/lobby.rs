@@ -70,7 +70,8 @@ impl Lobby {
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         let config = Arc::make_mut(&mut self.context.config);
-        (config.join_deadline, config.call_timeout) = (timeout, timeout.max(TIMEOUT));
+        config.join_deadline = timeout;
+        config.call_timeout = timeout.max(TIMEOUT);
         *config = config.clone().capped();
         self
     }
@@ -188,7 +189,10 @@ impl Lobby {
                     Some(News::Failed(_, error)) => break Err(error),
                     Some(News::Found(_, answer)) => match read(&answer) {
                         Ok(Ok(value)) => break Ok(value),
-                        Ok(Err(next)) => (call.input, search) = (next, None),
+                        Ok(Err(next)) => {
+                            call.input = next;
+                            search = None;
+                        }
                         Err(error) => break Err(error),
                     },
                     Some(_) => {}

@@ -172,7 +172,8 @@ impl Player {
         }
         loop {
             if matches!(self.leave, Leave::No) && self.ticket.as_ref().is_some_and(Ticket::is_replaced) {
-                (self.leave, self.leave_error) = (Leave::Wanted, Some(replaced()));
+                self.leave = Leave::Wanted;
+                self.leave_error = Some(replaced());
             }
             if self.has_left(turn) {
                 return self.finish(None);

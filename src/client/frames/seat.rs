@@ -68,7 +68,8 @@ impl<S: DeserializeOwned, O: DeserializeOwned> Seat<S, O> {
             return Vec::new();
         }
         if self.with_player(|_| ()).is_none() {
-            (self.facts.status, self.error) = (Status::Left, Some(replaced()));
+            self.facts.status = Status::Left;
+            self.error = Some(replaced());
             return vec![SeatEvent::Left(self.error.clone())];
         }
         let (facts, events, ticks) = self.shared.mailbox.lock().take();

@@ -106,7 +106,8 @@ impl Ticket {
     }
 
     pub(super) fn on_seated(&mut self, is_wanted: bool) {
-        (self.stage, self.link) = (Stage::Seated, None);
+        self.stage = Stage::Seated;
+        self.link = None;
         if let Some((id, found)) = self.claim.take().zip(self.found.as_ref()) {
             let mut searches = self.searches.lock();
             searches.release(id, is_wanted);
@@ -151,7 +152,10 @@ impl Ticket {
                     self.search(turn.context.config.reconnect_deadline, turn);
                 }
                 Stage::Searching(search) => match search.poll(turn)? {
-                    News::Found(link, _) => (self.stage, self.link) = (Stage::Waiting, Some(link)),
+                    News::Found(link, _) => {
+                        self.stage = Stage::Waiting;
+                        self.link = Some(link);
+                    }
                     News::Failed(_, error) => return Some(TicketNews::Failed(error)),
                     News::Redirected(_) | News::Heard(_) => {}
                 },
@@ -179,7 +183,8 @@ impl Ticket {
 
     fn search(&mut self, limit: Duration, turn: &Turn<'_>) {
         let mut input = self.options.input.clone();
-        (input[WANTS_ADDRESSES], input[WANTS_REASONS]) = (true.into(), true.into());
+        input[WANTS_ADDRESSES] = true.into();
+        input[WANTS_REASONS] = true.into();
         if let Some(resume) = &self.resume {
             input["resume"] = json!(resume);
         }
@@ -192,7 +197,8 @@ impl Ticket {
     }
 
     fn pause(&mut self, outage: Duration, turn: &Turn<'_>) {
-        (self.stage, self.found) = (Stage::Pausing(Some(turn.after(turn.context.backoff(outage)))), None);
+        self.stage = Stage::Pausing(Some(turn.after(turn.context.backoff(outage))));
+        self.found = None;
     }
 
     fn on_notice(&mut self, name: &str, data: &Value) -> Option<TicketNews> {
@@ -203,7 +209,8 @@ impl Ticket {
             }
             message::MATCH => match Match::deserialize(data) {
                 Ok(found) => {
-                    (self.stage, self.found) = (Stage::Matched, Some(found));
+                    self.stage = Stage::Matched;
+                    self.found = Some(found);
                     None
                 }
                 Err(error) => Some(TicketNews::Failed(bad_answer(call::FIND_MATCH, &error))),

@@ -44,7 +44,8 @@ impl View {
 
     /// The rest of a pair will not come. A whole state follows instead.
     pub(super) fn drop_pair(&mut self) {
-        (self.is_pair_announced, self.held) = (false, None);
+        self.is_pair_announced = false;
+        self.held = None;
     }
 
     pub(super) fn take_in(&mut self, change: Change) -> Result<(), Malformed> {
@@ -61,7 +62,8 @@ impl View {
         let States { shared, own, versions } = &mut self.states;
         let (state, version) = if is_own { (&mut *own, &mut versions.1) } else { (shared, &mut versions.0) };
         let (changed, is_whole) = change.apply(state.clone().unwrap_or_default()).ok_or(Malformed)?;
-        (*state, *version) = (Some(changed), *version + 1);
+        *state = Some(changed);
+        *version += 1;
         // The server sends the player's own state next, if there is any.
         if is_whole && !is_own && own.take().is_some() {
             versions.1 += 1;

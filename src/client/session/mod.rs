@@ -253,7 +253,8 @@ impl Session {
             return Err(ClientError::BadAnswer { call: name, problem: "it has no seat".to_owned() });
         };
         if self.seat.is_none() {
-            (self.has_unsaved, self.restored_epoch) = (false, None);
+            self.has_unsaved = false;
+            self.restored_epoch = None;
         }
         self.seat = Some(Joined { room_id, player_id, session_token });
         Ok(state)

@@ -73,14 +73,17 @@ impl Clock {
         let sample = now - tick * 1000.0 / f64::from(rate);
         let error = sample - self.origin_ms.unwrap_or(f64::INFINITY);
         if error.abs() > STANDSTILL_MS || tick < self.tick || rate != self.rate {
-            (self.origin_ms, self.shift, self.era) = (Some(sample), None, self.era + 1);
+            self.origin_ms = Some(sample);
+            self.shift = None;
+            self.era += 1;
         } else if tick > self.tick {
             self.adapt_delay((tick - self.tick) * self.tick_ms(), if self.is_game_slow(now) { 0.0 } else { error });
             let correction = if error < 0.0 { error * WEIGHT_EARLY } else { error.min(JITTER_MS) * WEIGHT_LATE };
             self.origin_ms =
                 Some(if self.has_shifted(sample, error, now) { sample } else { sample - error + correction });
         }
-        (self.tick, self.rate) = (tick, rate);
+        self.tick = tick;
+        self.rate = rate;
     }
 
     /// `previous_at` is the time of the frame before it, if that is not the last one of any kind.

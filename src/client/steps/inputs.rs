@@ -113,7 +113,8 @@ impl Inputs {
             return Some(Vec::new());
         }
         let Some(first) = self.kept.iter().position(|entry| entry.number == received + 1) else {
-            (self.last_number, self.implied) = (received, None);
+            self.last_number = received;
+            self.implied = None;
             self.kept.clear();
             return None;
         };

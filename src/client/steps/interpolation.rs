@@ -210,7 +210,9 @@ impl<T: Clone + Send> Follow<T> for Interpolator<T> {
         if era != self.era {
             // What is on the screen glides to the first state of the new era.
             let shown = self.current().map_or_else(|| sample.clone(), |shown| Some(shown).into());
-            (self.tick, self.advanced_at, self.era) = (number - delay_ms / tick_ms, at_ms, era);
+            self.tick = number - delay_ms / tick_ms;
+            self.advanced_at = at_ms;
+            self.era = era;
             self.frames = [Frame { tick: self.tick, sample: shown, is_state: false }].into();
         }
         self.oldest = number - (delay_ms + SPARE_MS) / tick_ms;

@@ -51,7 +51,8 @@ impl Pace {
         self.has_run_low = !clock.is_game_slow(now) && (self.has_run_low || waiting < BUFFER_MIN);
         // Jitter fills only the minimum.
         if waiting > BUFFER_MIN && self.has_run_low {
-            (self.needed_at, self.has_run_low) = (now, false);
+            self.needed_at = now;
+            self.has_run_low = false;
         }
         let held = f64::from(self.buffer_max) * (2.0 - (now - self.needed_at) / HOLD_MS).min(1.0);
         let wanted = if may_grow { held.max(1.0) } else { 1.0 };

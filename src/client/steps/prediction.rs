@@ -217,7 +217,8 @@ impl<T: Clone + Send, I: Serialize + DeserializeOwned> Follow<T> for Predictor<T
         let predicted = unanswered.iter().fold(state.value, |value, input| self.apply(value, input)).into();
         self.corrected_by += self.mixer.distance(&predicted, &self.predicted);
         if mem::take(&mut self.must_jump) || self.advanced_at.is_none() {
-            (self.shown, self.shown_before) = (predicted.clone(), predicted.clone());
+            self.shown = predicted.clone();
+            self.shown_before = predicted.clone();
         }
         self.predicted = predicted;
         self.advanced_at.get_or_insert_with(|| self.steps.now_ms());

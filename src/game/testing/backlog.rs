@@ -52,7 +52,8 @@ impl TestCall {
             self.running = Some(service.handler.call(ServiceRequest::new(&self.call, self.attempts)));
         }
         let result = self.running.as_mut()?.now_or_never()?;
-        (self.running, self.due) = (None, now + retry_pause(self.attempts));
+        self.running = None;
+        self.due = now + retry_pause(self.attempts);
         result.map_or_else(|error| error.outcome(), Some)
     }
 }

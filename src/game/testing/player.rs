@@ -66,7 +66,8 @@ impl TestPlayer {
                 Ok(JoinOutcome::Redirect(redirect)) => {
                     let owner = redirect.server_id.as_ref();
                     place = all.iter().position(|server| Some(&server.manager.options().server_id) == owner);
-                    (target, reservation) = (JoinTarget::Room(redirect.room_id), redirect.reservation);
+                    target = JoinTarget::Room(redirect.room_id);
+                    reservation = redirect.reservation;
                 }
                 Err(error) => return Err(error),
             }

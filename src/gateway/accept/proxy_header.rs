@@ -119,7 +119,8 @@ mod tests {
     #[tokio::test]
     async fn parses_v1_and_v2_headers_without_consuming_the_request() {
         let mut v6 = [0_u8; 36];
-        (v6[15], v6[33]) = (1, 80);
+        v6[15] = 1;
+        v6[33] = 80;
         let v4 = [5, 6, 7, 8, 1, 1, 1, 1, 0, 80, 1, 187, 3, 0, 0];
         for (bytes, source) in [
             (b"PROXY TCP4 5.6.7.8 1.1.1.1 80 443\r\nGET /".to_vec(), Some("5.6.7.8:80")),

@@ -284,7 +284,8 @@ impl Caller {
         })?;
         join.may_have_held_seat = !keeps_reservations && self.user.is_some();
         join.may_rejoin = self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::AutoLeave;
-        (join.budget, join.wanted) = (budget, wanted.map(Public::parse).transpose()?);
+        join.budget = budget;
+        join.wanted = wanted.map(Public::parse).transpose()?;
         Ok(join)
     }
 

@@ -96,7 +96,8 @@ impl Caller {
         } else {
             EntryRequest::reconnect(session_token, None, self.connection.clone(), Box::new(|_| None))
         };
-        (request.is_return, request.moved_from) = (true, moved_from);
+        request.is_return = true;
+        request.moved_from = moved_from;
         let mut route = Route::new(self, None);
         if route.wait_to_return(&joined.room_id, lost).await
             && let Some(referral) = route.enter(request).await?

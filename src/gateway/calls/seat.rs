@@ -113,7 +113,8 @@ impl Seat {
     /// Ends the session and returns its unhandled messages. The caller must resend these before any new message. New
     /// messages are forwarded to the room's owner.
     pub(super) fn end_session(&mut self) -> Vec<PlayerMessage> {
-        (self.has_dropped, self.counted) = (false, None);
+        self.has_dropped = false;
+        self.counted = None;
         self.session.take().map(|session| session.take_unhandled()).unwrap_or_default()
     }
 

@@ -90,7 +90,8 @@ impl Socket {
 
 impl Wire {
     fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        (self.is_blocked, self.added_by) = (true, None);
+        self.is_blocked = true;
+        self.added_by = None;
         while self.written < self.frames.len() {
             match ready!(Pin::new(&mut self.stream).poll_write(context, &self.frames[self.written..]))? {
                 0 => return Poll::Ready(Err(ErrorKind::WriteZero.into())),
@@ -98,7 +99,8 @@ impl Wire {
             }
         }
         // Free the buffer, because a connection is idle most of the time.
-        (self.frames, self.written) = (Vec::new(), 0);
+        self.frames = Vec::new();
+        self.written = 0;
         ready!(Pin::new(&mut self.stream).poll_flush(context))?;
         self.is_blocked = false;
         Poll::Ready(Ok(()))

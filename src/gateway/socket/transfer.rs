@@ -98,7 +98,8 @@ impl Transfers {
         if downloads.at_ping.is_some() {
             return Message::Ping("again".into());
         }
-        (downloads.at_ping, downloads.bytes_since_ping) = (Some(downloads.deadline), 0);
+        downloads.at_ping = Some(downloads.deadline);
+        downloads.bytes_since_ping = 0;
         Message::Ping(Vec::new().into())
     }
 

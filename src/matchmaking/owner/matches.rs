@@ -126,7 +126,8 @@ impl Matches {
         if known.has_moved_since(&report) {
             return Vec::new();
         }
-        (known.server_id, known.lost_at) = (server_id.clone(), None);
+        known.server_id = server_id.clone();
+        known.lost_at = None;
         if known.report.is_none() {
             known
                 .party_members
@@ -137,7 +138,8 @@ impl Matches {
         }
         for ticket in known.arrived.extract_if(.., |_| !report.is_filling) {
             let (entered_us, until) = self.used.entry(ticket.player_id).or_insert((0, now));
-            (*entered_us, *until) = (ticket.entered_us.max(*entered_us), now + RESUME_MAX);
+            *entered_us = ticket.entered_us.max(*entered_us);
+            *until = now + RESUME_MAX;
         }
         let seats = report.seats.clone();
         let before = known.report.replace(report).map(|report| report.seats).unwrap_or_default();
@@ -212,7 +214,8 @@ impl Matches {
 
     pub(super) fn end_filling(&mut self, room_id: &RoomId, open_at: Instant) {
         if let Some(known) = self.rooms.get_mut(room_id) {
-            (known.is_being_filled, known.open_at) = (false, open_at);
+            known.is_being_filled = false;
+            known.open_at = open_at;
         }
     }
 

@@ -47,7 +47,9 @@ impl Sessions {
     pub(super) fn on_batch(&mut self, batch: &Batch, now: Instant) -> Arrival {
         match self.open.get_mut(&batch.server_id) {
             Some(session) if (session.id, session.batches) == (batch.session, batch.serial) => {
-                (session.batches, session.heard, session.owes_reply) = (batch.serial + 1, now, true);
+                session.batches = batch.serial + 1;
+                session.heard = now;
+                session.owes_reply = true;
                 Arrival::Next
             }
             _ if batch.serial == 0 => {

@@ -186,13 +186,15 @@ impl Packing<'_> {
             if self.counts[size] == 0 {
                 continue;
             }
-            (self.counts[size], self.players) = (self.counts[size] - 1, self.players - size);
+            self.counts[size] -= 1;
+            self.players -= size;
             self.chosen.push((size, team));
             if self.fill(team, players + size, size) {
                 return true;
             }
             self.chosen.pop();
-            (self.counts[size], self.players) = (self.counts[size] + 1, self.players + size);
+            self.counts[size] += 1;
+            self.players += size;
         }
         players >= least && (team + 1 == self.teams || self.fill(team + 1, 0, most))
     }

@@ -59,7 +59,8 @@ impl Lineup {
         self.members.clear();
         self.team_sizes.fill(0);
         self.places.clear();
-        (self.players, self.has_skipped_party) = (0, false);
+        self.players = 0;
+        self.has_skipped_party = false;
         if !self.add(sorted, first) {
             return;
         }
@@ -173,7 +174,8 @@ fn swap_to_balance(sorted: &SortedTickets, teams: &mut [Team]) -> Option<()> {
             let moved = weight(sorted, a) - weight(sorted, b);
             let new_gap = (gap - moved * leverage).abs();
             if sorted[a].size == sorted[b].size && new_gap < smallest_gap {
-                (smallest_gap, best) = (new_gap, Some((from_strong, from_weak, moved)));
+                smallest_gap = new_gap;
+                best = Some((from_strong, from_weak, moved));
             }
         }
     }

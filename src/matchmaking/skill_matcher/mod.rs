@@ -59,7 +59,8 @@ impl SkillMatcher {
     /// has waited. Default 100 and 25.
     #[must_use]
     pub const fn skill_range(mut self, initial: f64, per_second: f64) -> Self {
-        (self.skill_range, self.skill_range_per_second) = (initial, per_second);
+        self.skill_range = initial;
+        self.skill_range_per_second = per_second;
         self
     }
 

@@ -53,7 +53,9 @@ impl Roster {
             self.joins += 1;
             Member { order: self.joins, ..Member::default() }
         });
-        (member.data, member.team, member.is_connected) = (player.data(), player.team(), player.connected());
+        member.data = player.data();
+        member.team = player.team();
+        member.is_connected = player.connected();
         member.is_silent = false;
     }
 

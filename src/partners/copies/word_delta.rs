@@ -99,11 +99,13 @@ impl Search<'_> {
         for place in likely.into_iter().chain(self.find(new)).filter(|place| old.get(*place) == new.first()) {
             let length = common_length(old, place, new);
             if length > longest {
-                (best, longest) = (place, length);
+                best = place;
+                longest = length;
             }
         }
         (1..longest).find(|next| old.get(from + next) != Some(&new[*next]))?;
-        (self.former_shift, self.misses) = (from.wrapping_sub(at), 0);
+        self.former_shift = from.wrapping_sub(at);
+        self.misses = 0;
         Some(best)
     }
 

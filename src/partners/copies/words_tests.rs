@@ -157,7 +157,8 @@ proptest! {
                 _ => {
                     link.receipts.clear();
                     link.outbox.restart(Instant::now());
-                    (link.source, link.outbox.standby_format) = (link.store.new_source(), format);
+                    link.source = link.store.new_source();
+                    link.outbox.standby_format = format;
                 }
             }
             prop_assert!(link.kept().is_none_or(|kept| states.contains(&copy_as_json(kept))));

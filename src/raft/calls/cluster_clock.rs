@@ -117,7 +117,8 @@ mod tests {
                         continue;
                     }
                     Step::Leads(node) => {
-                        (leader, term) = (node, term + 1);
+                        leader = node;
+                        term += 1;
                         continue;
                     }
                     Step::Jump(node, to) => {

@@ -56,7 +56,8 @@ impl LeaseWatch {
     /// was already granted.
     pub(in crate::raft) fn adapt(&mut self, term: u64, length: Duration, limit: Duration, now: Duration) {
         if length != self.length && (self.term != Some(term) || limit == self.length) {
-            (self.length, self.since) = (length, now);
+            self.length = length;
+            self.since = now;
         }
     }
 
@@ -110,7 +111,9 @@ impl LeaseWatch {
     ) -> Vec<ServerEpoch> {
         if self.term != Some(term) {
             // Proposals from earlier terms are by now either applied or discarded.
-            (self.term, self.since, self.answered) = (Some(term), now, None);
+            self.term = Some(term);
+            self.since = now;
+            self.answered = None;
             self.table = LeaseTable::new(self.length);
             self.ending.clear();
             self.witnessed.clear();

@@ -98,7 +98,8 @@ impl Sender {
     }
 
     async fn begin_round(&mut self) {
-        (self.urgency, self.last_round) = (None, Instant::now());
+        self.urgency = None;
+        self.last_round = Instant::now();
         let callers = std::mem::take(&mut self.callers);
         let timeouts = self.timing.current();
         let is_paused = self.raft.is_leader()

@@ -65,7 +65,8 @@ impl<T> Tracker<T> {
         for node in others {
             let contact = self.contacts.entry(node).or_default();
             if contact.in_flight < IN_FLIGHT_MAX || contact.sent.is_none_or(|sent| now - sent >= interval) {
-                (contact.in_flight, contact.sent) = (contact.in_flight + 1, Some(now));
+                contact.in_flight += 1;
+                contact.sent = Some(now);
                 targets.push(node);
             }
         }
@@ -80,7 +81,8 @@ impl<T> Tracker<T> {
         let contact = self.contacts.entry(node).or_default();
         contact.in_flight = contact.in_flight.saturating_sub(1);
         if is_acknowledged {
-            (contact.round, contact.answered) = (contact.round.max(round), Some(now));
+            contact.round = contact.round.max(round);
+            contact.answered = Some(now);
         }
     }
 

@@ -93,7 +93,8 @@ impl Elections {
                 let asks_openraft = self.campaign(&state, &voters, &timeouts, flush).await;
                 debug!(failed, asks_openraft, ?state, "tried to be elected");
                 tried = if slow { Instant::now() } else { asked };
-                (failed, jitter) = (failed.saturating_add(1), rand::rng().random());
+                failed = failed.saturating_add(1);
+                jitter = rand::rng().random();
             }
         }
     }

@@ -62,7 +62,10 @@ impl SnapshotTrigger {
             }
             let began = Instant::now();
             match self.registry.save(self.registry.state()).await {
-                Ok(()) => (covered, made_at) = (written, began),
+                Ok(()) => {
+                    covered = written;
+                    made_at = began;
+                }
                 Err(_) if status.postponed.is_some() => {}
                 Err(error) => warn!(%error, "a Raft snapshot cannot be written now: the log grows until it can"),
             }

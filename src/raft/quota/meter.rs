@@ -78,7 +78,8 @@ impl SpaceMeter {
             if let Some(warning) = disk_warning.as_ref().filter(|_| !was_disk_small) {
                 warn!("{warning}");
             }
-            (level, was_disk_small) = (status.level(), disk_warning.is_some());
+            level = status.level();
+            was_disk_small = disk_warning.is_some();
         }
     }
 

@@ -208,7 +208,8 @@ mod tests {
     fn members_on_one_disk_share_it() {
         let mut members = members(&[3200; 4]);
         for disk in members.iter_mut().filter_map(|member| member.report.as_mut()?.disk.as_mut()) {
-            (disk.id, disk.own_bytes) = (Some("shared".to_owned()), 200 * MB);
+            disk.id = Some("shared".to_owned());
+            disk.own_bytes = 200 * MB;
         }
         assert_eq!(wanted(&members).map(|quota| quota.bytes / MB), Some(457));
     }

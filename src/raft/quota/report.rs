@@ -58,7 +58,8 @@ impl DiskSpace {
         let mut total = self.free_bytes.saturating_add(self.own_bytes);
         let mut members = 1;
         for other in others.iter().filter(|other| self.id.is_some() && other.id == self.id) {
-            (total, members) = (total.saturating_add(other.own_bytes), members + 1);
+            total = total.saturating_add(other.own_bytes);
+            members += 1;
         }
         total / members
     }

@@ -53,7 +53,9 @@ impl Core {
         if list.gaps != gaps {
             // Add jitter: after a Redis failover, all servers would otherwise reload at once.
             let delay = census.reload_delay_max().mul_f64(rand::random());
-            (list.gaps, list.last, list.reload_at) = (gaps, None, list.reload_at.min(asked_at + delay));
+            list.gaps = gaps;
+            list.last = None;
+            list.reload_at = list.reload_at.min(asked_at + delay);
         }
         if asked_at >= list.reload_at {
             let reload_at = asked_at + RELOAD_AFTER.mul_f64(rand::random_range(0.5..1.0));
@@ -71,7 +73,8 @@ impl Core {
         list.last = None;
         let read_at = clock.boot();
         let outcome = self.read_changes(&mut list).await.map(|()| Arc::clone(&list.servers));
-        (list.last, list.server_changes) = (Some(Cached { read_at, outcome: outcome.clone() }), server_changes);
+        list.last = Some(Cached { read_at, outcome: outcome.clone() });
+        list.server_changes = server_changes;
         outcome
     }
 

@@ -67,7 +67,9 @@ impl Counts {
     }
 
     pub(super) fn write_to(self, server: &mut ServerRegistration) {
-        (server.room_count, server.seat_count, server.player_count) = (self.rooms, self.seats, self.players);
+        server.room_count = self.rooms;
+        server.seat_count = self.seats;
+        server.player_count = self.players;
     }
 
     pub(in crate::redis) fn add(&mut self, other: Self) {

@@ -46,7 +46,8 @@ struct State {
 
 impl State {
     fn fail(&mut self, problem: String) {
-        (self.connection, self.problem) = (None, problem);
+        self.connection = None;
+        self.problem = problem;
         self.down_since.get_or_insert_with(Instant::now);
     }
 }
@@ -89,7 +90,8 @@ impl Node {
     /// Makes the next command connect anew. Commands in flight keep their connection.
     pub(super) fn disconnect(&self) {
         let mut state = self.state.lock();
-        (state.connection, state.spare) = (None, None);
+        state.connection = None;
+        state.spare = None;
     }
 
     /// Returns a connection that no other caller uses.

@@ -175,7 +175,9 @@ impl Router {
                 master.disconnect();
             }
         }
-        (table.nodes, table.masters, table.node_ids) = (nodes, masters, topology.node_ids.clone());
+        table.nodes = nodes;
+        table.masters = masters;
+        table.node_ids.clone_from(&topology.node_ids);
         table.refusals.retain(|_, refusals| refusals.are_recent());
     }
 }

@@ -118,7 +118,8 @@ impl RoomActor {
             self.start_grace(has_failed);
             self.linger();
         }
-        (self.transfer.former_owner, self.transfer.is_restoring) = (None, false);
+        self.transfer.former_owner = None;
+        self.transfer.is_restoring = false;
         self.core().begun.cancel();
         self.begin_copy_trial();
         self.shared.tally.started();
@@ -148,7 +149,8 @@ impl RoomActor {
                 self.run_first_hook(Hook::Create(options)).await
             }
             Start::Restore { snapshot, former_owner, is_first_attempt, is_waking, keeps_empty, .. } => {
-                (self.transfer.former_owner, self.transfer.is_restoring) = (former_owner, true);
+                self.transfer.former_owner = former_owner;
+                self.transfer.is_restoring = true;
                 let (snapshot, logins) = match snapshot {
                     Some(snapshot) => *snapshot,
                     None => self.load().await?,

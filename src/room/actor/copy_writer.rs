@@ -103,7 +103,8 @@ impl CopyWriter {
     }
 
     fn note(&mut self, json_bytes: usize, cost: Duration) {
-        (self.json_bytes, self.costs) = (json_bytes, [cost, self.costs[0], self.costs[1]]);
+        self.json_bytes = json_bytes;
+        self.costs = [cost, self.costs[0], self.costs[1]];
     }
 }
 

@@ -26,7 +26,8 @@ impl RoomActor {
 
     pub(super) async fn fire_game_timer(&mut self) {
         if !self.shared.rollout.is_complete(&*self.shared.adapter).await {
-            (self.timers.game, self.timers.overdue) = (Some(Instant::now() + ROLLOUT_PAUSE), 0);
+            self.timers.game = Some(Instant::now() + ROLLOUT_PAUSE);
+            self.timers.overdue = 0;
             return;
         }
         self.timers.overdue = self.timers.overdue.saturating_sub(1);

@@ -80,7 +80,8 @@ impl RoomMessages {
         self.pruned_at = Some(Instant::now());
         self.under_way.retain(|_, queue| !queue.last.is_finished());
         if self.under_way.is_empty() {
-            (self.under_way, self.stays_awake) = (HashMap::new(), None);
+            self.under_way = HashMap::new();
+            self.stays_awake = None;
             effects.resolve(&Problem::RemoteOverload);
         }
     }

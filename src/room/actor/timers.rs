@@ -106,8 +106,10 @@ impl Timers {
     pub(super) fn start(&mut self, is_new: bool, slots: &Arc<TickSlots>) {
         if let Some(period) = self.tick_period {
             let (slot, first, advance) = slots.join(period, Instant::now());
-            (self.tick, self.ticks) = (Some(first), Ticks::new(period, first - period));
-            (self.slot, self.tick_advance) = (Some(Box::new(slot)), advance);
+            self.tick = Some(first);
+            self.ticks = Ticks::new(period, first - period);
+            self.slot = Some(Box::new(slot));
+            self.tick_advance = advance;
         }
         if is_new {
             self.save_soon();
@@ -128,7 +130,8 @@ impl Timers {
     pub(super) fn record_tick_cost(&mut self, hooks_ended: Instant) {
         let [hooks, whole] = [hooks_ended, Instant::now()].map(|time| self.ticks.since_last_start(time));
         if let Some(shift) = self.slot.as_mut().and_then(|slot| slot.record(hooks, whole)) {
-            (self.tick, self.ticks.postponed) = (self.tick.map(|next| next + shift), shift);
+            self.tick = self.tick.map(|next| next + shift);
+            self.ticks.postponed = shift;
         }
     }
 
@@ -139,7 +142,8 @@ impl Timers {
     /// Reschedules the next snapshot to an earlier time.
     pub(super) fn save_soon(&mut self) {
         if !self.saves_soon {
-            (self.saves_soon, self.snapshot) = (true, self.snapshots(SOON));
+            self.saves_soon = true;
+            self.snapshot = self.snapshots(SOON);
         }
     }
 

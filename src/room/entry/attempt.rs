@@ -170,7 +170,8 @@ impl EntryRequest {
     /// Sets the room of the next attempt. Does nothing for a reconnect, whose token names the room.
     pub(in crate::room) fn aim_at(&mut self, room_id: RoomId, reservation: Option<SeatId>) {
         if let Goal::Join(join) = &mut self.goal {
-            (join.request.target, join.request.reservation) = (JoinTarget::Room(room_id), reservation);
+            join.request.target = JoinTarget::Room(room_id);
+            join.request.reservation = reservation;
             join.is_side_seat = None;
         }
     }
@@ -180,7 +181,8 @@ impl EntryRequest {
         if let Goal::Join(join) = &mut self.goal
             && let Some(wanted) = join.wanted.clone().filter(|_| !join.names_room)
         {
-            (join.request.target, join.request.reservation) = (wanted.into_inner(), None);
+            join.request.target = wanted.into_inner();
+            join.request.reservation = None;
         }
     }
 }

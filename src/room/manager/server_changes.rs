@@ -65,6 +65,7 @@ impl ServerChanges {
     pub(crate) fn was_read(&mut self, servers: AdapterResult<usize>) {
         let servers = servers.inspect_err(|error| tracing::debug!(%error, "the servers could not be read")).ok();
         let pause = servers.map_or(RETRY, |servers| PAUSE_PER_SERVER * u32::try_from(servers).unwrap_or(u32::MAX));
-        (self.is_outdated, self.next_read) = (servers.is_none(), Instant::now() + pause);
+        self.is_outdated = servers.is_none();
+        self.next_read = Instant::now() + pause;
     }
 }

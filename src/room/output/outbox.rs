@@ -207,7 +207,8 @@ impl Outbox {
         let mut queue = self.queue.lock();
         if let Some(earlier) = std::mem::take(&mut queue.before_save).pop_front() {
             queue.events = earlier;
-            (queue.event_bytes, queue.earlier) = (bytes(&queue.events), queue.events.len());
+            queue.event_bytes = bytes(&queue.events);
+            queue.earlier = queue.events.len();
         }
         queue.unsaved.clear();
         queue.unsaved_bytes = 0;
@@ -247,7 +248,8 @@ impl Outbox {
         let mut queue = self.queue.lock();
         queue.held.clear();
         queue.events.clear();
-        (queue.event_bytes, queue.earlier) = (0, 0);
+        queue.event_bytes = 0;
+        queue.earlier = 0;
     }
 }
 
@@ -255,7 +257,8 @@ impl Queue {
     fn release_events(&mut self) {
         if self.order != Order::AwaitingState {
             self.held.append(&mut self.events);
-            (self.event_bytes, self.earlier) = (0, 0);
+            self.event_bytes = 0;
+            self.earlier = 0;
         }
     }
 

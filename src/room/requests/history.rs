@@ -141,7 +141,8 @@ impl History {
 
     pub(super) fn forget_answers(&mut self) {
         self.entries.retain(|_, entry| matches!(entry, Entry::Open(_)));
-        (self.answers, self.answer_bytes) = (0, 0);
+        self.answers = 0;
+        self.answer_bytes = 0;
     }
 
     fn keep_answer(&mut self, id: u64, outcome: Outcome) {

@@ -272,7 +272,10 @@ impl RoomContext {
     }
 
     fn call_hook(&mut self, key: RequestKey, hook: impl FnOnce(&mut Self) -> Result<Value, RoomError>) {
-        self.with_requests(|requests| (requests.hook.request, requests.hook.is_deferred) = (Some(key), false));
+        self.with_requests(|requests| {
+            requests.hook.request = Some(key);
+            requests.hook.is_deferred = false;
+        });
         let answer = hook(self);
         let (key, is_deferred) =
             self.with_requests(|requests| (requests.hook.request.take(), requests.hook.is_deferred));

@@ -111,7 +111,10 @@ impl RoomContext {
             std::mem::replace(&mut requests.calls, listed)
         });
         let saved = save();
-        self.with_requests(|requests| (requests.calls, requests.unlisted) = (all, None));
+        self.with_requests(|requests| {
+            requests.calls = all;
+            requests.unlisted = None;
+        });
         saved
     }
 

@@ -86,7 +86,9 @@ impl SaveHealth {
 
     pub(in crate::room) fn saved(&mut self, version: u64) {
         if version >= self.version {
-            (self.version, self.failure, self.problem) = (version, None, None);
+            self.version = version;
+            self.failure = None;
+            self.problem = None;
         }
     }
 
@@ -102,6 +104,7 @@ impl SaveHealth {
 
     /// Withdraws the problem of a room that has ended on this server.
     pub(in crate::room) fn end(&mut self) {
-        (self.server, self.problem) = (None, None);
+        self.server = None;
+        self.problem = None;
     }
 }

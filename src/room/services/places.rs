@@ -40,7 +40,8 @@ impl Places {
         if was_retry {
             self.early = (self.early + 2).min(RETRIES_MAX);
         } else if self.probed_at.is_none_or(|probed_at| now >= probed_at + PROBE_INTERVAL) {
-            (self.early, self.probed_at) = (self.early.max(1), Some(now));
+            self.early = self.early.max(1);
+            self.probed_at = Some(now);
         }
     }
 

@@ -35,9 +35,11 @@ impl Outages {
         if now.saturating_sub(sent) > HEARTBEAT_MAX {
             self.begin(sent);
         }
-        (self.reached_at, self.renewed_at) = (sent, now);
+        self.reached_at = sent;
+        self.renewed_at = now;
         if !self.ignores_renewals {
-            (self.past, self.from) = (self.total(now), Some(lease_end.max(now)));
+            self.past = self.total(now);
+            self.from = Some(lease_end.max(now));
         }
     }
 }

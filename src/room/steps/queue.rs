@@ -99,7 +99,8 @@ impl Queue {
         }
         self.waiting.push_back(Sent { is_repeated: data[3] == true, arrived_ms: Some(now_ms), ..self.last.clone() });
         if self.burst > 0 {
-            (self.burst, self.credit) = (self.burst - 1, self.credit + 1);
+            self.burst -= 1;
+            self.credit += 1;
         }
         outcome
     }

@@ -113,7 +113,8 @@ proptest! {
             if matches!(event, Event::Crash) {
                 // A copy may include burst credit for inputs that are still queued.
                 let waiting = room.steps.next_number(&ada()) - 1 - now_applied;
-                (lead, allowed) = (0, CREDIT + BURST + waiting);
+                lead = 0;
+                allowed = CREDIT + BURST + waiting;
             } else {
                 lead = (lead + now_applied - applied).saturating_sub(periods);
             }

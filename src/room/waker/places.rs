@@ -59,7 +59,8 @@ impl Places {
     }
 
     pub(super) fn begin_round(&mut self, servers: ServerList, now: Instant) {
-        (self.servers, self.round_began) = (servers, Some(now));
+        self.servers = servers;
+        self.round_began = Some(now);
         self.taken.retain(|_, taken| {
             // The new room counts may lack the pending rooms.
             taken.in_round = taken.pending();
@@ -82,7 +83,8 @@ impl Places {
         let server = ranked.min_by_key(|(rank, _)| *rank)?.1.server_epoch();
         let none = || Taken { in_round: 0, last: now, pending: Arc::default() };
         let taken = self.taken.entry(server.server_id.clone()).or_insert_with(none);
-        (taken.in_round, taken.last) = (taken.in_round + 1, now);
+        taken.in_round += 1;
+        taken.last = now;
         Some(Place { server, _pending: Arc::clone(&taken.pending) })
     }
 

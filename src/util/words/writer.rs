@@ -40,7 +40,9 @@ pub struct Writer {
 impl Writer {
     /// Records a list of the values that `fill` adds. Returns `None` if `fill` does.
     pub(crate) fn list(&mut self, fill: impl FnOnce(&mut Self) -> Option<()>) -> Option<Vec<u8>> {
-        (self.bytes, self.field, self.depth) = (Vec::with_capacity(self.last_length / 8 * 9), 0, 0);
+        self.bytes = Vec::with_capacity(self.last_length / 8 * 9);
+        self.field = 0;
+        self.depth = 0;
         self.bytes.extend_from_slice(&MARK);
         self.open(tag::LIST).ok()?;
         fill(self)?;

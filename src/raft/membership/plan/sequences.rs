@@ -78,7 +78,9 @@ impl Group {
             }
             Step::Forget => {
                 self.swaps = Swaps::new(NodeNumber::MAX, PATIENCE, self.now);
-                (self.recent, self.displaced, self.stand_ins) = Default::default();
+                self.recent.clear();
+                self.displaced.clear();
+                self.stand_ins.clear();
             }
         }
     }
@@ -119,7 +121,9 @@ impl Group {
     fn start(&mut self, place: usize) {
         let member = &mut self.members[place];
         self.stopped.remove(&member.node);
-        (member.has_stopped, member.silent, member.lag) = (false, Duration::ZERO, Some(0));
+        member.has_stopped = false;
+        member.silent = Duration::ZERO;
+        member.lag = Some(0);
     }
 
     /// Carries out the plan, and checks each change.

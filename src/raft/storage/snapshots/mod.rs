@@ -169,7 +169,8 @@ impl Snapshots {
         tracing::info!(index, bytes = file.bytes, "made a Raft snapshot");
         {
             let mut status = self.status.lock();
-            (status.current, status.postponed) = (Some(file), None);
+            status.current = Some(file);
+            status.postponed = None;
         }
         self.remove_replaced()
     }

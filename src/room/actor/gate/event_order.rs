@@ -82,7 +82,9 @@ impl EventOrder {
 
     /// Resets the state after the queued messages were sent.
     pub(super) fn released(&mut self) {
-        (self.deadline, self.has_changed, self.has_answer) = (None, false, false);
+        self.deadline = None;
+        self.has_changed = false;
+        self.has_answer = false;
     }
 }
 

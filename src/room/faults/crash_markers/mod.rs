@@ -157,7 +157,8 @@ impl CrashMarkers {
 
 impl Slot {
     fn open(&mut self, budget: &mut Budget) {
-        (self.threads, self.polls) = (self.threads + 1, self.polls.saturating_add(1));
+        self.threads += 1;
+        self.polls = self.polls.saturating_add(1);
         if !self.is_retired && !budget.admit(Instant::now()) {
             self.is_retired = !self.is_suspect && self.polls > EARLY_POLLS;
         }

@@ -58,7 +58,8 @@ impl Sinks {
 
     /// Replaces the partner, and sends it the given slots.
     pub(super) fn connect(&mut self, partner: Option<PartnerSocket>, slots: impl Iterator<Item = (usize, Vec<u8>)>) {
-        (self.partner, self.unsent) = (None, Vec::new());
+        self.partner = None;
+        self.unsent = Vec::new();
         let Some(mut partner) = partner else { return };
         slots.for_each(|(index, content)| partner.version.push_update(&mut self.unsent, index, &content));
         let gets_notice = self.detects_aborts && partner.version == StreamVersion::WithAborts;
@@ -86,7 +87,10 @@ impl Sinks {
             match partner.writer.write(&self.unsent) {
                 Ok(sent) => drop(self.unsent.drain(..sent)),
                 Err(error) if error.kind() == ErrorKind::WouldBlock && self.unsent.len() < UNSENT_BYTES_MAX => {}
-                Err(_) => (self.partner, self.unsent) = (None, Vec::new()),
+                Err(_) => {
+                    self.partner = None;
+                    self.unsent = Vec::new();
+                }
             }
         }
         self.partner.is_some()

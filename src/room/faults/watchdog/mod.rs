@@ -218,7 +218,8 @@ impl Worker {
 
 impl Activity {
     fn begin(&mut self, hook: &'static str) {
-        (self.hook, self.is_isolated) = (hook, false);
+        self.hook = hook;
+        self.is_isolated = false;
         self.calls += 1;
     }
 }

@@ -94,7 +94,9 @@ impl Observer {
         let is_same_poll = std::mem::replace(&mut self.polls, activity.polls) == activity.polls;
         let is_same_call = std::mem::replace(&mut self.calls, activity.calls) == activity.calls;
         if !is_same_call || activity.room.is_none() {
-            (self.blocked_for, self.own_time, self.problem) = (Duration::ZERO, OwnTime::default(), None);
+            self.blocked_for = Duration::ZERO;
+            self.own_time = OwnTime::default();
+            self.problem = None;
         }
         let Some(room) = &activity.room else { return !is_same_poll };
         let _runtime = room.runtime.enter();

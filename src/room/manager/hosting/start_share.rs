@@ -158,7 +158,8 @@ fn share(
     for server in online {
         let serves_some = room_types.iter().any(|room_type| server.room_types.contains_key(room_type));
         if !serves_some || server.room_count >= server.capacity {
-            (rooms, takers) = (rooms.saturating_sub(server.room_count as usize), takers.saturating_sub(1));
+            rooms = rooms.saturating_sub(server.room_count as usize);
+            takers = takers.saturating_sub(1);
         }
     }
     rooms.div_ceil(takers.max(1))

@@ -157,7 +157,8 @@ impl Joins {
             attempt = self.enter_room(&room, player, token.clone(), command, ENDED).await;
         }
         if matches!(attempt, Err(Setback::RoomEnded(_))) {
-            (join.request.player_id, join.request.reservation) = (player_id, None);
+            join.request.player_id = player_id;
+            join.request.reservation = None;
             round.left_behind = Some((grant.room.room_id, token));
         }
         attempt

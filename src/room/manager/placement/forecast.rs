@@ -51,7 +51,8 @@ impl Forecast {
             return Arc::clone(servers);
         }
         if !Arc::ptr_eq(&self.listed, servers) {
-            (self.listed, self.expected) = (Arc::clone(servers), Arc::clone(servers));
+            self.listed = Arc::clone(servers);
+            self.expected = Arc::clone(servers);
             self.unlisted.clear();
         }
         for (index, server) in servers.iter().enumerate() {
