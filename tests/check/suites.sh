@@ -1,7 +1,7 @@
 # Finds, builds and runs the suites. Their programs run without Cargo, which may be busy with the lints.
 
-# `cargo test` builds these too, but they need the failpoints or the registry's assertions of the feature `internals`.
-need_internals='["cli", "cluster", "histories", "registry"]'
+# `cargo test` builds these too, but the feature `internals` adds assertions to them.
+need_internals='["registry"]'
 
 # The reasons of ignored tests that check nothing by themselves.
 not_tests='^(a child process|another build|records the data of a release|needs a recorded history|needs the folder of a power cut)'

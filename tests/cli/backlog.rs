@@ -55,7 +55,6 @@ async fn start(arguments: &[&str]) -> Cluster {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn backlog_is_listed_retried_and_discarded_by_type() {
     operate(&start(&["--bootstrap-expect", "1"]).await).await;
 }
@@ -105,7 +104,6 @@ async fn operate(cluster: &Cluster) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn failing_admit_and_misspelled_service_are_problems() {
     let cluster = start(&["--adapter", "memory"]).await;
     let node = cluster.any();

@@ -30,7 +30,6 @@ const FUNCTIONS: &str = r#"
 "#;
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn backup_writes_through_links_pipes_and_devices() {
     let cluster = Cluster::started(1, &["--bootstrap-expect", "1"]).await;
     for (script, code, message) in CASES {

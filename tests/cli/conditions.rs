@@ -20,7 +20,6 @@ async fn until_listed(node: &Node, kind: &str, text: &str) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn waiting_node_names_whom_it_waits_for() {
     let mut cluster = Cluster::new(3, &[]);
     cluster.nodes[0].start();
@@ -34,7 +33,6 @@ async fn waiting_node_names_whom_it_waits_for() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn peers_that_have_formed_separate_clusters_fail_the_check() {
     let mut cluster = Cluster::new(2, &[]);
     let secret = cluster.folder.path().join("secret").display().to_string();
@@ -50,7 +48,6 @@ async fn peers_that_have_formed_separate_clusters_fail_the_check() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn first_node_on_a_new_disk_fails_the_check_until_it_has_peers() {
     let mut cluster = Cluster::started(3, &[]).await;
     let secret = cluster.folder.path().join("secret").display().to_string();
@@ -77,7 +74,6 @@ async fn first_node_on_a_new_disk_fails_the_check_until_it_has_peers() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn log_names_a_dead_server_and_the_new_leader() {
     let mut cluster = Cluster::started(3, &[]).await;
     let dead = cluster.leader().await;

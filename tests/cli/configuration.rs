@@ -15,7 +15,6 @@ pub(crate) fn assert_refused(told: &str, ended: &Ended, words: &[&str]) {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn invalid_flag_is_named_in_the_error() {
     let cases: &[(&str, &[&str])] = &[
         ("node", &["--secret-file", "cert secret"]),
@@ -104,7 +103,6 @@ fn invalid_flag_is_named_in_the_error() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn invalid_config_file_key_is_named_in_the_error() {
     let cases: &[(&str, &[&str])] = &[
         ("capcity = 7", &["capcity", "unknown key"]),
@@ -125,14 +123,12 @@ fn invalid_config_file_key_is_named_in_the_error() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn invalid_environment_variable_is_named_in_the_error() {
     let told = roomraft().args(["node", "--adapter", "memory"]).env("ROOMRAFT_CAPACITY", "many").output();
     assert_refused("ROOMRAFT_CAPACITY=many", &ended(told.expect("it starts")), &["ROOMRAFT_CAPACITY", "many"]);
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn short_secret_is_rejected_but_not_printed() {
     let told = roomraft().arg("node").env("ROOMRAFT_SECRET", "hunter2").output();
     let told = ended(told.expect("it starts"));
@@ -141,7 +137,6 @@ fn short_secret_is_rejected_but_not_printed() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn redis_url_password_is_never_printed() {
     let arguments = ["node", "--adapter", "redis", "--redis-url"];
     let told = run(&[&arguments[..], &["reddis://me:hunter2@127.0.0.1"]].concat());
@@ -152,7 +147,6 @@ fn redis_url_password_is_never_printed() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn precedence_is_flag_then_variable_then_file() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let path = folder.path().join("node.toml");
@@ -173,7 +167,6 @@ fn precedence_is_flag_then_variable_then_file() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn generated_secrets_are_unique_and_long_enough() {
     let secrets: Vec<String> = (0..3).map(|_| run(&["cert", "secret"]).stdout.trim().to_owned()).collect();
     assert!(secrets.iter().all(|secret| secret.len() >= 43), "{secrets:?}");
@@ -181,7 +174,6 @@ fn generated_secrets_are_unique_and_long_enough() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn secret_flag_overrides_token_variable() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let secret = folder.path().join("secret");
@@ -204,7 +196,6 @@ fn secret_flag_overrides_token_variable() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn commands_fail_if_the_node_is_unreachable() {
     let port = test_support::ports::free_port();
     for command in ["status", "servers", "rooms"] {
@@ -216,7 +207,6 @@ fn commands_fail_if_the_node_is_unreachable() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn deploy_examples_use_only_known_settings() {
     let settings = |text: &str| -> BTreeSet<String> {
         let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');

@@ -43,7 +43,6 @@ fn entries(folder: &Path) -> usize {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 fn demo_survives_a_leader_kill_and_cleans_up() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let told = ended(demo(folder.path(), &["--players", "12", "--seconds", "6"]).output().expect("it starts"));
@@ -58,7 +57,6 @@ fn demo_survives_a_leader_kill_and_cleans_up() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn sighup_stops_a_demo_started_with_the_keep_flag() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut command = demo(folder.path(), &["--players", "4", "--seconds", "3", "--keep"]);

@@ -125,7 +125,6 @@ async fn until_saved(node: &Node, place: &Place, count: u32) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn match_continues_with_new_code_after_restart() {
     let (_folder, mut node) = game(&[]).await;
     let (mut player, place) = Player::join(&node.gateway, "counter").await.expect("a seat");
@@ -142,7 +141,6 @@ async fn match_continues_with_new_code_after_restart() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn incompatible_snapshot_is_dropped_and_reported() {
     let (_folder, mut node) = game(&[]).await;
     let (_player, place) = Player::join(&node.gateway, "counter").await.expect("a seat");
@@ -156,7 +154,6 @@ async fn incompatible_snapshot_is_dropped_and_reported() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn each_simulated_crash_restores_the_snapshot() {
     let (_folder, node) = game(&["--snapshot-interval-ms", "3600000"]).await;
     let (mut player, place) = Player::join(&node.gateway, "counter").await.expect("a seat");
@@ -176,7 +173,6 @@ async fn each_simulated_crash_restores_the_snapshot() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn cross_origin_admin_requests_are_rejected() {
     let folder = tempfile::tempdir().expect("a folder");
     let node = started(Node::dev(folder.path()).with(&["--ops-hosts", "other.example"])).await;
@@ -199,7 +195,6 @@ async fn cross_origin_admin_requests_are_rejected() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn only_dev_mode_exposes_live_state_and_the_crash_endpoint() {
     let folder = tempfile::tempdir().expect("a folder");
     let node = Node::new(folder.path(), "s1").with(&["--adapter", "memory"]);
@@ -213,7 +208,6 @@ async fn only_dev_mode_exposes_live_state_and_the_crash_endpoint() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn simulated_latency_delays_but_loses_no_messages() {
     let (_folder, mut node) = game(&["--latency-ms", "300", "--jitter-ms", "50"]).await;
     assert!(node.log().contains(&format!("ready server=dev gateway={} ", node.gateway)), "{}", node.log());
@@ -227,7 +221,6 @@ async fn simulated_latency_delays_but_loses_no_messages() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn dev_uses_loopback_and_ignores_cluster_settings() {
     let (folder, node) = game(&[]).await;
     assert!(node.log().contains(&format!("gateway={} ", node.gateway)), "whatever the game binds: {}", node.log());
@@ -251,7 +244,6 @@ async fn dev_uses_loopback_and_ignores_cluster_settings() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn default_data_directory_is_inside_the_cargo_target_directory() {
     let folder = tempfile::tempdir().expect("a folder");
     let (debug, real_data) = (folder.path().join("target/debug"), folder.path().join("real"));
@@ -272,7 +264,6 @@ async fn log_line(node: &Node, text: &str) -> String {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn each_foreign_origin_gets_one_warning() {
     let (_folder, node) = game(&[]).await;
     let local = ["http://localhost:5173", "http://127.0.0.1", "http://[::1]:80", "http://game.localhost"];
@@ -285,7 +276,6 @@ async fn each_foreign_origin_gets_one_warning() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn log_names_the_player_and_the_report_has_its_data() {
     let (_folder, node) = game(&[]).await;
     let (gone, place) = Player::join(&node.gateway, "counter").await.expect("a seat");

@@ -20,7 +20,6 @@ use tokio::time::timeout;
 mod example;
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts servers")]
 async fn an_embedded_room_outlives_its_servers_on_the_in_memory_backend() {
     assert_eq!(example::run(None).await.expect("every step works"), json!({ "count": 2 }));
 }
@@ -61,7 +60,6 @@ async fn first_event(server: Server) -> Arc<DistributedEvent> {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts servers")]
 async fn event_on_raft_has_the_time_of_day_after_a_downtime() {
     let (folder, listen) = (tempfile::tempdir().expect("a folder"), free_address());
     first_event(server(raft(folder.path(), listen, Clock::system())).await).await;

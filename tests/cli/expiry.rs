@@ -57,7 +57,6 @@ async fn assert_sleeping_rooms_are_reported(node: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn each_expired_room_is_named_on_raft() {
     let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1"]);
     cluster.nodes[0].serve_by("expiry::serve");

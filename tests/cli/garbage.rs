@@ -41,7 +41,6 @@ pub(crate) async fn metric(node: &Node, name: &str) -> f64 {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn gateway_and_ops_ports_tolerate_random_bytes() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &[]).await;

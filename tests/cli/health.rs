@@ -26,7 +26,6 @@ pub(crate) async fn until_check_gives(node: &Node, code: i32, reason: &str) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn exit_code_of_the_status_check_reflects_cluster_health() {
     let mut cluster = Cluster::started(3, &[]).await;
     until_check_gives(&cluster.nodes[0], 0, "").await;
@@ -77,7 +76,6 @@ async fn full_redis_fails_the_check_but_not_readiness() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn unserved_rooms_are_reported_listed_and_disposed_of() {
     unserved_rooms(&["--bootstrap-expect", "1"]).await;
 }

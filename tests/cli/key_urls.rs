@@ -142,7 +142,6 @@ async fn respond(tls: TlsAcceptor, stream: TcpStream, site: Arc<Mutex<Site>>) ->
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn unknown_key_id_triggers_a_rate_limited_download() {
     let (old, new) = (Key::new("old"), Key::new("new"));
     let provider = Provider::start("200 OK", &old.set()).await;
@@ -162,7 +161,6 @@ async fn unknown_key_id_triggers_a_rate_limited_download() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn a_failed_download_keeps_the_keys() {
     let key = Key::new("old");
     for (status, body) in [("503 Unavailable", ""), ("200 OK", "a text that is long enough to be a shared secret")] {
@@ -177,7 +175,6 @@ async fn a_failed_download_keeps_the_keys() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn keyless_node_is_reported_and_avoided_until_it_has_keys() {
     keyless_node(&["--bootstrap-expect", "2"]).await;
 }
@@ -214,7 +211,6 @@ async fn keyless_node(arguments: &[&str]) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn compressed_keys_are_read_up_to_the_size_limit() {
     let (key, provider, level) = (Key::new("only"), Provider::start("200 OK", "").await, Compression::fast());
     provider.answer_bytes("200 OK\r\ncontent-encoding: gzip", GzEncoder::new(key.set().as_bytes(), level));
@@ -243,7 +239,6 @@ async fn always_answering(reply: &'static [u8]) -> u16 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn node_starts_despite_a_tls_alert_or_a_damaged_response() {
     const INTERNAL_ERROR_ALERT: &[u8] = &[21, 3, 3, 0, 2, 2, 80];
     let provider = Provider::start("no status", "").await;
@@ -255,7 +250,6 @@ async fn node_starts_despite_a_tls_alert_or_a_damaged_response() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn https_proxy_is_used_unless_no_proxy_covers_the_host() {
     let provider = Provider::start("200 OK", &Key::new("only").set()).await;
     let proxy = format!("127.0.0.1:{}", always_answering(b"HTTP/1.1 502 Bad Gateway\r\n\r\n").await);
@@ -272,7 +266,6 @@ async fn https_proxy_is_used_unless_no_proxy_covers_the_host() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn invalid_or_untrusted_key_url_fails_startup() {
     let (keys, other) = (Key::new("only").set(), Provider::start("200 OK", "").await);
     let to_plain_http = format!("302 Found\r\nlocation: http://127.0.0.1:{}/", other.port);

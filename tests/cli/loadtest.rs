@@ -35,7 +35,6 @@ async fn until_empty(node: &Node) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn short_run_prints_a_table_and_cleans_up() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &[]).await;
@@ -51,7 +50,6 @@ async fn short_run_prints_a_table_and_cleans_up() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn discovers_all_gateways_and_prints_json_rows() {
     let cluster = Cluster::started(3, &["--lease-ms", "60000"]).await;
     let ops = &cluster.nodes[1].ops;
@@ -71,7 +69,6 @@ async fn discovers_all_gateways_and_prints_json_rows() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn a_single_phase_can_be_selected_by_flag() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &["--room", "arena=relay,max_players=2"]).await;
@@ -86,7 +83,6 @@ async fn a_single_phase_can_be_selected_by_flag() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn message_phase_fails_in_single_seat_rooms() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &["--room", "cell=relay,max_players=1"]).await;
@@ -104,7 +100,6 @@ async fn message_phase_fails_in_single_seat_rooms() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn ctrl_c_prints_partial_results() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &[]).await;
@@ -131,7 +126,6 @@ async fn ctrl_c_prints_partial_results() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn unreachable_target_prints_a_one_line_error() {
     let nobody = format!("127.0.0.1:{}", free_port());
     for flag in ["--gateway", "--ops"] {
@@ -143,7 +137,6 @@ fn unreachable_target_prints_a_one_line_error() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn invalid_flag_exits_with_code_2() {
     let wrong = [
         ["--gateway", "http://127.0.0.1:3000"],
@@ -166,7 +159,6 @@ fn invalid_flag_exits_with_code_2() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn unknown_room_type_fails_immediately() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &[]).await;
@@ -178,7 +170,6 @@ async fn unknown_room_type_fails_immediately() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 async fn malformed_responses_print_a_one_line_error() {
     let answers: [(Answer, &str); 4] = [
         (|id, _| json!([1, id, { "what": 5 }]).to_string(), "something else"),

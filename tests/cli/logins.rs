@@ -61,7 +61,6 @@ async fn logged(node: &Node, text: &str) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn url_token_authenticates_and_is_not_logged() {
     let provider = Provider::new();
     let (_folder, node) = provider.node().await;
@@ -79,7 +78,6 @@ async fn url_token_authenticates_and_is_not_logged() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn key_file_is_reloaded_unless_it_is_invalid() {
     let (old, new) = (Provider::new(), Provider::new());
     let (folder, node) = old.node().await;
@@ -105,7 +103,6 @@ fn with_header(header: &Value, key: &EncodingKey, algorithm: Algorithm) -> Strin
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn token_algorithm_may_be_named_eddsa_or_ed25519() {
     let [pair, other] = [(); 2].map(|()| KeyPair::generate_for(&PKCS_ED25519).expect("a key"));
     let x = URL_SAFE_NO_PAD.encode(pair.public_key_raw());
@@ -121,7 +118,6 @@ async fn token_algorithm_may_be_named_eddsa_or_ed25519() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn token_error_names_the_invalid_header() {
     let secret = "a secret of the game's own accounts";
     let (shared, public) = (SignedTokens::new(secret).expect("a key"), Provider::new());
@@ -141,7 +137,6 @@ async fn token_error_names_the_invalid_header() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "runs with its suite: add --all-features")]
 fn http_error_page_is_rejected_as_a_secret() {
     for page in ["<html><body><h1>502 Bad Gateway</h1></body></html>", r#"{"error":"Realm does not exist"}"#] {
         assert!(SignedTokens::new(page).expect_err(page).to_string().contains("download"));
@@ -149,7 +144,6 @@ fn http_error_page_is_rejected_as_a_secret() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn ops_listener_accepts_large_sso_cookies() {
     let (_folder, node) = Provider::new().node().await;
     let request =

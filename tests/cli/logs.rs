@@ -24,7 +24,6 @@ fn parsed(line: &str) -> Value {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn node_logs_its_backend_and_warns_if_data_directory_is_unused() {
     let folder = tempfile::tempdir().expect("a directory");
     for backend in ["memory", "raft"] {
@@ -36,7 +35,6 @@ async fn node_logs_its_backend_and_warns_if_data_directory_is_unused() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn node_warns_of_a_strategy_that_prefer_local_overrides() {
     for (flags, warns) in [("", false), ("--strategy random", true), ("--strategy random --prefer-local false", false)]
     {
@@ -50,7 +48,6 @@ async fn node_warns_of_a_strategy_that_prefer_local_overrides() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 fn a_json_log_ends_with_the_reason_for_the_exit() {
     let folder = tempfile::tempdir().expect("a directory");
     fs::write(folder.path().join("broken.toml"), "log-format = 'json'\ncapacity = = 3").expect("written");
@@ -72,7 +69,6 @@ fn a_json_log_ends_with_the_reason_for_the_exit() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "sets failpoints: add --all-features")]
 async fn fields_and_panics_are_logged_without_control_characters() {
     for format in ["text", "json"] {
         let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1", "--log-format", format]);
@@ -97,7 +93,6 @@ async fn fields_and_panics_are_logged_without_control_characters() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn stopping_a_whole_cluster_logs_no_error() {
     let mut cluster = Cluster::started(3, &[]).await;
     let _seat = Player::join(&cluster.nodes[2].gateway, "relay").await.expect("a seat");
@@ -146,7 +141,6 @@ async fn with_unread_log(folder: &std::path::Path) -> (Node, fs::File) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn unread_log_stops_neither_players_nor_the_exit() {
     let folder = tempfile::tempdir().expect("a directory");
     let (mut node, _reader) = with_unread_log(folder.path()).await;
@@ -156,7 +150,6 @@ async fn unread_log_stops_neither_players_nor_the_exit() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn reader_that_returns_learns_how_many_lines_were_dropped() {
     let folder = tempfile::tempdir().expect("a directory");
     let (_node, reader) = with_unread_log(folder.path()).await;

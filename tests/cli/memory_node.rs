@@ -15,7 +15,6 @@ pub(crate) async fn node(folder: &tempfile::TempDir, arguments: &[&str]) -> Node
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn plain_websocket_client_can_join_send_messages_and_reconnect() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &["--room", "arena=relay,max_players=2,reconnect_grace_ms=60000"]).await;
@@ -39,7 +38,6 @@ async fn plain_websocket_client_can_join_send_messages_and_reconnect() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn players_log_in_with_a_signed_token() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let key = folder.path().join("key");
@@ -61,7 +59,6 @@ async fn players_log_in_with_a_signed_token() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn node_prints_exactly_one_ready_line() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = node(&folder, &[]).await;
@@ -75,7 +72,6 @@ async fn node_prints_exactly_one_ready_line() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn signal_stops_a_node_with_players_cleanly() {
     for signal in [Signal::SIGTERM, Signal::SIGINT] {
         let folder = tempfile::tempdir().expect("a throwaway folder");
@@ -88,7 +84,6 @@ async fn signal_stops_a_node_with_players_cleanly() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn node_accepts_joins_while_waiting_to_drain() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = node(&folder, &["--drain-wait-ms", "5000"]).await;
@@ -103,7 +98,6 @@ async fn node_accepts_joins_while_waiting_to_drain() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn idle_connections_cannot_exhaust_descriptors() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = Node::new(folder.path(), "s1").with(&["--adapter", "memory"]).with_open_files(300);
@@ -120,7 +114,6 @@ async fn idle_connections_cannot_exhaust_descriptors() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn port_in_use_exits_with_a_clear_error() {
     for flag in ["--gateway", "--ops"] {
         let folder = tempfile::tempdir().expect("a throwaway folder");

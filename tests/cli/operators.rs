@@ -24,7 +24,6 @@ async fn played(folder: &tempfile::TempDir) -> (Node, Player, String) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn health_and_status_return_the_expected_fields() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let (node, _player, _) = played(&folder).await;
@@ -52,7 +51,6 @@ async fn health_and_status_return_the_expected_fields() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn room_list_supports_filters_and_paging() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let (node, _player, room_id) = played(&folder).await;
@@ -83,7 +81,6 @@ async fn room_list_supports_filters_and_paging() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn metrics_are_prefixed_and_count_rooms_and_players() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let (node, _player, _) = played(&folder).await;
@@ -103,7 +100,6 @@ async fn metrics_are_prefixed_and_count_rooms_and_players() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn node_without_a_token_rejects_admin_requests() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &[]).await;
@@ -120,7 +116,6 @@ async fn node_without_a_token_rejects_admin_requests() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn unlisted_host_header_is_rejected() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &["--ops-hosts", "s1.game,s1"]).await;
@@ -135,7 +130,6 @@ async fn unlisted_host_header_is_rejected() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn auth_is_checked_before_the_body_is_read() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let node = node(&folder, &[]).await;
@@ -148,7 +142,6 @@ async fn auth_is_checked_before_the_body_is_read() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn commands_print_status_servers_and_rooms() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let (node, _player, room_id) = played(&folder).await;

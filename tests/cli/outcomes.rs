@@ -54,7 +54,6 @@ async fn exchange(address: &str, head: &str) -> String {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn audit_line_records_arguments_and_result() {
     let (_folder, node) = started(None).await;
     assert_says(&node, &["kick", PLAYER, "--ban", "2", "--reason", "rude"], "was in no room");
@@ -99,7 +98,6 @@ async fn commands_work_on(release: Release) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn an_id_may_begin_with_a_dash() {
     let (_folder, node) = started(None).await;
     for id in ["-Nq3x", "--Nq3x", "-hat", "-7"] {
@@ -116,7 +114,6 @@ async fn an_id_may_begin_with_a_dash() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn commands_print_no_control_characters() {
     let (_folder, node) = started(None).await;
     assert_says(&node, &["unban", "a\u{202e}b"], r"a\u202eb was not banned");
@@ -125,7 +122,6 @@ async fn commands_print_no_control_characters() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 async fn commands_reject_responses_from_other_services() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
@@ -138,7 +134,6 @@ async fn commands_reject_responses_from_other_services() {
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: /dev/full")]
-#[cfg_attr(all(target_os = "linux", not(feature = "internals")), ignore = "slow: runs the binary")]
 fn full_disk_is_an_error_but_closed_pipe_is_not() {
     for arguments in [&["cert", "secret"][..], &["--version"]] {
         let full = std::fs::File::options().write(true).open("/dev/full").expect("a full device");
@@ -150,7 +145,6 @@ fn full_disk_is_an_error_but_closed_pipe_is_not() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn health_checks_do_not_count_as_refusals() {
     let (_folder, node) = started(None).await;
     let probe = TcpStream::connect(&node.gateway).await.expect("connected");

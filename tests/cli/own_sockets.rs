@@ -121,7 +121,6 @@ async fn play(redis: Option<&RedisServer>) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts servers")]
 async fn pair_plays_through_a_drop_a_move_and_a_kill_on_raft() {
     play(None).await;
 }

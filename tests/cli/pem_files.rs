@@ -76,7 +76,6 @@ async fn assert_metric(node: &Node, name: &str, setting: &str, value: u64) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn expiry_is_reported_for_the_certificate_in_use() {
     let (files, end) = (Files::new(), tomorrow());
     files.issue("roomraft s1", |params| params.not_after = date_time_ymd(1970, 1, 1) + end);
@@ -101,7 +100,6 @@ async fn expiry_is_reported_for_the_certificate_in_use() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn certificate_without_a_required_field_is_fatal_only_on_first_join() {
     let files = Files::new();
     let mut node = files.node(CLUSTER).with(&["--peers", &free_address().to_string()]);
@@ -120,7 +118,6 @@ async fn certificate_without_a_required_field_is_fatal_only_on_first_join() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn error_for_an_unusable_key_includes_the_file_and_the_cause() {
     let (files, other) = (Files::new(), KeyPair::generate().expect("a key").serialize_pem());
     files.issue("roomraft s1", |_| ());

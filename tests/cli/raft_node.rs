@@ -21,7 +21,6 @@ fn node(folder: &Path, server_id: &str, secret: &str, arguments: &[&str]) -> Nod
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn single_node_keeps_its_state_after_a_kill() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = node(folder.path(), "s1", "a secret of this test alone", &[]);
@@ -42,7 +41,6 @@ async fn single_node_keeps_its_state_after_a_kill() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn second_process_cannot_share_a_data_directory() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut first = node(folder.path(), "s1", "a secret of this test alone", &[]);
@@ -59,7 +57,6 @@ async fn second_process_cannot_share_a_data_directory() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn peer_port_in_use_exits_with_a_clear_error() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let taken = UdpSocket::bind("127.0.0.1:0").expect("a free port");
@@ -72,7 +69,6 @@ async fn peer_port_in_use_exits_with_a_clear_error() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn wrong_secret_exits_with_a_clear_error() {
     let cluster = Cluster::started(1, &["--bootstrap-expect", "1"]).await;
     let peer = cluster.nodes[0].listen.clone();
@@ -87,7 +83,6 @@ async fn wrong_secret_exits_with_a_clear_error() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn peer_port_tolerates_random_bytes() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = node(folder.path(), "s1", "a secret of this test alone", &[]);
@@ -103,7 +98,6 @@ async fn peer_port_tolerates_random_bytes() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn node_awaiting_peers_is_unready_and_stops_cleanly() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let nobody = format!("127.0.0.1:{}", free_port());

@@ -9,7 +9,6 @@ use tokio::{
 const KEY: &str = "a-backend-key-for-this-test";
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn body_of_a_seat_reservation_request_is_parsed_leniently() {
     let mut cluster = Cluster::new(1, &["--adapter", "memory", "--room", "arena=relay"]);
     cluster.nodes = cluster.nodes.into_iter().map(|node| node.with_variable("ROOMRAFT_BACKEND_KEY", KEY)).collect();

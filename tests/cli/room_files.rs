@@ -275,13 +275,11 @@ macro_rules! on_every_backend {
             use super::{Operator, RedisServer};
 
             #[tokio::test]
-            #[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
             async fn in_memory() {
                 super::$case(Operator::in_memory().await).await;
             }
 
             #[tokio::test]
-            #[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
             async fn on_raft() {
                 super::$case(Operator::start(3, &["--lease-ms", "60000"]).await).await;
             }
@@ -314,7 +312,6 @@ async fn room_is_exported_while_redis_refuses_its_save() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn mistakes_are_named_and_change_nothing() {
     let operator = Operator::in_memory().await;
     operator.sleeping_guild(5).await;
@@ -341,7 +338,6 @@ async fn mistakes_are_named_and_change_nothing() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn files_from_windows_are_imported() {
     let operator = Operator::in_memory().await;
     let _member = operator.member(5).await;
@@ -361,7 +357,6 @@ async fn files_from_windows_are_imported() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn imported_room_repeats_no_request() {
     let operator = Operator::in_memory().await;
     let mut member = operator.member(5).await;
@@ -373,7 +368,6 @@ async fn imported_room_repeats_no_request() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn commands_take_keys_and_exact_ids() {
     let operator = Operator::in_memory().await;
     let _member = operator.member(5).await;
@@ -391,7 +385,6 @@ async fn commands_take_keys_and_exact_ids() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "sets failpoints: add --all-features")]
 async fn renamed_room_survives_a_crash_during_its_import() {
     let mut operator = Operator::start(1, &["--bootstrap-expect", "1"]).await;
     operator.sleeping_guild(5).await;

@@ -49,7 +49,6 @@ fn backup(folder: &Path, node: &Node) -> Ended {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn new_cluster_rejects_a_comment_as_its_secret() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
@@ -70,7 +69,6 @@ async fn new_cluster_rejects_a_comment_as_its_secret() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn existing_cluster_can_use_and_rotate_a_secret_that_is_a_comment_line() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();

@@ -110,7 +110,6 @@ fn write(path: &Path, text: &str, modified: SystemTime) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn exports_of_bundlers_and_engines_get_their_types_and_encodings() {
     let files = [
         "index.html",
@@ -155,7 +154,6 @@ async fn exports_of_bundlers_and_engines_get_their_types_and_encodings() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn exported_page_is_found_without_its_extension() {
     let files = ["v1.2.html", "play.html", "play.html.gz", "play/ranked.html", "both.html", "both/index.html"];
     let site = Site::with(&[&files[..], &["data", "data.html"]].concat(), &[]).await;
@@ -170,7 +168,6 @@ async fn exported_page_is_found_without_its_extension() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn only_a_missing_page_gets_the_fallback() {
     let site = Site::with(&["200.html", "about.html", "sub/index.html", "assets/a.js", "../outside.html"], &[]).await;
     symlink("../outside.html", site.path("out.html")).expect("a link");
@@ -194,7 +191,6 @@ async fn only_a_missing_page_gets_the_fallback() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn browser_sees_each_change_at_once_and_ranges_only_of_the_same_file() {
     let site = Site::with(&["index.html"], &[]).await;
     let first = site.get("/", &[]).await;
@@ -219,7 +215,6 @@ async fn browser_sees_each_change_at_once_and_ranges_only_of_the_same_file() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn nothing_hidden_or_outside_is_served() {
     let site = Site::with(&["page.html", ".env", ".git/config", "sub/.key", "../outside"], &[]).await;
     for (link, target) in
@@ -289,7 +284,6 @@ fn node_that_would_serve_its_own_files_does_not_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn thirty_browsers_behind_one_address_load_two_hundred_files_at_once() {
     let names: Vec<_> = (0..200).map(|number| format!("{number}.js")).collect();
     let site =
@@ -318,7 +312,6 @@ async fn behind_one_address(node: &Node) -> Browser {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn downloads_that_stall_take_no_connection_of_a_player() {
     let site = Site::with(&["index.html"], &["--connections-max", "2"]).await;
     fs::File::create(site.path("game.pck")).and_then(|file| file.set_len(32 << 20)).expect("a large file");
@@ -340,7 +333,6 @@ async fn downloads_that_stall_take_no_connection_of_a_player() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn one_address_behind_a_proxy_blocks_neither_the_page_nor_the_joins_of_others() {
     let mut site = Site::with(&["index.html"], &["--trusted-proxies", "127.0.0.1"]).await;
     site.node.kill();

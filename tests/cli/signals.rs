@@ -61,7 +61,6 @@ impl Wrapped {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn sighup_stops_gracefully_and_never_forces_exit() {
     let node = Wrapped::start("--default-signal=HUP", "1000").await;
     node.signal(Signal::SIGHUP);
@@ -72,7 +71,6 @@ async fn sighup_stops_gracefully_and_never_forces_exit() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn node_under_nohup_ignores_sighup_but_not_a_second_sigterm() {
     let node = Wrapped::start("nohup", "60000").await;
     node.signal(Signal::SIGHUP);
@@ -87,7 +85,6 @@ async fn node_under_nohup_ignores_sighup_but_not_a_second_sigterm() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn signal_that_arrives_twice_stops_gracefully() {
     let node = Wrapped::start("--default-signal=HUP", "1000").await;
     // Two equal signals might merge.
@@ -98,7 +95,6 @@ async fn signal_that_arrives_twice_stops_gracefully() {
 
 /// Exit code 0 shows that a handler ran. Without a handler, a node running as PID 1 would ignore the signal.
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn sigterm_is_handled_while_reading_the_config() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let pipe = folder.path().join("node.toml");

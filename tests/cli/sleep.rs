@@ -101,7 +101,6 @@ async fn sleeping_room_survives_backup_and_move_to_redis() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn room_list_finds_named_rooms_by_type_and_key() {
     let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1"]);
     cluster.nodes[0].serve_by("sleep::serve");

@@ -18,7 +18,6 @@ fn node(folder: &Path) -> Node {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn new_node_rejects_malformed_variables() {
     let folder = tempfile::tempdir().expect("a folder");
     for (name, value, cause) in [
@@ -39,7 +38,6 @@ async fn new_node_rejects_malformed_variables() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn new_node_only_warns_about_minor_mistakes() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut node = node(folder.path()).with_variable("RUST_LOG", "${RUST_LOG}");
@@ -62,7 +60,6 @@ async fn new_node_only_warns_about_minor_mistakes() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn an_existing_node_keeps_its_directory_and_token() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut node = started(node(folder.path())).await;
@@ -81,7 +78,6 @@ async fn an_existing_node_keeps_its_directory_and_token() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn node_warns_about_ignored_and_suspicious_settings() {
     let folder = tempfile::tempdir().expect("a folder");
     let (config, key) = (folder.path().join("node.toml"), folder.path().join("key"));
@@ -116,7 +112,6 @@ async fn node_warns_about_ignored_and_suspicious_settings() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 fn config_errors_never_print_a_password() {
     let folder = tempfile::tempdir().expect("a folder");
     let fill = |text: &str| text.replace("URL", "redis://:sesame@127.0.0.1:1");

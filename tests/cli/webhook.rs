@@ -23,7 +23,6 @@ use crate::configuration::assert_refused;
 const SECRET: &str = "whsec_AAAABBBBCCCCDDDDEEEEFFFFGGGGHHHH";
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: runs the binary")]
 async fn webhook_needs_a_url_and_a_long_secret() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
@@ -37,7 +36,6 @@ async fn webhook_needs_a_url_and_a_long_secret() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn event_is_repeated_with_its_id_until_status_410() {
     let (listener, (sender, mut posts)) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), mpsc::unbounded_channel());
     let url = format!("http://game:a%2Fb@{}/", listener.local_addr().unwrap());

@@ -33,7 +33,6 @@ async fn logs(node: &Node, text: &str) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "sets failpoints: add --all-features")]
 async fn dual_stack_node_tries_each_address_of_a_peer() {
     let [one, two, dead] = addresses();
     let all = if UdpSocket::bind("[::1]:0").is_ok() { "[::]" } else { "0.0.0.0" };
@@ -51,7 +50,6 @@ async fn dual_stack_node_tries_each_address_of_a_peer() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn nodes_recognise_their_own_name_in_the_peer_list() {
     let listen = addresses::<2>();
     let peers = listen.join(",").replace("127.0.0.1", "LocalHost");
@@ -62,7 +60,6 @@ async fn nodes_recognise_their_own_name_in_the_peer_list() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "sets failpoints: add --all-features")]
 async fn cluster_behind_one_dns_name_survives_ip_changes() {
     let listed = addresses::<4>();
     let mut cluster = cluster_with(&listed[..3], |_| "--peers nodes.invalid:1 --bootstrap-expect 2".to_owned());

@@ -47,7 +47,6 @@ impl Authority {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn custom_certificates_secure_peers_and_players() {
     let folder = tempfile::tempdir().expect("a folder");
     let (ours, foreign) = (Authority::new(folder.path(), "ours"), Authority::new(folder.path(), "foreign"));
@@ -96,7 +95,6 @@ async fn until_reloaded(nodes: &[Node], times: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn ca_can_be_rotated_without_a_restart() {
     let folder = tempfile::tempdir().expect("a folder");
     let (old, new) = (Authority::new(folder.path(), "ours"), Authority::new(folder.path(), "new"));

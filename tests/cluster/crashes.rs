@@ -257,37 +257,31 @@ async fn join(node: &Node, room_type: &str, key: &str) -> Result<Visitor, String
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn partner_names_a_crashing_timer() {
     Supervisor::start(crashing_by("recursion", Cluster::new(3, &[])), true).await.contain_beside_a_town("timer").await;
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn crashing_tick_is_parked() {
     Supervisor::start(crashing_by("recursion", lone_node()), false).await.contain_beside_a_town("tick").await;
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn crashing_wake_is_parked() {
     Supervisor::start(Cluster::new(3, &[]), false).await.contain_beside_a_town("wake").await;
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn single_node_names_crashing_background_work() {
     Supervisor::start(crashing_by("allocation", lone_node()), false).await.contain_beside_a_town("work").await;
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn crashing_creation_is_not_repeated() {
     Supervisor::start(lone_node(), false).await.contain_beside_a_town("create").await;
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn room_that_starts_beside_a_crashing_creation_is_not_parked() {
     let mut cluster = lone_node();
     cluster.nodes[0].set_variable("SLOW_STARTS", "1");
@@ -309,14 +303,12 @@ async fn file_names_a_crashing_room_on_redis() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn loop_of_out_of_memory_kills_costs_five_deaths() {
     let reason = Supervisor::start(crashing_by("kill", lone_node()), false).await.contain("mine", "timer", 5).await;
     assert!(reason.contains("four servers in a row"), "{reason}");
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn kills_without_markers_park_no_room() {
     let mut supervisor = Supervisor::start(lone_node(), true).await;
     supervisor.visit_town().await;
@@ -327,7 +319,6 @@ async fn kills_without_markers_park_no_room() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn sigabrt_from_outside_still_ends_the_process() {
     let mut supervisor = Supervisor::start(lone_node(), false).await;
     supervisor.visit_town().await;
@@ -337,7 +328,6 @@ async fn sigabrt_from_outside_still_ends_the_process() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn dev_keeps_a_crashing_room() {
     let mut cluster = lone_node();
     cluster.nodes = vec![Node::dev(cluster.folder.path()).with_variable("COMMAND", "dev")];
@@ -345,7 +335,6 @@ async fn dev_keeps_a_crashing_room() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn crash_in_the_check_of_saved_rooms_is_not_repeated() {
     let mut supervisor =
         Supervisor::start(Cluster::new(1, &["--bootstrap-expect", "1", "--enable-failover", "false"]), false).await;
@@ -361,7 +350,6 @@ async fn crash_in_the_check_of_saved_rooms_is_not_repeated() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn room_that_failed_before_format_eight_is_retried() {
     let mut cluster = lone_node();
     cluster.nodes[0].set_variable("ROOMRAFT_FORMAT_MAX", "7");
@@ -388,7 +376,6 @@ async fn room_that_failed_before_format_eight_is_retried() {
 
 /// A follower's claim reply lacks the attempts, which tell a wake from a failover.
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn wake_on_a_follower_is_no_rollback() {
     let Supervisor { cluster, .. } = Supervisor::start(Cluster::new(3, &[]), false).await;
     let follower = &cluster.nodes[cluster.follower().await];

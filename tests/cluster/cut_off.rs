@@ -18,7 +18,6 @@ const ARGUMENTS: [&str; 6] = [
 const GRACE: Duration = Duration::from_secs(15);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn players_are_disconnected_in_time_if_the_cluster_runs_on() {
     let (mut cluster, network) = Cluster::on_a_network(3, &ARGUMENTS).await;
     cluster.start().await;
@@ -45,7 +44,6 @@ async fn players_are_disconnected_in_time_if_the_cluster_runs_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn players_stay_connected_during_an_outage() {
     let (mut cluster, network) = Cluster::on_a_network(3, &ARGUMENTS).await;
     cluster.start().await;

@@ -54,7 +54,6 @@ async fn caught_up(cluster: &Cluster, node: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn missing_or_corrupt_store_is_rebuilt_from_the_log() {
     let mut cluster = with_some_rooms().await;
     for garble in [false, true] {
@@ -74,7 +73,6 @@ async fn missing_or_corrupt_store_is_rebuilt_from_the_log() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn a_garbled_log_stops_the_node_with_a_clear_error() {
     let mut cluster = with_some_rooms().await;
     let victim = cluster.follower().await;
@@ -103,7 +101,6 @@ async fn a_garbled_log_stops_the_node_with_a_clear_error() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn every_port_tolerates_random_bytes() {
     let cluster = Cluster::started(3, &[]).await;
     for node in &cluster.nodes {
@@ -126,7 +123,6 @@ async fn every_port_tolerates_random_bytes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn missing_files_are_reported_and_stop_no_node() {
     let cluster = Cluster::started(1, &["--bootstrap-expect", "1"]).await;
     let (node, elsewhere) = (cluster.any(), cluster.folder.path().join("elsewhere"));

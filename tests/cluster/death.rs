@@ -15,7 +15,6 @@ async fn joins_work_again(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn reads_and_joins_survive_a_follower_crash() {
     let mut cluster = Cluster::started(3, &[]).await;
     let follower = cluster.follower().await;
@@ -27,7 +26,6 @@ async fn reads_and_joins_survive_a_follower_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn joins_work_again_after_the_leader_died() {
     let mut cluster = Cluster::started(3, &[]).await;
     let leader = cluster.leader().await;
@@ -40,7 +38,6 @@ async fn joins_work_again_after_the_leader_died() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn dead_server_is_removed_and_gets_no_players() {
     let mut cluster = Cluster::started(3, &["--room", "arena=relay,max_players=4,snapshot_interval_ms=0"]).await;
     let follower = cluster.follower().await;
@@ -59,7 +56,6 @@ async fn dead_server_is_removed_and_gets_no_players() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn paused_leader_resumes_as_a_follower() {
     let cluster = Cluster::started(3, &[]).await;
     let leader = cluster.leader().await;
@@ -77,7 +73,6 @@ async fn paused_leader_resumes_as_a_follower() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn leader_pause_does_not_expire_any_lease() {
     // The lease is longer than any process pause in this test. A lease can therefore expire only through a bug, in
     // which a resumed leader counts its own pause as missed heartbeats.

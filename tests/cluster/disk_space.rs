@@ -59,7 +59,6 @@ async fn until_size(node: &Node, part: &str, is_right: impl Fn(u64) -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn packs_and_raft_snapshot_shrink_after_rooms_end() {
     for (format, largest) in [(Format::Seventh, "snapshots"), (Format::NEWEST, "packs")] {
         // The log grows enough to trigger at most one Raft snapshot.

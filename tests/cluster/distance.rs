@@ -19,7 +19,6 @@ use crate::{
 const ROUND_TRIP: Duration = Duration::from_millis(150);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn room_fails_over_between_distant_nodes() {
     let arguments = ["--room", "arena=relay", "--strategy", "latency", "--snapshot-interval-ms", "100"];
     let (mut cluster, _network) = Cluster::far_apart(3, ROUND_TRIP, &arguments).await;
@@ -44,7 +43,6 @@ async fn guest(node: &Node, place: &Place) -> Player {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn short_lease_warning_appears_in_log_and_readyz() {
     const WARNING: &str = "--lease-ms 500 is too short for a round trip of ";
     let (mut cluster, _network) = Cluster::far_apart(3, ROUND_TRIP, &["--lease-ms", "500"]).await;
@@ -59,7 +57,6 @@ async fn short_lease_warning_appears_in_log_and_readyz() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn player_who_loses_the_race_for_the_last_seat_gets_another_room() {
     let (mut cluster, _network) = Cluster::far_apart(3, ROUND_TRIP, &["--room", "arena=relay,max_players=2"]).await;
     cluster.start().await;

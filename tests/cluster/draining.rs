@@ -49,7 +49,6 @@ async fn rooms_of(cluster: &Cluster, server_id: &str) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn drain_moves_all_rooms_and_redirects_players() {
     let arena = "arena=relay,max_players=1,reconnect_grace_ms=30000";
     let cluster = Cluster::started(3, &["--room", arena]).await;
@@ -79,7 +78,6 @@ async fn drain_moves_all_rooms_and_redirects_players() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn leave_command_migrates_rooms_and_removes_the_member() {
     let mut cluster = Cluster::started(3, &["--room", "arena=relay,max_players=1,reconnect_grace_ms=30000"]).await;
     let place = cluster.leader().await;
@@ -106,7 +104,6 @@ async fn leave_command_migrates_rooms_and_removes_the_member() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn leave_is_refused_if_it_would_break_quorum() {
     let mut cluster = Cluster::started(3, &[]).await;
     let mut dead = cluster.nodes.pop().expect("three nodes");
@@ -128,7 +125,6 @@ async fn leave_is_refused_if_it_would_break_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn leaving_as_the_last_voter_or_draining_with_a_wrong_token_is_refused() {
     let cluster = Cluster::started(1, &["--bootstrap-expect", "1"]).await;
     let problem = operate(&cluster, "leave", &cluster.nodes[0]).await.expect_err("it is the cluster");

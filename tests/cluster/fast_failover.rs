@@ -56,7 +56,6 @@ async fn forward(listener: TcpListener, kind: Forwarder, resets: watch::Sender<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn killed_follower_fails_over_before_lease_expiry() {
     let mut cluster = Cluster::started(3, &ARGUMENTS).await;
     let follower = cluster.follower().await;
@@ -65,7 +64,6 @@ async fn killed_follower_fails_over_before_lease_expiry() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn fast_failover_works_again_after_leader_restart() {
     let mut cluster = Cluster::started(3, &ARGUMENTS).await;
     let leader = cluster.leader().await;
@@ -75,7 +73,6 @@ async fn fast_failover_works_again_after_leader_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn graceful_stop_is_not_reported_as_a_death() {
     let mut cluster = Cluster::started(3, &ARGUMENTS).await;
     until_watched(&cluster.nodes[0]).await;
@@ -88,7 +85,6 @@ async fn graceful_stop_is_not_reported_as_a_death() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn blocking_or_resetting_connections_does_not_trigger_a_failover() {
     let (mut cluster, _network) = Cluster::far_apart(3, Duration::ZERO, &ARGUMENTS).await;
     cluster.start().await;
@@ -116,7 +112,6 @@ async fn blocking_or_resetting_connections_does_not_trigger_a_failover() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn node_has_no_witnesses_while_behind_a_proxy() {
     let (mut cluster, _network) = Cluster::far_apart(3, Duration::ZERO, &ARGUMENTS).await;
     cluster.start().await;
@@ -137,7 +132,6 @@ async fn node_has_no_witnesses_while_behind_a_proxy() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn failure_to_bind_the_witness_port_is_logged_but_not_fatal() {
     let address = free_address();
     let _taken = TcpListener::bind(address).await.expect("a free port");

@@ -113,7 +113,6 @@ async fn assert_paused_owner_is_fenced(cluster: Cluster, paused: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn paused_follower_is_fenced_after_lease_expiry() {
     let cluster = metronome::cluster().await;
     let follower = cluster.follower().await;
@@ -121,7 +120,6 @@ async fn paused_follower_is_fenced_after_lease_expiry() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn paused_leader_is_fenced_after_lease_expiry() {
     let cluster = metronome::cluster().await;
     let leader = cluster.leader().await;

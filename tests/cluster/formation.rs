@@ -27,7 +27,6 @@ fn distinct(statuses: &[Value], field: &str) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn three_nodes_bootstrap_and_a_fourth_joins() {
     let cluster = Cluster::started(3, &[]).await;
     let nodes: Vec<&Node> = cluster.nodes.iter().collect();
@@ -46,7 +45,6 @@ async fn three_nodes_bootstrap_and_a_fourth_joins() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn one_node_without_peers_works_at_once() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     std::fs::write(folder.path().join("secret"), "a secret of this test alone").expect("a secret file");
@@ -60,7 +58,6 @@ async fn one_node_without_peers_works_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn node_from_another_cluster_is_rejected() {
     let cluster = Cluster::started(3, &[]).await;
     let secret = cluster.folder.path().join("secret").display().to_string();

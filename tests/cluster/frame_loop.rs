@@ -66,13 +66,11 @@ fn serve() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn redirected_game_plays_through_a_kill_and_a_drain() {
     play_through_a_kill_and_a_drain(Cluster::new(3, &[])).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn relayed_game_plays_through_a_kill_and_a_drain() {
     play_through_a_kill_and_a_drain(Cluster::new(3, &["--redirect", "never"])).await;
 }

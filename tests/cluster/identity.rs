@@ -53,7 +53,6 @@ async fn rejoins(cluster: &Cluster, place: usize, former: u64, cause: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn node_with_an_outdated_data_directory_rejoins_as_a_new_member() {
     let mut cluster = Cluster::started(3, &ROOM).await;
     let (place, copy) = (cluster.follower().await, cluster.folder.path().join("copy"));
@@ -69,7 +68,6 @@ async fn node_with_an_outdated_data_directory_rejoins_as_a_new_member() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn node_with_lost_log_entries_rejoins_as_a_new_member() {
     let mut cluster = Cluster::started(3, &[&ROOM[..], &STEADY].concat()).await;
     let (place, copy) = (cluster.follower().await, cluster.folder.path().join("copy"));
@@ -82,7 +80,6 @@ async fn node_with_lost_log_entries_rejoins_as_a_new_member() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn cloned_node_is_rejected_but_moved_node_is_not() {
     let mut cluster = Cluster::started(3, &ROOM).await;
     let mut copy = cluster.another("s3");
@@ -107,7 +104,6 @@ async fn cloned_node_is_rejected_but_moved_node_is_not() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn a_copy_of_a_single_node_is_refused() {
     let cluster = Cluster::started(1, &["--bootstrap-expect", "1"]).await;
     let (original, secret) = (&cluster.nodes[0], cluster.folder.path().join("secret").display().to_string());

@@ -21,7 +21,6 @@ async fn registered(cluster: &Cluster) -> Result<BTreeMap<String, usize>, String
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn concurrent_joins_fill_every_room_without_overfilling() {
     let cluster = Cluster::started(3, &["--lease-ms", "60000", "--room", "arena=relay,max_players=4"]).await;
     let mut joins = crowd(&cluster.gateways(), PLAYERS);
@@ -49,7 +48,6 @@ async fn concurrent_joins_fill_every_room_without_overfilling() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn joins_succeed_or_fail_cleanly_on_leader_crash() {
     // The killed server's players never reconnect. Use a long grace period, so that their seats are not given to new
     // players during the test.
@@ -100,7 +98,6 @@ async fn joins_succeed_or_fail_cleanly_on_leader_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn joins_and_reconnects_are_redirected_to_the_room_owner() {
     let cluster = Cluster::started(3, &["--room", "arena=relay,max_players=4"]).await;
     let (mut first, room) = Player::join(&cluster.nodes[0].gateway, "arena").await.expect("the first player");

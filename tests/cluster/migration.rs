@@ -144,37 +144,31 @@ async fn survives(step: Step) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "sets failpoints: add --all-features")]
 async fn crash_after_freeze_loses_nothing() {
     survives(Step { name: "frozen", at_target: false }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "sets failpoints: add --all-features")]
 async fn crash_after_save_loses_nothing() {
     survives(Step { name: "saved", at_target: false }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "sets failpoints: add --all-features")]
 async fn crash_after_offer_loses_nothing() {
     survives(Step { name: "offered", at_target: false }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "sets failpoints: add --all-features")]
 async fn crash_after_confirmation_loses_nothing() {
     survives(Step { name: "confirmed", at_target: false }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "sets failpoints: add --all-features")]
 async fn crash_after_claim_loses_nothing() {
     survives(Step { name: "claimed", at_target: true }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "sets failpoints: add --all-features")]
 async fn crash_after_restore_loses_nothing() {
     survives(Step { name: "restored", at_target: true }).await;
 }

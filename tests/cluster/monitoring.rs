@@ -171,7 +171,6 @@ async fn prometheus_evaluates_every_alert_and_panel() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "internals"), ignore = "runs with its suite: add --all-features")]
 fn time_ranges_in_metric_queries_are_at_least_four_minutes() {
     for file in ["alerts.yaml", "dashboard.json"] {
         let text = fs::read_to_string(format!("{FILES}/{file}")).expect("the example");

@@ -33,7 +33,6 @@ pub(crate) async fn hear_each_other(speaker: &mut Player, listener: &mut Player,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn relayed_players_survive_repeated_owner_crashes() {
     let mut cluster =
         Cluster::started(3, &["--room", "arena=relay,max_players=9", "--snapshot-interval-ms", "100"]).await;
@@ -64,7 +63,6 @@ async fn relayed_players_survive_repeated_owner_crashes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn players_behind_a_balancer_survive_any_crash() {
     let mut cluster =
         Cluster::started(3, &["--room", "arena=relay,max_players=9", "--snapshot-interval-ms", "100"]).await;
@@ -89,7 +87,6 @@ async fn players_behind_a_balancer_survive_any_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn sender_learns_of_a_message_that_a_stalled_relay_dropped() {
     // The stall outlasts the relay's idle timeout, but no lease and no ping.
     let flags = ["--room", "arena=relay,max_players=9", "--lease-ms", "60000", "--ping-interval-ms", "60000"];

@@ -22,7 +22,6 @@ async fn idle_connections(address: &str, count: usize) -> Vec<TcpStream> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn idle_connections_leave_descriptors_for_storage_and_health_checks() {
     let mut cluster = alone(256);
     cluster.start().await;
@@ -46,7 +45,6 @@ async fn idle_connections_leave_descriptors_for_storage_and_health_checks() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: prlimit")]
-#[cfg_attr(all(target_os = "linux", not(feature = "internals")), ignore = "slow: starts nodes")]
 async fn descriptor_exhaustion_error_mentions_ulimit() {
     let mut cluster = alone(256);
     cluster.start().await;

@@ -51,7 +51,6 @@ async fn back_up_with_damage(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn partial_backup_restores_all_but_the_damaged_room() {
     let mut cluster = Box::pin(with_guilds(1)).await;
     let [whole, partial] = ["whole", "partial"].map(|name| cluster.folder.path().join(name).display().to_string());
@@ -79,7 +78,6 @@ async fn partial_backup_restores_all_but_the_damaged_room() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn partial_backup_is_whole_if_another_node_has_the_room() {
     let cluster = Box::pin(with_guilds(3)).await;
     back_up_with_damage(&cluster).await;

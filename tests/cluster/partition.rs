@@ -149,13 +149,11 @@ async fn a_node_is_cut_off(leads: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn isolated_leader_loses_its_rooms_to_the_majority() {
     Box::pin(a_node_is_cut_off(true)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn isolated_follower_loses_its_rooms_to_the_majority() {
     Box::pin(a_node_is_cut_off(false)).await;
 }

@@ -105,7 +105,6 @@ impl Drop for Process {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn confirmed_purchase_survives_a_server_crash() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let secret = ClusterSecret::generate();

@@ -6,7 +6,6 @@ use test_support::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn queue_survives_a_crash_of_its_owner() {
     a_queue_outlives_its_server(&mut Cluster::started(3, &EIGHT_SEATS).await).await;
 }

@@ -104,7 +104,6 @@ async fn until_quota(node: &Node, is_right: impl Fn(u64) -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn full_store_refuses_growth_until_a_deletion() {
     let cluster = started(3, &[]).await;
     let node = &cluster.nodes[cluster.follower().await];
@@ -131,7 +130,6 @@ async fn full_store_refuses_growth_until_a_deletion() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn refused_saves_skip_the_log_and_survive_a_stop() {
     for format in ["7", "8"] {
         let mut cluster = started(1, &["--bootstrap-expect", "1", "--format-max", format]).await;
@@ -182,7 +180,6 @@ async fn stalled_backups_do_not_fill_a_small_disk_in_user_namespace() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn one_new_member_states_the_quota_for_all() {
     let cluster = Cluster::started(3, &[]).await;
     let node = &cluster.nodes[cluster.follower().await];

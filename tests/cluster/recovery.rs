@@ -68,7 +68,6 @@ async fn every_player_finds_its_room(cluster: &Cluster, players: &[(Player, Plac
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn backup_restores_a_cluster_after_total_disk_loss() {
     let (mut cluster, players) = played().await;
     let (backup, ops) = (cluster.folder.path().join("game.backup"), cluster.nodes[1].ops.clone());
@@ -95,7 +94,6 @@ async fn backup_restores_a_cluster_after_total_disk_loss() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn oldest_backup_format_can_be_restored() {
     let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1", "--room", "arena=relay,max_players=3"]);
     let folder = cluster.nodes[0].data_dir.clone();
@@ -112,7 +110,6 @@ async fn oldest_backup_format_can_be_restored() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn cluster_recovers_from_one_surviving_node() {
     let (mut cluster, players) = played().await;
     let before = cluster.any().status().await.expect("a status");
@@ -145,7 +142,6 @@ async fn cluster_recovers_from_one_surviving_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn recover_names_the_rooms_of_a_lost_pack() {
     let (mut cluster, _players) = played().await;
     let folder = cluster.nodes[0].data_dir.clone();
@@ -157,7 +153,6 @@ async fn recover_names_the_rooms_of_a_lost_pack() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn corrupt_backup_is_rejected_and_writes_nothing() {
     let cluster = Cluster::started(1, &[&ROOM[..], &["--bootstrap-expect", "1"]].concat()).await;
     let _seat = seated(&cluster.nodes[0], 1).await;
@@ -178,7 +173,6 @@ async fn corrupt_backup_is_rejected_and_writes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn admin_commands_work_through_any_node() {
     let cluster = Cluster::started(3, &ROOM).await;
     let (_player, place) = seated(&cluster.nodes[0], 1).await;

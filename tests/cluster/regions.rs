@@ -44,7 +44,6 @@ fn paris() -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn geo_strategy_picks_the_nearest_server() {
     let cluster = continents("3").await;
     let lima = json!({ "place": { "latitude": -12.05, "longitude": -77.04 } });
@@ -63,7 +62,6 @@ async fn geo_strategy_picks_the_nearest_server() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn geo_strategy_skips_full_and_dead_servers() {
     let mut cluster = continents("2").await;
     let seoul = json!({ "place": { "latitude": 37.57, "longitude": 126.98 } });
@@ -84,7 +82,6 @@ async fn geo_strategy_skips_full_and_dead_servers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn latency_strategy_picks_the_shortest_round_trip() {
     let cluster =
         Cluster::started(3, &["--lease-ms", "8000", "--strategy", "latency", "--room", "arena=relay,max_players=4"])
@@ -110,7 +107,6 @@ async fn latency_strategy_picks_the_shortest_round_trip() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn client_measures_round_trips_to_all_servers() {
     let cluster = Cluster::started(3, &["--strategy", "latency"]).await;
     let limit = Duration::from_secs(10);

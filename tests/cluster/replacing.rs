@@ -58,7 +58,6 @@ async fn until_checked(node: &Node, code: i32, text: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn machines_replaced_in_turn_keep_the_majority() {
     let mut cluster = Cluster::started(3, &PATIENT).await;
     for old in 0..3 {
@@ -74,7 +73,6 @@ async fn machines_replaced_in_turn_keep_the_majority() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn new_machine_takes_a_stopped_vote_where_voters_cannot_grow() {
     let mut cluster = Cluster::started(3, &[&PATIENT[..], &["--voters-max", "3"]].concat()).await;
     for old in 0..2 {
@@ -85,7 +83,6 @@ async fn new_machine_takes_a_stopped_vote_where_voters_cannot_grow() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn voter_that_restarts_during_growth_votes_again() {
     let mut cluster = Cluster::started(3, &PATIENT).await;
     stop(&mut cluster.nodes[0]).await;
@@ -113,7 +110,6 @@ async fn with_stand_in() -> Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn voter_that_restarts_during_a_join_gets_its_vote_back() {
     let mut cluster = with_stand_in().await;
     cluster.start().await;
@@ -121,7 +117,6 @@ async fn voter_that_restarts_during_a_join_gets_its_vote_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn stand_in_that_leads_hands_over_and_gives_the_vote_back() {
     let mut cluster = with_stand_in().await;
     // A pause keeps a node's memory, which a restart would not.
@@ -139,7 +134,6 @@ async fn stand_in_that_leads_hands_over_and_gives_the_vote_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn stops_move_no_vote_and_the_nodes_say_what_to_do() {
     let mut cluster = Cluster::started(3, &PATIENT).await;
     add(&mut cluster, "n1").await;
@@ -168,7 +162,6 @@ async fn stops_move_no_vote_and_the_nodes_say_what_to_do() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn only_a_silent_member_is_removed_and_it_rejoins_after_a_partition() {
     let (mut cluster, network) = Cluster::on_a_network(3, &[]).await;
     cluster.start().await;
@@ -188,7 +181,6 @@ async fn only_a_silent_member_is_removed_and_it_rejoins_after_a_partition() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn rooms_of_a_removed_member_fail_over_and_it_can_return() {
     let arguments = ["--room", "world=relay,auto_dispose=false", "--redirect", "never", "--lease-ms", "6000"];
     let mut cluster = Cluster::started(3, &arguments).await;

@@ -24,13 +24,11 @@ fn serve() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn a_redirected_player_pays_once() {
     pay_while_servers_are_killed(Cluster::new(3, &[])).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn a_relayed_player_pays_once() {
     pay_while_servers_are_killed(Cluster::new(3, &["--redirect", "never"])).await;
 }

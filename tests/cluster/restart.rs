@@ -17,7 +17,6 @@ fn kill_all(cluster: &mut Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn full_restart_keeps_cluster_id_and_saved_state() {
     // Snapshots every 100 ms, so that the room's state is saved before everything dies.
     let mut cluster =
@@ -53,7 +52,6 @@ async fn full_restart_keeps_cluster_id_and_saved_state() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn restarted_member_waits_for_a_quorum() {
     let mut cluster = Cluster::started(3, &[]).await;
     kill_all(&mut cluster);
@@ -70,7 +68,6 @@ async fn restarted_member_waits_for_a_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn full_restart_leaves_no_orphaned_rooms() {
     let mut cluster =
         Cluster::started(3, &["--snapshot-interval-ms", "0", "--room", "arena=relay,max_players=1"]).await;
@@ -89,7 +86,6 @@ async fn full_restart_leaves_no_orphaned_rooms() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn full_restart_restores_saved_rooms_and_players() {
     let room = "arena=relay,max_players=2,reconnect_grace_ms=600000";
     let mut cluster = Cluster::started(3, &["--snapshot-interval-ms", "100", "--room", room]).await;

@@ -66,7 +66,6 @@ async fn until_others_are_known(node: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn rollback_is_reported_only_after_a_crash() {
     let mut cluster = Cluster::started(3, &ARENA).await;
     until_others_are_known(&cluster.nodes[0]).await;
@@ -90,7 +89,6 @@ async fn rollback_is_reported_only_after_a_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn single_node_rolls_back_only_after_a_crash() {
     let mut cluster = Cluster::started(1, &[&ARENA[..], &["--bootstrap-expect", "1"]].concat()).await;
     let (_client, mut events, _) = Box::pin(in_saved_room(&cluster.nodes[0])).await;

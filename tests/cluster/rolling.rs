@@ -103,7 +103,6 @@ async fn room_ids(cluster: &Cluster) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn rolling_restart_loses_no_rooms_players_or_writes() {
     restarted(Version::Current, &[Version::Current]).await;
 }

@@ -33,7 +33,6 @@ async fn registrations(cluster: &Cluster) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn secret_rotation_keeps_players_connected() {
     let mut cluster = Cluster::new(3, &["--lease-ms", "60000", "--room", "arena=relay,max_players=1"]);
     fs::write(cluster.folder.path().join("secret"), OLD).expect("written");

@@ -30,7 +30,6 @@ fn times_left(cluster: &Cluster, place: &Place) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn session_resumes_on_any_server_after_failover() {
     let mut cluster = metronome::cluster().await;
     let victim = cluster.leader().await;
@@ -49,7 +48,6 @@ async fn session_resumes_on_any_server_after_failover() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn absent_player_is_removed_exactly_once_after_the_grace_period() {
     let mut cluster = metronome::cluster().await;
     let victim = cluster.follower().await;

@@ -32,7 +32,6 @@ async fn joins_work(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "sets failpoints: add --all-features")]
 async fn elections_and_failure_detection_work_on_slow_disks() {
     let mut cluster = Cluster::new(3, &[]);
     for node in &mut cluster.nodes {
@@ -70,7 +69,6 @@ async fn elections_and_failure_detection_work_on_slow_disks() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "sets failpoints: add --all-features")]
 async fn slow_leader_transfers_leadership_before_stopping() {
     // With two voters, the follower can be elected only while the old leader still runs.
     let mut cluster = Cluster::new(2, &[]);
@@ -86,7 +84,6 @@ async fn slow_leader_transfers_leadership_before_stopping() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "sets failpoints: add --all-features")]
 async fn node_with_a_hung_disk_exits_within_25_seconds() {
     let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1"]);
     cluster.nodes[0].failpoints = "log::flush=20*off->sleep(600000)".to_owned();

@@ -7,7 +7,6 @@ use test_support::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn room_keeps_its_latest_state_change_after_a_leader_crash() {
     let mut cluster = Cluster::started(3, &ARENA).await;
     let leader = cluster.leader().await;
@@ -15,7 +14,6 @@ async fn room_keeps_its_latest_state_change_after_a_leader_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn newly_created_room_survives_an_owner_crash() {
     let mut cluster = Cluster::started(3, &ARENA).await;
     let follower = cluster.follower().await;

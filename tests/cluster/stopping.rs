@@ -55,7 +55,6 @@ async fn stop(node: &mut Node) -> Option<i32> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn stops_in_turn_lose_nothing() {
     let mut cluster = Cluster::started(3, &ROOMS).await;
     let mut game = Game::on(&cluster, 2).await;
@@ -69,7 +68,6 @@ async fn stops_in_turn_lose_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn stop_of_all_at_once_loses_nothing() {
     let mut cluster = Cluster::started(3, &ROOMS).await;
     let mut games = Vec::new();
@@ -105,7 +103,6 @@ async fn stop_beside_a_silent_player(cluster: &mut Cluster) -> Player {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn kill_during_the_wait_for_a_silent_player_loses_no_move_that_was_shown() {
     let mut cluster = Cluster::started(3, &ROOMS).await;
     let mut game = Game::on(&cluster, 2).await;
@@ -123,7 +120,6 @@ async fn kill_during_the_wait_for_a_silent_player_loses_no_move_that_was_shown()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn rooms_go_on_if_the_majority_returns_during_the_wait_for_a_silent_player() {
     let mut cluster = Cluster::started(3, &ROOMS).await;
     let mut game = Game::on(&cluster, 2).await;
@@ -135,7 +131,6 @@ async fn rooms_go_on_if_the_majority_returns_during_the_wait_for_a_silent_player
 
 /// The lease outlasts the test's patience.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn last_node_without_rooms_does_not_wait_for_the_majority() {
     let mut cluster = Cluster::started(3, &["--lease-ms", "60000"]).await;
     for node in &mut cluster.nodes {
@@ -144,7 +139,6 @@ async fn last_node_without_rooms_does_not_wait_for_the_majority() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn stop_that_keeps_the_majority_pauses_no_room() {
     let mut cluster = Cluster::started(3, &ROOMS).await;
     let mut game = Game::on(&cluster, 2).await;
@@ -154,7 +148,6 @@ async fn stop_that_keeps_the_majority_pauses_no_room() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn paused_room_goes_on_when_the_majority_returns() {
     let mut cluster = Cluster::started(3, &ROOMS).await;
     let mut game = Game::on(&cluster, 2).await;
@@ -166,7 +159,6 @@ async fn paused_room_goes_on_when_the_majority_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn stop_after_the_majority_has_crashed_reports_its_loss() {
     let mut cluster = Cluster::started(3, &[&ROOMS[..], &["--lease-ms", "5000"]].concat()).await;
     let mut game = Game::on(&cluster, 2).await;
@@ -177,7 +169,6 @@ async fn stop_after_the_majority_has_crashed_reports_its_loss() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn stop_while_waiting_for_peers_is_clean() {
     let mut cluster = Cluster::new(3, &[]);
     // First as a new node, then as a member.

@@ -39,7 +39,6 @@ fn serve() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn unserializable_state_is_logged_and_counted() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let mut node = Node::new(folder.path(), "s1").with(&["--adapter", "memory", "--snapshot-interval-ms", "100"]);
@@ -49,7 +48,6 @@ async fn unserializable_state_is_logged_and_counted() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn oversized_state_is_logged_and_counted() {
     let folder = tempfile::tempdir().expect("a throwaway folder");
     let limits = ["--message-bytes-max", "2000000", "--player-data-bytes-max", "2000000"];
@@ -59,7 +57,6 @@ async fn oversized_state_is_logged_and_counted() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn growing_room_is_reported_and_outlasts_a_drain() {
     let limits = ["--room-snapshot-bytes-max", "8000", "--snapshot-interval-ms", "100"];
     let mut cluster = Cluster::started(3, &[ARENA, limits].concat()).await;

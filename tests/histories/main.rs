@@ -43,7 +43,6 @@ const ROUND: Duration = Duration::from_secs(20);
 
 /// Runs one round, or as many as fit into `HISTORY_SECONDS`. `HISTORY_SEED` sets the first seed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "sets failpoints: add --all-features")]
 async fn every_answer_has_a_linearization_whatever_fails() {
     let end = Instant::now() + Duration::from_secs(number_variable("HISTORY_SECONDS").unwrap_or_default());
     let first = number_variable("HISTORY_SEED").unwrap_or_else(|| u64::from(rand::random::<u32>()));

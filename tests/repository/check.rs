@@ -76,7 +76,8 @@ fn failures_hide_nothing_and_are_repeated_until_they_pass() {
 #[ignore = "needs Linux and jq"]
 fn failure_without_internals_is_repeated_on_that_build() {
     let project = Project::new();
-    project.write("tests/cli.rs", r#"#[test] fn flag() { assert!(cfg!(feature = "internals")) }"#);
+    let flag = r#"#[test] fn flag() { assert!(cfg!(feature = "internals")) }"#;
+    project.write("tests/registry.rs", &format!("{REGISTRY}{flag}"));
     project.fails("tests/run", WHOLE);
     project.fails("tests/run failed", "doctest plain");
 }

@@ -24,9 +24,27 @@ fn adapter_contract() {
 }
 
 #[test]
+#[ignore = "another build: cargo test --workspace --all-features --test cli"]
+fn cli() {
+    cargo_test("--test cli");
+}
+
+#[test]
+#[ignore = "another build: cargo test --workspace --all-features --test cluster"]
+fn cluster() {
+    cargo_test("--test cluster");
+}
+
+#[test]
 #[ignore = "another build: cargo test --workspace --all-features --test decoders"]
 fn decoders() {
     cargo_test("--test decoders");
+}
+
+#[test]
+#[ignore = "another build: cargo test --workspace --all-features --test histories"]
+fn histories() {
+    cargo_test("--test histories");
 }
 
 #[test]

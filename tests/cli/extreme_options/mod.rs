@@ -149,7 +149,6 @@ async fn play(setup: &Setup, servers: &[Server]) -> Outcome {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts servers")]
 async fn extreme_options_in_memory_work_or_are_refused() {
     let base = base();
     let cases = [cases::of_any_backend, cases::of_gateway_and_client, cases::of_memory].map(|cases| cases(&base));
@@ -161,7 +160,6 @@ async fn extreme_options_in_memory_work_or_are_refused() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts servers")]
 async fn extreme_options_on_raft_work_or_are_refused() {
     assert_all(cases::of_raft(&base()), 4, async |case| {
         let (mut options, folder) = (case.setup.raft.clone(), tempfile::tempdir()?);
@@ -192,7 +190,6 @@ impl StreamHandler for Silent {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts servers")]
 async fn extreme_link_limits_let_endpoints_connect() {
     assert_all(cases::of_links(&base()), 1, async |Case { setup, is_large, .. }| {
         let bind = |id| -> Outcome<_> {

@@ -13,7 +13,6 @@ use test_support::{
 use super::{SLOW_PRIZE, add, expect, game, game_on, private_match, start, take_seat, with_players};
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "sets failpoints: add --all-features")]
 async fn keys_hold_on_raft() {
     Box::pin(keys_hold(game(3, &[]))).await;
 }
@@ -25,7 +24,6 @@ async fn keys_hold_on_redis() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn keys_survive_a_stop_and_a_kill_of_all_servers() {
     let mut cluster = game(1, &["--bootstrap-expect", "1"]);
     start(&mut cluster).await;
@@ -40,7 +38,6 @@ async fn keys_survive_a_stop_and_a_kill_of_all_servers() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn keyed_create_waits_for_a_slow_save() {
     let mut cluster = game(1, &["--adapter", "memory"]);
     start(&mut cluster).await;
@@ -49,7 +46,6 @@ async fn keyed_create_waits_for_a_slow_save() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn before_format_8_only_reserve_accepts_a_key() {
     let mut cluster = game(1, &["--bootstrap-expect", "1", "--format-max", "7"]);
     cluster.start().await;
@@ -61,7 +57,6 @@ async fn before_format_8_only_reserve_accepts_a_key() {
 
 /// Otherwise a room that moves or sleeps would keep each id for an hour, and reach its limit of senders.
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn room_keeps_an_id_only_briefly_once_the_response_is_stored() {
     let mut cluster = game(1, &["--adapter", "memory"]);
     start(&mut cluster).await;

@@ -15,7 +15,6 @@ const ROUTES: [&str; 4] = ["create", "reserve", "request", "end"];
 const JSON: &str = "application/json";
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn server_follows_its_openapi_file() {
     let mut cluster = game(1, &["--adapter", "memory"]);
     start(&mut cluster).await;

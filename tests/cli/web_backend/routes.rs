@@ -12,7 +12,6 @@ use test_support::{
 use super::{UNRESTORABLE_PRIZE, add, expect, game, game_on, private_match, start, take_seat, with_players};
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn routes_work_on_raft() {
     Box::pin(routes_work(game(3, &[]))).await;
 }
@@ -102,7 +101,6 @@ async fn sleeping_room_ends_with_its_last_hooks(cluster: &Cluster) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn end_of_a_failed_room_names_the_failure() {
     let (mut cluster, guild) = (game(1, &["--bootstrap-expect", "1"]), json!({ "roomId": "guild:red" }));
     start(&mut cluster).await;

@@ -40,7 +40,6 @@ fn every_release_is_recorded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn directories_of_stopped_nodes_open_whole() {
     for (folder, contents) in recordings("stopped") {
         assert_whole(&Store::raft(folder.path()), &contents).await;
@@ -48,7 +47,6 @@ async fn directories_of_stopped_nodes_open_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn directories_of_killed_nodes_open_whole() {
     for (folder, contents) in recordings("killed") {
         assert_whole(&Store::raft(folder.path()), &contents).await;
@@ -56,7 +54,6 @@ async fn directories_of_killed_nodes_open_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(feature = "internals"), ignore = "slow: starts nodes")]
 async fn backups_are_restored_whole() {
     for (folder, contents) in recordings("backup") {
         let restore = run_in(folder.path(), &["restore", "--input", "game.backup", "--data-dir", "data"]);
