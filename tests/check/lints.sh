@@ -53,7 +53,7 @@ slow_lint_rustdoc() { RUSTDOCFLAGS="-D warnings" cargo doc --locked --no-deps --
 
 slow_lint_released_examples() { with history tests/last_release examples last; }
 
-release_check_older_examples() { with history tests/last_release examples older; }
+release_check_older_examples() { CARGO_TARGET_DIR="$target/lints" with history tests/last_release examples older; }
 
 # Cargo locks its target directory, and each feature needs other builds of the dependencies anyway.
 check_feature() { cargo check --target-dir "$target/features" --locked --lib --no-default-features --features "$1"; }
