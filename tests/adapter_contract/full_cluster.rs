@@ -12,7 +12,7 @@ use roomraft::{
     },
 };
 use serde_json::{Value, json};
-use test_support::wait::{DEADLINE, until};
+use test_support::wait::{DEADLINE, until, until_promptly};
 
 type Handle = Arc<dyn DistributedAdapter>;
 
@@ -94,7 +94,7 @@ async fn waiting_rooms_get_the_free_places(handle: impl Fn() -> Handle) {
     until("the reservation", async || record().await.metadata.value("$reserved").cloned().ok_or(())).await;
 
     for (ending, waiting) in playing.iter().zip([&hall, &older]) {
-        let takeover = until("the waiting room in the free place", async || {
+        let takeover = until_promptly("the waiting room in the free place", async || {
             assert!(matches!(open_room(&gateway).await, Err(JoinError::Unavailable(_))));
             assert!(matches!(full.create(&table(), Value::Null).await, Err(JoinError::Unavailable(_))));
             full.room(waiting).ok_or(waiting)

@@ -12,7 +12,7 @@ use test_support::{
     player::{Place, Player},
     process::{Cluster, Node},
     releases::Release,
-    wait::until,
+    wait::{until, until_promptly},
 };
 use tokio::task::JoinSet;
 
@@ -178,7 +178,7 @@ async fn save_a_room_into_a_raft_snapshot(node: &Node, number: usize) -> Place {
 
     let snapshots = || node.log().matches("made a Raft snapshot").count();
     let (before, mut writer) = (snapshots(), in_a_room_of(node, 30_000).await);
-    until("three more Raft snapshots", async || {
+    until_promptly("three more Raft snapshots", async || {
         saved(node, &mut writer).await;
         if snapshots() >= before + 3 { Ok(()) } else { Err(snapshots() - before) }
     })

@@ -1,7 +1,7 @@
 //! Tests a low open-file limit: listeners leave descriptors for storage, and running out produces a clear error.
 
 use serde_json::json;
-use test_support::{player::Player, process::Cluster, wait::until};
+use test_support::{player::Player, process::Cluster, wait::until_promptly};
 use tokio::net::TcpStream;
 
 /// Creates a one-node cluster that takes frequent room snapshots and Raft snapshots, so it keeps opening new files.
@@ -32,7 +32,7 @@ async fn idle_connections_leave_descriptors_for_storage_and_health_checks() {
 
     let snapshots = || node.log().matches("made a Raft snapshot").count();
     let (before, mut moves) = (snapshots(), 0);
-    until("two more Raft snapshots", async || {
+    until_promptly("two more Raft snapshots", async || {
         moves += 1;
         player.say("$set", json!({ "key": "move", "value": moves })).await.expect("the node runs");
         while player.heard("$state").await.expect("the node runs")["move"] != moves {}

@@ -8,7 +8,7 @@ use test_support::{
     player::Player,
     process::{Cluster, Node},
     snapshots::until_saved,
-    wait::until,
+    wait::{until, until_promptly},
 };
 
 const ROOMS: [&str; 4] = ["--room", "world=relay,auto_dispose=false", "--redirect", "never"];
@@ -95,7 +95,7 @@ async fn stop_beside_a_silent_player(cluster: &mut Cluster) -> Player {
     silent.call("ListRooms", json!({ "roomType": "world" })).await.expect("a response");
     silent.stop_reading();
     cluster.nodes[1].signal(Signal::SIGTERM);
-    until("the request to save", async || {
+    until_promptly("the request to save", async || {
         cluster.nodes[2].log().contains("takes the majority away").then_some(()).ok_or("")
     })
     .await;

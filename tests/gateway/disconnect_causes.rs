@@ -9,7 +9,10 @@ use roomraft::{
     server::Server,
 };
 use serde_json::{Value, json};
-use test_support::{player::Player as Client, wait::until};
+use test_support::{
+    player::Player as Client,
+    wait::{until, until_promptly},
+};
 
 use crate::cluster::{LEDGER, address, builder, relay, run};
 
@@ -61,7 +64,7 @@ async fn room_tells_the_causes_apart() {
             player.send_binary(vec![0; 500_000].into());
             player.disconnect_cause().ok_or("connected")
         };
-        assert_eq!(until("a full queue", flood).await, DisconnectCause::Slow);
+        assert_eq!(until_promptly("a full queue", flood).await, DisconnectCause::Slow);
     }
     let [from, to] = servers.each_ref().map(Server::manager);
     from.migrate_room(room.id(), &to.options().server_id).await.expect("a move");

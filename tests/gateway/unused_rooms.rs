@@ -10,7 +10,7 @@ use roomraft::{
     prelude::*,
     room::{Connection, GroupRequest, JoinError, JoinOutcome, JoinRequest, JoinTarget, RoomHooks},
 };
-use test_support::wait::until;
+use test_support::wait::{until, until_promptly};
 use tokio::time::sleep;
 
 use crate::backends::on_every_backend;
@@ -95,7 +95,7 @@ async fn only_unused_rooms_are_removed_after_a_move(adapters: [Arc<dyn Distribut
     let group = GroupRequest::new(table, vec!["absent".parse().expect("a valid id")]);
     kept.push(first.reserve(GroupRequest { private: true, hold_ms: 1_000, ..group }).await.expect("a seat").room_id);
     let last = kept.last().expect("a room");
-    until("the start of the group's room", async || first.save_snapshot(last).await).await;
+    until_promptly("the start of the group's room", async || first.save_snapshot(last).await).await;
     second.start().await.expect("the backend is there");
     first.stop(true).await.expect("it stops");
     // This room is checked after all others.

@@ -10,7 +10,7 @@ use roomraft::{
     redis::{RedisAdapter, RedisOptions},
 };
 use serde_json::{Value, json};
-use test_support::{redis::RedisServer, wait::until};
+use test_support::{redis::RedisServer, wait::until_promptly};
 
 use crate::handles::connected;
 
@@ -104,7 +104,7 @@ async fn attribute_index_is_rebuilt_if_lost_and_deleted_once_empty() {
     lobby.fill_to(600).await;
     let index = "dist:{arena#0}:attributes";
     assert_eq!(lobby.redis.cli(&["del", index]).trim(), "1");
-    until("a join that reads few rooms", async || {
+    until_promptly("a join that reads few rooms", async || {
         let (found, read) = lobby.join(json!({ "table": 599 })).await;
         assert_eq!(found.as_ref(), lobby.rooms.last());
         if read < 10.0 { Ok(()) } else { Err(read) }

@@ -7,7 +7,7 @@ use serde_json::json;
 use test_support::{
     player::Player,
     process::{Cluster, Node},
-    wait::until,
+    wait::until_promptly,
 };
 
 use crate::fixture::{Guest, MEMORY, metric, new_room, nodes};
@@ -54,7 +54,7 @@ async fn endless_loops_in_all_rooms_of_a_type_take_few_threads() {
         }
         let mut counts = Vec::new();
         // The first loop holds the only worker. Once that has ended, the others get threads of their own.
-        until("loops beside the worker", async || {
+        until_promptly("loops beside the worker", async || {
             other.call("ListRooms", json!({ "roomType": "chat" })).await.expect("an answer");
             counts.extend(Some(busy_threads(cluster.any())).filter(|count| *count >= 16));
             if counts.len() < 30 { Err(counts.len()) } else { Ok(()) }

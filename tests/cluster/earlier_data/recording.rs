@@ -6,7 +6,13 @@
 use std::{env, fs, path::PathBuf, process::Command};
 
 use serde_json::{Value, json};
-use test_support::{player::Player, process::Cluster, redis::RedisServer, snapshots::until_saved, wait::until};
+use test_support::{
+    player::Player,
+    process::Cluster,
+    redis::RedisServer,
+    snapshots::until_saved,
+    wait::{until, until_promptly},
+};
 
 use super::{ARENA, Arena, Contents, QUIZ, Quiz, Store, ask, join, stop, until_diary_sleeps, visit_diary};
 
@@ -120,7 +126,7 @@ async fn open_quiz(cluster: &Cluster, players: &mut Vec<Player>) -> Quiz {
 async fn cause_raft_snapshot(cluster: &Cluster) {
     let (mut player, place) = join(cluster.any(), json!({ "roomType": "arena", "private": true })).await;
     let (before, mut filling) = (raft_snapshots(cluster), "x".repeat(2000));
-    until("a Raft snapshot", async || {
+    until_promptly("a Raft snapshot", async || {
         filling.push('x');
         set_board(&mut player, &json!(filling)).await;
         if raft_snapshots(cluster) > before { Ok(()) } else { Err("none yet") }

@@ -9,7 +9,7 @@ use std::{
 };
 
 use roomraft::{game::hosted, prelude::*, room::RoomHooks};
-use test_support::wait::until;
+use test_support::wait::until_promptly;
 
 use super::fixture::{Guild, New, Old, found, guild, manager, options, purchases, record, saved_after, tell};
 
@@ -99,7 +99,7 @@ async fn hooks_that_wrap_a_room_are_restored_once() {
     older.define_named("guild", Guild::<Old>::CONFIG, || Wrapper(hosted::<Guild<Old>>())).expect("a valid type");
     older.start().await.expect("the backend is there");
     tell(&older, &id, "wake").await;
-    until("the wake", async || {
+    until_promptly("the wake", async || {
         let record = record(&older, &id).await;
         if record.server_id.is_some() && record.failure.is_none() { Ok(()) } else { Err(record) }
     })
