@@ -1,5 +1,7 @@
 //! A bug costs its own room at most.
 
+use std::time::Instant;
+
 use nix::sys::signal::Signal;
 use roomraft::client::Event;
 use serde_json::{Value, json};
@@ -200,6 +202,13 @@ async fn a_script_can_neither_forge_lines_of_the_log_nor_flood_it() {
     let ada = Guest::join(&cluster, "ada", new_room()).await;
     ada.run(r"console.log('one\ntwo', { list: [1, NaN], set: new Set('a') })").await;
     logged(cluster.any(), r#"one | two { list: [1, NaN], set: Set ["a"] }"#).await;
+    let began = Instant::now();
     ada.run("for (let n = 0; n < 2000; n++) console.log('flood')").await;
+    let allowed = 1001 + began.elapsed().as_millis() / 10;
     logged(cluster.any(), "calls of console are dropped").await;
+    // An exception is logged after those lines, and outside their limit.
+    ada.ask("run", json!("throw new Error('the last line')")).await.expect_err("an exception");
+    logged(cluster.any(), "the last line").await;
+    let lines = cluster.any().log().matches("flood").count() as u128;
+    assert!((999..=allowed).contains(&lines), "{lines} lines, of {allowed} allowed");
 }
