@@ -1,11 +1,11 @@
 //! The manual. `src/guide/book/build` makes a searchable book of the same pages, and [`contents`] describes each.
 //!
 //! - **Start:** [`html_game`], [`typescript`], [`ranked`], [`first_game`], [`three_machines`], [`going_public`], [`how_it_works`]
-//! - **Write:** [`sync`], [`sync_settings`], [`scripts`], [`script_types`], [`script_requests`], [`script_libraries`], [`colyseus`], [`rooms`], [`lasting_rooms`], [`requests`], [`databases`], [`matchmaking`], [`steps`], [`logins`], [`testing`]
+//! - **Write:** [`sync`], [`scripts`], [`script_requests`], [`script_libraries`], [`colyseus`], [`rooms`], [`lasting_rooms`], [`requests`], [`databases`], [`matchmaking`], [`steps`], [`logins`], [`testing`]
 //! - **Connect:** [`browser`], [`rust`], [`csharp`], [`godot`]
 //! - **Embed:** [`embedding`], [`own_adapter`]
 //! - **Run:** [`deployment`], [`redis`], [`sizing`], [`operation`], [`troubleshooting`], [`emergencies`], [`upgrades`]
-//! - **Look up:** [`limits`], [`failures`], [`fast_failover`], [`rare_cases`], [`earlier_releases`], [`settings`], [`commands`], [`metrics`], [`problems`], [`routes`]
+//! - **Look up:** [`limits`], [`failures`], [`fast_failover`], [`earlier_releases`], [`settings`], [`commands`], [`metrics`], [`problems`], [`routes`]
 //!
 #![doc = include_str!("overview.svg")]
 
@@ -25,9 +25,8 @@ macro_rules! pages {
 pages! {
     browser colyseus commands contents csharp databases deployment earlier_releases embedding emergencies failures
     fast_failover first_game godot going_public how_it_works html_game lasting_rooms limits logins matchmaking metrics
-    operation own_adapter problems ranked rare_cases redis requests rooms routes rust script_libraries script_requests
-    script_types scripts settings sizing steps sync sync_settings testing three_machines troubleshooting typescript
-    upgrades
+    operation own_adapter problems ranked redis requests rooms routes rust script_libraries script_requests
+    scripts settings sizing steps sync testing three_machines troubleshooting typescript upgrades
 }
 
 /// Keeps the names of pages that have moved.
@@ -57,13 +56,16 @@ moved! {
     named_rooms: "crate::guide::lasting_rooms#named-rooms",
     production: "crate::guide::deployment#checklist",
     quota: "crate::guide::sizing#the-stores-quota",
+    rare_cases: "crate::guide::failures",
     redis_cluster: "crate::guide::redis#redis-cluster",
     redis_setup: "crate::redis",
     room_lists: "crate::guide::matchmaking#lists-of-rooms",
     routing: "crate::routing",
+    script_types: "crate::guide::scripts#types",
     single_rooms: "crate::guide::lasting_rooms#single-rooms",
     sleep: "crate::guide::lasting_rooms#sleep",
     storage: "crate::raft",
+    sync_settings: "crate::guide::sync#settings",
     timers: "crate::guide::rooms#ticks-and-timers",
 }
 

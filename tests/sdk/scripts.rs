@@ -63,8 +63,8 @@ pub(crate) async fn serve_samples() -> (TempDir, Node) {
 
 /// The first line of each sample of the reference names its file.
 pub(crate) fn write_samples(folder: &Path) {
-    let pages = concat!(include_str!("../../src/guide/scripts.md"), include_str!("../../src/guide/script_types.md"));
-    for block in pages.split("```").filter_map(|block| block.strip_prefix("ts\n")) {
+    let page = include_str!("../../src/guide/scripts.md");
+    for block in page.split("```").filter_map(|block| block.strip_prefix("ts\n")) {
         let (name, code) = block.strip_prefix("// ").and_then(|named| named.split_once('\n')).expect("a name");
         fs::write(folder.join(name), code).expect("written");
     }
