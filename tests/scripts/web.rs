@@ -4,6 +4,7 @@ use std::process::Command;
 
 use roomraft::client::Event;
 use serde_json::{Value, json};
+use test_support::manual::snippet;
 
 use crate::fixture::{Guest, PROBE, RUN, in_memory, logged, new_room, script_log};
 
@@ -101,6 +102,23 @@ async fn a_scripts_own_polyfill_is_the_one_that_it_gets() {
         let ada = Guest::join(&cluster, "ada", new_room()).await;
         assert_eq!(ada.ask("areOwn", Value::Null).await, Ok(json!([true, true, true])), "{polyfills}");
         assert_eq!(script_log(&cluster, &ada, "WARN").await, [""; 0]);
+    }
+}
+
+#[tokio::test]
+async fn the_line_of_the_upgrade_notes_leads_a_test_for_crypto_to_its_fallback() {
+    let script = "const random = globalThis.crypto ?? { randomUUID: () => 'own' }
+        export default { inputs: {
+          hash: () => (globalThis.crypto ? crypto.subtle.digest('SHA-256', []) : 'own'),
+          id: () => random.randomUUID(),
+        } }";
+    for line in [String::new(), snippet("src/guide/upgrades.md", "New globals of scripts", "js")] {
+        let cluster = in_memory(&format!("{line}{script}"), "").await;
+        let ada = Guest::join(&cluster, "ada", new_room()).await;
+        for input in ["hash", "id"] {
+            let answer = ada.ask(input, Value::Null).await;
+            assert_eq!(answer == Ok(json!("own")), !line.is_empty(), "{line}{input}: {answer:?}");
+        }
     }
 }
 
