@@ -7,6 +7,7 @@ use roomraft::{
 };
 use serde_json::{Value, json};
 use test_support::{
+    manual::snippet,
     player::Player,
     queues::Seeker,
     wait::{DEADLINE, until},
@@ -14,7 +15,7 @@ use test_support::{
 };
 use tokio::{net::TcpListener, sync::mpsc, time::timeout};
 
-use crate::fixture::{Guest, MEMORY, PROBE, game, in_memory, new_room, nodes};
+use crate::fixture::{Guest, MEMORY, PROBE, game, in_memory, log_in, new_room, nodes, require_logins, signed};
 
 #[tokio::test]
 async fn each_sees_its_own_view_and_its_messages() {
@@ -102,6 +103,21 @@ async fn steps_come_before_a_tick_with_an_exact_dt() {
     ada.say("$step", json!([1, 5])).await.expect("sent");
     assert_eq!(ada.heard("moved").await, Ok(json!([5, true])));
     assert_eq!(ada.heard("missed").await, Ok(json!(5)));
+}
+
+#[tokio::test]
+async fn the_manuals_guild_needs_a_founder_with_a_login() {
+    let script = snippet("src/guide/lasting_rooms.md", "Lasting rooms", "js");
+    let anonymous = in_memory(&script, "").await;
+    let refused = Guest::try_join(&anonymous, "ada", JoinOptions::named(game(), "foxes")).await;
+    assert!(refused.is_err_and(|error| error.contains("log in to found a guild")));
+
+    let mut cluster = nodes(1, &script, "", &MEMORY);
+    require_logins(&mut cluster);
+    cluster.start().await;
+    let mut ada = log_in(&cluster, &signed("ada")).await.expect("a login");
+    ada.call("JoinRoom", json!({ "roomType": "game", "roomKey": "foxes" })).await.expect("a seat");
+    assert_eq!(ada.heard("$state").await, Ok(json!({ "name": "foxes" })));
 }
 
 #[tokio::test]
