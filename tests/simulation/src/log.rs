@@ -18,9 +18,13 @@ use tracing_subscriber::{
 static NOW_MS: AtomicU64 = AtomicU64::new(0);
 static NODE: AtomicUsize = AtomicUsize::new(0);
 
-/// Sets the node and time for subsequent log lines.
-pub(crate) fn set(node: usize, now_ms: u64) {
+/// Sets the node for subsequent log lines.
+pub(crate) fn set_node(node: usize) {
     NODE.store(node, Ordering::Relaxed);
+}
+
+/// Sets the time for subsequent log lines, and for [`wait_for`].
+pub(crate) fn set_now_ms(now_ms: u64) {
     NOW_MS.store(now_ms, Ordering::Relaxed);
 }
 

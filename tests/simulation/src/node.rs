@@ -185,7 +185,7 @@ impl Node {
         if self.pauses > 0 {
             return;
         }
-        log::set(self.number, now_ms);
+        log::set_node(self.number);
         if self.condition.full {
             self.full_ms = now_ms;
         }

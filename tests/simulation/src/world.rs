@@ -79,6 +79,7 @@ impl World {
 
     pub(crate) fn set_now_ms(&self, now_ms: u64) {
         self.state.lock().now_ms = now_ms;
+        crate::log::set_now_ms(now_ms);
     }
 
     /// Adds an event to the FNV-1a trace hash that is used to compare runs.
