@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 use serde::Serialize;
 
 use crate::{
-    game::{Room, define_kind},
+    game::{Room, define, define_kind},
     model::RoomKind,
     room::{DistributedRoomManager, InvalidRoomType, ServiceError, ServiceRequest, services::Handler},
 };
@@ -33,7 +33,7 @@ impl TestGame {
 
     /// Adds a room type, replacing any with the same name.
     pub fn room<R: Room>(self, room_type: &str) -> Self {
-        self.with(room_type, |manager, name| define_kind::<R>(manager, name, RoomKind::Ordinary))
+        self.with(room_type, define::<R>)
     }
 
     /// Adds a [single room](crate::guide::lasting_rooms#single-rooms), replacing any with the same name.
