@@ -51,6 +51,12 @@ fn connect_handles_firefox_and_token_functions() {
 
 #[test]
 #[ignore = "needs node"]
+fn heartbeats_keep_their_rules_on_generated_lines() {
+    run(&["client/heartbeats.mjs"]);
+}
+
+#[test]
+#[ignore = "needs node"]
 fn timeouts_stay_accurate_on_a_hidden_page() {
     run(&["client/hidden_pages.mjs"]);
 }

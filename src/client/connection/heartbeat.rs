@@ -112,6 +112,7 @@ impl Heartbeat {
         sent.number
     }
 
+    /// Called for each packet except an echo.
     pub(super) fn on_packet(&mut self) {
         self.is_quiet = false;
         self.download_seconds = 0;
@@ -128,10 +129,14 @@ impl Heartbeat {
     pub(super) fn on_reply(&mut self, now: Duration, number: Option<i64>) -> usize {
         self.echoes_numbers = number.is_some();
         let answered = match number {
-            Some(number) => self.unanswered.iter().find(|sent| sent.number == number),
-            None => self.pending.front(),
+            Some(number) => self.unanswered.iter().find(|sent| sent.number == number).copied(),
+            None => self.pending.front().copied(),
         };
-        let Some(&answered) = answered else { return 0 };
+        // The echo of a periodic heartbeat can meet a deadline, but must not postpone the next check.
+        if answered.is_none_or(|sent| sent.kind == Kind::Check) || !self.pending.is_empty() {
+            self.on_packet();
+        }
+        let Some(answered) = answered else { return 0 };
         self.unanswered.retain(|sent| sent.number > answered.number);
         self.ping = Some(now.saturating_sub(answered.sent_at));
         // The late echo of an earlier check also shows that the server is alive.

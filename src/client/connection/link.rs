@@ -216,7 +216,9 @@ impl Link {
     }
 
     fn take(&mut self, arrival: Arrival, turn: &Turn<'_>) -> Option<Heard> {
-        self.heartbeat.on_packet();
+        if !matches!(arrival, Arrival::Echo(_)) {
+            self.heartbeat.on_packet();
+        }
         match arrival {
             Arrival::Opened => {
                 self.is_open = true;

@@ -56,10 +56,10 @@ t;let i=this.#echoesNumbers&&this.#secondsSinceSent>=4?"periodic":void 0;if(this
 #hasReceived)return"silent";this.#pending=[]}return!this.#hasReceived||e>this.#checkedCount||this.ping===void 0?"check":(this.#hasReceived=!1,i)}onSent(e,t,i,r){
 let a=Math.floor(i/32768),s={number:++this.#lastNumber,at:e,sentCount:t,uploadSeconds:a,isCheck:r};return this.#unanswered.push(s),this.#secondsSinceSent=0,r&&(this.#pending.
 push(s),this.#restart()),s.number}onPacket(){this.#hasReceived=!0,this.#downloadSeconds=0}onBusy({bytes:e=0,receiving:t}){this.#downloadSeconds=Math.ceil(e/8192),t&&this.
-#restart()}onReply(e,t){this.#echoesNumbers=typeof t=="number";let i=this.#echoesNumbers?this.#unanswered.find(a=>a.number===t):this.#pending[0];if(!i)return 0;
-this.#unanswered=this.#unanswered.filter(a=>a.number>i.number),this.ping=e-i.at;let r=i.isCheck&&this.#pending.shift();return r&&(this.#checkedCount=r.sentCount),r===i&&
-(this.clockPing=this.ping),i.sentCount}#restart(){this.age=0,this.#hasReceived=!1}},PACKET={request:0,response:1,error:2,message:3,step:8,heartbeat:9},STEP_TYPE="$step",BINARY=Symbol("\
-binary"),HANDSHAKE=0,CLOSE_TOO_LARGE=1009,UNKNOWN_CAPABILITY=/; unknown fields: ((addresses|listShifts|reasons)(, |$))+$/,Link=class{heartbeat=new Heartbeat;hasOpened=!1;messageBytesMax=1/0;isSilent=!1;unconfirmed=[];error;#readsSteps=!1;#addresses;#socket;#label;#timeoutMs;#sentCount=0;#lastId=HANDSHAKE;#requests=new Map;#ticker;#lap=stopwatch();#backlog=[];#onMessage;#onClose;constructor({
+#restart()}onReply(e,t){this.#echoesNumbers=typeof t=="number";let i=this.#echoesNumbers?this.#unanswered.find(a=>a.number===t):this.#pending[0];if((!i||i.isCheck||
+this.#pending.length)&&this.onPacket(),!i)return 0;this.#unanswered=this.#unanswered.filter(a=>a.number>i.number),this.ping=e-i.at;let r=i.isCheck&&this.#pending.shift();
+return r&&(this.#checkedCount=r.sentCount),r===i&&(this.clockPing=this.ping),i.sentCount}#restart(){this.age=0,this.#hasReceived=!1}},PACKET={request:0,response:1,error:2,message:3,
+step:8,heartbeat:9},STEP_TYPE="$step",BINARY=Symbol("binary"),HANDSHAKE=0,CLOSE_TOO_LARGE=1009,UNKNOWN_CAPABILITY=/; unknown fields: ((addresses|listShifts|reasons)(, |$))+$/,Link=class{heartbeat=new Heartbeat;hasOpened=!1;messageBytesMax=1/0;isSilent=!1;unconfirmed=[];error;#readsSteps=!1;#addresses;#socket;#label;#timeoutMs;#sentCount=0;#lastId=HANDSHAKE;#requests=new Map;#ticker;#lap=stopwatch();#backlog=[];#onMessage;#onClose;constructor({
 Socket:e,attemptMs:t,addresses:i},r){this.url=r,this.#addresses=i,this.#label=withoutQuery(r),this.#timeoutMs=t;let a=this.#socket=openSocket(e,r);links.add(this),watchPageCache(),
 a.binaryType="arraybuffer",a.onopen=()=>{if(this.error)return a.close();this.hasOpened=!0,this.#requests.get(HANDSHAKE)?.resolve(this),this.#startTicker()},a.onmessage=({data:s})=>{try{
 this.#read(s)}catch($){this.close(`${this.#label} sent an unreadable packet: ${$.message}`)}},a.onerror=s=>{this.close(`the connection to ${this.#label} failed${s?.message?`: ${s.
@@ -72,51 +72,50 @@ for(let{reject:t}of this.#requests.values())t(this.error);this.#socket.close(),t
  closed the connection (${[e,t].join(" ").trim()})`;if(e===CLOSE_TOO_LARGE){i+=": a packet exceeds its message size limit";for(let{reject:r}of this.#requests.values())r(new RoomraftError("INVA\
 LID_REQUEST",i))}this.close(i)}#expect(e,t,i){if(this.error)return Promise.reject(this.error);let r=countdown(t,()=>{let a=`${this.#label} did not ${i} within ${t/1e3} s`;this.#requests.
 get(e)?.reject(new RoomraftError("TIMEOUT",a))},()=>this.heartbeat.isTransferring);return new Promise((a,s)=>{this.#requests.set(e,{resolve:a,reject:s,sentCount:this.#sentCount})}).finally(
-()=>{r(),this.#requests.delete(e)})}#read(e){if(this.error)return;if(this.heartbeat.onPacket(),typeof e!="string")return this.#pass(BINARY,e);let[t,i,r,a,s]=JSON.parse(e);if(t===
-PACKET.message)return this.#pass(i,r);if(t===PACKET.heartbeat)return this.#confirm(this.heartbeat.onReply(preciseNow(),i));let $=(t===PACKET.response||t===PACKET.error)&&this.#requests.
-get(i);$&&(this.#backlog=[],this.#confirm($.sentCount),t===PACKET.response?$.resolve(r):$.reject(new RoomraftError(r,a?.replace(UNKNOWN_CAPABILITY,""),s?.reason)))}#pass(e,t){e===
-"$busy"?this.#onBusy(t):e==="$limits"?[this.messageBytesMax,this.#readsSteps]=[t.messageBytes,t.steps]:e==="$addresses"?this.#addresses.learn(t.addresses,this.url):this.#onMessage?
-this.#onMessage(e,t):this.#backlog.push([e,t])}#onBusy(e){this.#lap=stopwatch(),this.heartbeat.onBusy(e)}#confirm(e){this.unconfirmed.splice(0,this.unconfirmed.
-length-(this.#sentCount-e))}#startTicker(){clearInterval(this.#ticker),this.#lap=stopwatch(),this.#ticker=setInterval(()=>this.#tick(),1e3)}#tick(){
-let e=this.heartbeat.tick(this.unconfirmed.length?this.#sentCount:0,Math.floor(this.#lap()/1e3));(e==="check"||e==="periodic")&&this.#sendHeartbeat(e==="check"),e==="silent"&&(this.
-isSilent=!0,this.close(`${this.#label} has been silent for ${this.heartbeat.age} s`))}#sendHeartbeat(e){let t=this.heartbeat.onSent(preciseNow(),this.#sentCount,totalLength(this.
-unconfirmed),e);this.#socket.send(`[${PACKET.heartbeat},${t}]`)}};function totalLength(e){return e.reduce((t,{length:i})=>t+i,0)}function openSocket(e,t){try{return new e(t)}catch(i){let{name:r,
-message:a}=i,s=r==="SecurityError"&&t.startsWith("ws:")?" (an https: page needs wss:)":"",$=`cannot connect to ${t}${s}: ${a}`;throw new BlockedAddressError("INVALID_REQUEST",$.split(t).join(withoutQuery(
-t)))}}var Moments=class{#isPairAnnounced=!1;#held;observe(e){e==="$both"&&(this.#isPairAnnounced=!0),e==="$restored"&&this.reset()}reset(){this.#isPairAnnounced=!1,this.
-#held=void 0}receive(e,t){let i=this.#held?[this.#held]:[],r=this.#isPairAnnounced&&!e;this.reset(),r?this.#held=t:i.push(t);for(let a of i.map(s=>s()))a()}};function decodeUtf8(e,t,i){
-if(i-t>4096&&globalThis.TextDecoder)return new globalThis.TextDecoder("utf-8",{ignoreBOM:!0}).decode(e.subarray(t,i));let r="";for(let a=t;a<i;){let s=[];for(;a<i&&s.length<4096;){let $=e[a++],n=$<128?
-0:$<224?1:$<240?2:3,o=n?$&63>>n:$;for(;n--;)o=o<<6|e[a++]&63;s.push(o)}r+=String.fromCodePoint(...s)}return r}function utf8Length(e){let t=0;for(let i=0;i<e.length;i++){let r=e.charCodeAt(i),a=r>=55296&&
-r<57344;t+=r<128?1:r<2048||a?2:3}return t}var REQUEST="$request",QUEUED_MAX=200,QUEUED_KIB_MAX=64,Outbox=class{#queue=[];#hasReportedOverflow=!1;#reportLimit;constructor(e){this.
-#reportLimit=e}send(e,t){if(e.type===STEP_TYPE)return t?.sendStep(e.data)??!1;let i=JSON.stringify([PACKET.message,"RoomMessage",e]);return t?this.#transmit(i,t):this.#enqueue(
-i)}flush(e){for(let t of this.drain())this.#transmit(t,e)}drain(){return this.#hasReportedOverflow=!1,this.#queue.splice(0)}#transmit(e,t){if(fits(e,t))return t.send(e),
-!0;let[{type:i}]=toMessages([e]);return this.#reportLimit(`"${i}" was not sent: it exceeds the server's message size limit of ${t.messageBytesMax} bytes`),!1}#enqueue(e){return this.#queue.
-length<QUEUED_MAX&&totalLength(this.#queue)+e.length<=QUEUED_KIB_MAX*1024?(this.#queue.push(e),!0):(this.#hasReportedOverflow||this.#reportLimit(`a message was not sent\
-: the reconnect queue holds ${QUEUED_MAX} messages and ${QUEUED_KIB_MAX} KiB`),this.#hasReportedOverflow=!0,!1)}};function fits(e,{messageBytesMax:t}){return e.length*3<=t||utf8Length(e)<=t}function withoutRequests(e){
-return e.filter(({type:t})=>t!==REQUEST&&t!==STEP_TYPE)}function toMessages(e){return e.map(t=>JSON.parse(t)[2])}var PENDING_MAX=100,REPEAT_MS=2e3,Requests=class{#client=Math.random().toString(
-36).slice(2);#lastId=0;#pending=new Map;#link;#onIdle=()=>{};constructor(e){this.#link=e}get isIdle(){return!this.#pending.size}untilIdle(){return new Promise(
-e=>this.#onIdle=e)}async request(e,t,i){if(typeof e!="string")throw new TypeError("the type of a request must be a string");if(!(i>0))throw new TypeError("timeoutMs must be a positive number");
-if(this.#pending.size>=PENDING_MAX)throw new RoomraftError("RATE_LIMITED",`"${e}" was not sent: ${PENDING_MAX} requests are unanswered already`);let r=JSON.stringify({type:e,data:t}),a=++this.
-#lastId,s=countdown(i,()=>this.#giveUp(a,`no answer within ${i/1e3} s`),()=>this.#link()?.heartbeat.isTransferring);return new Promise(($,n)=>{this.#pending.set(a,{type:e,
-content:r,wasSent:!1,resolve:$,reject:n}),this.#send(a)}).finally(s)}receive({client:e,id:t,data:i,error:r}){let a=e===this.#client?this.#take(t):void 0;r?a?.reject(new RoomraftError(
-r.code,r.message)):a?.resolve(i)}repeatAll(){for(let e of this.#pending.keys())this.#send(e)}giveUpAll(e){for(let t of this.#pending.keys())this.#giveUp(t,e)}#send(e){
-let[t,i]=[this.#pending.get(e),this.#link()];if(!t||!i||i.error)return;let r=this.#pending.keys().next().value,a=`{"client":"${this.#client}","id":${e},"oldest":${r},${t.
-content.slice(1)}`,s=`[${PACKET.message},"RoomMessage",{"type":"${REQUEST}","data":${a}}]`;if(!fits(s,i))return this.#giveUp(e,`it exceeds the server's message size limit of ${i.messageBytesMax}\
- bytes`,"INVALID_REQUEST");t.wasSent=!0,i.send(s),this.#repeatLater(e,t)}#repeatLater(e,t){let i=()=>this.#link()?.heartbeat.isTransferring?this.#repeatLater(e,t):this.
-#send(e);clearTimeout(t.timer),t.timer=setTimeout(i,REPEAT_MS)}#giveUp(e,t,i="UNAVAILABLE"){let r=this.#take(e);if(!r)return;let a=r.wasSent?"may or may not have been handled":
-"was not sent";r.reject(new RoomraftError(r.wasSent?"TIMEOUT":i,`"${r.type}" ${a}: ${t}`))}#take(e){let t=this.#pending.get(e);return this.#pending.delete(e),clearTimeout(t?.timer),
-this.isIdle&&this.#onIdle(),t}},Rollbacks=class{handlers=new Set;#hasUnsaved=!1;#epoch;observe(e,t){(e===BINARY||e==="RoomMessage"&&t.type!=="$left")&&(this.#hasUnsaved=
-!0),e==="$saved"&&(this.#hasUnsaved=!1),!(e!=="$restored"||t.epoch===this.#epoch)&&(this.#epoch=t.epoch,this.#hasUnsaved&&notify(this.handlers))}},FAILOVER_MS=3e3,EXTRA_WAIT_MS=4e3,
-SHORT_WAIT_MS=250,Connector=class{#config;#attempts=new Set;#replacedCount=0;#isClosed=!1;constructor(e){this.#config=e}connectAny(e,t){return t.length>1?this.#connect(
-e,t,this.#config.addresses.isLearned(e)?this.#shortWaitMs:FAILOVER_MS):(this.#abortRivals(e),this.connect(e))}connect(e){return this.#connect(e,[e],Math.max(FAILOVER_MS,
-this.#config.handshakeMs*1.5))}connectBriefly(e){return this.#connect(e,[e],this.#shortWaitMs)}close(){this.#isClosed=!0;for(let e of this.#attempts)e.close()}get #shortWaitMs(){
-return SHORT_WAIT_MS+2*this.#config.handshakeMs}async #connect(e,t,i){let r=await this.#config.probe?.isStillDown(e);if(untilShown&&await untilShown,r||this.#isClosed)throw new RoomraftError(
-"CONNECTION_CLOSED",`${withoutQuery(e)} cannot be reached`);let a=this.#live().find(n=>n.url===e)??this.#start(e),s=()=>{},$=await new Promise((n,o)=>{let v=()=>o(new RoomraftError("TI\
-MEOUT",`${withoutQuery(e)} did not accept the connection in time`));s=countdown(i+this.#replacedCount*EXTRA_WAIT_MS,v),a.opened.catch(o);for(let p of this.#live())t.includes(p.url)&&p.
-opened.then(n,()=>{})}).finally(()=>s());return this.#attempts.delete($),this.#replacedCount=0,$}#start(e){this.#abortRivals(e);let t=Date.now(),i=new Link(this.#config,
-e);return this.#attempts.add(i),i.opened.then(()=>{this.#config.handshakeMs=Date.now()-t,this.#config.probe?.onConnected(e)},()=>{this.#attempts.delete(i)&&i.error&&!this.
-#isClosed&&this.#config.probe?.onFailed(e),i.close()}),i}#abortRivals(e){let t=this.#config.isFirefox?"hostname":"host";for(let i of this.#live())i.hasOpened||parseUrl(
-i.url)[t]!==parseUrl(e)[t]||(this.#attempts.delete(i),this.#replacedCount++,i.close())}#live(){return Array.from(this.#attempts).filter(e=>!e.error)}},BACKOFF_MIN_MS=100,
-BACKOFF_MAX_MS=2e3,REDIRECTS_MAX=8,Search=class{#config;#connector;#unreachable;#silent;#link;#failure;#stopReason;#reject=()=>{};#endBackoff=()=>{};#isFirstRound=!0;#hasAsked=!1;#isAbandoned=!1;#relayedPast;#offered="";#hasAccepted=!1;constructor(e,t=[],i=void 0){
+()=>{r(),this.#requests.delete(e)})}#read(e){if(this.error)return;let[t,i,r,a,s]=typeof e=="string"?JSON.parse(e):[PACKET.message,BINARY,e];if(t===PACKET.heartbeat)return this.#confirm(
+this.heartbeat.onReply(preciseNow(),i));if(this.heartbeat.onPacket(),t===PACKET.message)return this.#pass(i,r);let $=(t===PACKET.response||t===PACKET.error)&&this.#requests.get(i);$&&(this.
+#backlog=[],this.#confirm($.sentCount),t===PACKET.response?$.resolve(r):$.reject(new RoomraftError(r,a?.replace(UNKNOWN_CAPABILITY,""),s?.reason)))}#pass(e,t){e==="$busy"?this.
+#onBusy(t):e==="$limits"?[this.messageBytesMax,this.#readsSteps]=[t.messageBytes,t.steps]:e==="$addresses"?this.#addresses.learn(t.addresses,this.url):this.#onMessage?this.
+#onMessage(e,t):this.#backlog.push([e,t])}#onBusy(e){this.#lap=stopwatch(),this.heartbeat.onBusy(e)}#confirm(e){this.unconfirmed.splice(0,this.unconfirmed.length-
+(this.#sentCount-e))}#startTicker(){clearInterval(this.#ticker),this.#lap=stopwatch(),this.#ticker=setInterval(()=>this.#tick(),1e3)}#tick(){let e=this.
+heartbeat.tick(this.unconfirmed.length?this.#sentCount:0,Math.floor(this.#lap()/1e3));(e==="check"||e==="periodic")&&this.#sendHeartbeat(e==="check"),e==="silent"&&(this.isSilent=
+!0,this.close(`${this.#label} has been silent for ${this.heartbeat.age} s`))}#sendHeartbeat(e){let t=this.heartbeat.onSent(preciseNow(),this.#sentCount,totalLength(this.unconfirmed),
+e);this.#socket.send(`[${PACKET.heartbeat},${t}]`)}};function totalLength(e){return e.reduce((t,{length:i})=>t+i,0)}function openSocket(e,t){try{return new e(t)}catch(i){let{name:r,message:a}=i,
+s=r==="SecurityError"&&t.startsWith("ws:")?" (an https: page needs wss:)":"",$=`cannot connect to ${t}${s}: ${a}`;throw new BlockedAddressError("INVALID_REQUEST",$.split(t).join(withoutQuery(t)))}}var Moments=class{#isPairAnnounced=!1;#held;observe(e){
+e==="$both"&&(this.#isPairAnnounced=!0),e==="$restored"&&this.reset()}reset(){this.#isPairAnnounced=!1,this.#held=void 0}receive(e,t){let i=this.#held?[this.#held]:
+[],r=this.#isPairAnnounced&&!e;this.reset(),r?this.#held=t:i.push(t);for(let a of i.map(s=>s()))a()}};function decodeUtf8(e,t,i){if(i-t>4096&&globalThis.TextDecoder)return new globalThis.
+TextDecoder("utf-8",{ignoreBOM:!0}).decode(e.subarray(t,i));let r="";for(let a=t;a<i;){let s=[];for(;a<i&&s.length<4096;){let $=e[a++],n=$<128?0:$<224?1:$<240?2:3,o=n?$&63>>n:$;for(;n--;)o=o<<6|e[a++]&
+63;s.push(o)}r+=String.fromCodePoint(...s)}return r}function utf8Length(e){let t=0;for(let i=0;i<e.length;i++){let r=e.charCodeAt(i),a=r>=55296&&r<57344;t+=r<128?1:r<2048||a?2:3}return t}var REQUEST="\
+$request",QUEUED_MAX=200,QUEUED_KIB_MAX=64,Outbox=class{#queue=[];#hasReportedOverflow=!1;#reportLimit;constructor(e){this.#reportLimit=e}send(e,t){if(e.type===STEP_TYPE)
+return t?.sendStep(e.data)??!1;let i=JSON.stringify([PACKET.message,"RoomMessage",e]);return t?this.#transmit(i,t):this.#enqueue(i)}flush(e){for(let t of this.drain())this.#transmit(
+t,e)}drain(){return this.#hasReportedOverflow=!1,this.#queue.splice(0)}#transmit(e,t){if(fits(e,t))return t.send(e),!0;let[{type:i}]=toMessages([e]);return this.#reportLimit(
+`"${i}" was not sent: it exceeds the server's message size limit of ${t.messageBytesMax} bytes`),!1}#enqueue(e){return this.#queue.length<QUEUED_MAX&&totalLength(this.#queue)+e.
+length<=QUEUED_KIB_MAX*1024?(this.#queue.push(e),!0):(this.#hasReportedOverflow||this.#reportLimit(`a message was not sent: the reconnect queue holds ${QUEUED_MAX} messages and\
+ ${QUEUED_KIB_MAX} KiB`),this.#hasReportedOverflow=!0,!1)}};function fits(e,{messageBytesMax:t}){return e.length*3<=t||utf8Length(e)<=t}function withoutRequests(e){return e.filter(({type:t})=>t!==
+REQUEST&&t!==STEP_TYPE)}function toMessages(e){return e.map(t=>JSON.parse(t)[2])}var PENDING_MAX=100,REPEAT_MS=2e3,Requests=class{#client=Math.random().toString(36).slice(2);#lastId=0;#pending=new Map;#link;#onIdle=()=>{};constructor(e){
+this.#link=e}get isIdle(){return!this.#pending.size}untilIdle(){return new Promise(e=>this.#onIdle=e)}async request(e,t,i){if(typeof e!="string")throw new TypeError("the type o\
+f a request must be a string");if(!(i>0))throw new TypeError("timeoutMs must be a positive number");if(this.#pending.size>=PENDING_MAX)throw new RoomraftError("RATE_LIMITED",`"${e}" was not se\
+nt: ${PENDING_MAX} requests are unanswered already`);let r=JSON.stringify({type:e,data:t}),a=++this.#lastId,s=countdown(i,()=>this.#giveUp(a,`no answer within ${i/1e3} s`),()=>this.#link()?.
+heartbeat.isTransferring);return new Promise(($,n)=>{this.#pending.set(a,{type:e,content:r,wasSent:!1,resolve:$,reject:n}),this.#send(a)}).finally(s)}receive({client:e,id:t,data:i,error:r}){
+let a=e===this.#client?this.#take(t):void 0;r?a?.reject(new RoomraftError(r.code,r.message)):a?.resolve(i)}repeatAll(){for(let e of this.#pending.keys())this.#send(e)}giveUpAll(e){
+for(let t of this.#pending.keys())this.#giveUp(t,e)}#send(e){let[t,i]=[this.#pending.get(e),this.#link()];if(!t||!i||i.error)return;let r=this.#pending.
+keys().next().value,a=`{"client":"${this.#client}","id":${e},"oldest":${r},${t.content.slice(1)}`,s=`[${PACKET.message},"RoomMessage",{"type":"${REQUEST}","data":${a}}]`;if(!fits(s,i))return this.
+#giveUp(e,`it exceeds the server's message size limit of ${i.messageBytesMax} bytes`,"INVALID_REQUEST");t.wasSent=!0,i.send(s),this.#repeatLater(e,t)}#repeatLater(e,t){let i=()=>this.
+#link()?.heartbeat.isTransferring?this.#repeatLater(e,t):this.#send(e);clearTimeout(t.timer),t.timer=setTimeout(i,REPEAT_MS)}#giveUp(e,t,i="UNAVAILABLE"){let r=this.#take(
+e);if(!r)return;let a=r.wasSent?"may or may not have been handled":"was not sent";r.reject(new RoomraftError(r.wasSent?"TIMEOUT":i,`"${r.type}" ${a}: ${t}`))}#take(e){let t=this.#pending.
+get(e);return this.#pending.delete(e),clearTimeout(t?.timer),this.isIdle&&this.#onIdle(),t}},Rollbacks=class{handlers=new Set;#hasUnsaved=!1;#epoch;observe(e,t){(e===BINARY||
+e==="RoomMessage"&&t.type!=="$left")&&(this.#hasUnsaved=!0),e==="$saved"&&(this.#hasUnsaved=!1),!(e!=="$restored"||t.epoch===this.#epoch)&&(this.#epoch=t.epoch,this.#hasUnsaved&&
+notify(this.handlers))}},FAILOVER_MS=3e3,EXTRA_WAIT_MS=4e3,SHORT_WAIT_MS=250,Connector=class{#config;#attempts=new Set;#replacedCount=0;#isClosed=!1;constructor(e){this.
+#config=e}connectAny(e,t){return t.length>1?this.#connect(e,t,this.#config.addresses.isLearned(e)?this.#shortWaitMs:FAILOVER_MS):(this.#abortRivals(e),this.connect(
+e))}connect(e){return this.#connect(e,[e],Math.max(FAILOVER_MS,this.#config.handshakeMs*1.5))}connectBriefly(e){return this.#connect(e,[e],this.#shortWaitMs)}close(){this.
+#isClosed=!0;for(let e of this.#attempts)e.close()}get #shortWaitMs(){return SHORT_WAIT_MS+2*this.#config.handshakeMs}async #connect(e,t,i){let r=await this.#config.
+probe?.isStillDown(e);if(untilShown&&await untilShown,r||this.#isClosed)throw new RoomraftError("CONNECTION_CLOSED",`${withoutQuery(e)} cannot be reached`);let a=this.#live().find(n=>n.
+url===e)??this.#start(e),s=()=>{},$=await new Promise((n,o)=>{let v=()=>o(new RoomraftError("TIMEOUT",`${withoutQuery(e)} did not accept the connection in time`));s=countdown(i+this.#replacedCount*
+EXTRA_WAIT_MS,v),a.opened.catch(o);for(let p of this.#live())t.includes(p.url)&&p.opened.then(n,()=>{})}).finally(()=>s());return this.#attempts.delete($),this.#replacedCount=0,
+$}#start(e){this.#abortRivals(e);let t=Date.now(),i=new Link(this.#config,e);return this.#attempts.add(i),i.opened.then(()=>{this.#config.handshakeMs=Date.now()-
+t,this.#config.probe?.onConnected(e)},()=>{this.#attempts.delete(i)&&i.error&&!this.#isClosed&&this.#config.probe?.onFailed(e),i.close()}),i}#abortRivals(e){let t=this.
+#config.isFirefox?"hostname":"host";for(let i of this.#live())i.hasOpened||parseUrl(i.url)[t]!==parseUrl(e)[t]||(this.#attempts.delete(i),this.#replacedCount++,i.close())}#live(){
+return Array.from(this.#attempts).filter(e=>!e.error)}},BACKOFF_MIN_MS=100,BACKOFF_MAX_MS=2e3,REDIRECTS_MAX=8,Search=class{#config;#connector;#unreachable;#silent;#link;#failure;#stopReason;#reject=()=>{};#endBackoff=()=>{};#isFirstRound=!0;#hasAsked=!1;#isAbandoned=!1;#relayedPast;#offered="";#hasAccepted=!1;constructor(e,t=[],i=void 0){
 this.#relayedPast=i,this.#config=e,this.#connector=new Connector(e),this.#unreachable=new Set(t),this.#silent=t}run(e,t,i,r){let a=countdown(i,()=>{let s=`${t.map(
 withoutQuery).join(", ")} did not answer ${e.name} within ${i/1e3} s`;this.stop(this.#failure??new RoomraftError("TIMEOUT",s))},()=>r?.()||!this.#link?.error&&this.#link?.heartbeat.
 isTransferring);return new Promise((s,$)=>{this.#reject=$,this.#retry(e,t).then(s,$)}).finally(()=>{a(),this.#connector.close()})}backOff(e){let t=Math.min(Math.max(e/4,BACKOFF_MIN_MS),

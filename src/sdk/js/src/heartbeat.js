@@ -89,6 +89,7 @@ export class Heartbeat {
     return sent.number
   }
 
+  /** Call for each packet except an echo. */
   onPacket() {
     this.#hasReceived = true
     this.#downloadSeconds = 0
@@ -108,6 +109,8 @@ export class Heartbeat {
   onReply(at, number) {
     this.#echoesNumbers = typeof number === "number"
     const answered = this.#echoesNumbers ? this.#unanswered.find((sent) => sent.number === number) : this.#pending[0]
+    // The echo of a periodic heartbeat can meet a deadline, but must not postpone the next check.
+    if (!answered || answered.isCheck || this.#pending.length) this.onPacket()
     if (!answered) return 0
     this.#unanswered = this.#unanswered.filter((sent) => sent.number > answered.number)
     this.ping = at - answered.at

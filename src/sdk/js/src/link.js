@@ -166,11 +166,10 @@ export class Link {
   /** @param {string | ArrayBuffer} packet */
   #read(packet) {
     if (this.error) return
-    this.heartbeat.onPacket()
-    if (typeof packet !== "string") return this.#pass(BINARY, packet)
-    const [kind, id, data, message, detail] = JSON.parse(packet)
-    if (kind === PACKET.message) return this.#pass(id, data)
+    const [kind, id, data, message, detail] = typeof packet === "string" ? JSON.parse(packet) : [PACKET.message, BINARY, packet]
     if (kind === PACKET.heartbeat) return this.#confirm(this.heartbeat.onReply(preciseNow(), id))
+    this.heartbeat.onPacket()
+    if (kind === PACKET.message) return this.#pass(id, data)
     const request = (kind === PACKET.response || kind === PACKET.error) && this.#requests.get(id)
     if (!request) return
     this.#backlog = []

@@ -89,6 +89,7 @@ namespace Roomraft.Internal
             return sent.Number;
         }
 
+        /// <summary>Call for each packet except an echo.</summary>
         public void OnPacket()
         {
             _hasReceived = true;
@@ -106,6 +107,8 @@ namespace Roomraft.Internal
         {
             _echoesNumbers = number.Kind == JsonKind.Number;
             var answered = _echoesNumbers ? _unanswered.Find(sent => sent.Number == number.Number) : _pending.FirstOrDefault();
+            // The echo of a periodic heartbeat can meet a deadline, but must not postpone the next check.
+            if (answered == null || answered.IsCheck || _pending.Count > 0) OnPacket();
             if (answered == null) return 0;
             _unanswered.RemoveAll(sent => sent.Number <= answered.Number);
             PingMs = at - answered.At;

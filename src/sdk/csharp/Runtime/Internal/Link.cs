@@ -229,10 +229,10 @@ namespace Roomraft.Internal
 
         void Read(JsonValue packet, int size)
         {
-            Heartbeat.OnPacket();
             var kind = packet[0].Number;
-            if (kind == MessagePacket) Pass(new Incoming { Name = packet[1].StringOrNull, Data = packet[2], Size = size });
             if (kind == HeartbeatPacket) Confirm(Heartbeat.OnReply(_loop.Now, packet[1]));
+            else Heartbeat.OnPacket();
+            if (kind == MessagePacket) Pass(new Incoming { Name = packet[1].StringOrNull, Data = packet[2], Size = size });
             var request = kind == ResponsePacket || kind == ErrorPacket ? Take(packet[1].Number) : null;
             if (request == null) return;
             _unheard.Clear();

@@ -89,6 +89,7 @@ func on_sent(now: float, sent_count: int, unconfirmed_bytes: int, is_check: bool
 	return _last_number
 
 
+# Call for each packet except an echo.
 func on_packet() -> void:
 	_has_received = true
 	_download_seconds = 0
@@ -104,6 +105,9 @@ func on_busy(bytes: int, is_receiving: bool) -> void:
 func on_reply(now: float, number: Variant) -> int:
 	_echoes_numbers = number is int or number is float
 	var answered := _answered_by(number)
+	# The echo of a periodic heartbeat can meet a deadline, but must not postpone the next check.
+	if answered.is_empty() or answered.is_check or not _pending.is_empty():
+		on_packet()
 	if answered.is_empty():
 		return 0
 	while not _unanswered.is_empty() and _unanswered[0].number <= answered.number:

@@ -170,17 +170,23 @@ func _may_have_gaps(packets: Array) -> bool:
 
 
 func _handle(packet: Variant, on_message: Callable) -> void:
-	heartbeat.on_packet()
 	match _Json.parse(packet) if packet is String else [MESSAGE, BINARY, packet]:
+		[HEARTBEAT]:
+			_confirm(heartbeat.on_reply(_context.now_ms(), null))
+		[HEARTBEAT, var number, ..]:
+			_confirm(heartbeat.on_reply(_context.now_ms(), number))
+		var parsed:
+			heartbeat.on_packet()
+			_dispatch(parsed, on_message)
+
+
+func _dispatch(packet: Variant, on_message: Callable) -> void:
+	match packet:
 		null:
 			close("%s sent an unreadable packet" % _label)
 		[MESSAGE, var message_name, var data, ..]:
 			if not _handle_notice(message_name, data) and on_message.is_valid():
 				on_message.call(message_name, data)
-		[HEARTBEAT]:
-			_confirm(heartbeat.on_reply(_context.now_ms(), null))
-		[HEARTBEAT, var number, ..]:
-			_confirm(heartbeat.on_reply(_context.now_ms(), number))
 		[RESPONSE, var id, var output, ..]:
 			_answer(id, output, null)
 		[FAILURE, var id, var code, var message, {"reason": var reason, ..}, ..]:
