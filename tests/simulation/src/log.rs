@@ -7,6 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use rustix::time::{ClockId, clock_gettime};
 use tracing::Level;
 use tracing_subscriber::{
     filter::Targets,
@@ -28,22 +29,30 @@ pub(crate) fn set_now_ms(now_ms: u64) {
     NOW_MS.store(now_ms, Ordering::Relaxed);
 }
 
-/// A run counts as stuck if virtual time does not advance for this much real time.
-const STUCK_AFTER: Duration = Duration::from_mins(1);
+/// A run is stuck if virtual time does not advance for this much CPU time. The check runs simulations at the lowest
+/// priority, where the start of the nodes alone can take a minute of real time.
+const BUSY_MAX: Duration = Duration::from_mins(1);
+/// The limit in real time, since a deadlock uses no CPU.
+const BLOCKED_MAX: Duration = Duration::from_mins(15);
 
 /// Waits for a run to finish. Fails if the run is stuck.
 pub(crate) fn wait_for<T>(run: &JoinHandle<T>) -> Result<(), ()> {
-    let (mut seen, mut since) = (0, Instant::now());
     while !run.is_finished() {
-        std::thread::sleep(Duration::from_millis(10));
         let now_ms = NOW_MS.load(Ordering::Relaxed);
-        if now_ms != seen {
-            (seen, since) = (now_ms, Instant::now());
-        } else if since.elapsed() > STUCK_AFTER {
-            return Err(());
+        let since = Instant::now();
+        let cpu_deadline = cpu_time() + BUSY_MAX;
+        while !run.is_finished() && NOW_MS.load(Ordering::Relaxed) == now_ms {
+            if cpu_time() > cpu_deadline || since.elapsed() > BLOCKED_MAX {
+                return Err(());
+            }
+            std::thread::sleep(Duration::from_millis(10));
         }
     }
     Ok(())
+}
+
+fn cpu_time() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).expect("CPU time is not negative")
 }
 
 struct VirtualTime;
