@@ -128,8 +128,9 @@ provide_release() {
 provide_older() {
   provide_history || return
   RELEASE_BEFORE_LAST=$(tests/last_release before)
+  RELEASE_WITHOUT_WORDS=$(tests/last_release without_words)
   OLDEST_RELEASE=$(tests/last_release oldest)
-  export RELEASE_BEFORE_LAST OLDEST_RELEASE
+  export RELEASE_BEFORE_LAST RELEASE_WITHOUT_WORDS OLDEST_RELEASE
 }
 
 provide_npm() {

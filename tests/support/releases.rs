@@ -6,6 +6,8 @@ use std::path::PathBuf;
 pub enum Release {
     Last,
     BeforeLast,
+    /// The last one that copies every room to its standby as JSON.
+    WithoutWords,
     /// Has neither sleep nor fast failover.
     Oldest,
 }
@@ -15,6 +17,7 @@ impl Release {
         let (variable, command) = match self {
             Self::Last => ("LAST_RELEASE", "tests/last_release"),
             Self::BeforeLast => ("RELEASE_BEFORE_LAST", "tests/last_release before"),
+            Self::WithoutWords => ("RELEASE_WITHOUT_WORDS", "tests/last_release without_words"),
             Self::Oldest => ("OLDEST_RELEASE", "tests/last_release oldest"),
         };
         std::env::var_os(variable).unwrap_or_else(|| panic!("set {variable}=$({command})")).into()
@@ -23,7 +26,7 @@ impl Release {
     /// The newest data format that this release reads, for `ROOMRAFT_FORMAT_MAX`.
     pub fn format(self) -> &'static str {
         match self {
-            Self::Last | Self::BeforeLast => "9",
+            Self::Last | Self::BeforeLast | Self::WithoutWords => "9",
             Self::Oldest => "6",
         }
     }

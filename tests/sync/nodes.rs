@@ -431,7 +431,7 @@ async fn a_copy_is_in_words_beside_the_last_release_and_survives_a_kill_in_any_m
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the programs of older releases"]
 async fn a_copy_is_json_beside_a_release_without_words_and_survives_a_kill_in_any_mix() {
-    copies_survive_in_any_mix(Release::BeforeLast, &AS_JSON).await;
+    copies_survive_in_any_mix(Release::WithoutWords, &AS_JSON).await;
 }
 
 /// `mixed` is the size of a copy if its owner or its standby runs `release`.
