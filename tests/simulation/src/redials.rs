@@ -23,6 +23,7 @@ const STEPS_MS: [u64; 2] = [5, 100];
 /// into the other half.
 const LOCAL_MAX_MS: u64 = 700;
 const ROUND_TRIPS_MAX: u64 = 4;
+const WAIT_MAX_MS: u64 = 60_000;
 
 pub(crate) fn run(seed: u64, round_trip_ms: u64, cuts: NonZeroUsize) -> Outcome {
     let cluster = Cluster::new(seed, 0, 0);
@@ -34,15 +35,9 @@ pub(crate) fn run(seed: u64, round_trip_ms: u64, cuts: NonZeroUsize) -> Outcome 
         let (mut draws, mut waits_ms) = (dice(seed, "cuts"), Vec::new());
         for _ in 0..=cuts.get() {
             set_link(&cluster, round_trip_ms, 0);
-            let since_ms = cluster.world.now_ms();
-            while !peer.is_connected() {
-                pass(&cluster, STEPS_MS[0]).await;
-            }
-            waits_ms.push(cluster.world.now_ms() - since_ms);
+            waits_ms.push(pass_until(&cluster, STEPS_MS[0], "connect", || peer.is_connected()).await);
             set_link(&cluster, round_trip_ms, 1);
-            while peer.is_connected() {
-                pass(&cluster, STEPS_MS[1]).await;
-            }
+            pass_until(&cluster, STEPS_MS[1], "notice the cut", || !peer.is_connected()).await;
             for _ in 0..draws.random_range(0..40) {
                 pass(&cluster, STEPS_MS[1]).await;
             }
@@ -89,6 +84,17 @@ fn set_link(cluster: &Cluster, round_trip_ms: u64, cuts: u32) {
     for (from, to) in [(0, 1), (1, 0)] {
         cluster.network.change(from, to, |link| *link = Link { cuts, ..link_with(round_trip_ms) });
     }
+}
+
+/// Returns how many milliseconds have passed.
+async fn pass_until(cluster: &Cluster, step_ms: u64, action: &str, is_done: impl Fn() -> bool) -> u64 {
+    let mut waited_ms = 0;
+    while !is_done() {
+        assert!(waited_ms < WAIT_MAX_MS, "the node did not {action} within {WAIT_MAX_MS} ms");
+        pass(cluster, step_ms).await;
+        waited_ms += step_ms;
+    }
+    waited_ms
 }
 
 async fn pass(cluster: &Cluster, ms: u64) {
