@@ -9,6 +9,7 @@ use tokio::sync::watch;
 
 use super::{
     ClusterSecurity, Identity, TlsError,
+    dial_limit::first_id,
     link::Link,
     own_certificate::certificate_flaw,
     tls::{SecuritySource, TlsConfigs},
@@ -53,7 +54,7 @@ impl Present {
         let TlsConfigs { client, server, authorities, own, .. } = configs;
         let mut client = ClientConfig::new(client);
         let mut server = ServerConfig::with_crypto(server);
-        client.transport_config(Arc::clone(&transports.dialling));
+        client.transport_config(Arc::clone(&transports.dialling)).initial_dst_cid_provider(Arc::new(first_id));
         server.transport_config(Arc::clone(&transports.accepting)).migration(false);
         Self { client, server: Arc::new(server), authorities, is_flawed, expiry: own.map(|own| own.monitor(server_id)) }
     }

@@ -34,6 +34,7 @@ impl Endpoint {
     }
 
     async fn handshake(&self, address: &str, target: SocketAddr) -> Result<Connection, QuicError> {
+        self.dial_limit.note_attempt(target);
         let connecting = self.inner.connect_with(self.certificates().client(), target, COMMON_NAME);
         let connecting = connecting.map_err(|error| unreachable(address, &error))?;
         connecting.await.map_err(|error| match error {

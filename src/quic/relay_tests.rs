@@ -1,91 +1,27 @@
 //! The acknowledgements of relay connections, in virtual time on a link without delay.
 
 use std::{
-    io::{self, IoSliceMut},
-    net::SocketAddr,
-    pin::Pin,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    task::{Context, Poll, ready},
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
-use parking_lot::Mutex;
-use quinn::{
-    AsyncUdpSocket, Connection, RecvStream, SendStream, UdpPoller,
-    udp::{RecvMeta, Transmit},
-};
-use tokio::{
-    sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
-    time::{Instant, sleep},
-};
+use quinn::{Connection, RecvStream, SendStream};
+use tokio::time::{Instant, sleep};
 
 use super::{
-    ClusterSecret, ClusterSecurity, Endpoint, Identity, LinkLimits, endpoint::relay_transports,
+    Endpoint, LinkLimits,
+    endpoint::relay_transports,
     own_certificate::COMMON_NAME,
+    test_network::{Network, SECURITY, Socket, identity},
 };
-use crate::model::{NodeId, ServerId};
-
-#[derive(Debug)]
-struct Socket {
-    address: SocketAddr,
-    outgoing: UnboundedSender<(SocketAddr, Vec<u8>)>,
-    incoming: Mutex<UnboundedReceiver<(SocketAddr, Vec<u8>)>>,
-    loses_next: AtomicBool,
-}
-
-impl AsyncUdpSocket for Socket {
-    fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
-        Box::pin(Writable)
-    }
-
-    fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
-        if !self.loses_next.swap(false, Ordering::Relaxed) {
-            _ = self.outgoing.send((self.address, transmit.contents.to_vec()));
-        }
-        Ok(())
-    }
-
-    fn poll_recv(
-        &self,
-        context: &mut Context<'_>,
-        buffers: &mut [IoSliceMut<'_>],
-        meta: &mut [RecvMeta],
-    ) -> Poll<io::Result<usize>> {
-        let Some((addr, bytes)) = ready!(self.incoming.lock().poll_recv(context)) else { return Poll::Pending };
-        buffers[0][..bytes.len()].copy_from_slice(&bytes);
-        meta[0] = RecvMeta { addr, len: bytes.len(), stride: bytes.len(), ..RecvMeta::default() };
-        Poll::Ready(Ok(1))
-    }
-
-    fn local_addr(&self) -> io::Result<SocketAddr> {
-        Ok(self.address)
-    }
-}
-
-#[derive(Debug)]
-struct Writable;
-
-impl UdpPoller for Writable {
-    fn poll_writable(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-}
 
 /// Returns both ends of a connection on which nothing is in flight.
 async fn connect() -> [(Connection, Arc<Socket>); 2] {
-    let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of these tests").unwrap());
-    let there = unbounded_channel();
-    let back = unbounded_channel();
-    let [gateway, host] = [(1, there.0, back.1), (2, back.0, there.1)].map(|(port, outgoing, incoming)| {
-        let address = SocketAddr::from(([127, 0, 0, 1], port));
-        let incoming = Mutex::new(incoming);
-        let socket = Arc::new(Socket { address, outgoing, incoming, loses_next: AtomicBool::new(false) });
-        let identity = Identity::new(NodeId(port.into()), ServerId::new(format!("s{port}")).unwrap(), None);
+    let network = Network::default();
+    let [gateway, host] = [1, 2].map(|port| {
+        let socket = network.socket(port);
         let transports = relay_transports(LinkLimits::default());
-        (Endpoint::build(transports, Arc::<Socket>::clone(&socket), identity, &security).unwrap(), socket)
+        (Endpoint::build(transports, Arc::<Socket>::clone(&socket), identity(port), &SECURITY).unwrap(), socket)
     });
     let dialling =
         gateway.0.inner.connect_with(gateway.0.certificates().client(), host.1.address, COMMON_NAME).unwrap();
