@@ -185,11 +185,11 @@ impl Peer {
 
     /// Logs a dial error, unless it repeats the previous one.
     fn log_failure(&self, state: &mut State, error: &QuicError) {
+        let cause = Some(cause(error));
         let mut error = error.to_string();
         if state.has_connected {
             error = error.replace(FIREWALL_ADVICE, "it has stopped answering");
         }
-        let cause = Some(error.clone());
         if state.logged != cause && !self.shared.endpoint.closed.is_cancelled() {
             warn!(%error, "no connection to {}", self.shared.label);
             state.logged = cause;
@@ -203,6 +203,15 @@ impl Peer {
 
     fn lost(&self, reason: &(impl ToString + ?Sized)) -> QuicError {
         QuicError::Lost { address: self.shared.address.clone(), reason: reason.to_string() }
+    }
+}
+
+/// The text by which a repeated error is recognised.
+fn cause(error: &QuicError) -> String {
+    match error {
+        // The error about an expired certificate includes the current time.
+        QuicError::Certificate { reason, .. } => reason.replace(|letter: char| letter.is_ascii_digit(), ""),
+        _ => error.to_string(),
     }
 }
 
@@ -359,6 +368,18 @@ mod tests {
         let error = peer(&two, &one).request("word", DEADLINE).await.expect_err("two secrets");
         assert!(matches!(error, QuicError::Certificate { .. }), "{error}");
         assert!(error.is_refusal());
+    }
+
+    #[test]
+    fn expired_certificate_is_the_same_cause_at_any_time() {
+        use rustls::{CertificateError, pki_types::UnixTime};
+        let at = |seconds| UnixTime::since_unix_epoch(Duration::from_secs(seconds));
+        let cause_of = |error: CertificateError| {
+            cause(&QuicError::Certificate { address: "s1:7400".to_owned(), reason: error.to_string() })
+        };
+        let expired = |now| cause_of(CertificateError::ExpiredContext { time: at(now), not_after: at(5) });
+        assert_eq!(expired(9), expired(100));
+        assert_ne!(expired(9), cause_of(CertificateError::UnknownIssuer));
     }
 
     #[tokio::test]
