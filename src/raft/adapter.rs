@@ -151,6 +151,17 @@ impl RaftAdapter {
         self.running()?.timing().warning()
     }
 
+    /// Says what this node waits for while it cannot register.
+    #[cfg(feature = "gateway")]
+    pub(crate) fn awaited(&self) -> String {
+        if self.status().is_some_and(|status| status.awaits_only_the_leader()) {
+            let address = self.options.node.own_address();
+            format!("the leader: a majority runs, so check that the others reach this node at {address} (--advertise)")
+        } else {
+            "a majority of the cluster's members".to_owned()
+        }
+    }
+
     /// Returns this node's view of the cluster; `None` unless the adapter is connected or connecting.
     pub fn status(&self) -> Option<RaftStatus> {
         self.running().map(|node| node.status())

@@ -344,20 +344,24 @@ impl Parts {
                 Err(ServerError::Adapter(error)) if error.is_temporary() => {
                     let problems = self.manager.adapter().problems();
                     let waiting = problems.iter().find(|problem| problem.kind == ProblemKind::WaitingServer);
-                    let awaited = if self.manager.adapter().is_remote() {
-                        "Redis"
-                    } else {
-                        "a majority of the cluster's members"
-                    };
                     tracing::warn!(
                         why = waiting.map_or_else(|| error.to_string(), |problem| problem.message.clone()),
-                        "waiting for {awaited}"
+                        "waiting for {}",
+                        self.awaited()
                     );
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
                 outcome => return outcome,
             }
         }
+    }
+
+    fn awaited(&self) -> String {
+        #[cfg(feature = "raft")]
+        if let Some(raft) = self.raft() {
+            return raft.awaited();
+        }
+        if self.manager.adapter().is_remote() { "Redis" } else { "the adapter" }.to_owned()
     }
 
     async fn begin_stop(&self, graceful: bool) {

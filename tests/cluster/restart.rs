@@ -1,7 +1,7 @@
 //! Recovery after all processes are killed at once.
 
 use serde_json::{Value, json};
-use test_support::{player::Player, process::Cluster, wait::until};
+use test_support::{player::Player, ports::free_address, process::Cluster, wait::until};
 
 use crate::relay::{comes_back, saved, seated};
 
@@ -65,6 +65,22 @@ async fn restarted_member_waits_for_a_quorum() {
     second.start();
     first.ready().await;
     second.ready().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn member_that_the_others_cannot_reach_names_its_advertised_address() {
+    let mut cluster = Cluster::started(3, &[]).await;
+    let follower = cluster.follower().await;
+    let moved = &mut cluster.nodes[follower];
+    moved.kill();
+    let stale = std::mem::replace(&mut moved.listen, free_address().to_string());
+    moved.set_variable("ROOMRAFT_ADVERTISE", &stale);
+    moved.start();
+    until("the address in its log", async || {
+        let log = moved.log();
+        if log.contains(&format!("reach this node at {stale} (--advertise)")) { Ok(()) } else { Err(log) }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

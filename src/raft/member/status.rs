@@ -75,6 +75,14 @@ pub struct RaftStatus {
 }
 
 impl RaftStatus {
+    /// Whether this node does not lead, and reaches either all voters, or its leader and a majority.
+    #[cfg(feature = "gateway")]
+    pub(in crate::raft) fn awaits_only_the_leader(&self) -> bool {
+        let voters = self.members.iter().filter(|member| member.voter);
+        let silent = voters.clone().filter(|voter| !voter.reachable).count();
+        self.role != RaftRole::Leader && (self.quorum || silent == 0) && 2 * silent < voters.count()
+    }
+
     /// Tells an operator which voters to start; `None` if all answer.
     pub(crate) fn majority_advice(&self) -> Option<String> {
         let silent = self.members.iter().filter(|member| member.voter && !member.reachable);
