@@ -30,7 +30,8 @@ pub struct ClientConfig {
     pub backoff_min: Duration,
     /// The maximum backoff. Default 2 s, and never less than `backoff_min`.
     pub backoff_max: Duration,
-    /// Idle timeout: the connection counts as lost if nothing arrives for this long, not even a pong. Default 15 s.
+    /// Idle timeout: the connection counts as lost if nothing arrives for this long, not even a pong. A silence of
+    /// three quarters of it may be enough. Keep it below the room's `reconnect_grace`. Default 8 s.
     pub silence_max: Duration,
     /// The maximum number of unread events; with more, the client stops reading its socket. Default 1024, at least 1.
     pub event_capacity: usize,
@@ -43,6 +44,12 @@ pub struct ClientConfig {
 }
 
 impl ClientConfig {
+    /// The defaults with a longer idle timeout: for a lobby, whose own heartbeats notice a lost server, and for a load
+    /// test, which measures stalls.
+    pub(crate) fn tolerating_stalls() -> Self {
+        Self { silence_max: Duration::from_secs(15), ..Self::default() }
+    }
+
     /// Caps the times that are multiplied, or added to an instant.
     pub(super) fn capped(mut self) -> Self {
         let times = [
@@ -71,7 +78,7 @@ impl Default for ClientConfig {
             hops_max: 8,
             backoff_min: Duration::from_millis(100),
             backoff_max: Duration::from_secs(2),
-            silence_max: Duration::from_secs(15),
+            silence_max: Duration::from_secs(8),
             event_capacity: 1024,
             message_bytes_max: MESSAGE_BYTES_MAX,
             measure_limit: None,

@@ -348,6 +348,18 @@ async fn connect_gives_up_at_the_deadline() {
 }
 
 #[tokio::test]
+async fn silent_server_is_noticed_within_the_grace_of_a_built_in_room() {
+    let server = Scripted::start().await;
+    let connecting = Client::connect([server.address.clone()], ClientConfig::default());
+    let (connected, _unread) = tokio::join!(connecting, server.accept());
+    let (_client, mut events) = connected.expect("connected");
+    tokio::time::pause();
+    let began = tokio::time::Instant::now();
+    assert_eq!(event(&mut events).await, Event::Disconnected);
+    assert!((6..=8).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
+}
+
+#[tokio::test]
 async fn incoming_bytes_reset_the_silence_timeout() {
     let server = Scripted::start().await;
     let config = ClientConfig { silence_max: Duration::from_millis(200), ..ClientConfig::default() };

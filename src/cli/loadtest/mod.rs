@@ -127,7 +127,7 @@ async fn measure(
     let packet_time = Duration::from_secs(1).checked_div(arguments.packets_per_second).unwrap_or_default();
     let secure = gateways.first().is_some_and(|gateway| address::is_secure(gateway));
     let common = Common {
-        client: ClientConfig::default(),
+        client: ClientConfig::tolerating_stalls(),
         follows_redirects: !arguments.plain,
         packet_time,
         secure,

@@ -222,7 +222,7 @@ pub fn lobby_on(
     }
     let mut addresses = AddressBook::new(urls)?;
     addresses.shuffle(|| network.random());
-    let config = ClientConfig { message_bytes_max: MESSAGE_BYTES_MAX, ..ClientConfig::default() };
+    let config = ClientConfig { message_bytes_max: MESSAGE_BYTES_MAX, ..ClientConfig::tolerating_stalls() };
     let context = Context::new(network, addresses, config, Handle::Lobby);
     Ok(Lobby { context, searches: Arc::default(), single: None }.timeout(TIMEOUT))
 }
