@@ -1,5 +1,6 @@
-//! A game with its own sockets: pairs of players add numbers to a sum, over lines of TCP. Stop a server with Ctrl-C or
-//! kill it, and its players go on at another one. On Raft, each server needs the file `secret` of `roomraft cert secret`.
+//! A game with its own sockets: pairs of players add numbers to a sum, over lines of TCP. Stop a server with Ctrl-C,
+//! kill it or switch its machine off, and its players go on at another one. On Raft, each server needs the file `secret`
+//! of `roomraft cert secret`.
 //!
 //! ```text
 //! $ all=127.0.0.1:3001,127.0.0.1:3002,127.0.0.1:3003
@@ -22,13 +23,17 @@ use tokio::{
     io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
     net::{TcpListener, TcpStream, tcp::WriteHalf},
     sync::mpsc,
-    time::{sleep, timeout},
+    time::{Instant, interval, sleep, timeout, timeout_at},
 };
 
 type Result<T = (), E = Box<dyn Error + Send + Sync>> = std::result::Result<T, E>;
 
 const USAGE: &str = "usage: serve NAME IP:PORT (memory | redis URL | raft ADDRESSES), or play NAME ADDRESSES";
 const PATIENCE: Duration = Duration::from_secs(10);
+/// A machine that dies closes no socket. So the client sends `ping` this often, and so does an idle server.
+const HEARTBEAT: Duration = Duration::from_secs(1);
+/// A socket is given up after this long without a line. The room's grace of 20 s must allow for several such waits.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Deserialize)]
 enum Input {
@@ -120,7 +125,7 @@ async fn serve_socket(
     manager: &DistributedRoomManager,
     mut socket: TcpStream,
     connection: &Connection,
-    mut queue: SendQueue,
+    queue: SendQueue,
 ) -> Result {
     socket.set_nodelay(true)?;
     let (reader, mut writer) = socket.split();
@@ -148,31 +153,37 @@ async fn serve_socket(
         Err(why) => return write_line(&mut writer, &format!("refused {why}")).await,
     };
     write_line(&mut writer, &format!("joined {}", joined.session_token)).await?;
-    let output = async {
-        while let Some(message) = queue.recv().await {
-            let Outgoing::Text(packet) = message else { continue };
-            let packet: Value = serde_json::from_str(&packet)?;
-            let data = &packet[2]["data"];
-            match packet[2]["type"].as_str().or(packet[1].as_str()) {
-                Some("$left") if data["canReconnect"] == false => {
-                    return write_line(&mut writer, &format!("refused {}", data["reason"])).await;
-                }
-                Some("$left" | "$redirect") => break, // the client reconnects, as after a drop
-                _ => write_line(&mut writer, &format!("show {data}")).await?,
-            }
-        }
-        Ok(())
-    };
     let input = async {
         loop {
-            let line = read_line(&mut reader).await?;
+            let line = timeout(SILENCE_MAX, read_line(&mut reader)).await??;
             // After a reconnect, the old socket must not act for the player.
-            if !connection.is_closed() {
+            if line != "ping" && !connection.is_closed() {
                 manager.handle_message(&joined.player_id, "add", line.parse().unwrap_or_default()).await?;
             }
         }
     };
-    tokio::select! { biased; ended = output => ended, ended = input => ended }
+    tokio::select! { biased; ended = send_output(queue, &mut writer) => ended, ended = input => ended }
+}
+
+async fn send_output(mut queue: SendQueue, writer: &mut WriteHalf<'_>) -> Result {
+    loop {
+        let packet: Value = match timeout(HEARTBEAT, queue.recv()).await {
+            Ok(Some(Outgoing::Text(packet))) => serde_json::from_str(&packet)?,
+            Ok(None) => return Ok(()),
+            _ => {
+                write_line(writer, "ping").await?;
+                continue;
+            }
+        };
+        let data = &packet[2]["data"];
+        match packet[2]["type"].as_str().or(packet[1].as_str()) {
+            Some("$left") if data["canReconnect"] == false => {
+                return write_line(writer, &format!("refused {}", data["reason"])).await;
+            }
+            Some("$left" | "$redirect") => return Ok(()), // the client reconnects, as after a drop
+            _ => write_line(writer, &format!("show {data}")).await?,
+        }
+    }
 }
 
 async fn read_line(reader: impl AsyncBufRead + Unpin) -> Result<String> {
@@ -195,7 +206,7 @@ async fn play(name: &str, servers: &str) -> Result {
     let mut unreachable = String::new();
     while let Some(address) = redirect.take().or_else(|| servers.next()) {
         sleep(Duration::from_millis(100)).await;
-        let Ok(Ok(mut socket)) = timeout(PATIENCE, TcpStream::connect(&address)).await else {
+        let Ok(Ok(mut socket)) = timeout(SILENCE_MAX, TcpStream::connect(&address)).await else {
             eprintln!("cannot reach {address}");
             unreachable = address;
             continue;
@@ -206,24 +217,31 @@ async fn play(name: &str, servers: &str) -> Result {
         let _ = write_line(&mut writer, &first).await;
         unreachable.clear();
         let mut is_playing = false;
+        let mut heartbeat = interval(HEARTBEAT);
+        let mut deadline = Instant::now() + PATIENCE;
         loop {
             tokio::select! {
                 line = typed.recv(), if is_playing => {
                     let Some(line) = line else { return Ok(()) };
                     let _ = write_line(&mut writer, &line).await; // the next read fails too
                 }
-                line = lines.next_line() => match line.ok().flatten().unwrap_or_default().split_once(' ') {
-                    Some(("joined", new)) => {
-                        println!("playing at {address}");
-                        token = Some(new.to_owned());
-                        is_playing = true;
+                _ = heartbeat.tick(), if is_playing => drop(write_line(&mut writer, "ping").await),
+                line = timeout_at(deadline, lines.next_line()) => {
+                    let Ok(Ok(Some(line))) = line else { break };
+                    deadline = Instant::now() + SILENCE_MAX;
+                    match line.split_once(' ') {
+                        Some(("joined", new)) => {
+                            println!("playing at {address}");
+                            token = Some(new.to_owned());
+                            is_playing = true;
+                        }
+                        Some(("redirect", to)) => redirect = Some(to.to_owned()),
+                        Some(("gone", _)) => token = None,
+                        Some(("refused", why)) => return Err(why.into()),
+                        Some((_, text)) => println!("{text}"),
+                        None => {} // ping
                     }
-                    Some(("redirect", to)) => redirect = Some(to.to_owned()),
-                    Some(("gone", _)) => token = None,
-                    Some(("refused", why)) => return Err(why.into()),
-                    Some((_, text)) => println!("{text}"),
-                    None => break,
-                },
+                }
             }
         }
     }

@@ -8,7 +8,8 @@ use nix::{
 };
 use test_support::{ports::free_address, process::ARGUMENTS, redis::RedisServer, wait::DEADLINE};
 use tokio::{
-    io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines},
+    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Lines},
+    net::{TcpListener, TcpStream},
     process::{Child, ChildStdout, Command},
     time::timeout,
 };
@@ -129,4 +130,33 @@ async fn pair_plays_through_a_drop_a_move_and_a_kill_on_raft() {
 #[ignore = "needs redis-server"]
 async fn pair_plays_through_a_drop_a_move_and_a_kill_on_redis() {
     play(Some(&RedisServer::start(&[]))).await;
+}
+
+#[tokio::test]
+async fn server_drops_a_silent_client_and_keeps_an_idle_one() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let address = free_address();
+    let mut server = Program::start(folder.path(), &format!("serve s1 {address} memory"));
+    server.shows("serving").await;
+    let mut idle = Program::start(folder.path(), &format!("play ada {address}"));
+    idle.shows(r#"{"sum":0}"#).await;
+    let mut silent = TcpStream::connect(address).await.expect("a server");
+    silent.write_all(b"join bob\n").await.expect("a reader");
+    let mut received = String::new();
+    timeout(DEADLINE, silent.read_to_string(&mut received)).await.expect("its end").expect("text");
+    assert!(received.ends_with("ping\n"), "{received}");
+    idle.types("1").await;
+    assert_eq!(idle.shows("").await, r#"{"sum":1}"#, "with no reconnect before it");
+}
+
+#[tokio::test]
+async fn client_reconnects_when_its_server_falls_silent() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let server = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let _player = Program::start(folder.path(), &format!("play ada {}", server.local_addr().expect("an address")));
+    let accept = async || timeout(DEADLINE, server.accept()).await.expect("a client").expect("a socket").0;
+    let mut silent = accept().await;
+    silent.write_all(b"joined token\n").await.expect("a reader");
+    let first = BufReader::new(accept().await).lines().next_line().await.expect("text");
+    assert_eq!(first.as_deref().map(str::trim), Some("reconnect token"));
 }
