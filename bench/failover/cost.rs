@@ -11,6 +11,7 @@ use serde_json::json;
 use test_support::{
     player::{Player, Socket},
     process::{Cluster, Node},
+    steady_player::open_room,
 };
 use tokio::{
     task::JoinSet,
@@ -20,7 +21,7 @@ use tokio_tungstenite::tungstenite::Message;
 
 use crate::{
     Compared,
-    servers::{Backend, Build, Failover, open_room},
+    servers::{Backend, Build, Failover},
 };
 
 const ARENAS: usize = 20;

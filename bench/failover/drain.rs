@@ -13,7 +13,7 @@ use bench_support::figures::{Figure, percentile};
 use nix::sys::signal::Signal;
 use parking_lot::Mutex;
 use serde_json::json;
-use test_support::{player::Player, process::Cluster, wait::DEADLINE};
+use test_support::{player::Player, process::Cluster, steady_player::open_room, wait::DEADLINE};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -21,7 +21,7 @@ use crate::{
     Compared,
     guest::{Guest, Silence},
     millis,
-    servers::{Backend, Build, Failover, open_room},
+    servers::{Backend, Build, Failover},
 };
 
 /// Node arguments. The reconnect grace period is zero, so that rooms end after each round. The fifth seat is for the

@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 
 use bench_support::figures::Figure;
 use futures_util::future::join_all;
-use test_support::process::Cluster;
+use test_support::{process::Cluster, steady_player::open_room};
 use tokio::{sync::Mutex, time::sleep};
 
 use crate::{
     Compared,
     guest::Guest,
-    servers::{Backend, Build, Failover, open_room},
+    servers::{Backend, Build, Failover},
 };
 
 const ARGUMENTS: [&str; 2] = ["--room", "arena=relay"];

@@ -9,6 +9,7 @@
 //! | `fleet` | the CPU time of one server among 3 and among 100, with fast failover |
 //! | `drain` | the longest silence of each player while its room's server shuts down gracefully |
 //! | `many` | a leader with many rooms is killed; only if it is named |
+//! | `power` | a power loss beside a `kill -9`, for direct and relayed players; only if it is named |
 //!
 //! ```sh
 //! cargo build --release --example arena                  # for `cpu`
@@ -18,7 +19,8 @@
 //! ```
 //! `ROOMRAFT_PEER` names a baseline `roomraft` binary, such as the last release, and `ROOMRAFT_PEER_ARENA` names its
 //! `arena` example. The baseline runs in alternate turns, without fast failover. `redis` and `fleet` need
-//! `redis-server`. The benchmark fails if a room or its state is lost, or a player does not reconnect.
+//! `redis-server`, and `power` needs `ip` and user namespaces. The benchmark fails if a room or its state is lost, or a
+//! player does not reconnect.
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
@@ -28,11 +30,13 @@ mod guest;
 mod loss;
 mod many;
 mod players;
+mod power;
 mod round;
 mod servers;
 mod watch;
 
 use std::{
+    env,
     process::ExitCode,
     time::{Duration, Instant},
 };
@@ -41,6 +45,7 @@ use bench_support::{
     Options,
     figures::{Figure, maximum, median},
 };
+use test_support::lan;
 
 use servers::{Backend, Build};
 
@@ -78,13 +83,17 @@ fn millis(time: Duration) -> f64 {
 }
 
 fn main() -> ExitCode {
+    if env::args().any(|argument| argument == "power") && env::var_os(lan::INSIDE).is_none() {
+        let status = lan::this_program_inside().args(env::args_os().skip(1)).status().expect("unshare starts");
+        return if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
+    }
     let mut broken = Vec::new();
     let pairs = ["--kills", "--rooms", "--warm-seconds", "--turns", "--seconds", "--servers", "--many-rooms"];
     let done = bench_support::run("failover", &pairs, |options| {
         let (runtime, mut figures) = (bench_support::runtime(), Vec::new());
         let parts =
             ["players", "lost", "redis", "cpu", "fleet", "drain"].into_iter().filter(|part| options.wants(part));
-        for part in parts.chain(options.names("many").then_some("many")) {
+        for part in parts.chain(["many", "power"].into_iter().filter(|part| options.names(part))) {
             let began = Instant::now();
             figures.extend(runtime.block_on(measure(part, options, &mut broken)));
             eprintln!("{part} took {} s", began.elapsed().as_secs());
@@ -118,6 +127,7 @@ async fn measure(part: &str, options: &Options, broken: &mut Vec<String>) -> Vec
         "cpu" => cost::of_arenas(&Build::arenas(), options.number("--turns", 1, 3), window).await,
         "fleet" => cost::of_fleets(&builds, options.number("--servers", 10, 100), window).await,
         "drain" => drain::measure(&builds, kills, broken).await,
+        "power" => power::measure(&builds, kills).await,
         _ => many::measure(options.number("--many-rooms", 2_000, 20_000)).await,
     }
 }

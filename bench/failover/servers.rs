@@ -2,13 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use serde_json::json;
-use test_support::{
-    player::Player,
-    process::{Cluster, Node},
-    redis::RedisServer,
-    wait::until,
-};
+use test_support::{lan::Machine, process::Cluster, redis::RedisServer};
 
 /// A server binary under test.
 pub struct Build {
@@ -70,6 +64,16 @@ impl Build {
         if self.is_peer { "peer" } else { "ours" }
     }
 
+    /// Starts a Raft node on each machine.
+    pub async fn start_on(&self, machines: &[Machine], arguments: &[&str]) -> Cluster {
+        let mut cluster = Cluster::on_machines(machines, arguments);
+        for node in &mut cluster.nodes {
+            node.program = Some(self.program.clone());
+        }
+        cluster.start().await;
+        cluster
+    }
+
     /// Starts `count` servers, three at a time, because each needs 64 MiB and some CPU time to derive its keys.
     pub async fn start(&self, count: usize, backend: Backend, failover: Failover, arguments: &[&str]) -> Servers {
         let redis = (backend == Backend::Redis).then(|| RedisServer::start(&[]));
@@ -95,21 +99,4 @@ impl Build {
         }
         Servers { cluster, is_fast, _redis: redis }
     }
-}
-
-/// Opens a new room of the type `arena` on a node, with a player who is connected to that node.
-pub async fn open_room(node: &Node) -> (Player, String) {
-    // Retry, because the node may not see its own registration yet.
-    until(&format!("a room on {}", node.server_id), async || {
-        let query = json!({ "metadata": { "match": rand::random::<u32>() } });
-        let join = json!({ "roomType": "arena", "query": query, "preferredServerId": node.server_id });
-        let mut player = Player::connect(&node.gateway).await.expect("a connection");
-        let seat = player.call("JoinRoom", join).await.expect("a seat");
-        if seat["relayed"] == true {
-            player.call("LeaveRoom", json!({})).await.expect("it leaves");
-            return Err(seat);
-        }
-        Ok((player, seat["roomId"].as_str().expect("a room").to_owned()))
-    })
-    .await
 }

@@ -1,6 +1,7 @@
 //! Runs the manual's page on three machines. Each machine is a network namespace and a directory.
 
 mod going_public;
+mod power_loss;
 
 use std::{
     env, fs,
@@ -11,27 +12,18 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use test_support::{command::binary, manual::snippet, player::Player, wait::until};
+use test_support::{
+    command::binary,
+    lan::{self, INSIDE},
+    manual::snippet,
+    player::Player,
+    wait::until,
+};
 
 const PAGE: &str = "src/guide/three_machines.md";
-const INSIDE: &str = "ROOMRAFT_TEST_IN_NAMESPACE";
 
-/// This namespace is 10.0.0.9, for the players and Redis.
-const NETWORK: &str = r"
-mount -t tmpfs tmpfs /run
-ip link set lo up
-ip link add lan type bridge
-ip addr add 10.0.0.9/24 dev lan
-ip link set lan up
-for n in 1 2 3; do
-  mkdir 10.0.0.$n
-  ip netns add 10.0.0.$n
-  ip link add port$n type veth peer name eth0 netns 10.0.0.$n
-  ip link set port$n master lan up
-  ip -n 10.0.0.$n addr add 10.0.0.$n/24 dev eth0
-  ip -n 10.0.0.$n link set eth0 up
-  ip -n 10.0.0.$n link set lo up
-done
+const PREPARATION: &str = r"
+mkdir 10.0.0.{1,2,3}
 redis-server --bind 10.0.0.9 127.0.0.1 --protected-mode no --save '' > redis.log &
 ";
 /// The nodes start before a name of Redis resolves, and show that they wait. The first Sentinel's name never resolves.
@@ -92,7 +84,8 @@ fn machines(roomraft: &str) -> tempfile::TempDir {
         fs::write(&path, format!("#!/bin/sh\n{script}\n")).expect("a script");
         fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("an executable");
     }
-    shell(folder.path(), NETWORK);
+    lan::create(3);
+    shell(folder.path(), PREPARATION);
     folder
 }
 
@@ -233,12 +226,9 @@ fn is_inside(test: &str) -> bool {
     if env::var_os(INSIDE).is_some() {
         return true;
     }
-    let mut unshare = Command::new("unshare");
-    unshare.args(["--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child"]);
-    // As process 1, the shell collects the nodes that have exited.
-    unshare.args(["bash", "-c", r#""$0" "$@"; exit"#]).arg(env::current_exe().expect("this program"));
+    let mut unshare = lan::this_program_inside();
     unshare.args([&format!("machines::{test}"), "--exact", "--ignored", "--nocapture"]);
-    let output = unshare.env(INSIDE, "1").output().expect("unshare starts");
+    let output = unshare.output().expect("unshare starts");
     let printed = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
     assert!(output.status.success() && printed.contains("1 passed"), "{printed}");
     false

@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use super::{
     command::binary,
+    lan::Machine,
     network::{FAR_HOST, Network},
     ports::free_address,
     signals::send,
@@ -354,6 +355,20 @@ impl Cluster {
             sockets.extend([listen, relay]);
         }
         (Self::of(nodes, folder, &peers, arguments), Network::slow(&sockets, round_trip).await)
+    }
+
+    /// Like `new`, with each node on a machine of its own. Gateways relay, and never redirect.
+    pub fn on_machines(machines: &[Machine], arguments: &[&str]) -> Self {
+        let folder = tempfile::tempdir().expect("a throwaway folder");
+        let mut nodes = Vec::new();
+        for (number, machine) in (1..).zip(machines) {
+            let mut node = Node::new(folder.path(), &format!("s{number}"));
+            [node.listen, node.gateway, node.ops] = [7400, 3000, 9400].map(|port| format!("{}:{port}", machine.ip()));
+            node.wrapper = machine.enter();
+            nodes.push(node.with(&["--redirect", "never"]));
+        }
+        let peers: Vec<String> = nodes.iter().map(|node| node.listen.clone()).collect();
+        Self::of(nodes, folder, &peers, arguments)
     }
 
     fn of(nodes: Vec<Node>, folder: tempfile::TempDir, peers: &[String], arguments: &[&str]) -> Self {
