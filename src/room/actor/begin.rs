@@ -219,7 +219,7 @@ impl RoomActor {
     async fn run_first_hook(&mut self, hook: Hook<'_>) -> Result<(), Ended> {
         match self.run_hook(hook).await {
             Some(outcome) => self.check_started(outcome).await,
-            None => self.ending.take().map_or(Ok(()), Err),
+            None => self.ending.take(),
         }
     }
 

@@ -7,10 +7,7 @@ use parking_lot::Mutex;
 use super::{Hook, RoomActor};
 use crate::{
     model::RoomType,
-    room::{
-        Problem, RoomError,
-        core::{Ended, RoomCore},
-    },
+    room::{Problem, RoomError, core::RoomCore},
     util::log_limit::log_limited,
 };
 
@@ -38,10 +35,7 @@ impl RoomActor {
             }
             self.context.saves.end();
             self.context.blame.panicked();
-            // A room that was disposed of must not restart.
-            if !matches!(self.ending, Some(Ended::Disposed(_))) {
-                self.ending = Some(Ended::Panicked(fatal.to_string()));
-            }
+            self.ending.set_panicked(fatal.to_string());
         }
     }
 

@@ -135,7 +135,7 @@ impl RoomActor {
                 session_over()
             }
             AdapterError::Fenced { .. } | AdapterError::Rejected(Rejection::RoomUnknown(_)) => {
-                self.ending = Some(Ended::Lost("the room has another owner".to_owned()));
+                self.ending.set(Ended::Lost("the room has another owner".to_owned()));
                 JoinError::Unavailable("the room is moving: try again".to_owned())
             }
             other => JoinError::Unavailable(other.to_string()),

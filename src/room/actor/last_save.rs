@@ -35,7 +35,7 @@ impl RoomActor {
         drop(saved);
         match over.run_until_cancelled(wait_for_stop(&mut self.receivers.stop)).await {
             // Leave the mailbox unhandled, since no further change could be saved.
-            Some(stop) => self.ending = Some(stop.into()),
+            Some(stop) => self.ending.set(stop.into()),
             None => self.timers.resume_after_pause(),
         }
     }

@@ -20,7 +20,7 @@ impl RoomActor {
     /// the room then ends after the item.
     pub(super) async fn is_still_owner(&mut self) -> bool {
         let Err(ended) = self.wait_for_lease().await else { return true };
-        self.ending = Some(ended);
+        self.ending.set(ended);
         false
     }
 

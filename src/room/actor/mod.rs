@@ -42,6 +42,7 @@ mod move_out;
 mod paced_write;
 mod panic_report;
 mod pass_on;
+mod pending_end;
 mod permits;
 mod record;
 mod recovery;
@@ -88,6 +89,7 @@ use hook::Hook;
 use lease::{wait_for, wait_for_abandon, wait_for_stop};
 pub(crate) use mailbox::{Mailbox, WeakMailbox};
 pub(crate) use move_in::{FormerOwner, leave_to_others, park_failed};
+use pending_end::PendingEnd;
 use permits::Scripted;
 use record::Record;
 use running_work::{RunningWork, WorkOutput};
@@ -143,7 +145,7 @@ pub(crate) struct RoomActor {
     view_problem: Option<ProblemGuard>,
     /// Whether `on_create` or `restore` has succeeded. Until then, `room` is only what its factory has returned.
     has_state: bool,
-    ending: Option<Ended>,
+    ending: PendingEnd,
 }
 
 /// The seats of players that are not connected.
@@ -242,7 +244,7 @@ impl RoomActor {
             view_health: ViewHealth::default(),
             view_problem: None,
             has_state: false,
-            ending: None,
+            ending: PendingEnd::default(),
             saving,
             room,
             context,
@@ -302,7 +304,7 @@ impl RoomActor {
                 self.finish_hook(Activity::Play).await?;
             }
             if let Err(error) = self.wait_until_idle(Instant::now() + self.shared.work_patience).await {
-                self.ending.take().map_or(Ok(()), Err)?;
+                self.ending.take()?;
                 log_limited!(warn, room = %self.core().room_id, %error, "the room is parked while the work of its hooks goes on");
             }
         }
@@ -311,16 +313,14 @@ impl RoomActor {
 
     /// Applies the last hook's effects and passes its output to the gate.
     async fn finish_hook(&mut self, activity: Activity) -> Result<(), Ended> {
-        if let Some(panicked) = self.ending.take_if(|ended| matches!(ended, Ended::Panicked(_))) {
-            return Err(panicked);
-        }
+        self.ending.take_before_effects()?;
         // If the hook's save fails at once, a second round runs `on_error` before any other hook. There is no third,
         // because an `on_error` that saves could fail for ever.
         for _ in 0..2 {
             self.apply_effects().await?;
             self.gate.awaits_on_error = false;
             self.pass_gate(activity).await;
-            self.ending.take().map_or(Ok(()), Err)?;
+            self.ending.take()?;
             if !self.gate.awaits_on_error {
                 break;
             }
@@ -432,7 +432,7 @@ impl RoomActor {
             write_batch::write();
         }
         match item {
-            Item::Stop(stop) => self.ending = Some(stop.into()),
+            Item::Stop(stop) => self.ending.set(stop.into()),
             Item::Effect(effect) => self.apply_effect(effect).await,
             Item::Done(done) => Box::pin(self.handle_done(done)).await,
             Item::Timer(Timer::Tick) => self.tick().await,
@@ -545,7 +545,7 @@ impl RoomActor {
         while let Ok(effect) = self.receivers.effects.try_recv() {
             self.apply_effect(effect).await;
         }
-        self.ending.take().map_or(Ok(()), Err)?;
+        self.ending.take()?;
         self.wait_for_lease().await
     }
 
@@ -555,8 +555,8 @@ impl RoomActor {
                 self.kick_spectator(&player_id, &reason);
                 Box::pin(self.kick(&player_id, &reason)).await;
             }
-            Effect::Lost { reason } => self.ending = Some(Ended::Lost(reason)),
-            Effect::Dispose { reason } => self.ending = Some(Ended::Disposed(reason)),
+            Effect::Lost { reason } => self.ending.set(Ended::Lost(reason)),
+            Effect::Dispose { reason } => self.ending.set(Ended::Disposed(reason)),
             Effect::Save => self.context.saves.request(),
             Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
             Effect::Report(_, error) => self.check(Err(error)).await,

@@ -103,7 +103,7 @@ impl RoomActor {
             return;
         }
         let outcome = outcome.map(|owner| {
-            self.ending = Some(Ended::Moved(Box::new(owner)));
+            self.ending.set(Ended::Moved(Box::new(owner)));
             frozen.elapsed()
         });
         // The caller may have stopped waiting.
@@ -141,7 +141,7 @@ impl RoomActor {
         let answers_deadline = deadline.min(Instant::now() + FROZEN_FOR_ANSWERS_MAX);
         loop {
             if let Err(ended) = self.finish_hook(Activity::Play).await {
-                self.ending = Some(ended);
+                self.ending.set(ended);
                 return Err(MigrationError::NotHere(self.core().room_id.clone()));
             }
             let is_idle =
@@ -176,7 +176,7 @@ impl RoomActor {
     }
 
     fn lost(&mut self, reason: String) -> MigrationError {
-        self.ending = Some(Ended::Lost(reason.clone()));
+        self.ending.set(Ended::Lost(reason.clone()));
         MigrationError::Lost(reason)
     }
 
@@ -243,7 +243,7 @@ impl RoomActor {
                     }
                 }
                 stop = wait_for_abandon(&mut self.receivers.stop) => {
-                    self.ending = Some(stop.into());
+                    self.ending.set(stop.into());
                     return Err(MigrationError::Lost("this server is no longer registered in the cluster".to_owned()));
                 }
             }

@@ -113,7 +113,7 @@ impl RoomActor {
             Ok(owner) => Err(Ended::Moved(Box::new(owner))),
             Err(error) => {
                 log_limited!(info, room = %self.core().room_id, %target, %error, "a newer server did not take a room");
-                self.ending.take().map_or(Ok(()), Err)
+                self.ending.take()
             }
         }
     }

@@ -48,7 +48,7 @@ impl RoomActor {
             biased;
             permit = permits.acquire_owned() => Arc::new(permit.ok()?),
             stop = wait_for_abandon(&mut self.receivers.stop) => {
-                self.ending = Some(stop.into());
+                self.ending.set(stop.into());
                 return None;
             }
         };

@@ -67,7 +67,7 @@ impl RoomActor {
                 let newer = std::mem::take(&mut self.record.update);
                 self.record.update = merged(update, newer);
             }
-            Err(error) if is_loss(&error) => self.ending = Some(Ended::Lost(error.to_string())),
+            Err(error) if is_loss(&error) => self.ending.set(Ended::Lost(error.to_string())),
             Err(error) => log_limited!(error, room = %self.core().room_id, %error, "the room's update was refused"),
         }
     }
@@ -94,10 +94,10 @@ impl RoomActor {
         self.record.is_busy = false;
         match answer {
             Ok(Vacancy::Free) if self.core().player_count() == 0 && !self.context.has_open_requests() => {
-                self.ending = Some(Ended::Disposed("the last player has left".to_owned()));
+                self.ending.set(Ended::Disposed("the last player has left".to_owned()));
             }
             Ok(Vacancy::Taken) => {}
-            Err(error) if is_loss(error) => self.ending = Some(Ended::Lost(error.to_string())),
+            Err(error) if is_loss(error) => self.ending.set(Ended::Lost(error.to_string())),
             Ok(_) | Err(_) => {
                 // The vacancy check may have locked the room. Restore the lock state that the game has set.
                 self.record.update.is_locked.get_or_insert(self.record.is_locked);

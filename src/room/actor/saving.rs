@@ -80,7 +80,7 @@ impl RoomActor {
                 Step::Warn(error) => {
                     log_limited!(warn, room = %self.core().room_id, %error, "a snapshot was not saved");
                 }
-                Step::Lost(error) => self.ending = Some(Ended::Lost(error.to_string())),
+                Step::Lost(error) => self.ending.set(Ended::Lost(error.to_string())),
             }
         }
     }

@@ -108,7 +108,7 @@ impl RoomActor {
             self.core().is_closing.store(false, Ordering::Release);
             self.timers.sleep_at = Some(Instant::now() + PAUSE);
         } else {
-            self.ending = Some(Ended::Asleep);
+            self.ending.set(Ended::Asleep);
         }
     }
 }

@@ -69,7 +69,7 @@ impl RoomActor {
         if is_unused && self.is_deserted() {
             match is_vacant(&self.shared, self.handle.core()).await {
                 Ok(Vacancy::Free) if self.is_deserted() => {
-                    self.ending = Some(Ended::Disposed(REASON.to_owned()));
+                    self.ending.set(Ended::Disposed(REASON.to_owned()));
                 }
                 Ok(Vacancy::Taken) => {}
                 // The vacancy check may have locked the room.
