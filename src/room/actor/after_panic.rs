@@ -83,13 +83,8 @@ impl RoomActor {
 
     /// Whether the room is empty and would soon have been disposed of anyway.
     async fn is_unused(&mut self) -> bool {
-        let waits = self.keep_empty.for_first_player || self.keep_empty.waits_until(&self.shared.lease).is_some();
-        if waits
-            || self.context.has_open_requests()
-            || !self.core().config.auto_dispose
-            || self.saving.sleep_after.is_some()
-            || self.core().player_count() > 0
-        {
+        let is_kept = !self.empty.ends_when_vacant() || self.empty.waits_until(&self.shared.lease).is_some();
+        if is_kept || self.context.has_open_requests() || self.core().player_count() > 0 {
             return false;
         }
         matches!(is_vacant(&self.shared, self.handle.core()).await, Ok(Vacancy::Free))

@@ -8,6 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::{
     Countdown, FormerOwner, Hook, Purpose, RoomActor, Stop, hook::BEGIN_LIMIT, is_loss, wait_for, wait_for_stop,
@@ -116,7 +117,7 @@ impl RoomActor {
         }
         if self.transfer.is_restoring {
             self.start_grace(has_failed);
-            self.linger();
+            self.empty.linger(Instant::now());
         }
         self.transfer.former_owner = None;
         self.transfer.is_restoring = false;
@@ -124,7 +125,7 @@ impl RoomActor {
         self.begin_copy_trial();
         self.shared.tally.started();
         if self.core().player_count() == 0 {
-            self.schedule_vacancy_check();
+            self.empty.schedule_vacancy_check(Instant::now(), &self.shared.lease);
         }
         Ok(())
     }
@@ -268,17 +269,16 @@ impl RoomActor {
             self.absent.away.insert(player.seat_id(), grace);
         }
         self.confirm_restored_seats_soon();
-        // A kick in the restore hook has scheduled the check too early.
-        self.timers.vacancy = None;
-        self.keep_empty.wait = Some(Countdown::start(wait, &self.shared.lease));
+        self.empty.keep_during(Countdown::start(wait, &self.shared.lease));
     }
 
     /// If `waits` is set, keeps the empty room alive until its first player joins. A private room waits only for
     /// `RESTORED_WAIT`, because no join by room type will ever fill it.
     fn keep_while_empty(&mut self, waits: bool) {
-        self.keep_empty.for_first_player = waits && !self.core().is_private;
         if waits && self.core().is_private {
-            self.keep_empty.wait = Some(Countdown::start(RESTORED_WAIT, &self.shared.lease));
+            self.empty.keep_during(Countdown::start(RESTORED_WAIT, &self.shared.lease));
+        } else if waits {
+            self.empty.keep_for_first_player();
         }
     }
 

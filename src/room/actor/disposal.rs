@@ -58,7 +58,7 @@ impl RoomActor {
         if is_removed {
             self.shared.restarts.forget(&self.core().room_id);
         }
-        self.return_messages_if_unused(reason);
+        self.return_messages_if_unused();
         if is_removed && (!self.gate.is_holding() || self.is_still_owner().await) {
             while self.gate.is_holding() {
                 self.release_batch();

@@ -90,13 +90,7 @@ impl RoomActor {
     /// Frees a seat. The room may end if no occupied seats remain.
     pub(super) fn free(&mut self, seat_id: SeatId) {
         self.release(seat_id, 0);
-        self.schedule_vacancy_check();
-    }
-
-    /// Sets the timer that checks whether the room is empty.
-    pub(super) fn schedule_vacancy_check(&mut self) {
-        let due = self.keep_empty.waits_until(&self.shared.lease).unwrap_or_else(Instant::now);
-        self.timers.vacancy.get_or_insert(due);
+        self.empty.schedule_vacancy_check(Instant::now(), &self.shared.lease);
     }
 
     pub(super) fn release(&self, seat_id: SeatId, away_ms: u64) {

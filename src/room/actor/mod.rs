@@ -23,6 +23,7 @@ mod copy_writer;
 mod copying;
 mod countdown;
 mod disposal;
+mod empty_room;
 mod ended_room;
 mod ending;
 mod errors;
@@ -81,6 +82,7 @@ pub(crate) use command::{MoveOrder, MoveProgress};
 use copying::Copying;
 use countdown::Countdown;
 pub(crate) use disposal::unregister;
+use empty_room::{EmptyRoom, WhenEmpty};
 use ended_room::EndedRoom;
 use gate::{Activity, Gate};
 use guard::{HookOf, guard_call};
@@ -105,7 +107,7 @@ use super::{
     requests::Receipts,
     reserved::REMOTE_REQUEST,
     saves::Reason,
-    shared::{Shared, lease_deadline::LeaseDeadline},
+    shared::Shared,
 };
 use crate::{
     adapter::RunOrigin,
@@ -134,7 +136,7 @@ pub(crate) struct RoomActor {
     gate: Gate,
     record: Record,
     absent: AbsentPlayers,
-    keep_empty: KeepEmpty,
+    empty: EmptyRoom,
     transfer: Transfer,
     copying: Option<Box<Copying>>,
     work: Background,
@@ -163,22 +165,6 @@ impl AbsentPlayers {
     /// The grace period of each seat, except seats with a reconnect in progress.
     fn grace_periods(&mut self) -> impl Iterator<Item = (&SeatId, &mut Countdown)> {
         self.away.iter_mut().filter(|(seat, _)| !self.returning.contains(seat))
-    }
-}
-
-/// Conditions that keep an empty room from being disposed of.
-#[derive(Default)]
-struct KeepEmpty {
-    for_first_player: bool,
-    /// A restored room is kept for this time even if empty, so that players who lost their seats can rejoin.
-    wait: Option<Countdown>,
-}
-
-impl KeepEmpty {
-    /// Returns the earliest end of the wait, unless that is over.
-    fn waits_until(&mut self, lease: &LeaseDeadline) -> Option<Instant> {
-        self.wait.take_if(|wait| wait.is_over(lease));
-        self.wait.as_ref().map(Countdown::earliest_end)
     }
 }
 
@@ -236,7 +222,7 @@ impl RoomActor {
             gate: Gate::new(core, room.shows_state()),
             record: Record { is_locked: core.is_locked(), ..Record::default() },
             absent: AbsentPlayers::default(),
-            keep_empty: KeepEmpty::default(),
+            empty: EmptyRoom::new(WhenEmpty::new(core.config.auto_dispose, saving.sleep_after)),
             transfer: Transfer::default(),
             work: Background::new(RunningWork::new(watched, Arc::clone(&shared))),
             receipts: Receipts::default(),
@@ -330,10 +316,7 @@ impl RoomActor {
     }
 
     async fn next(&mut self, stopped: Pin<&mut impl Future<Output = Stop>>) -> Item {
-        if self.core().player_count() > 0 || self.keep_empty.for_first_player || !self.core().config.auto_dispose {
-            self.timers.vacancy = None;
-        }
-        self.plan_sleep();
+        self.empty.plan(self.core().player_count() > 0, Instant::now);
         self.timers.grace = self.absent.grace_periods().map(|(_, grace)| grace.earliest_end()).min();
         let may_go_on = !self.context.saves.must_pause(Instant::now, || self.gate.held_bytes());
         if self.context.timers.take_change() {
@@ -354,7 +337,7 @@ impl RoomActor {
                 tokio::select! {
                     Some(effect) = effects.recv() => Item::Effect(effect),
                     Some(done) = self.work.next(), if !self.work.is_empty() => Item::Done(done),
-                    timer = self.timers.next(), if may_go_on => Item::Timer(timer),
+                    timer = self.timers.next(&self.empty), if may_go_on => Item::Timer(timer),
                     (name, player) = self.context.silence_timers.next(), if may_go_on => Item::Silence(name, player),
                     Some(command) = mailbox.recv(), if may_go_on => Item::Command(command),
                 }
@@ -519,10 +502,10 @@ impl RoomActor {
                 self.context.reject_remote_request(data);
             }
             RoomCommand::Remote { message_type, data, player_id } => {
-                if self.timers.unused.is_some() {
+                if self.empty.awaits_first_use() {
                     Box::pin(self.note_first_message()).await;
                 }
-                self.linger();
+                self.empty.linger(Instant::now());
                 self.call_hook(Hook::RemoteMessage(&message_type, data, player_id.as_ref())).await;
             }
             RoomCommand::Settle { done } => self.gate.settle(done),

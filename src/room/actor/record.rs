@@ -74,11 +74,9 @@ impl RoomActor {
 
     /// Asks the registry whether every seat is free.
     pub(super) fn ask_vacancy(&mut self) {
-        if let Some(end) = self.keep_empty.waits_until(&self.shared.lease) {
-            self.timers.vacancy = Some(end);
+        if !self.empty.begin_vacancy_check(Instant::now() + VACANCY_RETRY, &self.shared.lease) {
             return;
         }
-        self.timers.vacancy = Some(Instant::now() + VACANCY_RETRY);
         self.context.with_calls(|calls| calls.set_room_idle(true));
         if self.record.is_busy || !self.absent.returning.is_empty() || self.context.has_open_requests() {
             return;

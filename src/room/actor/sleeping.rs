@@ -11,7 +11,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::{Purpose, RoomActor, is_loss, wait_for_abandon};
+use super::{Purpose, RoomActor, empty_room::LINGER, is_loss, wait_for_abandon};
 use crate::{
     adapter::retry,
     clock::millis,
@@ -20,39 +20,19 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-/// The minimum time that a woken room stays awake, and the interval for checking whether it is idle.
-const LINGER: Duration = Duration::from_millis(500);
 /// Delay before the next attempt to sleep, after a failed save or a rejection by the registry.
 const PAUSE: Duration = Duration::from_secs(5);
 
 impl RoomActor {
-    /// Starts or cancels the sleep timer. Call before each iteration of the room's loop.
-    pub(super) fn plan_sleep(&mut self) {
-        let Some(empty_for) = self.saving.sleep_after else { return };
-        self.timers.vacancy = None;
-        if self.core().player_count() > 0 {
-            self.timers.sleep_at = None;
-        } else if self.timers.sleep_at.is_none() {
-            self.timers.sleep_at = Instant::now().checked_add(empty_for.max(LINGER));
-        }
-    }
-
-    /// Keeps the room awake for at least [`LINGER`]. A room that was restored without players then falls asleep.
-    pub(super) fn linger(&mut self) {
-        if self.saving.sleep_after.is_some() {
-            self.timers.sleep_at = self.timers.sleep_at.max(Some(Instant::now() + LINGER));
-        }
-    }
-
     /// Saves the room and puts it to sleep if it is idle. Called when the sleep timer fires.
     pub(super) async fn try_to_sleep(&mut self) {
         // Stay awake while there are spectators. Restart the timer to check again, because this task is not notified
         // when a spectator leaves.
         if !self.core().spectators().is_empty() {
-            self.timers.sleep_at = None;
+            self.empty.restart_sleep_timer();
             return;
         }
-        self.timers.sleep_at = Some(Instant::now() + LINGER);
+        self.empty.retry_sleep_at(Instant::now() + LINGER);
         let shared = Arc::clone(&self.shared);
         if !self.is_at_rest() || !shared.rollout.is_complete(&*shared.adapter).await {
             return;
@@ -70,7 +50,7 @@ impl RoomActor {
             Err(error) if error.is_fatal() => self.check(Err(error)).await,
             Err(error) => {
                 log_limited!(warn, room = %self.core().room_id, %error, "a room that cannot be saved stays awake");
-                self.timers.sleep_at = Some(Instant::now() + PAUSE);
+                self.empty.retry_sleep_at(Instant::now() + PAUSE);
             }
         }
     }
@@ -106,7 +86,7 @@ impl RoomActor {
         };
         if is_refused {
             self.core().is_closing.store(false, Ordering::Release);
-            self.timers.sleep_at = Some(Instant::now() + PAUSE);
+            self.empty.retry_sleep_at(Instant::now() + PAUSE);
         } else {
             self.ending.set(Ended::Asleep);
         }

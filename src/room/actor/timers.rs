@@ -5,7 +5,7 @@ use std::{pin::Pin, sync::Arc, time::Duration};
 use rand::Rng;
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::{countdown::Countdown, ticks::Ticks};
+use super::{empty_room::EmptyRoom, ticks::Ticks};
 use crate::{
     bounds::SNAPSHOT_INTERVAL,
     room::shared::tick_slots::{TickSlot, TickSlots},
@@ -59,8 +59,6 @@ pub(super) struct Timers {
     saves_soon: bool,
     pub(super) copy: Option<Instant>,
     pub(super) grace: Option<Instant>,
-    /// When to check in the registry whether every seat is free.
-    pub(super) vacancy: Option<Instant>,
     /// When to send the next state patch.
     pub(super) patch: Option<Instant>,
     /// When to flush buffered messages.
@@ -69,10 +67,6 @@ pub(super) struct Timers {
     pub(super) game: Option<Instant>,
     /// Number of game timers that were overdue at the room's start and have not fired yet.
     pub(super) overdue: usize,
-    /// When the room may fall asleep.
-    pub(super) sleep_at: Option<Instant>,
-    /// When to check whether the room is unused; `None` once it is known to be used.
-    pub(super) unused: Option<Countdown>,
     tick_period: Option<Duration>,
     snapshot_period: Option<Duration>,
 }
@@ -90,13 +84,10 @@ impl Timers {
             saves_soon: false,
             copy: None,
             grace: None,
-            vacancy: None,
             patch: None,
             flush: None,
             game: None,
             overdue: 0,
-            sleep_at: None,
-            unused: None,
             tick_period,
             snapshot_period: (!snapshot_interval.is_zero()).then_some(SNAPSHOT_INTERVAL.cap(snapshot_interval)),
         }
@@ -160,8 +151,8 @@ impl Timers {
     }
 
     /// Waits for the next timer. Cancel-safe.
-    pub(super) async fn next(&mut self) -> Timer {
-        let Some((time, timer)) = self.earliest() else { return std::future::pending().await };
+    pub(super) async fn next(&mut self, empty: &EmptyRoom) -> Timer {
+        let Some((time, timer)) = self.earliest(empty) else { return std::future::pending().await };
         let sleep = self.sleep.get_or_insert_with(|| Box::pin(sleep_until(time)));
         if sleep.deadline() != time {
             sleep.as_mut().reset(time);
@@ -181,18 +172,18 @@ impl Timers {
         timer
     }
 
-    fn earliest(&self) -> Option<(Instant, Timer)> {
+    fn earliest(&self, empty: &EmptyRoom) -> Option<(Instant, Timer)> {
         let timers = [
             (self.tick, Timer::Tick),
             (self.snapshot, Timer::Snapshot),
             (self.copy, Timer::Copy),
             (self.grace, Timer::Grace),
-            (self.vacancy, Timer::Vacancy),
+            (empty.vacancy_check(), Timer::Vacancy),
             (self.patch, Timer::Patch),
             (self.flush, Timer::Flush),
             (self.game, Timer::Game),
-            (self.sleep_at, Timer::Sleep),
-            (self.unused.as_ref().map(Countdown::earliest_end), Timer::Unused),
+            (empty.sleep_check(), Timer::Sleep),
+            (empty.use_check(), Timer::Unused),
         ];
         timers.into_iter().filter_map(|(time, timer)| Some((time?, timer))).min_by_key(|(time, _)| *time)
     }

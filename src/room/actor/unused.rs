@@ -8,10 +8,9 @@ use std::{
     time::Duration,
 };
 
-use super::{Countdown, RoomActor, command::Vacancy, record::is_vacant, wait_for_abandon};
+use super::{Countdown, RoomActor, WhenEmpty, command::Vacancy, record::is_vacant, wait_for_abandon};
 use crate::{adapter::AdapterResult, model::RoomKind, room::core::Ended, util::task::spawn};
 
-const REASON: &str = "nobody has entered it";
 /// How long a room waits for its first use.
 const WAIT: Duration = Duration::from_secs(3);
 /// The wait of a room whose players are likely to try again.
@@ -26,17 +25,18 @@ impl RoomActor {
         if core.was_joined() || matches!(core.saved_type.kind(), RoomKind::Single | RoomKind::Queue) {
             return;
         }
-        let ends_when_empty = core.config.auto_dispose && self.saving.sleep_after.is_none();
-        if !ends_when_empty || self.keep_empty.for_first_player {
+        if !self.empty.ends_when_vacant() {
             // A room that loads its members from a database may refuse everybody until it has them.
-            let wait = if ends_when_empty || self.gate.starts_work() { LONG_WAIT } else { WAIT };
-            self.timers.unused = Some(Countdown::start(wait, &self.shared.lease));
+            let wait = if self.empty.policy() == WhenEmpty::End || self.gate.starts_work() { LONG_WAIT } else { WAIT };
+            self.empty.await_first_use(Countdown::start(wait, &self.shared.lease));
         }
     }
 
     /// Records that a player has entered. The player need not wait for that, because snapshots record it too.
     pub(super) fn note_entry(&mut self) {
-        if self.timers.unused.take().is_some() {
+        self.empty.player_entered();
+        if self.empty.awaits_first_use() {
+            self.empty.set_used();
             let adapter = Arc::clone(&self.shared.adapter);
             let core = Arc::clone(self.handle.core_arc());
             spawn(async move { _ = core.gone.run_until_cancelled(adapter.set_room_used(&core.room_epoch())).await });
@@ -45,7 +45,7 @@ impl RoomActor {
 
     /// Records the first message or request before the room handles it, so that no snapshot of an unused room has it.
     pub(super) async fn note_first_message(&mut self) {
-        self.timers.unused = None;
+        self.empty.set_used();
         let room = self.core().room_epoch();
         tokio::select! {
             () = self.shared.adapter.set_room_used(&room) => {}
@@ -55,33 +55,36 @@ impl RoomActor {
 
     /// Returns whether only joins have needed the room so far.
     pub(super) async fn is_still_unused(&mut self) -> AdapterResult<bool> {
-        if self.timers.unused.is_some() && !self.shared.adapter.is_room_unused(self.handle.id()).await? {
-            self.timers.unused = None;
+        if self.empty.awaits_first_use() && !self.shared.adapter.is_room_unused(self.handle.id()).await? {
+            self.empty.set_used();
         }
-        Ok(self.timers.unused.is_some())
+        Ok(self.empty.awaits_first_use())
     }
 
     pub(super) async fn remove_if_unused(&mut self) {
-        if self.timers.unused.as_mut().is_some_and(|wait| !wait.is_over(&self.shared.lease)) {
+        if !self.empty.is_use_check_due(&self.shared.lease) {
             return;
         }
         let is_unused = matches!(self.is_still_unused().await, Ok(true));
         if is_unused && self.is_deserted() {
             match is_vacant(&self.shared, self.handle.core()).await {
                 Ok(Vacancy::Free) if self.is_deserted() => {
-                    self.ending.set(Ended::Disposed(REASON.to_owned()));
+                    self.empty.end_unused();
+                    self.ending.set(Ended::Disposed("nobody has entered it".to_owned()));
                 }
                 Ok(Vacancy::Taken) => {}
                 // The vacancy check may have locked the room.
                 Ok(_) | Err(_) => _ = self.record.update.is_locked.get_or_insert(self.record.is_locked),
             }
         }
-        self.timers.unused = self.timers.unused.map(|_| Countdown::start(RECHECK, &self.shared.lease));
+        if self.empty.awaits_first_use() {
+            self.empty.await_first_use(Countdown::start(RECHECK, &self.shared.lease));
+        }
     }
 
     /// Lets the messages that arrive too late for an unused room create it again. Call once the room is unregistered.
-    pub(super) fn return_messages_if_unused(&self, reason: &str) {
-        self.core().ended_unused.store(self.timers.unused.is_some() && reason == REASON, Ordering::Release);
+    pub(super) fn return_messages_if_unused(&self) {
+        self.core().ended_unused.store(self.empty.has_ended_unused(), Ordering::Release);
     }
 
     fn is_deserted(&self) -> bool {
