@@ -1,4 +1,4 @@
-//! What a room knows about the releases of its game. `game::other_release` and `actor::pass_on` share it.
+//! What a room knows about the releases of its game. `game::other_release` and `actor::ownership::pass_on` share it.
 
 use std::sync::Arc;
 

@@ -14,52 +14,13 @@
 //! Futures of rare steps are boxed. A future is as large as its largest branch, and is copied on each call, so a large
 //! branch would slow down every message and enlarge every room.
 
-mod admitting;
-mod after_panic;
-mod background;
-mod begin;
-mod command;
-mod copy_writer;
-mod copying;
-mod countdown;
-mod disposal;
-mod empty_room;
-mod ended_room;
-mod ending;
-mod errors;
-mod failing_view;
-mod game_timers;
+mod end;
 mod gate;
-mod guard;
-mod hook;
-mod joining;
-mod last_save;
-mod lease;
-mod leaving;
-mod lost_room;
-mod mailbox;
-mod move_in;
-mod move_out;
-mod paced_write;
-mod panic_report;
-mod pass_on;
-mod pending_end;
-mod permits;
-mod record;
-mod recovery;
-mod requests;
-mod restored_seats;
-mod rollback;
-mod room_messages;
-mod running_work;
-mod saving;
-mod senders;
-mod sleeping;
-mod spectators;
-mod ticks;
-mod timers;
-mod unused;
-mod view_health;
+mod hooks;
+mod input;
+mod ownership;
+mod players;
+mod storage;
 
 use std::{
     any::Any,
@@ -74,29 +35,37 @@ use tokio::{
     time::Instant,
 };
 
-use background::Background;
-pub(crate) use begin::Start;
-use command::Done;
-pub(crate) use command::{Leaver, MAILBOX_CAPACITY, PlayerJoin, Purpose, RoomCommand, SeatEntry, Stop};
-pub(crate) use command::{MoveOrder, MoveProgress};
-use copying::Copying;
-use countdown::Countdown;
-pub(crate) use disposal::unregister;
-use empty_room::{EmptyRoom, WhenEmpty};
-use ended_room::EndedRoom;
-use gate::{Activity, Gate};
-use guard::{HookOf, guard_call};
-pub(crate) use hook::HOOK_LIMIT;
-use hook::Hook;
-use lease::{wait_for, wait_for_abandon, wait_for_stop};
-pub(crate) use mailbox::{Mailbox, WeakMailbox};
-pub(crate) use move_in::{FormerOwner, leave_to_others, park_failed};
-use pending_end::PendingEnd;
-use permits::Scripted;
-use record::Record;
-use running_work::{RunningWork, WorkOutput};
-use timers::{Timer, Timers};
-use view_health::ViewHealth;
+pub(crate) use end::disposal::unregister;
+use end::{
+    empty_room::{EmptyRoom, WhenEmpty},
+    ended_room::EndedRoom,
+    pending_end::PendingEnd,
+};
+use gate::{Activity, Gate, view_health::ViewHealth};
+pub(crate) use hooks::hook::HOOK_LIMIT;
+use hooks::{
+    guard::{HookOf, guard_call},
+    hook::Hook,
+    permits::Scripted,
+    running_work::{RunningWork, WorkOutput},
+};
+use input::{
+    background::Background,
+    command::Done,
+    countdown::Countdown,
+    timers::{Timer, Timers},
+};
+pub(crate) use input::{
+    command::{Leaver, MAILBOX_CAPACITY, MoveOrder, MoveProgress, PlayerJoin, Purpose, RoomCommand, SeatEntry, Stop},
+    mailbox::{Mailbox, WeakMailbox},
+};
+use ownership::lease::{wait_for_abandon, wait_for_stop};
+pub(crate) use ownership::{
+    begin::Start,
+    move_in::{FormerOwner, leave_to_others, park_failed},
+};
+use players::rollback::Rollback;
+use storage::{copying::Copying, record::Record};
 
 use super::{
     RoomContext, RoomError, RoomHandle, RoomHooks, SaveConfig, Way,
@@ -158,7 +127,7 @@ struct AbsentPlayers {
     /// Seats of reconnecting players, while the registry verifies their session tokens.
     returning: BTreeSet<SeatId>,
     /// Pending rollback notifications; `Some` if the restored state may be older than the state that players last saw.
-    rollback: Option<rollback::Rollback>,
+    rollback: Option<Rollback>,
 }
 
 impl AbsentPlayers {

@@ -2,7 +2,7 @@
 //!
 //! | hooks that | read |
 //! |---|---|
-//! | panic | `blame`, `panic_history`, `restarts`, `panic_reports`; in the room's task, `actor::after_panic` |
+//! | panic | `blame`, `panic_history`, `restarts`, `panic_reports`; in the room's task, `actor::end::after_panic` |
 //! | block their thread | `watchdog`, `manager::hosting::blocked_room` |
 //! | end the process | `crash_markers` |
 

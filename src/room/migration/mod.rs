@@ -16,8 +16,8 @@
 //! | what the source does next, by the room's record | `frozen_room` |
 //! | which server gets which room | `spread`, `targets` |
 //! | messages that arrived after the freeze | `forward` |
-//! | the source's steps | `actor::move_out` |
-//! | the target's steps | `manager::hosting::migrate`, `actor::move_in` |
+//! | the source's steps | `actor::ownership::move_out` |
+//! | the target's steps | `manager::hosting::migrate`, `actor::ownership::move_in` |
 
 mod forward;
 mod frozen_room;

@@ -9,7 +9,7 @@
 //! | which requests a room has handled | `handled`, `history`, `id_set` |
 //! | from a request to its answer | `incoming` |
 //! | what travels | `request`, `answer` |
-//! | a room's own requests | `outgoing`, `writes`, `actor::requests` |
+//! | a room's own requests | `outgoing`, `writes`, `actor::gate::requests` |
 //! | those of scripts, which go through the backlog | `durable` |
 //! | when their targets may forget them | `receipts` |
 //! | transport between servers, and retries | `dispatcher` |

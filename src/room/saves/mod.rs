@@ -1,6 +1,6 @@
 //! Decides when a room's snapshots are written, and which output is held meanwhile.
 //!
-//! Pure: `actor::saving` passes in states, answers and the time, and performs the steps that it gets back.
+//! Pure: `actor::storage::saving` passes in states, answers and the time, and performs the steps that it gets back.
 //!
 //! | save | who waits | begins |
 //! |---|---|---|

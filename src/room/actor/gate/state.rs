@@ -7,7 +7,7 @@ use crate::room::{
     Problem,
     actor::{
         RoomActor,
-        guard::{HookOf, guard_call},
+        hooks::guard::{HookOf, guard_call},
     },
 };
 

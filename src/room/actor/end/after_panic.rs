@@ -1,0 +1,108 @@
+//! Recovers a room after a hook has panicked.
+//!
+//! The state may be inconsistent, so the room restarts from its last snapshot. The task ends, but this server keeps
+//! ownership. The next reconnect or reconciliation restarts the room, and players reconnect as after a server crash.
+//! After too many panics, the room is parked for a long pause, or until a newer release of the game runs.
+
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::{
+    clock::millis,
+    model::RoomUpdate,
+    room::{
+        actor::{
+            RoomActor, Stop,
+            input::command::Vacancy,
+            ownership::{begin::MOVE_GRACE, move_in::park_failed},
+            storage::{
+                record::{is_vacant, merged},
+                saving::LAST_MAX,
+            },
+            wait_for_stop,
+        },
+        core::Ended,
+        saves::Step,
+        services::PendingCalls,
+    },
+};
+
+impl RoomActor {
+    /// Decides how the room's task ends after a hook has panicked. `reason` is the panic message.
+    pub(super) async fn after_panic(&mut self, reason: String) -> Ended {
+        if !self.core().has_started() {
+            return Ended::Failed(reason);
+        }
+        self.shared.tally.state_dropped(self.core(), &reason);
+        // Discard the failed hook's output along with its state.
+        while self.receivers.effects.try_recv().is_ok() {}
+        self.gate.drop_last_hook();
+        self.withdraw_copy();
+        self.finish_writing().await;
+        // A slow write may still store calls of services, so `void_copies` must not replace its snapshot.
+        while self.context.saves.is_writing() && !self.context.with_calls(|calls| calls.is_empty()) {
+            if let Err(ended) = self.wait_for_lease().await {
+                return ended;
+            }
+            self.finish_writing().await;
+        }
+        self.context.with_calls(PendingCalls::roll_back);
+        self.gate.drop_held();
+        self.core().lock(self.record.is_locked);
+        if self.context.saves.stored_version().is_none() || self.is_unused().await {
+            return Ended::Disposed(reason);
+        }
+        if let Err(ended) = self.void_copies().await {
+            return ended;
+        }
+        let Some(pause) = self.charge_panic() else {
+            let reason = format!("it has failed too often: {reason}");
+            return match park_failed(&self.shared, self.core(), reason.clone(), true).await {
+                Ended::Parked => Ended::GivenUp(reason),
+                ended => ended,
+            };
+        };
+        tokio::select! {
+            biased;
+            stop = wait_for_stop(&mut self.receivers.stop) => return match stop {
+                Stop::Park => self.release_ownership().await,
+                stop => stop.into(),
+            },
+            () = sleep(pause) => {}
+        }
+        // Update the room's registry record to match the saved state. If the write fails, the changes are lost, as in a
+        // crash.
+        let is_locked = Some(self.core().is_locked());
+        let update = merged(RoomUpdate { is_locked, ..RoomUpdate::default() }, std::mem::take(&mut self.record.update));
+        let room = self.core().room_epoch();
+        let told = self.shared.adapter.update_room(&room, update);
+        let _ = timeout_at(Instant::now() + LAST_MAX, told).await;
+        let away_ms = millis(self.core().config.reconnect_grace.max(MOVE_GRACE));
+        for player in self.core().players() {
+            // Mark the seat as away, so that the seat can expire. Otherwise the seat would stay taken forever if the
+            // player is not in the snapshot and never reconnects.
+            self.release(player.seat_id(), away_ms);
+        }
+        self.release_applicants();
+        Ended::Panicked(reason)
+    }
+
+    /// Whether the room is empty and would soon have been disposed of anyway.
+    async fn is_unused(&mut self) -> bool {
+        let is_kept = !self.empty.ends_when_vacant() || self.empty.waits_until(&self.shared.lease).is_some();
+        if is_kept || self.context.has_open_requests() || self.core().player_count() > 0 {
+            return false;
+        }
+        matches!(is_vacant(&self.shared, self.handle.core()).await, Ok(Vacancy::Free))
+    }
+
+    /// Waits for in-flight snapshots, so that the room restarts from the newest. Output held for a later save is
+    /// dropped.
+    async fn finish_writing(&mut self) {
+        let deadline = Instant::now() + LAST_MAX;
+        while self.context.saves.is_writing() {
+            let Some(mut steps) = self.next_write(deadline).await else { return };
+            steps.retain(|step| matches!(step, Step::Release) && self.shared.lease.may_act());
+            self.perform(steps).await;
+        }
+    }
+}

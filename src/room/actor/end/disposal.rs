@@ -1,0 +1,139 @@
+//! Ends a room for good.
+//!
+//! Until the registry has removed the room, the room can still be restored after a crash. Output that waits for a save
+//! must therefore also wait for the removal.
+
+use std::{pin::pin, sync::Arc};
+
+use crate::{
+    adapter::{Pauses, retry},
+    room::{
+        Effect, Problem, RoomError,
+        actor::{Hook, Purpose, RoomActor, is_loss, wait_for_abandon},
+        core::{Ended, RoomCore},
+        output::packets::left_message,
+        services::PendingCall,
+        shared::Shared,
+    },
+    util::log_limit::log_limited,
+};
+
+impl RoomActor {
+    /// Prepares the room's disposal: saves the state if any output is waiting for a save. Fails if this server may have
+    /// lost the room.
+    pub(super) async fn prepare_disposal(&mut self) -> Result<(), Ended> {
+        self.wait_for_lease().await?;
+        self.collect_last_output();
+        let mut pauses = Pauses::default();
+        // Save the room, because a save succeeds only if this server is still the owner. Unregistering is no proof of
+        // ownership: that call also succeeds if another server has taken over the room and ended it.
+        while self.gate.is_holding() && self.core().has_started() {
+            match self.save_now(Purpose::Handover).await {
+                Err(RoomError::Save(error)) if is_loss(&error) => return Err(Ended::Lost(error.to_string())),
+                Err(RoomError::Save(error)) if error.is_temporary() => {}
+                // Proceed even if the state cannot be saved: a removed room is never restored.
+                Ok(_) | Err(_) => break,
+            }
+            tokio::select! {
+                () = pauses.wait() => {}
+                stop = wait_for_abandon(&mut self.receivers.stop) => return Err(stop.into()),
+            }
+        }
+        self.wait_for_lease().await
+    }
+
+    /// Calls the last hooks, removes the room from the registry, and releases the held output.
+    pub(super) async fn dispose(&mut self, reason: &str) {
+        let players = self.core().players();
+        self.show_last_state().await;
+        self.queue_output();
+        self.call_last_hooks(reason).await;
+        self.collect_last_output();
+        if self.is_still_owner().await {
+            self.gate.open();
+            self.queue_output();
+        }
+        let calls = self.context.with_calls(|calls| calls.unstored());
+        let is_removed = unregister_with(&self.shared, self.core(), reason, &calls).await;
+        if is_removed {
+            self.shared.restarts.forget(&self.core().room_id);
+        }
+        self.return_messages_if_unused();
+        if is_removed && (!self.gate.is_holding() || self.is_still_owner().await) {
+            while self.gate.is_holding() {
+                self.release_batch();
+            }
+            self.send_last_receipts();
+        } else if self.gate.is_holding() {
+            let lost = left_message(&self.core().room_id, "the room has another owner", true);
+            for connection in players.iter().filter_map(crate::room::Player::connection) {
+                connection.send(lost.clone());
+            }
+        }
+    }
+
+    /// Calls `on_leave` for each player, then `on_dispose`. If an `on_leave` times out, skips the remaining players.
+    async fn call_last_hooks(&mut self, reason: &str) {
+        self.tell_players(reason, false);
+        for player in self.core().players() {
+            self.core().remove(player.id());
+            self.shared.sessions.remove(player.id(), self.core());
+            match self.run_hook(Hook::Leave(&player, reason)).await {
+                None => return,
+                Some(Err(error)) if error.is_fatal() => {
+                    self.report_panic(&error);
+                    if matches!(error, RoomError::TimedOut { .. }) {
+                        break;
+                    }
+                }
+                Some(outcome) => self.check(outcome).await,
+            }
+        }
+        if let Some(Err(error)) = self.run_hook(Hook::Dispose).await {
+            if error.is_fatal() {
+                self.report_panic(&error);
+            }
+            // Ignore the result of `on_error`: the room ends in any case.
+            self.run_hook(Hook::Error(&error)).await;
+        }
+    }
+
+    /// Moves the hooks' output to the gate. Ignores effects that no longer matter, such as kicks.
+    fn collect_last_output(&mut self) {
+        while let Ok(effect) = self.receivers.effects.try_recv() {
+            match effect {
+                Effect::Save => self.context.saves.request(),
+                Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
+                Effect::Report(_, error) => {
+                    log_limited!(warn, room = %self.core().room_id, %error, "a room's last hooks failed");
+                }
+                other => self.gate.add(other),
+            }
+        }
+        if self.context.saves.take_request() {
+            self.gate.hold();
+        }
+    }
+}
+
+/// Removes the room from the registry; retries until the registry answers. Returns `false` if the removal is
+/// rejected.
+pub(crate) async fn unregister(shared: &Shared, core: &RoomCore, reason: &str) -> bool {
+    unregister_with(shared, core, reason, &[]).await
+}
+
+/// Like [`unregister`], and stores the room's last calls of services in the same step.
+async fn unregister_with(shared: &Shared, core: &RoomCore, reason: &str, calls: &[Arc<PendingCall>]) -> bool {
+    let room = &core.room_epoch();
+    let ended = retry(|| async {
+        let turn = shared.turns.ending().await;
+        shared.in_turn(turn, &room.room_id, pin!(shared.caller.end_room(room, reason, calls))).await
+    });
+    match ended.await {
+        Err(error) if !is_loss(&error) => {
+            log_limited!(error, room = %room.room_id, %error, "the room was not unregistered");
+            false
+        }
+        ended => ended.is_ok(),
+    }
+}

@@ -1,0 +1,160 @@
+//! Ends a room on this server.
+
+use std::sync::atomic::Ordering;
+
+use super::{disposal::unregister, ended_room::EndedRoom};
+use crate::{
+    adapter::{AdapterError, retry},
+    model::{RoomState, RoomUpdate},
+    room::{
+        RoomError,
+        actor::{RoomActor, leave_to_others},
+        core::Ended,
+        output::packets::left_message,
+    },
+    util::log_limit::log_limited,
+};
+
+impl RoomActor {
+    /// Ends the room on this server. Depending on `ended`, also unregisters or parks the room before returning.
+    pub(in crate::room::actor) async fn end(mut self, ended: Ended) -> Option<Box<EndedRoom>> {
+        self.core().is_closing.store(true, Ordering::Release);
+        if self.core().ended.get().is_some() {
+            // The room was ended from outside while a hook blocked this task.
+            self.handle.wait_until_ended().await;
+            return None;
+        }
+        if !matches!(ended, Ended::Disposed(_)) && !self.shared.lease.may_act() {
+            // Without a lease the messages of the last hook must not be sent.
+            self.gate.drop_messages();
+        }
+        if matches!(ended, Ended::Panicked(_)) && !self.transfer.is_restoring {
+            let answers = self.context.fail_requests_after_panic();
+            self.send_requests_and_answers(Vec::new(), answers);
+        }
+        let mut ended = match ended {
+            Ended::Parked => self.park().await,
+            // Restoring from the standby's copy failed. Restart the room, this time from its snapshot.
+            Ended::Failed(reason) | Ended::Panicked(reason) if self.transfer.is_restoring && self.is_from_copy() => {
+                log_limited!(warn, room = %self.core().room_id, reason, "a room's copy cannot be restored: it goes on from its snapshot");
+                Ended::Panicked(reason)
+            }
+            Ended::Failed(reason) | Ended::Panicked(reason) if self.transfer.is_restoring => {
+                let former_owner = self.transfer.former_owner.take();
+                leave_to_others(&self.shared, self.core(), former_owner, reason).await
+            }
+            Ended::Panicked(reason) => self.after_panic(reason).await,
+            other => other,
+        };
+        // Confirm ownership first: if the room has a new owner, the final hooks must run there.
+        if matches!(ended, Ended::Disposed(_))
+            && let Err(lost) = self.prepare_disposal().await
+        {
+            ended = lost;
+        }
+        self.end_copying(&ended);
+        if matches!(ended, Ended::Lost(_)) {
+            Box::pin(self.recover_if_forgotten()).await;
+        }
+        if !matches!(ended, Ended::Disposed(_)) {
+            // Drop unsaved output: the next owner will not have the state that produced it.
+            self.gate.drop_held();
+            // No further state patch will be sent, so release the messages that wait for a patch.
+            self.release_events();
+        }
+        tracing::debug!(room = %self.core().room_id, %ended, "a room has ended here");
+        self.shared.tally.ended(self.core(), &ended);
+        // Set `ended` before notifying the players, so that an immediate retry sees that the room has ended.
+        let _ = self.core().ended.set(ended.clone());
+        match &ended {
+            Ended::Disposed(reason) => self.dispose(reason).await,
+            Ended::Failed(reason) => {
+                self.tell_players(reason, false);
+                unregister(&self.shared, self.core(), reason).await;
+            }
+            Ended::Moved(owner) => self.forward_to_new_owner(owner).await,
+            Ended::Panicked(_) => self.tell_players("the room starts again from its last saved state", true),
+            Ended::GivenUp(_) => self.tell_players("the room has failed too often", false),
+            Ended::Parked => self.tell_players("the room waits for another server", true),
+            Ended::Asleep => {}
+            Ended::Lost(reason) => {
+                // Drop the last hook's messages: this server was no longer the owner.
+                self.gate.drop_messages();
+                self.notify_players_of_loss(reason);
+            }
+        }
+        self.dismiss_spectators(&ended);
+        self.receivers.mailbox.return_messages(&self.shared, self.handle.core()).await;
+        self.forget_players();
+        self.into_ended(&ended)
+    }
+
+    /// Saves the room and releases ownership.
+    async fn park(&mut self) -> Ended {
+        // Do not save a room that never started: its state was not restored.
+        if self.core().has_started()
+            && let Err(error) = self.save_final_state().await
+        {
+            // Fall back to an older snapshot. If there is no snapshot, the registry refuses to park the room.
+            let room = &self.core().room_id;
+            let snapshot_version = self.context.saves.stored_version();
+            let loss = match snapshot_version {
+                Some(_) => "all changes since its last snapshot are lost, unless its standby has a copy",
+                None => "the room is lost, because it has no snapshot",
+            };
+            tracing::error!(%room, snapshot_version, %error, "the last state was not saved: {loss}");
+            self.shared.tally.unsaved.lock().insert(room.clone());
+        } else {
+            self.core().saved_for_stop.set();
+        }
+        self.release_ownership().await
+    }
+
+    /// Parks the room with its last snapshot. If the registry refuses, disposes of the room instead. Retries without a
+    /// time limit until the registry answers. The code that requested the stop is responsible for the timeout.
+    pub(super) async fn release_ownership(&mut self) -> Ended {
+        // Include any pending change of `is_locked` now, because it cannot be applied after parking.
+        let is_changing = self.record.is_busy || self.record.update.is_locked.is_some();
+        let is_locked = is_changing.then(|| self.core().is_locked());
+        let parked = RoomUpdate { state: Some(RoomState::Parked), is_locked, ..RoomUpdate::default() };
+        let room = self.core().room_epoch();
+        let adapter = &*self.shared.adapter;
+        match retry(|| adapter.update_room(&room, parked.clone())).await {
+            Ok(()) => Ended::Parked,
+            Err(AdapterError::Rejected(_)) => Ended::Disposed("the server is stopping".to_owned()),
+            Err(error) => Ended::Lost(error.to_string()),
+        }
+    }
+
+    /// Saves the final state, retrying after temporary errors.
+    async fn save_final_state(&mut self) -> Result<(), RoomError> {
+        match self.save_for_stop().await {
+            Ok(_) => {
+                let steps = self.context.saves.release_all();
+                self.perform(steps).await;
+                self.tell_of_last_save();
+                Ok(())
+            }
+            Err(RoomError::NothingToSave) if !self.context.saves.is_holding() => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(super) fn tell_players(&self, reason: &str, can_reconnect: bool) {
+        let told = left_message(&self.core().room_id, reason, can_reconnect);
+        // Skip players whose gateway reconnects them transparently.
+        let players =
+            self.core().players().into_iter().filter(|player| !(can_reconnect && player.gateway_reconnects()));
+        for player in players {
+            player.send_outgoing(&told);
+        }
+        self.gate.open();
+    }
+
+    fn forget_players(&self) {
+        for player in self.core().players() {
+            self.shared.sessions.remove(player.id(), self.core());
+            self.core().remove(player.id());
+        }
+    }
+}

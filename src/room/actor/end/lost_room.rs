@@ -1,0 +1,91 @@
+//! Sends players their room's new location after this server has lost the room without a migration.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::time::Instant;
+
+use crate::{
+    adapter::Consistency,
+    model::{PlayerId, RoomEpoch, RoomRegistration},
+    room::{
+        Connection,
+        actor::RoomActor,
+        output::packets::{left_message, redirect_message},
+        shared::Shared,
+    },
+    util::task::spawn,
+};
+
+/// How long to wait until the room has a new owner.
+const OWNER_WAIT: Duration = Duration::from_secs(10);
+/// Time between two reads of the room's record.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A player that is still connected here.
+struct ConnectedPlayer {
+    player_id: PlayerId,
+    connection: Connection,
+    session_token: String,
+}
+
+/// A lost room's location according to the registry.
+enum RoomLocation {
+    Owned(Box<RoomRegistration>),
+    /// The new owner is not known yet.
+    Unknown,
+    Gone,
+}
+
+impl RoomActor {
+    /// Spawns a task that sends players the room's new location once it is known. The task outlives the room.
+    pub(super) fn notify_players_of_loss(&self, reason: &str) {
+        let connected = |player: crate::room::Player| {
+            let (connection, session_token) = player.connection().zip(player.session_token())?;
+            (!connection.gateway_reconnects()).then_some(ConnectedPlayer {
+                player_id: player.id().clone(),
+                connection,
+                session_token,
+            })
+        };
+        let players: Vec<ConnectedPlayer> = self.core().players().into_iter().filter_map(connected).collect();
+        if !players.is_empty() {
+            let shared = Arc::clone(&self.shared);
+            let lost = self.core().room_epoch();
+            let reason = reason.to_owned();
+            let is_side_seat = shared.sessions.is_side_type(&self.core().room_type);
+            spawn(async move { notify_players(&shared, &lost, &reason, &players, is_side_seat).await });
+        }
+    }
+}
+
+async fn notify_players(
+    shared: &Shared,
+    lost: &RoomEpoch,
+    reason: &str,
+    players: &[ConnectedPlayer],
+    is_side_seat: bool,
+) {
+    let deadline = Instant::now() + OWNER_WAIT;
+    let mut found = locate_room(shared, lost).await;
+    while matches!(found, RoomLocation::Unknown) && Instant::now() < deadline {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        found = locate_room(shared, lost).await;
+    }
+    // Skip players who have joined another room meanwhile.
+    for player in players.iter().filter(|player| is_side_seat || shared.sessions.room(&player.player_id).is_none()) {
+        let message = match &found {
+            RoomLocation::Owned(owner) => redirect_message(owner, player.session_token.clone()),
+            RoomLocation::Unknown => left_message(&lost.room_id, reason, true),
+            RoomLocation::Gone => left_message(&lost.room_id, reason, false),
+        };
+        player.connection.send(message);
+    }
+}
+
+async fn locate_room(shared: &Shared, lost: &RoomEpoch) -> RoomLocation {
+    match shared.adapter.room(&lost.room_id, Consistency::Linearizable).await {
+        Ok(Some(room)) if room.server_id.is_some() && room.epoch > lost.epoch => RoomLocation::Owned(Box::new(room)),
+        Ok(None) => RoomLocation::Gone,
+        Ok(Some(_)) | Err(_) => RoomLocation::Unknown,
+    }
+}

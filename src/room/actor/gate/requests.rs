@@ -1,0 +1,131 @@
+//! Sends the room's requests and answers once the gate has released them.
+
+use std::{mem::take, sync::Arc};
+
+use futures_util::StreamExt;
+use tokio::task::JoinError;
+
+use crate::{
+    room::{
+        actor::{Done, RoomActor},
+        core::{Ended, RoomCore},
+        requests::{Asked, OpenRequest, RemoteAnswer},
+        shared::Shared,
+    },
+    util::{
+        log_limit::log_limited,
+        task::{spawn, spawn_detached},
+    },
+};
+
+impl RoomActor {
+    pub(in crate::room::actor) fn send_requests_and_answers(
+        &self,
+        requests: Vec<OpenRequest>,
+        answers: Vec<RemoteAnswer>,
+    ) {
+        for answer in answers {
+            self.shared.peers.answer(answer);
+        }
+        for open in requests {
+            open.release();
+            self.send_request(open);
+        }
+    }
+
+    /// Fails the outgoing requests that the gate was holding when a save failed. Those to services wait for the next
+    /// successful save, or for the room's removal.
+    pub(super) fn drop_requests(&self, requests: Vec<OpenRequest>) {
+        for open in requests {
+            if open.call.is_some() {
+                self.send_request(open);
+                continue;
+            }
+            let asked = Asked::unanswered(open.is_restored(), "the room's state could not be saved".to_owned());
+            self.work.requests.push(Box::pin(async move { Done::Answered(Box::new(open), asked) }));
+        }
+    }
+
+    /// Hands the outcome of a request to the room.
+    pub(in crate::room::actor) async fn answered(&mut self, open: OpenRequest, asked: Asked) {
+        self.receipts.closed(&open.request, &asked, self.context.saves.version());
+        self.context.blame.set_cause(None);
+        self.work_done(Ok(self.context.close_request(open, asked.outcome))).await;
+    }
+
+    /// Sends receipts to the rooms that received this room's requests. A receipt confirms that a request will never be
+    /// resent. This is certain once the stored snapshot no longer lists the request as open.
+    pub(in crate::room::actor) fn send_receipts(&mut self) {
+        let stored = self.context.saves.stored_version().unwrap_or(0);
+        let due = self.receipts.take_due(stored, |target| self.context.is_waiting_for(target));
+        self.shared.dispatcher.send_receipts(due);
+    }
+
+    /// Waits in the background for the open requests to finish, then tells their target rooms that no request will be
+    /// resent. Call after the registry has removed the room.
+    pub(in crate::room::actor) fn send_last_receipts(&mut self) {
+        let mut requests = take(&mut self.work.requests);
+        let mut receipts = take(&mut self.receipts);
+        if requests.is_empty() && receipts.is_empty() {
+            return;
+        }
+        let shared = Arc::clone(&self.shared);
+        spawn(async move {
+            while let Some(Done::Answered(open, asked)) = requests.next().await {
+                receipts.closed(&open.request, &asked, 0);
+            }
+            shared.dispatcher.send_receipts(receipts.take_due(u64::MAX, |_| false));
+        });
+    }
+
+    fn send_request(&self, open: OpenRequest) {
+        let task = ask_in_background(&self.shared, self.handle.core_arc(), &open);
+        self.work.requests.push(Box::pin(async move {
+            let stopped = || Asked::unanswered(true, "the server is stopping".to_owned());
+            Done::Answered(Box::new(open), task.await.ok().flatten().unwrap_or_else(stopped))
+        }));
+    }
+}
+
+/// Sends a request from a separate task, which keeps running if the room is disposed of.
+pub(in crate::room::actor) fn ask_in_background(
+    shared: &Arc<Shared>,
+    core: &Arc<RoomCore>,
+    open: &OpenRequest,
+) -> impl Future<Output = Result<Option<Asked>, JoinError>> + use<> {
+    let shared = Arc::clone(shared);
+    let core = Arc::clone(core);
+    let request = open.request.clone();
+    let timeout = open.timeout;
+    let was_sent = open.is_restored();
+    let call = open.call.clone();
+    spawn_detached(async move {
+        let asking = async {
+            match &call {
+                Some(pending) => Asked::of_service(Box::pin(shared.caller.ask(pending, &core)).await),
+                None => shared.dispatcher.ask(request, Some(core.room_id.clone()), timeout, was_sent).await,
+            }
+        };
+        let asked = tokio::select! {
+            asked = asking => asked,
+            () = has_left(&core) => return None,
+        };
+        if let Err(error) = &asked.outcome
+            && core.ended.get().is_some()
+            && call.is_none_or(|pending| !pending.is_stored())
+        {
+            log_limited!(warn, room = %core.room_id, %error, "a request failed after its room had ended");
+        }
+        Some(asked)
+    })
+}
+
+/// Resolves when the room has ended on this server but may be restored. The caller can then cancel pending requests,
+/// because the restored room resends them. Never resolves if the room was disposed of, because the requests must then
+/// complete here.
+async fn has_left(core: &RoomCore) {
+    core.gone.cancelled().await;
+    if matches!(core.ended.get(), Some(Ended::Disposed(_))) {
+        std::future::pending::<()>().await;
+    }
+}

@@ -1,0 +1,68 @@
+//! Reports room errors through `on_error` or the log.
+
+use std::{collections::BTreeSet, fmt::Display};
+
+use parking_lot::Mutex;
+
+use super::hook::Hook;
+use crate::{
+    model::RoomType,
+    room::{Problem, RoomError, actor::RoomActor, core::RoomCore},
+    util::log_limit::log_limited,
+};
+
+impl RoomActor {
+    /// Passes a hook's error to `on_error`. A panic or timeout ends the room's task.
+    pub(in crate::room::actor) async fn check(&mut self, outcome: Result<(), RoomError>) {
+        if let Err(error) = outcome {
+            Box::pin(self.handle_error(error)).await;
+        }
+    }
+
+    async fn handle_error(&mut self, error: RoomError) {
+        if error.is_fatal() {
+            self.context.saves.end();
+            // The report has the room's state.
+            if let Some(_permit) = self.wait_for_permit("save").await {
+                self.report_panic(&error);
+            }
+        }
+        let handled = self.run_hook(Hook::Error(&error)).await.unwrap_or(Ok(()));
+        let fatal = [Some(&error), handled.as_ref().err()].into_iter().flatten().find(|error| error.is_fatal());
+        if let Some(fatal) = fatal {
+            if !error.is_fatal() {
+                self.report_panic(fatal);
+            }
+            self.context.saves.end();
+            self.context.blame.panicked();
+            self.ending.set_panicked(fatal.to_string());
+        }
+    }
+
+    /// Like [`check`](Self::check), but for a recurring operation: reports only the first error in a series of
+    /// failures.
+    pub(in crate::room::actor) async fn check_once(&mut self, problem: Problem, outcome: Result<(), RoomError>) {
+        match outcome {
+            Ok(()) => self.core().effects.resolve(&problem),
+            Err(error) if error.is_fatal() => self.check(Err(error)).await,
+            Err(error) => self.core().effects.report(problem, || error),
+        }
+    }
+
+    /// Logs the first warning of each room type in this process.
+    pub(in crate::room::actor) fn warn_once(&self, warning: &RoomError) {
+        static WARNED: Mutex<BTreeSet<RoomType>> = Mutex::new(BTreeSet::new());
+        let room_type = self.handle.room_type();
+        if WARNED.lock().insert(room_type.clone()) {
+            tracing::warn!(%room_type, "{warning}");
+        }
+    }
+}
+
+/// Logs and counts a failure to save the room's state. Use when the state itself is the cause, so retries cannot help.
+pub(in crate::room::actor) fn report_unsavable(core: &RoomCore, error: &impl Display) {
+    let room = &core.room_id;
+    let room_type = &core.saved_type;
+    log_limited!(error, %room, %room_type, %error, "a room's state cannot be saved: a crash or a move loses its progress");
+    metrics::counter!("roomraft_unsavable_states_total").increment(1);
+}

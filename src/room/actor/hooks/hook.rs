@@ -1,0 +1,123 @@
+//! Runs a room's hooks. The room's task calls hooks only through this module.
+
+use std::{any::Any, time::Duration};
+
+use futures_util::FutureExt;
+use serde_json::Value;
+
+use super::guard::{HookOf, guard};
+use crate::{
+    adapter::Sealed,
+    model::PlayerId,
+    room::{Player, RoomError, actor::RoomActor},
+};
+
+/// Hook timeout. A running hook blocks joins, leaves and the room's shutdown.
+pub(crate) const HOOK_LIMIT: Duration = Duration::from_mins(1);
+/// Timeout for `on_create` and `restore`.
+pub(in crate::room::actor) const BEGIN_LIMIT: Duration = Duration::from_secs(30);
+/// Timeout for hooks while the room is ending.
+const END_LIMIT: Duration = Duration::from_secs(5);
+
+/// A hook with its arguments.
+pub(in crate::room::actor) enum Hook<'a> {
+    Create(Value),
+    Restore(&'a str),
+    Join(&'a Player),
+    Disconnected(&'a Player),
+    Reconnected(&'a Player),
+    Leave(&'a Player, &'a str),
+    Message(&'a Player, &'a str, Value),
+    RemoteMessage(&'a str, Value, Option<&'a PlayerId>),
+    Tick(f32),
+    Timer(&'a str, Value),
+    WorkDone(Box<dyn Any + Send>),
+    Error(&'a RoomError),
+    Dispose,
+}
+
+impl Hook<'_> {
+    /// Returns the hook's name in the log, in metrics and for the watchdog.
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Create(_) => "on_create",
+            Self::Restore(_) => "restore",
+            Self::Join(_) => "on_join",
+            Self::Disconnected(_) => "on_player_disconnected",
+            Self::Reconnected(_) => "on_player_reconnected",
+            Self::Leave(..) => "on_leave",
+            Self::Message(..) => "on_message",
+            Self::RemoteMessage(..) => "on_remote_message",
+            Self::Tick(_) => "on_tick",
+            Self::Timer(..) => "on_timer",
+            Self::WorkDone(_) => "on_work_done",
+            Self::Error(_) => "on_error",
+            Self::Dispose => "on_dispose",
+        }
+    }
+}
+
+impl RoomActor {
+    /// Waits for a permit and a valid lease, then runs a hook with the gate closed. Returns `None` if this server loses
+    /// the room while waiting; the room then ends after the current [`Item`](crate::room::actor::Item). Also returns `None` if the
+    /// room has no state for the hook.
+    pub(in crate::room::actor) async fn run_hook(&mut self, hook: Hook<'_>) -> Option<Result<(), RoomError>> {
+        if !self.has_state_for(&hook) {
+            return None;
+        }
+        let name = hook.name();
+        let _permit = self.wait_for_permit(name).await?;
+        if !self.is_still_owner().await {
+            return None;
+        }
+        self.gate.close();
+        self.context.hooks_begun += 1;
+        if let Some(refused) = self.screen(&hook) {
+            return Some(refused);
+        }
+        let limit = match hook {
+            Hook::Create(_) | Hook::Restore(_) => BEGIN_LIMIT,
+            _ if self.core().ended.get().is_some() => END_LIMIT,
+            _ => HOOK_LIMIT,
+        };
+        self.context.acting_player =
+            if let Hook::Message(player, ..) = hook { Some(player.id().clone()) } else { None };
+        self.context.writes.begin_hook(matches!(hook, Hook::Error(_)));
+        let room = &mut self.room;
+        let ctx = &mut self.context;
+        let running = match hook {
+            Hook::Create(options) => room.on_create(ctx, options),
+            Hook::Restore(state) => room.roomraft_restore_text(Sealed, ctx, state),
+            Hook::Join(player) => room.on_join(ctx, player),
+            Hook::Disconnected(player) => room.on_player_disconnected(ctx, player),
+            Hook::Reconnected(player) => room.on_player_reconnected(ctx, player),
+            Hook::Leave(player, reason) => room.on_leave(ctx, player, reason),
+            Hook::Message(player, kind, data) => room.on_message(ctx, player, kind, data),
+            Hook::RemoteMessage(kind, data, from) => room.on_remote_message(ctx, kind, data, from),
+            Hook::Tick(dt) => room.on_tick(ctx, dt),
+            Hook::Timer(name, data) => async move { room.fire_timer(ctx, name, data) }.boxed(),
+            Hook::WorkDone(outcome) => async move { room.on_work_done(ctx, outcome) }.boxed(),
+            Hook::Error(error) => async move { room.on_error(ctx, error).await }.map(Ok).boxed(),
+            Hook::Dispose => room.on_dispose(ctx),
+        };
+        let outcome = guard(HookOf(self.handle.room_type(), name), limit, running).await;
+        self.context.blame.hook_ended(name, &outcome);
+        Some(outcome)
+    }
+
+    fn has_state_for(&self, hook: &Hook<'_>) -> bool {
+        match hook {
+            Hook::Create(_) | Hook::Restore(_) => true,
+            // In a new room it gets the error of `on_create`, with the state that this has left.
+            Hook::Error(_) => self.has_state || !self.transfer.is_restoring,
+            _ => self.has_state,
+        }
+    }
+
+    /// Runs a hook, and hands its error to `on_error`.
+    pub(in crate::room::actor) async fn call_hook(&mut self, hook: Hook<'_>) {
+        if let Some(outcome) = self.run_hook(hook).await {
+            self.check(outcome).await;
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Attributes each hook to a sender, and charges that sender for a panic.
+
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::hook::Hook;
+use crate::{
+    protocol::message::{ERROR, REQUEST},
+    room::{
+        Player, RoomError,
+        actor::RoomActor,
+        faults::{
+            blame::Origin,
+            panic_history::{Charge, Input, JOIN, Refusal, Sender},
+        },
+        reserved::REMOTE_REQUEST,
+    },
+    util::log_limit::log_limited,
+};
+
+impl RoomActor {
+    /// Records the hook's cause. If the hook must not run, returns the result that replaces it.
+    pub(super) fn screen(&mut self, hook: &Hook<'_>) -> Option<Result<(), RoomError>> {
+        let blame = &mut self.context.blame;
+        match hook {
+            // Requests are screened after the check for duplicates. Work and errors keep the cause that they have.
+            Hook::Message(_, REQUEST, _)
+            | Hook::RemoteMessage(REMOTE_REQUEST, ..)
+            | Hook::WorkDone(_)
+            | Hook::Error(_) => None,
+            Hook::Join(player) => {
+                let input = || Input::new(JOIN, player.data());
+                blame.screen(Origin::Player(Player::clone(player)), "", Refusal::Everything, &input).err().map(Err)
+            }
+            Hook::Message(player, kind, data) => {
+                let refusal = blame.admit(player, kind, data).err()?;
+                player.send(ERROR, &json!({ "message": refusal.to_string() }));
+                Some(Ok(()))
+            }
+            Hook::RemoteMessage(kind, data, _) => {
+                blame.admit_remote(Sender::Unknown, kind, data).err()?;
+                log_limited!(warn, room = %self.core().room_id, message_type = kind, "a remote message was dropped: such messages have made the room panic");
+                Some(Ok(()))
+            }
+            Hook::Reconnected(player) => self.skips(player, "on_reconnect").then_some(Ok(())),
+            Hook::Disconnected(player) => self.skips(player, "on_disconnect").then_some(Ok(())),
+            Hook::Leave(player, _) => {
+                if self.skips(player, "on_leave") {
+                    self.context.forget_player(player.id());
+                    return Some(Ok(()));
+                }
+                self.context.blame.delay_leave(player);
+                None
+            }
+            Hook::Create(_) | Hook::Restore(_) | Hook::Tick(_) | Hook::Timer(..) | Hook::Dispose => {
+                blame.set_cause(None);
+                None
+            }
+        }
+    }
+
+    /// Charges the panic to its cause. Returns the delay of the restart, or `None` if the room must be parked.
+    pub(in crate::room::actor) fn charge_panic(&self) -> Option<Duration> {
+        let room = &self.core().room_id;
+        let Charge { sender, refusal, pause, .. } =
+            self.shared.restarts.admit(room, &self.core().players(), &self.context.blame)?;
+        if let Some(sender) = sender {
+            log_limited!(warn, %room, %sender, refused = ?refusal, "a panic is charged to its sender");
+        }
+        Some(pause)
+    }
+
+    /// Whether to skip the hook of an event that cannot be refused, because that hook keeps panicking for this player.
+    fn skips(&mut self, player: &Player, hook: &'static str) -> bool {
+        let input = || Input::new(hook, player.id());
+        let is_refused =
+            self.context.blame.screen(Origin::Player(player.clone()), "", Refusal::SameInput, &input).is_err();
+        if is_refused {
+            log_limited!(warn, room = %self.core().room_id, player = %player.id(), hook, "a hook is skipped: it has panicked for this player");
+        }
+        is_refused
+    }
+}

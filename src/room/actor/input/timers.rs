@@ -1,0 +1,204 @@
+//! A room's timers: ticks, snapshots, grace periods, and the check whether it is empty.
+
+use std::{pin::Pin, sync::Arc, time::Duration};
+
+use rand::Rng;
+use tokio::time::{Instant, Sleep, sleep_until};
+
+use super::ticks::Ticks;
+use crate::{
+    bounds::SNAPSHOT_INTERVAL,
+    room::{
+        actor::end::empty_room::EmptyRoom,
+        shared::tick_slots::{TickSlot, TickSlots},
+    },
+};
+
+/// After a room is created or a player joins, a snapshot is taken within this time. A crash before the snapshot loses
+/// the new room or the new player's data.
+const SOON: Duration = Duration::from_secs(1);
+
+/// Ticks and snapshots delayed by this much are recorded as a sign of CPU overload.
+const LATE: Duration = Duration::from_millis(10);
+
+/// Tolerated delay of a periodic timer. Within this delay no firing is skipped, even if the period is shorter.
+const JITTER: Duration = Duration::from_millis(5);
+
+/// The timer that has fired.
+#[derive(Clone, Copy)]
+pub(in crate::room::actor) enum Timer {
+    Tick,
+    /// A snapshot may be due.
+    Snapshot,
+    /// A copy for the standby is due.
+    Copy,
+    /// A player's grace period is over.
+    Grace,
+    /// The room may be empty.
+    Vacancy,
+    /// A state patch may be due.
+    Patch,
+    /// The flush interval has ended.
+    Flush,
+    /// A timer of the game may be due.
+    Game,
+    /// The room may fall asleep.
+    Sleep,
+    /// The room may have waited long enough for its first use.
+    Unused,
+}
+
+/// A room's timer deadlines. `None` means that the timer is off.
+pub(in crate::room::actor) struct Timers {
+    /// Sleeps until the earliest deadline. Stays registered while the room handles other items.
+    sleep: Option<Pin<Box<Sleep>>>,
+    tick: Option<Instant>,
+    slot: Option<Box<TickSlot>>,
+    /// How much earlier the second tick is due, to reach the slot.
+    tick_advance: Duration,
+    pub(in crate::room::actor) ticks: Ticks,
+    snapshot: Option<Instant>,
+    /// Whether the next snapshot comes earlier than usual.
+    saves_soon: bool,
+    pub(in crate::room::actor) copy: Option<Instant>,
+    pub(in crate::room::actor) grace: Option<Instant>,
+    /// When to send the next state patch.
+    pub(in crate::room::actor) patch: Option<Instant>,
+    /// When to flush buffered messages.
+    pub(in crate::room::actor) flush: Option<Instant>,
+    /// When to check the game's timers.
+    pub(in crate::room::actor) game: Option<Instant>,
+    /// Number of game timers that were overdue at the room's start and have not fired yet.
+    pub(in crate::room::actor) overdue: usize,
+    tick_period: Option<Duration>,
+    snapshot_period: Option<Duration>,
+}
+
+impl Timers {
+    pub(in crate::room::actor) fn new(tick_rate: u32, snapshot_interval: Duration) -> Self {
+        let tick_period = Duration::from_secs(1).checked_div(tick_rate);
+        Self {
+            sleep: None,
+            tick: None,
+            slot: None,
+            tick_advance: Duration::ZERO,
+            ticks: Ticks::new(tick_period.unwrap_or_default(), Instant::now()),
+            snapshot: None,
+            saves_soon: false,
+            copy: None,
+            grace: None,
+            patch: None,
+            flush: None,
+            game: None,
+            overdue: 0,
+            tick_period,
+            snapshot_period: (!snapshot_interval.is_zero()).then_some(SNAPSHOT_INTERVAL.cap(snapshot_interval)),
+        }
+    }
+
+    /// Starts ticks and snapshots, once the room is live. `is_new` is `false` for a restored room.
+    pub(in crate::room::actor) fn start(&mut self, is_new: bool, slots: &Arc<TickSlots>) {
+        if let Some(period) = self.tick_period {
+            let (slot, first, advance) = slots.join(period, Instant::now());
+            self.tick = Some(first);
+            self.ticks = Ticks::new(period, first - period);
+            self.slot = Some(Box::new(slot));
+            self.tick_advance = advance;
+        }
+        if is_new {
+            self.save_soon();
+        } else {
+            self.snapshot = self.snapshots(Duration::MAX);
+        }
+    }
+
+    pub(in crate::room::actor) fn ticks_in_quick_group(&self) -> bool {
+        self.slot.as_ref().is_some_and(|slot| slot.is_in_quick_group())
+    }
+
+    pub(in crate::room::actor) fn has_slow_ticks(&self) -> bool {
+        self.slot.as_ref().is_some_and(|slot| slot.is_slow())
+    }
+
+    /// Call once a tick's output is sent. Its hooks include the views.
+    pub(in crate::room::actor) fn record_tick_cost(&mut self, hooks_ended: Instant) {
+        let [hooks, whole] = [hooks_ended, Instant::now()].map(|time| self.ticks.since_last_start(time));
+        if let Some(shift) = self.slot.as_mut().and_then(|slot| slot.record(hooks, whole)) {
+            self.tick = self.tick.map(|next| next + shift);
+            self.ticks.postponed = shift;
+        }
+    }
+
+    pub(in crate::room::actor) fn has_snapshots(&self) -> bool {
+        self.snapshot_period.is_some()
+    }
+
+    /// Reschedules the next snapshot to an earlier time.
+    pub(in crate::room::actor) fn save_soon(&mut self) {
+        if !self.saves_soon {
+            self.saves_soon = true;
+            self.snapshot = self.snapshots(SOON);
+        }
+    }
+
+    /// Picks a random time for the first periodic snapshot, so that rooms that started together do not save together.
+    fn snapshots(&self, first_within: Duration) -> Option<Instant> {
+        let period = self.snapshot_period?;
+        let first = period.min(first_within).mul_f64(rand::rng().random_range(0.0..=1.0));
+        Some(Instant::now() + first)
+    }
+
+    /// Resumes the ticks after a pause.
+    pub(in crate::room::actor) fn resume_after_pause(&mut self) {
+        self.ticks.resume_after_pause(Instant::now());
+    }
+
+    /// Waits for the next timer. Cancel-safe.
+    pub(in crate::room::actor) async fn next(&mut self, empty: &EmptyRoom) -> Timer {
+        let Some((time, timer)) = self.earliest(empty) else { return std::future::pending().await };
+        let sleep = self.sleep.get_or_insert_with(|| Box::pin(sleep_until(time)));
+        if sleep.deadline() != time {
+            sleep.as_mut().reset(time);
+        }
+        sleep.await;
+        match timer {
+            Timer::Tick => {
+                let advance = std::mem::take(&mut self.tick_advance);
+                self.tick = self.tick_period.map(|period| repeat(time, period) - advance);
+            }
+            Timer::Snapshot => {
+                let next = self.snapshot_period.map(|period| repeat(time, period));
+                self.snapshot = if std::mem::take(&mut self.saves_soon) { self.snapshots(Duration::MAX) } else { next };
+            }
+            _ => {}
+        }
+        timer
+    }
+
+    fn earliest(&self, empty: &EmptyRoom) -> Option<(Instant, Timer)> {
+        let timers = [
+            (self.tick, Timer::Tick),
+            (self.snapshot, Timer::Snapshot),
+            (self.copy, Timer::Copy),
+            (self.grace, Timer::Grace),
+            (empty.vacancy_check(), Timer::Vacancy),
+            (self.patch, Timer::Patch),
+            (self.flush, Timer::Flush),
+            (self.game, Timer::Game),
+            (empty.sleep_check(), Timer::Sleep),
+            (empty.use_check(), Timer::Unused),
+        ];
+        timers.into_iter().filter_map(|(time, timer)| Some((time?, timer))).min_by_key(|(time, _)| *time)
+    }
+}
+
+/// Returns the next deadline of a periodic timer that has just fired. Missed periods are skipped, because catching up
+/// would delay a slow room even more.
+fn repeat(planned: Instant, period: Duration) -> Instant {
+    let late = planned.elapsed();
+    if late >= LATE {
+        metrics::histogram!("roomraft_late_timer_seconds").record(late);
+    }
+    let missed = if late > JITTER { late.as_nanos() / period.as_nanos().max(1) } else { 0 };
+    planned + period.saturating_mul(u32::try_from(missed + 1).unwrap_or(u32::MAX))
+}

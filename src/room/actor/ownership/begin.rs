@@ -1,0 +1,324 @@
+//! Starts a room: creates it, or restores it from its snapshot.
+
+use std::{
+    pin::pin,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::{
+    lease::{wait_for, wait_for_stop},
+    move_in::FormerOwner,
+};
+use crate::{
+    adapter::{RawSnapshot, Sealed, SnapshotContent, retry_for},
+    health::{HealthProblem, ProblemKind},
+    model::{PlayerSnapshot, RoomState, RoomUpdate, SavedLogins},
+    registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
+    room::{
+        RoomError,
+        actor::{Countdown, Hook, Purpose, RoomActor, Stop, hooks::hook::BEGIN_LIMIT, is_loss},
+        core::{Ended, RoomCore},
+        shared::restore_queue::{Turn, bytes_for},
+    },
+    util::crash_point::crash_point,
+};
+
+/// A start that takes longer is a health problem.
+const SLOW_START: Duration = Duration::from_secs(10);
+
+/// The minimum time that players have to reconnect after a migration or failover.
+pub(in crate::room::actor) const MOVE_GRACE: Duration = Duration::from_millis(MOVE_GRACE_MS);
+/// How long a restored room, or a private one, waits for a player before it counts as empty.
+const RESTORED_WAIT: Duration = Duration::from_mins(1);
+/// Replaces both [`MOVE_GRACE`] and [`RESTORED_WAIT`] for a room whose earlier restore failed.
+const REPAIRED_WAIT: Duration = Duration::from_millis(REPAIRED_GRACE_MS);
+
+/// How a room starts.
+#[derive(Debug)]
+pub(crate) enum Start {
+    /// Creates the room with `on_create`. If `keeps_empty` is set, the empty room waits for its first player.
+    Create { options: Value, keeps_empty: bool },
+    /// Restores the room from its last snapshot.
+    Restore {
+        /// The snapshot and its logins, if they are already loaded.
+        snapshot: Option<Box<(RawSnapshot, SavedLogins)>>,
+        /// The server that hands the room over; `None` unless this is a migration.
+        former_owner: Option<FormerOwner>,
+        /// Whether the registry has recorded an earlier failure to restore the room.
+        has_failed: bool,
+        /// Whether this is the first claim since the room last ran.
+        is_first_attempt: bool,
+        /// Whether this claim woke the room from sleep.
+        is_waking: bool,
+        /// Whether no seat is taken, so that the room may wait for its first player.
+        keeps_empty: bool,
+    },
+}
+
+impl RoomActor {
+    /// Starts the room. A slow start is a health problem, because players wait for it.
+    pub(in crate::room::actor) async fn begin(&mut self, start: Start) -> Result<(), Ended> {
+        let health = self.shared.health.clone();
+        let core = self.handle.core_arc().clone();
+        let problem = || {
+            let (kind, message) = if core.awaits_release.load(Ordering::Relaxed) {
+                (ProblemKind::WaitingRoom, "a room waits for a server of the newer release that saved it: start one")
+            } else {
+                (
+                    ProblemKind::SlowStart,
+                    "a room has not started after 10 s: check what its on_create or on_restore waits for",
+                )
+            };
+            HealthProblem { kind, room_id: Some(core.room_id.clone()), message: message.to_owned() }
+        };
+        health.report_if_slow(SLOW_START, problem, pin!(self.become_live(start))).await
+    }
+
+    /// Creates or restores the room, then marks it as live in the registry.
+    async fn become_live(&mut self, start: Start) -> Result<(), Ended> {
+        self.wait_for_lease().await?;
+        self.gate.close();
+        let has_failed = matches!(start, Start::Restore { has_failed: true, .. });
+        let is_waking = matches!(start, Start::Restore { is_waking: true, .. });
+        let mut stop = self.receivers.stop.clone();
+        // A disposal waits for the restore, because the last hooks need the saved state.
+        let is_new = matches!(start, Start::Create { .. });
+        let interrupts = move |stop: &Stop| is_new || !matches!(stop, Stop::Dispose(_));
+        let made = tokio::select! {
+            made = self.create_or_restore(start) => made,
+            // A room that has not started yet has nothing to save.
+            stop = wait_for(&mut stop, interrupts) => Err(stop.into()),
+        };
+        made.map_err(|ended| self.end_without_state(ended))?;
+        self.has_state = true;
+        let applied = self.apply_effects().await;
+        self.core().ended_in_create.store(is_new && matches!(applied, Err(Ended::Disposed(_))), Ordering::Release);
+        applied?;
+        // Take only the pending record update from the gate. Other output is held until the room is live.
+        let mut update = self.gate.take_update();
+        self.record.is_locked = update.is_locked.unwrap_or(self.record.is_locked);
+        update.state = Some(RoomState::Live);
+        if self.transfer.former_owner.is_some() {
+            crash_point("migration::restored").await;
+        }
+        if is_waking {
+            self.context.expire_requests_after_sleep();
+            // Update the record in the background: a player may be waiting, and no former owner needs the confirmation.
+            self.record.change(update);
+        } else {
+            if self.transfer.is_restoring {
+                self.shared.restore_queue.wait_for_batch(until_awaited(self.handle.core())).await;
+            }
+            tokio::try_join!(self.mark_live(update), self.save_first())?;
+            self.expect_first_use();
+        }
+        if self.transfer.is_restoring {
+            self.start_grace(has_failed);
+            self.empty.linger(Instant::now());
+        }
+        self.transfer.former_owner = None;
+        self.transfer.is_restoring = false;
+        self.core().begun.cancel();
+        self.begin_copy_trial();
+        self.shared.tally.started();
+        if self.core().player_count() == 0 {
+            self.empty.schedule_vacancy_check(Instant::now(), &self.shared.lease);
+        }
+        Ok(())
+    }
+
+    /// Carries out a disposal that has waited for the restore in vain, unless an older state or the former owner may
+    /// still run the last hooks.
+    fn end_without_state(&self, ended: Ended) -> Ended {
+        let is_last_try = self.transfer.is_restoring && self.transfer.former_owner.is_none() && !self.is_from_copy();
+        match (ended, self.receivers.stop.borrow().clone()) {
+            (Ended::Failed(cause), Some(Stop::Dispose(reason))) if is_last_try => {
+                tracing::warn!(room = %self.core().room_id, cause, "a room ends without its last hooks: its restore failed");
+                Ended::Disposed(reason)
+            }
+            (ended, _) => ended,
+        }
+    }
+
+    async fn create_or_restore(&mut self, start: Start) -> Result<(), Ended> {
+        match start {
+            Start::Create { options, keeps_empty } => {
+                self.keep_while_empty(keeps_empty);
+                self.run_first_hook(Hook::Create(options)).await
+            }
+            Start::Restore { snapshot, former_owner, is_first_attempt, is_waking, keeps_empty, .. } => {
+                self.transfer.former_owner = former_owner;
+                self.transfer.is_restoring = true;
+                let (snapshot, logins) = match snapshot {
+                    Some(snapshot) => *snapshot,
+                    None => self.load().await?,
+                };
+                if let Some(former_owner) =
+                    self.transfer.former_owner.as_ref().filter(|former_owner| snapshot.version < former_owner.version)
+                {
+                    let found = snapshot.version;
+                    let offered = former_owner.version;
+                    return Err(Ended::Failed(format!("its snapshot has version {found}, but {offered} was offered")));
+                }
+                self.context.saves.restored(&snapshot);
+                self.note_origin(&snapshot);
+                if self.shared.standby.get().is_some() && !is_waking {
+                    // Assume that a copy exists: a standby that was not queried, or did not respond, may still hold
+                    // one.
+                    self.context.saves.copied();
+                }
+                let former_owner = self.transfer.former_owner.as_ref();
+                let may_have_lost_changes = former_owner.is_none_or(|owner| !owner.has_run) && !is_waking;
+                let may_use_copy = is_first_attempt && may_have_lost_changes && former_owner.is_none();
+                let copy = if may_use_copy { self.fetch_copy(&snapshot).await } else { None };
+                let _turn = self.wait_for_turn(copy.as_ref().map_or(snapshot.content.bytes(), Bytes::len)).await?;
+                let copy = copy.and_then(|copy| self.accept_copy(&copy));
+                self.context.release.behind_copy = copy.is_some().then(|| Arc::clone(&snapshot.content.state));
+                let (content, logins) = copy.unwrap_or((snapshot.content, logins));
+                self.expect_players(&content, &logins)?;
+                self.expect_view_after_restore();
+                // A locked room does not wait for a first player, since nobody could join it.
+                self.keep_while_empty(keeps_empty && !self.core().was_joined() && !self.core().is_locked());
+                if may_have_lost_changes {
+                    self.note_rollback();
+                }
+                self.context.blame.history = self.shared.restarts.history(&self.core().room_id);
+                self.context.is_after_panic = self.shared.restarts.take_admission(&self.core().room_id);
+                let restored = self.restore(&content.state).await;
+                self.context.release.behind_copy = None;
+                if self.context.release.must_store_copy && matches!(restored, Err(Ended::Failed(_) | Ended::Parked)) {
+                    Box::pin(self.store_unreadable_copy(&content.state)).await;
+                }
+                restored
+            }
+        }
+    }
+
+    async fn wait_for_turn(&mut self, bytes: usize) -> Result<Turn, Ended> {
+        self.wait_for_lease().await?;
+        let core = self.handle.core();
+        if self.transfer.former_owner.is_some() {
+            core.awaited.notify_one();
+        }
+        let load_time = self.script.as_ref().map(|script| script.of_type.load_time).unwrap_or_default();
+        Ok(self.shared.restore_queue.turn(bytes + bytes_for(load_time), until_awaited(core)).await)
+    }
+
+    /// Restores the room here, unless a server of a newer release takes it.
+    async fn restore(&mut self, state: &str) -> Result<(), Ended> {
+        self.context.release.may_defer = self.room.roomraft_can_defer_restore(Sealed);
+        self.run_first_hook(Hook::Restore(state)).await?;
+        let Some(newer) = self.context.release.deferred.take() else { return Ok(()) };
+        Box::pin(self.pass_on(&newer)).await?;
+        self.context.release.may_defer = false;
+        self.run_first_hook(Hook::Restore(&newer.saved)).await
+    }
+
+    async fn run_first_hook(&mut self, hook: Hook<'_>) -> Result<(), Ended> {
+        match self.run_hook(hook).await {
+            Some(outcome) => self.check_started(outcome).await,
+            None => self.ending.take(),
+        }
+    }
+
+    async fn check_started(&mut self, outcome: Result<(), RoomError>) -> Result<(), Ended> {
+        let Err(error) = outcome else { return Ok(()) };
+        let reason = error.to_string();
+        self.check(Err(error)).await;
+        Err(Ended::Failed(reason))
+    }
+
+    async fn load(&mut self) -> Result<(RawSnapshot, SavedLogins), Ended> {
+        let adapter = Arc::clone(&self.shared.adapter);
+        let room_id = self.core().room_id.clone();
+        match retry_for(BEGIN_LIMIT, || adapter.load_raw(&room_id)).await {
+            Ok(Some(snapshot)) => Ok(snapshot),
+            Ok(None) => Err(Ended::Failed("it has no snapshot to restore it from".to_owned())),
+            Err(error) if error.is_temporary() => Err(Ended::Lost(error.to_string())),
+            Err(error) => Err(Ended::Failed(error.to_string())),
+        }
+    }
+
+    /// Adds the saved players and marks them as away.
+    fn expect_players(&self, content: &SnapshotContent, logins: &SavedLogins) -> Result<(), Ended> {
+        let players: Vec<PlayerSnapshot> = serde_json::from_str(&content.players)
+            .map_err(|error| Ended::Failed(format!("its saved players cannot be read: {error}")))?;
+        let core = self.handle.core();
+        if content.was_joined || !players.is_empty() {
+            core.set_joined();
+        }
+        for PlayerSnapshot { id, seat_id, data } in players {
+            let player = core.new_player(id, seat_id, data);
+            player.set_login(logins.on_seat(seat_id));
+            player.await_return();
+            core.insert(player);
+        }
+        Ok(())
+    }
+
+    /// Gives the restored players the grace period or 15 s to reconnect, whichever is longer. After a failed restore
+    /// the players get more time, because their clients are no longer retrying continuously.
+    fn start_grace(&mut self, has_failed: bool) {
+        let (grace, wait) = if has_failed { (REPAIRED_WAIT, REPAIRED_WAIT) } else { (MOVE_GRACE, RESTORED_WAIT) };
+        // Allow time to reconnect even if the room has no grace period, since the server caused the disconnect.
+        let grace = Countdown::start(self.core().config.reconnect_grace.max(grace), &self.shared.lease);
+        for player in self.core().players() {
+            self.absent.away.insert(player.seat_id(), grace);
+        }
+        self.confirm_restored_seats_soon();
+        self.empty.keep_during(Countdown::start(wait, &self.shared.lease));
+    }
+
+    /// If `waits` is set, keeps the empty room alive until its first player joins. A private room waits only for
+    /// `RESTORED_WAIT`, because no join by room type will ever fill it.
+    fn keep_while_empty(&mut self, waits: bool) {
+        if waits && self.core().is_private {
+            self.empty.keep_during(Countdown::start(RESTORED_WAIT, &self.shared.lease));
+        } else if waits {
+            self.empty.keep_for_first_player();
+        }
+    }
+
+    /// Saves a new room's first snapshot immediately. Without a snapshot, the registry would dispose of the room after
+    /// a crash, even if the standby has a copy.
+    async fn save_first(&mut self) -> Result<(), Ended> {
+        if self.transfer.is_restoring || !self.has_standby() || !self.timers.has_snapshots() {
+            return Ok(());
+        }
+        match self.save_now(Purpose::Plain).await {
+            Err(error) if error.is_fatal() => self.check_started(Err(error)).await,
+            // After a failure, the periodic save retries within a second and reports the error.
+            _ => Ok(()),
+        }
+    }
+
+    fn mark_live(&self, update: RoomUpdate) -> impl Future<Output = Result<(), Ended>> + use<> {
+        let adapter = Arc::clone(&self.shared.adapter);
+        let room = self.core().room_epoch();
+        let mut stop = self.receivers.stop.clone();
+        async move {
+            let declared = tokio::select! {
+                declared = retry_for(BEGIN_LIMIT, || adapter.update_room(&room, update.clone())) => declared,
+                stop = wait_for_stop(&mut stop) => return Err(stop.into()),
+            };
+            match declared {
+                Ok(()) => Ok(()),
+                // An unreachable cluster does not count as a failure of the room.
+                Err(error) if is_loss(&error) || error.is_temporary() => Err(Ended::Lost(error.to_string())),
+                Err(error) => Err(Ended::Failed(error.to_string())),
+            }
+        }
+    }
+}
+
+/// Completes once somebody waits for the room.
+async fn until_awaited(core: &RoomCore) {
+    core.awaited.notified().await;
+    // Keep the notification for the next call.
+    core.awaited.notify_one();
+}

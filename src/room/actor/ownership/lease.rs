@@ -1,0 +1,63 @@
+//! Pauses a room while its server has no lease, and waits for requests to stop.
+
+use tokio::sync::watch;
+
+use crate::room::{
+    actor::{RoomActor, Stop},
+    core::Ended,
+};
+
+impl RoomActor {
+    /// Pauses the room until the server's lease is valid. Returns an error if the room is abandoned.
+    pub(in crate::room::actor) async fn wait_for_lease(&mut self) -> Result<(), Ended> {
+        if !self.may_act()? {
+            Box::pin(self.wait_for_renewal()).await?;
+            self.timers.resume_after_pause();
+        }
+        self.core().saved_for_stop.clear();
+        Ok(())
+    }
+
+    /// Waits for a valid lease in the middle of handling an [`Item`]. Returns `false` if this server has lost the room;
+    /// the room then ends after the item.
+    pub(in crate::room::actor) async fn is_still_owner(&mut self) -> bool {
+        let Err(ended) = self.wait_for_lease().await else { return true };
+        self.ending.set(ended);
+        false
+    }
+
+    fn may_act(&self) -> Result<bool, Ended> {
+        // Check ownership first: a server that has registered again has a valid lease, but has lost its old rooms.
+        if let Some(stop @ Stop::Abandon(_)) = &*self.receivers.stop.borrow() {
+            return Err(stop.clone().into());
+        }
+        Ok(self.shared.lease.may_act())
+    }
+
+    async fn wait_for_renewal(&mut self) -> Result<(), Ended> {
+        while !self.may_act()? {
+            tokio::select! {
+                () = self.shared.lease.renewed() => {}
+                stop = wait_for_abandon(&mut self.receivers.stop) => return Err(stop.into()),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Waits for a request to end the room.
+pub(in crate::room::actor) fn wait_for_stop(stop: &mut watch::Receiver<Option<Stop>>) -> impl Future<Output = Stop> {
+    wait_for(stop, |_| true)
+}
+
+/// Waits for [`Stop::Abandon`].
+pub(in crate::room::actor) fn wait_for_abandon(stop: &mut watch::Receiver<Option<Stop>>) -> impl Future<Output = Stop> {
+    wait_for(stop, |stop| matches!(stop, Stop::Abandon(_)))
+}
+
+pub(super) async fn wait_for(stop: &mut watch::Receiver<Option<Stop>>, counts: impl Fn(&Stop) -> bool) -> Stop {
+    match stop.wait_for(|stop| stop.as_ref().is_some_and(&counts)).await.ok().and_then(|stop| stop.clone()) {
+        Some(stop) => stop,
+        None => std::future::pending().await,
+    }
+}

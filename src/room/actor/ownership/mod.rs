@@ -1,0 +1,15 @@
+//! Starts a room on this server, and hands it to another.
+//!
+//! | file | job |
+//! |---|---|
+//! | `begin` | creates or restores the room |
+//! | `lease` | pauses it without a lease, and waits for stop requests |
+//! | `move_out` | the source's side of a move |
+//! | `move_in` | the target's side of a move |
+//! | `pass_on` | gives a room that has not started to a newer release |
+
+pub(super) mod begin;
+pub(super) mod lease;
+pub(super) mod move_in;
+mod move_out;
+mod pass_on;

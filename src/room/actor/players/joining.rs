@@ -1,0 +1,214 @@
+//! Handles joins and reconnects in the room's task.
+
+use serde_json::Value;
+use tokio::time::Instant;
+
+use crate::{
+    adapter::AdapterError,
+    clock::millis,
+    model::{PlayerId, SeatConfirmation, SeatId},
+    registry::{MOVE_GRACE_MS, Rejection},
+    room::{
+        Connection, JoinError, JoinedRoom, Player, RoomError, Way,
+        actor::{
+            Hook, PlayerJoin, RoomActor, SeatEntry,
+            input::command::{Done, Returned},
+        },
+        core::Ended,
+        error::session_over,
+        output::packets::left_message,
+    },
+};
+
+impl RoomActor {
+    /// Handles the join of an admitted player. The registry already lists the seat as joined.
+    pub(in crate::room::actor) async fn join(&mut self, join: PlayerJoin, admission: Value) {
+        let PlayerJoin { player_id, data, entry } = join;
+        self.free_former_seat(&player_id, &entry.connection).await;
+        if !self.is_still_owner().await {
+            return;
+        }
+        let player = self.add_player(player_id, data, &entry);
+        player.set_admission(Some(admission));
+        self.core().outbox.begin_join();
+        let Some(outcome) = self.run_hook(Hook::Join(&player)).await else { return };
+        self.core().outbox.end_join(outcome.is_ok());
+        player.set_admission(None);
+        match outcome {
+            Ok(()) => {
+                self.view_health.joined(Instant::now());
+                if self.context.saves.is_small() {
+                    self.timers.save_soon();
+                }
+                self.watch_connection(&player, entry.connection.clone());
+                self.send_response(&player, entry).await;
+            }
+            Err(error) => self.refuse(&player, error, entry).await,
+        }
+    }
+
+    /// Starts a reconnect by asking the registry to verify the session token. The room keeps running meanwhile.
+    pub(in crate::room::actor) fn ask_reconnect(&mut self, entry: SeatEntry) {
+        let seat_id = entry.seat_id;
+        if self.core().applicants.lock().contains_key(&seat_id) || !self.absent.returning.insert(seat_id) {
+            let busy = "this session is being resumed by another connection: try again".to_owned();
+            let _ = entry.reply.send(Err(JoinError::Unavailable(busy)));
+            return;
+        }
+        let was_here = self.core().player_on_seat(seat_id).is_some();
+        let confirmation = SeatConfirmation { room: self.core().room_epoch(), seat_id, token: entry.token.hash() };
+        let shared = std::sync::Arc::clone(&self.shared);
+        self.work.push(Box::pin(async move {
+            // A request to free this seat may still be queued. Cancel the request, or it could free the seat after the
+            // reconnect has confirmed the seat.
+            let answer = if shared.seat_releases.cancel(seat_id).await {
+                shared.adapter.confirm_seat(confirmation).await
+            } else {
+                Err(AdapterError::Rejected(Rejection::SeatUnknown(confirmation.room.room_id)))
+            };
+            Done::Returned(Box::new(Returned { entry, was_here, answer }))
+        }));
+    }
+
+    /// Handles the registry's answer to [`ask_reconnect`](Self::ask_reconnect).
+    pub(in crate::room::actor) async fn finish_reconnect(&mut self, returned: Returned) {
+        let Returned { entry, was_here, answer } = returned;
+        self.absent.returning.remove(&entry.seat_id);
+        let present = self.core().player_on_seat(entry.seat_id);
+        match (answer, present) {
+            (Ok(_), Some(player)) => self.resume(player, entry).await,
+            // The seat is reserved, or the player joined after the last snapshot and is missing from the restored room.
+            (Ok(grant), None) if !was_here => {
+                self.include_in_rollback(entry.seat_id);
+                self.admit(PlayerJoin { player_id: grant.seat.player_id, data: Value::Null, entry }, Way::Token).await;
+            }
+            (Ok(_), None) => {
+                self.free(entry.seat_id);
+                let _ = entry.reply.send(Err(session_over()));
+            }
+            (Err(error), present) => {
+                if !was_here && matches!(error, AdapterError::Timeout(_)) {
+                    // The registry may have confirmed the seat.
+                    self.keep_seat_for_retry(entry.seat_id);
+                }
+                self.refuse_reconnect(entry, error, present).await;
+            }
+        }
+    }
+
+    /// Lets a confirmed seat without a player expire, unless its token is used again.
+    pub(super) fn keep_seat_for_retry(&self, seat_id: SeatId) {
+        self.release(seat_id, millis(self.core().config.reconnect_grace).max(MOVE_GRACE_MS));
+    }
+
+    async fn resume(&mut self, player: Player, entry: SeatEntry) {
+        if entry.connection.is_closed() && player.connection().is_some_and(|present| !present.is_closed()) {
+            // The new connection closed during the registry call, and must not replace the open one.
+            let _ = entry.reply.send(Err(JoinError::Unavailable("the connection has ended".to_owned())));
+            return;
+        }
+        self.absent.away.remove(&entry.seat_id);
+        let text = entry.token.text(&self.core().room_id);
+        let older = player.connect(entry.connection.clone(), text);
+        let is_new = older.as_ref().is_none_or(|older| older.id() != entry.connection.id());
+        if let Some(older) = older.filter(|_| is_new) {
+            // The newest connection gets the seat. Notify the older client, or it would reconnect and take the seat
+            // back.
+            self.core().outbox.discard(older.id());
+            older.send(left_message(&self.core().room_id, "another connection has taken this seat", false));
+            player.unseat(&older);
+        }
+        self.shared.sessions.enter_room(player.id(), self.handle.clone());
+        let Some(outcome) = self.run_hook(Hook::Reconnected(&player)).await else { return };
+        if is_new {
+            self.watch_connection(&player, entry.connection.clone());
+        }
+        self.send_response(&player, entry).await;
+        self.check(outcome).await;
+    }
+
+    async fn refuse_reconnect(&mut self, entry: SeatEntry, error: AdapterError, present: Option<Player>) {
+        let refused = match &error {
+            AdapterError::Rejected(Rejection::TokenMismatch(_)) => session_over(),
+            AdapterError::Rejected(Rejection::SeatUnknown(_)) => {
+                if let Some(player) = present.filter(|player| !player.connected()) {
+                    self.remove(player.id(), "did not come back in time").await;
+                }
+                session_over()
+            }
+            AdapterError::Fenced { .. } | AdapterError::Rejected(Rejection::RoomUnknown(_)) => {
+                self.ending.set(Ended::Lost("the room has another owner".to_owned()));
+                JoinError::Unavailable("the room is moving: try again".to_owned())
+            }
+            other => JoinError::Unavailable(other.to_string()),
+        };
+        // A Redis shard can be down while heartbeats succeed.
+        if let Some(grace) = self.absent.away.get_mut(&entry.seat_id).filter(|_| error.is_temporary()) {
+            grace.restart(&self.shared.lease);
+        }
+        let _ = entry.reply.send(Err(refused));
+    }
+
+    /// Adds a player to the room, with its seat and its connection.
+    fn add_player(&mut self, player_id: PlayerId, data: Value, entry: &SeatEntry) -> Player {
+        let core = self.handle.core();
+        let player = core.new_player(player_id, entry.seat_id, data);
+        player.connect(entry.connection.clone(), entry.token.text(&core.room_id));
+        core.insert(player.clone());
+        self.shared.sessions.enter_room(player.id(), self.handle.clone());
+        player
+    }
+
+    /// Sends the join or reconnect response to an admitted player, ahead of the messages that the hook sent.
+    async fn send_response(&mut self, player: &Player, entry: SeatEntry) {
+        self.core().set_joined();
+        self.note_entry();
+        self.context.with_calls(|calls| calls.set_room_idle(false));
+        let has_sent_state = self.context.state_sent_to.take().is_some_and(|sent_to| sent_to == *player.id());
+        // Godot's addons from before `listShifts` would then return from the join without signalling that state.
+        let announces_state = has_sent_state && entry.connection.reads_list_shifts();
+        if !self.is_still_owner().await {
+            // Drop the reply channel, so that the caller looks up the room's new owner.
+            return;
+        }
+        let joined = JoinedRoom {
+            room_id: self.core().room_id.clone(),
+            player_id: player.id().clone(),
+            session_token: entry.token.text(&self.core().room_id),
+            shows_state: announces_state || self.room.shows_state(),
+        };
+        if let Some(response) = (entry.respond)(&joined) {
+            entry.connection.send(response);
+        }
+        self.tell_player_of_rollback(entry.seat_id, &entry.connection);
+        let _ = entry.reply.send(Ok(joined));
+    }
+
+    /// Watches a player's connection, and notifies the room's loop when the connection closes. A watcher is needed
+    /// because the code that closes the connection may not know the player's id yet. Call only once per connection,
+    /// even if the player reconnects on the same connection.
+    pub(super) fn watch_connection(&self, player: &Player, connection: Connection) {
+        let player_id = player.id().clone();
+        let closing = player.closing(connection.clone());
+        self.work.push(Box::pin(async move {
+            closing.await;
+            Done::Closed { player_id, connection }
+        }));
+    }
+
+    /// Refuses a player, because `on_join` returned an error.
+    async fn refuse(&mut self, player: &Player, error: RoomError, entry: SeatEntry) {
+        self.core().remove(player.id());
+        self.shared.sessions.remove(player.id(), self.core());
+        self.core().outbox.discard(entry.connection.id());
+        self.free(entry.seat_id);
+        let refusal = match &error {
+            RoomError::Panicked(_) => JoinError::Internal("the room failed and was closed".to_owned()),
+            refused => JoinError::Refused { room_id: self.core().room_id.clone(), reason: refused.to_string() },
+        };
+        let _ = entry.reply.send(Err(refusal));
+        if error.is_fatal() {
+            self.check(Err(error)).await;
+        }
+    }
+}

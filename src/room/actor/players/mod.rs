@@ -1,0 +1,17 @@
+//! Lets players and spectators in and out.
+//!
+//! | file | job |
+//! |---|---|
+//! | `admitting` | the game's check before a join |
+//! | `joining` | joins and reconnects |
+//! | `leaving` | disconnects, leaves and kicks |
+//! | `spectators` | clients without a seat |
+//! | `restored_seats` | keeps the seats of absent players after a restore |
+//! | `rollback` | tells players that the state is older than what they saw |
+
+mod admitting;
+mod joining;
+mod leaving;
+pub(super) mod restored_seats;
+pub(super) mod rollback;
+mod spectators;

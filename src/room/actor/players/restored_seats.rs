@@ -1,0 +1,53 @@
+//! Keeps the registry from ending the seats of absent players after a restore or a failed move.
+//!
+//! The registry gives these seats a deadline, which would pass during an outage. A confirmed seat has none: the room
+//! frees it when its player's [`Countdown`](crate::room::actor::Countdown) is over.
+
+use std::{pin::pin, sync::Arc, time::Duration};
+
+use tokio::time::sleep;
+
+use crate::{
+    adapter::{AdapterError, AdapterResult, retry},
+    model::SeatConfirmation,
+    room::{Player, actor::RoomActor, core::RoomCore, shared::Shared},
+    util::task::{join_all, spawn},
+};
+
+/// Players who return within this time confirm their seats themselves, and wait behind no other write.
+const DELAY: Duration = Duration::from_millis(200);
+
+impl RoomActor {
+    pub(in crate::room::actor) fn confirm_restored_seats_soon(&self) {
+        if self.absent.away.is_empty() {
+            return;
+        }
+        let shared = Arc::clone(&self.shared);
+        let core = Arc::clone(self.handle.core_arc());
+        spawn(async move {
+            sleep(DELAY).await;
+            let attempts = retry(|| async {
+                let turn = shared.turns.restored_seats().await;
+                shared.in_turn(turn, &core.room_id, pin!(confirm_restored_seats(&shared, &core))).await
+            });
+            core.gone.run_until_cancelled(attempts).await;
+        });
+    }
+}
+
+/// Confirms the seats of the players who have not returned yet. Skips seats that the registry refuses.
+pub(in crate::room::actor) async fn confirm_restored_seats(shared: &Shared, core: &RoomCore) -> AdapterResult<()> {
+    let is_awaited = |player: Player| !player.connected();
+    let Some(registry) = shared.adapter.internal().filter(|_| core.players().into_iter().any(is_awaited)) else {
+        return Ok(());
+    };
+    // After a panic, the last run's deadlines may still be queued.
+    shared.seat_releases.flush().await;
+    let mut seats = registry.seats(&core.room_id).await?;
+    seats.retain(|seat| core.player_on_seat(seat.seat_id).is_some_and(is_awaited));
+    let calls = seats.into_iter().filter_map(|seat| {
+        let confirmation = SeatConfirmation { room: core.room_epoch(), seat_id: seat.seat_id, token: seat.token? };
+        Some(shared.adapter.confirm_seat(confirmation))
+    });
+    join_all(calls).await.into_iter().filter_map(Result::err).find(AdapterError::is_temporary).map_or(Ok(()), Err)
+}

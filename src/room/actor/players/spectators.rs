@@ -1,0 +1,52 @@
+//! Adds and dismisses spectators. A spectator has no seat, is not in the registry and triggers no hook but `admit`.
+
+use crate::room::{
+    JoinError, JoinedRoom,
+    actor::{PlayerJoin, RoomActor, SeatEntry},
+    core::Ended,
+    output::packets::left_message,
+};
+
+impl RoomActor {
+    /// Adds a spectator unless the limit is reached.
+    pub(super) fn add_spectator(&mut self, join: PlayerJoin) {
+        let PlayerJoin { player_id, data, entry } = join;
+        let SeatEntry { seat_id, connection, respond, reply, .. } = entry;
+        let core = self.handle.core();
+        let spectator = core.new_player(player_id.clone(), seat_id, data);
+        spectator.connect(connection.clone(), String::new());
+        if !core.insert_spectator(connection.id(), spectator.clone()) {
+            let refusal = match core.config.spectators {
+                0 => JoinError::NotFound("nobody can watch this room".to_owned()),
+                // Return a retryable error: this spectator's own dead connection may still count toward the limit.
+                most => JoinError::Unavailable(format!("{most} are watching this room already: try again later")),
+            };
+            let _ = reply.send(Err(refusal));
+            return;
+        }
+        let joined = JoinedRoom {
+            room_id: core.room_id.clone(),
+            player_id,
+            session_token: String::new(),
+            shows_state: self.room.shows_state(),
+        };
+        if let Some(response) = respond(&joined) {
+            connection.send(response);
+        }
+        self.tell_spectator_of_rollback(&connection);
+        let _ = reply.send(Ok(joined));
+        self.watch_connection(&spectator, connection);
+    }
+
+    /// Notifies spectators that the room has ended here, unless their gateway reconnects them to the room's next owner.
+    pub(in crate::room::actor) fn dismiss_spectators(&self, ended: &Ended) {
+        let goes_on = ended.goes_on();
+        for spectator in self.core().spectators() {
+            let Some(connection) = spectator.connection() else { continue };
+            if !(goes_on && connection.gateway_reconnects()) {
+                connection.send(left_message(&self.core().room_id, &ended.to_string(), goes_on));
+            }
+            self.core().remove_spectator(connection.id());
+        }
+    }
+}

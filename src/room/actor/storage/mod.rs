@@ -1,0 +1,19 @@
+//! Writes what outlives a room's task: snapshots, copies and its record.
+//!
+//! | file | job |
+//! |---|---|
+//! | `saving` | takes and writes snapshots |
+//! | `last_save` | the save before a stop |
+//! | `paced_write` | that save's turn on a slow link |
+//! | `recovery` | offers a lost room to a backend that has lost it too |
+//! | `copying` | when the standby gets a copy |
+//! | `copy_writer` | the form of a copy |
+//! | `record` | updates the registry's record, and asks whether all seats are free |
+
+mod copy_writer;
+pub(super) mod copying;
+mod last_save;
+mod paced_write;
+pub(super) mod record;
+mod recovery;
+pub(super) mod saving;

@@ -1,0 +1,99 @@
+//! Offers the last snapshot of a lost room to a backend that may have lost it too.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::time::{Instant, timeout};
+
+use crate::{
+    adapter::{LeaseGap, LostRoom, RawSnapshot, Recovery, RunOrigin, retry},
+    model::{NewRoom, RoomTypeSpec},
+    room::{Player, actor::RoomActor, entry::token::SessionToken, shared::Shared},
+    util::{log_limit::log_limited, task::spawn},
+};
+
+/// How long a lost room waits for the backend.
+const RECOVERY_MAX: Duration = Duration::from_secs(30);
+/// How long its players wait for the disk.
+const KEEPING_MAX: Duration = Duration::from_secs(1);
+
+impl RoomActor {
+    /// Call before the first hook, which may change the lock or the metadata.
+    pub(in crate::room::actor) fn note_origin(&mut self, snapshot: &RawSnapshot) {
+        if self.shared.adapter.unwrapped_shards().is_some() {
+            let origin = RunOrigin::of(snapshot, self.core().is_locked(), &self.core().metadata());
+            self.transfer.origin = Some((origin, Instant::now()));
+        }
+    }
+
+    /// Call before the players are told, so that they find the room when they reconnect.
+    pub(in crate::room::actor) async fn recover_if_forgotten(&mut self) {
+        let shared = Arc::clone(&self.shared);
+        let Some(shards) = shared.adapter.unwrapped_shards() else { return };
+        let Some(lost) = self.as_lost() else { return };
+        let room = &lost.snapshot.room_id;
+        let attempts =
+            retry(|| async { shared.in_turn(shared.turns.ending().await, room, shards.recover_room(&lost)).await });
+        let reason = match timeout(RECOVERY_MAX, attempts).await {
+            Ok(Ok(Recovery::Needless)) => return,
+            Ok(Ok(Recovery::Stored)) => {
+                log_limited!(warn, %room, "Redis had lost a running room: it is saved again, and restarts");
+                return;
+            }
+            Ok(Ok(Recovery::Refused)) => "Redis has lost data, and the room may have gone on or ended since".to_owned(),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "Redis is unavailable".to_owned(),
+        };
+        // After a timeout, the task goes on.
+        let _ = timeout(KEEPING_MAX, spawn(report_unstored(shared, lost, reason))).await;
+    }
+
+    /// Uses the stored state, because no hook may run any more. `None` if the room was never saved.
+    fn as_lost(&self) -> Option<LostRoom> {
+        let core = self.core();
+        let (id, content) = self.context.saves.last_stored()?;
+        let room_type = if core.is_private && !core.saved_type.kind().has_fixed_id() {
+            core.room_type.private()?
+        } else {
+            core.saved_type.clone()
+        };
+        let spec = RoomTypeSpec { max_players: core.max_players(), metadata: core.metadata(), ..core.config.spec() };
+        let room_id = core.room_id.clone();
+        let players = core.players();
+        let token = |player: &Player| Some(SessionToken::parse(&player.session_token()?)?.1.hash());
+        let ago = |age| Instant::now().checked_sub(age);
+        let of_boot = |time| ago(core.clock.boot().saturating_sub(time));
+        let saved_at = ago(Duration::from_millis(core.clock.wall_ms().saturating_sub(id.timestamp)));
+        Some(LostRoom {
+            server_id: self.shared.server_id.clone(),
+            epoch: core.epoch(),
+            created_at: core.created_at,
+            origin: self.transfer.origin.filter(|_| self.has_state).map(|(origin, _)| origin),
+            confirmed_at: saved_at.max(self.transfer.origin.map(|(_, restored_at)| restored_at)),
+            lease_gap: self.shared.lease.last_gap().and_then(|gap| {
+                Some(LeaseGap { start: of_boot(gap.start)?, renewed_at: gap.renewed_at.and_then(of_boot) })
+            }),
+            has_own_max_players: spec.max_players != core.config.max_players || spec.metadata.queue().is_some(),
+            record: NewRoom { room_id: Some(room_id.clone()), ..NewRoom::new(room_type, spec) },
+            is_locked: self.record.is_locked,
+            seats: players.iter().map(|player| (player.seat_id(), player.id().clone(), token(player))).collect(),
+            logins: Player::logins(&players),
+            // The standby's copy applies only to a snapshot with the same version and timestamp.
+            snapshot: RawSnapshot {
+                room_id,
+                room_type: core.saved_type.clone(),
+                content,
+                version: id.version,
+                timestamp: id.timestamp,
+            },
+        })
+    }
+}
+
+/// Keeps the state as a file, and names the room in the log. No rate limit applies, since operators need every name.
+async fn report_unstored(shared: Arc<Shared>, lost: LostRoom, reason: String) {
+    let room = lost.snapshot.room_id.clone();
+    let version = lost.snapshot.version;
+    let kept = shared.lost_rooms.keep(lost).await;
+    let file = kept.map_or_else(|error| format!("not written: {error}"), |path| path.display().to_string());
+    tracing::error!(%room, version, reason, file, "a room that ran here is not stored again: check whether its last saves are lost");
+}

@@ -1,0 +1,343 @@
+//! Executes the steps from [`Saves`](crate::room::saves::Saves): takes and writes snapshots, and controls the gate.
+
+use std::{collections::VecDeque, pin::pin, sync::Arc, time::Duration};
+
+use tokio::time::{Instant, timeout_at};
+
+use super::{paced_write::write_paced, record::in_own_task};
+use crate::{
+    adapter::{
+        AdapterError, AdapterResult, Consistency, DistributedAdapter, RawSnapshot, Sealed, SnapshotContent, retry,
+        retry_for,
+    },
+    model::{RoomSnapshot, SavedLogins},
+    registry::Rejection,
+    room::{
+        Player, RoomContext, RoomError, RoomHooks,
+        actor::{
+            Done, Purpose, RoomActor,
+            hooks::{
+                errors::report_unsavable,
+                guard::{HookOf, guard_call},
+            },
+            is_loss, wait_for_abandon,
+        },
+        core::{Ended, RoomCore},
+        effect::{Effect, Problem},
+        saves::{Awaited, Reason, Step, Unsaved, health::SaveFailure},
+        services::{PendingCall, Risk},
+        shared::Shared,
+    },
+    util::log_limit::log_limited,
+};
+
+type RefusedCalls = Vec<Arc<PendingCall>>;
+
+/// Timeout for the last snapshot writes and the last registry update after a hook has panicked.
+pub(in crate::room::actor) const LAST_MAX: Duration = Duration::from_secs(5);
+/// Space in a snapshot for the count of its unlisted calls, and for the name of the logins' field.
+const SPARE_BYTES: usize = 128;
+
+impl RoomActor {
+    pub(in crate::room::actor) async fn perform(&mut self, steps: Vec<Step>) {
+        // Kept for the later steps, since the report of a panic in `save` needs it too.
+        let mut permit;
+        let mut steps = VecDeque::from(steps);
+        while let Some(step) = steps.pop_front() {
+            match step {
+                Step::Take(reason) => {
+                    permit = self.wait_for_permit_and_lease("save").await;
+                    if permit.is_none() {
+                        return;
+                    }
+                    let snapshot = self.take_snapshot(Risk::Answer);
+                    let next = self.context.saves.taken(reason, snapshot, Instant::now());
+                    if next.iter().all(|step| matches!(step, Step::Release | Step::Report(Ok(())))) {
+                        // The state needs no write.
+                        self.core().save_health.lock().saved(self.context.saves.version());
+                    }
+                    if matches!(next[..], [Step::Report(Ok(()))]) {
+                        // The registry already has this state. Drop the standby's copy, so that an idle room uses no
+                        // memory there.
+                        self.withdraw_copy();
+                    }
+                    steps.extend(next);
+                }
+                Step::Write(reason, unsaved) => self.write_in_background(reason, unsaved),
+                Step::Hold => self.gate.hold(),
+                Step::Release => self.release_batch(),
+                Step::Discard { error, with_last_hook } => {
+                    self.discard_batches(with_last_hook);
+                    if error.is_fatal() {
+                        self.check(Err(error)).await;
+                    } else {
+                        // Report after these steps, since `on_error` may request a save too.
+                        self.core().ask(Effect::Report(Problem::Snapshot, error));
+                    }
+                }
+                Step::Postpone => self.timers.save_soon(),
+                Step::Report(outcome) => self.check_once(Problem::Snapshot, outcome).await,
+                Step::Warn(error) => {
+                    log_limited!(warn, room = %self.core().room_id, %error, "a snapshot was not saved");
+                }
+                Step::Lost(error) => self.ending.set(Ended::Lost(error.to_string())),
+            }
+        }
+    }
+
+    /// Returns the snapshot that a save would write, even if no backend would accept it.
+    pub(in crate::room::actor) fn inspect(&self) -> Result<RoomSnapshot, RoomError> {
+        Ok(self.snapshot_of(self.call_save(|| self.room.try_save(&self.context))?.ok_or(RoomError::NothingToSave)?))
+    }
+
+    pub(in crate::room::actor) fn snapshot_of(&self, state: serde_json::Value) -> RoomSnapshot {
+        let core = self.core();
+        RoomSnapshot {
+            room_id: core.room_id.clone(),
+            room_type: core.saved_type.clone(),
+            state,
+            players: core.players().iter().map(Player::snapshot).collect(),
+            was_joined: core.was_joined(),
+            version: 0,
+            timestamp: core.clock.wall_ms(),
+        }
+    }
+
+    /// Takes a snapshot. Refuses or leaves out calls of services, up to `risk_max`, if only they make it too large.
+    fn take_snapshot(&mut self, risk_max: Risk) -> Result<RawSnapshot, RoomError> {
+        let (snapshot, refused) = self.fitting_snapshot(risk_max)?;
+        if let Some(refused) = refused {
+            self.context.with_calls(|calls| calls.accept_all_but(&refused));
+            if !refused.is_empty() {
+                // Replace this snapshot soon, so that a restore does not report these calls again.
+                self.timers.save_soon();
+            }
+        }
+        Ok(snapshot)
+    }
+
+    /// Returns the snapshot that `take_snapshot` would take, and the calls that it would refuse: `None` if refusing them
+    /// would not be enough. Changes nothing.
+    fn fitting_snapshot(&self, risk_max: Risk) -> Result<(RawSnapshot, Option<RefusedCalls>), RoomError> {
+        let whole = self.next_snapshot()?;
+        let has_calls = !self.context.with_calls(|calls| calls.is_empty());
+        let limit = self.core().save_health.lock().bytes_max();
+        let Some(limit) = limit.filter(|limit| has_calls && whole.encoded_bytes() > *limit) else {
+            return Ok((whole, Some(Vec::new())));
+        };
+        // Logins get only the space that is left, and must not give way to calls.
+        let logins = serde_json::to_vec(&Player::logins(&self.core().players()))?;
+        let excess = whole.encoded_bytes() + logins.len() + SPARE_BYTES - limit;
+        let fewer = self.context.with_calls(|calls| calls.shortened(excess, risk_max));
+        let shorter = self.context.with_fewer_calls(fewer.listed, fewer.unlisted, || self.next_snapshot())?;
+        Ok(if shorter.encoded_bytes() > limit { (whole, None) } else { (shorter, Some(fewer.refused)) })
+    }
+
+    /// Gives the calls of services their outcome here if the room's next owner could not learn of them all.
+    pub(in crate::room::actor) fn end_waits_without_space(&self) {
+        let awaits_answers = self.context.with_calls(|calls| calls.0.iter().any(|pending| !pending.wants_no_answer));
+        let Some(limit) = self.core().save_health.lock().bytes_max().filter(|_| awaits_answers) else { return };
+        let fits =
+            |risk_max| self.fitting_snapshot(risk_max).is_ok_and(|(snapshot, _)| snapshot.encoded_bytes() <= limit);
+        if !fits(Risk::Write) && fits(Risk::Answer) {
+            self.context.with_calls(|calls| calls.stop_waiting());
+        }
+    }
+
+    /// Calls the room's `save` hook. The version is set because it counts towards the size.
+    fn next_snapshot(&self) -> Result<RawSnapshot, RoomError> {
+        let state = self.call_save(|| self.room.roomraft_save_text(Sealed, &self.context))?;
+        Ok(RawSnapshot { version: self.context.saves.version() + 1, ..snapshot(self.core(), state)? })
+    }
+
+    fn call_save<T>(&self, save: impl FnOnce() -> Result<T, RoomError>) -> Result<T, RoomError> {
+        let core = self.core();
+        guard_call(HookOf(self.handle.room_type(), "save"), save)
+            .and_then(|state| state.inspect_err(|error| report_unsavable(core, error)))
+            .inspect_err(|_| {
+                core.save_health.lock().failed(&core.room_id, self.context.saves.version(), SaveFailure::State);
+            })
+    }
+
+    fn write_in_background(&self, reason: Reason, unsaved: Box<Unsaved>) {
+        let shared = Arc::clone(&self.shared);
+        let core = Arc::clone(self.handle.core_arc());
+        let logins = Player::logins(&core.players());
+        core.stats.lock().state_bytes = Some(unsaved.snapshot.content.bytes());
+        let calls = self.context.with_calls(|calls| calls.unstored());
+        let task = async move {
+            // Players wait for a requested save, so it does not queue behind other rooms' periodic saves.
+            let turn = match reason {
+                Reason::Periodic => shared.turns.snapshot(unsaved.snapshot.content.bytes()).await,
+                Reason::Requested => None,
+            };
+            let limit = if reason == Reason::Requested { Duration::MAX } else { Duration::ZERO };
+            let written = retry_for(limit, || write_new(&*shared.adapter, &core, &unsaved, &logins));
+            shared.in_turn(turn, &core.room_id, pin!(written)).await?;
+            // After a lasting error, each call is stored once the gate has released it.
+            let _ = retry(|| shared.caller.store(&calls)).await;
+            Ok(unsaved)
+        };
+        self.work.push(Box::pin(async move { Done::Written(reason, in_own_task(task).await) }));
+    }
+
+    /// Writes a snapshot and waits until the backend has stored it.
+    pub(in crate::room::actor) async fn save_now(&mut self, purpose: Purpose) -> Result<u64, RoomError> {
+        let permit = self.wait_for_permit("save").await.ok_or(RoomError::Ended)?;
+        let snapshot = self.take_snapshot(if purpose == Purpose::Handover { Risk::Nothing } else { Risk::Answer });
+        drop(permit);
+        let paced_by = (purpose == Purpose::Stop).then_some(&*self.shared);
+        let version = self.context.save_snapshot(snapshot, paced_by).await?;
+        // A room that is not live yet would be created again after a crash.
+        if self.core().has_started() {
+            let calls = self.context.with_calls(|calls| calls.unstored());
+            self.shared.caller.store(&calls).await.map_err(RoomError::Save)?;
+        }
+        Ok(version)
+    }
+
+    /// Replaces a snapshot that the backend has lost. After a failure, the next reconciliation triggers a retry.
+    pub(in crate::room::actor) async fn save_again(&mut self) {
+        if !self.context.saves.is_writing() && self.core().has_started() {
+            log_limited!(warn, room = %self.core().room_id, "the backend has lost a room's snapshot: saving it again");
+            let steps = self.context.saves.snapshot_lost();
+            self.perform(steps).await;
+        }
+    }
+
+    /// Stores the last snapshot again after a rollback. The new write invalidates all standby copies of the discarded
+    /// state. A delete request to the standby would not be enough, because the request may be lost.
+    pub(in crate::room::actor) async fn void_copies(&mut self) -> Result<(), Ended> {
+        let Some((version, content)) = self.context.saves.stored_again() else { return Ok(()) };
+        let snapshot = snapshot_with(self.core(), content, version);
+        let adapter = &*self.shared.adapter;
+        let core = self.handle.core();
+        let logins = Player::logins(&core.players());
+        tokio::select! {
+            _ = retry(|| write(adapter, core, &snapshot, &logins)) => Ok(()),
+            stop = wait_for_abandon(&mut self.receivers.stop) => Err(stop.into()),
+        }
+    }
+
+    /// Waits for the next snapshot write to finish, ignoring other background work. Used while the room is ending.
+    /// Returns `None` after the deadline.
+    pub(in crate::room::actor) async fn next_write(&mut self, deadline: Instant) -> Option<Vec<Step>> {
+        loop {
+            if let Done::Written(reason, answer) = timeout_at(deadline, self.work.next_internal()).await.ok()?? {
+                return Some(self.context.saves.written(reason, answer));
+            }
+        }
+    }
+}
+
+impl RoomContext {
+    /// Saves the room's current state (`ctx.save_now(self).await`). Returns the snapshot's version once
+    /// the backend has stored it: on the raft backend, on a majority's disks. An unchanged state is
+    /// not written again. Tell a player that its purchase or score counts only after this succeeds:
+    /// after an error the state may be saved or not. If another server has taken over the room, the
+    /// state is not saved, and the room ends here once the hook has returned.
+    ///
+    /// # Errors
+    /// [`RoomError::NothingToSave`], [`RoomError::Save`].
+    pub fn save_now<R: RoomHooks>(&mut self, room: &R) -> impl Future<Output = Result<u64, RoomError>> + Send {
+        // The state is taken before the first await, so that a room need not be `Sync`.
+        let state = room.save().map(|state| serde_json::to_string(&state)).transpose();
+        async move { self.save_state(state?).await }
+    }
+
+    /// Saves the JSON text `state` and waits for the result. Defined on the context so that hooks can call it.
+    pub(in crate::room) async fn save_state(&mut self, state: Option<String>) -> Result<u64, RoomError> {
+        let snapshot = snapshot(&self.core, state);
+        self.save_snapshot(snapshot, None).await
+    }
+
+    async fn save_snapshot(
+        &mut self,
+        snapshot: Result<RawSnapshot, RoomError>,
+        paced_by: Option<&Shared>,
+    ) -> Result<u64, RoomError> {
+        let Self { core, adapter, saves, .. } = self;
+        let save = async {
+            let logins = Player::logins(&core.players());
+            let mut next = saves.save_now(snapshot?)?;
+            loop {
+                next = match next {
+                    Awaited::Verify(unsaved) => {
+                        let record = adapter.room(&core.room_id, Consistency::Local).await.map_err(RoomError::Save)?;
+                        saves.verified(unsaved, record.and_then(|record| record.snapshot_version))
+                    }
+                    Awaited::Write(unsaved) => {
+                        let write = write_new(&**adapter, core, &unsaved, &logins);
+                        let answer = match paced_by {
+                            Some(server) => Box::pin(write_paced(server, core, &unsaved.snapshot, write)).await,
+                            None => write.await,
+                        };
+                        saves.written_now(unsaved, answer)?
+                    }
+                    Awaited::Stored(version) => return Ok(version),
+                };
+            }
+        };
+        let outcome = save.await;
+        if matches!(outcome, Ok(_) | Err(RoomError::NothingToSave)) {
+            core.save_health.lock().saved(saves.version());
+        }
+        if let Err(RoomError::Save(error)) = &outcome
+            && is_loss(error)
+        {
+            core.ask(Effect::Lost { reason: error.to_string() });
+        }
+        outcome
+    }
+}
+
+/// Builds a snapshot of the room. The version is assigned later.
+fn snapshot(core: &RoomCore, state: Option<String>) -> Result<RawSnapshot, RoomError> {
+    let state = state.ok_or(RoomError::NothingToSave)?.into();
+    let players: Vec<_> = core.players().iter().map(Player::snapshot).collect();
+    let players = serde_json::to_string(&players)?.into();
+    Ok(snapshot_with(core, SnapshotContent { state, players, was_joined: core.was_joined() }, 0))
+}
+
+fn snapshot_with(core: &RoomCore, content: SnapshotContent, version: u64) -> RawSnapshot {
+    let room_id = core.room_id.clone();
+    let room_type = core.saved_type.clone();
+    RawSnapshot { room_id, room_type, content, version, timestamp: core.clock.wall_ms() }
+}
+
+/// Writes a new state, and records the outcome for operators.
+async fn write_new(
+    adapter: &dyn DistributedAdapter,
+    core: &RoomCore,
+    unsaved: &Unsaved,
+    logins: &SavedLogins,
+) -> AdapterResult<()> {
+    let written = write(adapter, core, &unsaved.snapshot, logins).await;
+    let mut health = core.save_health.lock();
+    match written.as_ref().map_err(SaveFailure::of) {
+        Ok(()) => {
+            health.saved(unsaved.snapshot.version);
+            health.check_size(&core.room_id, unsaved.snapshot.content.bytes());
+        }
+        Err(Some(failure)) => health.failed(&core.room_id, unsaved.snapshot.version, failure),
+        Err(None) => {}
+    }
+    written
+}
+
+async fn write(
+    adapter: &dyn DistributedAdapter,
+    core: &RoomCore,
+    snapshot: &RawSnapshot,
+    logins: &SavedLogins,
+) -> AdapterResult<()> {
+    let began = Instant::now();
+    let saved = adapter.save_raw(core.epoch(), snapshot, logins).await;
+    metrics::histogram!("roomraft_room_save_seconds").record(began.elapsed());
+    if let Err(error @ (AdapterError::TooLarge { .. } | AdapterError::Rejected(Rejection::Invalid(_)))) = &saved {
+        report_unsavable(core, error);
+    } else if let Err(error @ AdapterError::Rejected(Rejection::StoreFull)) = &saved {
+        log_limited!(error, room = %core.room_id, %error, "a room cannot be saved: a crash may lose its progress");
+    }
+    saved.inspect(|()| core.set_saved(snapshot.version))
+}
