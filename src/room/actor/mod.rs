@@ -9,7 +9,19 @@
 //!
 //! Hooks run one at a time; while one runs, the room does nothing else. Most calls to the registry
 //! do not block the loop: they run as *work*, and their answers come back as items of the same loop.
-//! The lease is checked before each item, before each hook (`hook`), and before output leaves (`gate`).
+//! The lease is checked before each item, before each hook (`hooks`), and before output leaves (`gate`).
+//!
+//! This file has the loop. Each folder adds the methods for one job, and lists its files.
+//!
+//! | folder | job | mainly uses |
+//! |---|---|---|
+//! | `input` | commands, timers and finished futures | `receivers`, `timers`, `work` |
+//! | `hooks` | runs the game's code, and handles its errors | `room`, `context`, `script` |
+//! | `players` | joins, reconnects and leaves | `absent` |
+//! | `gate` | holds and sends the hooks' output | `gate`, `receipts`, `view_health`, `view_problem` |
+//! | `storage` | snapshots, copies and the registry's record | `context.saves`, `copying`, `record` |
+//! | `ownership` | the start, the lease and moves | `transfer`, `has_state` |
+//! | `end` | sleep, disposal and every other end | `empty`, `ending` |
 //!
 //! Futures of rare steps are boxed. A future is as large as its largest branch, and is copied on each call, so a large
 //! branch would slow down every message and enlarge every room.
@@ -96,26 +108,45 @@ pub(crate) struct RoomReceivers {
 
 /// A room and the state of its task.
 pub(crate) struct RoomActor {
+    /// The game's state and hooks.
     room: Box<dyn RoomHooks>,
+    /// What hooks may use, including the state of saves, requests and the game's timers.
     context: RoomContext,
+    /// Leads to the [`RoomCore`], which other tasks read too.
     handle: RoomHandle,
+    /// The backend, the lease and all else that the rooms of this server share.
     shared: Arc<Shared>,
+    /// Commands and stop requests from outside, and effects from hooks and handles.
     receivers: RoomReceivers,
+    /// The deadlines of the loop, except those of `empty`.
     timers: Timers,
+    /// Output that waits for the lease, a patch or a save.
     gate: Gate,
+    /// Changes to the registry's record that are not stored yet.
     record: Record,
+    /// Seats that wait for their players.
     absent: AbsentPlayers,
+    /// Whether and when the room ends or sleeps without players.
     empty: EmptyRoom,
+    /// The restore or move in progress.
     transfer: Transfer,
+    /// `None` if this server or this type makes no copies.
     copying: Option<Box<Copying>>,
+    /// Calls to the registry and the hooks' futures. Their results return as items.
     work: Background,
+    /// Tells other rooms which of their answers they may forget.
     receipts: Receipts,
+    /// The type's settings for saves and sleep, read once.
     saving: SaveConfig,
+    /// `None` unless the room runs a script.
     script: Option<Scripted>,
+    /// Whether the shared view fails, and since when.
     view_health: ViewHealth,
+    /// Lists a failing view in the server's status until it is dropped.
     view_problem: Option<ProblemGuard>,
     /// Whether `on_create` or `restore` has succeeded. Until then, `room` is only what its factory has returned.
     has_state: bool,
+    /// Any step may set it. The loop takes it after the current item, and returns.
     ending: PendingEnd,
 }
 
