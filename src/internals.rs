@@ -47,6 +47,15 @@ pub fn unsaved_rooms(manager: &crate::room::DistributedRoomManager) -> usize {
     manager.unsaved_rooms()
 }
 
+/// Returns the state that `roomraft export` would write.
+#[cfg(feature = "gateway")]
+pub async fn exported_state(
+    manager: &crate::room::DistributedRoomManager,
+    room_id: &crate::model::RoomId,
+) -> crate::adapter::AdapterResult<serde_json::Value> {
+    Ok(manager.export_room(room_id, false).await?.saved)
+}
+
 /// Returns every decoder of untrusted input, for fuzz tests: a name, and a function that decodes and re-encodes.
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub fn decoders() -> impl Iterator<Item = (&'static str, crate::codec::Decoder)> {

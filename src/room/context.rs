@@ -73,6 +73,8 @@ pub struct RoomContext {
     pub(crate) has_failed_shared_view: bool,
     /// How many hooks the room's task has begun, including those that the room does not define.
     pub(crate) hooks_begun: u64,
+    /// Set if a save has found that this server no longer owns the room. As an effect, it would wait behind a kick.
+    pub(crate) loss: Option<String>,
     pub(crate) blame: Blame,
     pub(crate) writes: HookWrites,
 }
@@ -98,6 +100,7 @@ impl RoomContext {
             state_sent_to: None,
             has_failed_shared_view: false,
             hooks_begun: 0,
+            loss: None,
             blame: Blame::default(),
             writes: HookWrites::default(),
         }

@@ -28,8 +28,6 @@ const REPORTED_MAX: usize = 64;
 pub(crate) enum Effect {
     /// Remove a player and send it the reason.
     Remove { player_id: PlayerId, reason: String },
-    /// This server no longer owns the room.
-    Lost { reason: String },
     /// End the room permanently.
     Dispose { reason: String },
     /// Update the room's record.

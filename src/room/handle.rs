@@ -20,7 +20,8 @@ use crate::{
 };
 
 /// A handle to a room that runs on this server. Cheap to clone. It can outlive the room;
-/// [`save`](Self::save) then returns [`RoomError::Ended`].
+/// [`save`](Self::save) then returns [`RoomError::Ended`]. A kick, a lock or a disposal does not follow a room that
+/// is just moving, falling asleep or being parked.
 #[derive(Debug, Clone)]
 pub struct RoomHandle {
     core: Arc<RoomCore>,

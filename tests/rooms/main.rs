@@ -55,5 +55,6 @@ mod takeovers;
 mod test_kit;
 mod ticks;
 mod timers;
+mod transitions;
 mod typed;
 mod values;

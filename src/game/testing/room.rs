@@ -450,7 +450,7 @@ impl<R: Room> TestRoom<R> {
                     self.send_left(&player_id, &reason);
                     self.remove(&player_id, &reason);
                 }
-                Effect::Dispose { reason } | Effect::Lost { reason } => {
+                Effect::Dispose { reason } => {
                     self.run_disposal(reason);
                     return;
                 }

@@ -525,11 +525,21 @@ impl RoomActor {
 
     /// Applies all effects of the last hook. On success the room is still running and the lease is valid.
     async fn apply_effects(&mut self) -> Result<(), Ended> {
-        while let Ok(effect) = self.receivers.effects.try_recv() {
+        while !self.has_left()
+            && let Ok(effect) = self.receivers.effects.try_recv()
+        {
             self.apply_effect(effect).await;
         }
         self.ending.take()?;
         self.wait_for_lease().await
+    }
+
+    /// Whether the room has moved, fallen asleep or been lost.
+    fn has_left(&mut self) -> bool {
+        if let Some(reason) = self.context.loss.take() {
+            self.ending.set(Ended::Lost(reason));
+        }
+        self.ending.has_left()
     }
 
     async fn apply_effect(&mut self, effect: Effect) {
@@ -538,7 +548,6 @@ impl RoomActor {
                 self.kick_spectator(&player_id, &reason);
                 Box::pin(self.kick(&player_id, &reason)).await;
             }
-            Effect::Lost { reason } => self.ending.set(Ended::Lost(reason)),
             Effect::Dispose { reason } => self.ending.set(Ended::Disposed(reason)),
             Effect::Save => self.context.saves.request(),
             Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),

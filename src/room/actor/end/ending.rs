@@ -8,7 +8,7 @@ use crate::{
     model::{RoomState, RoomUpdate},
     room::{
         RoomError,
-        actor::{RoomActor, leave_to_others},
+        actor::{RoomActor, is_loss, leave_to_others},
         core::Ended,
         output::packets::left_message,
     },
@@ -121,7 +121,9 @@ impl RoomActor {
         let adapter = &*self.shared.adapter;
         match retry(|| adapter.update_room(&room, parked.clone())).await {
             Ok(()) => Ended::Parked,
-            Err(AdapterError::Rejected(_)) => Ended::Disposed("the server is stopping".to_owned()),
+            Err(error @ AdapterError::Rejected(_)) if !is_loss(&error) => {
+                Ended::Disposed("the server is stopping".to_owned())
+            }
             Err(error) => Ended::Lost(error.to_string()),
         }
     }

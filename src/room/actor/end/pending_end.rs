@@ -7,9 +7,11 @@ use crate::room::core::Ended;
 pub(in crate::room::actor) struct PendingEnd(Option<Ended>);
 
 impl PendingEnd {
-    /// Replaces any earlier reason.
+    /// Replaces an earlier reason, unless the room [has left](Self::has_left).
     pub(in crate::room::actor) fn set(&mut self, ended: Ended) {
-        self.0 = Some(ended);
+        if !self.has_left() {
+            self.0 = Some(ended);
+        }
     }
 
     /// Like [`set`](Self::set), but a room that was disposed of must not restart.
@@ -23,6 +25,11 @@ impl PendingEnd {
         self.0.is_some()
     }
 
+    /// Whether this server no longer owns the room. No hook may run here then.
+    pub(in crate::room::actor) fn has_left(&self) -> bool {
+        matches!(self.0, Some(Ended::Asleep | Ended::Moved(_) | Ended::Lost(_)))
+    }
+
     /// Fails with the reason, if there is one.
     pub(in crate::room::actor) fn take(&mut self) -> Result<(), Ended> {
         self.0.take().map_or(Ok(()), Err)
@@ -30,7 +37,7 @@ impl PendingEnd {
 
     /// Like [`take`](Self::take), but only for a reason that discards the queued effects.
     pub(in crate::room::actor) fn take_before_effects(&mut self) -> Result<(), Ended> {
-        if matches!(self.0, Some(Ended::Panicked(_))) { self.take() } else { Ok(()) }
+        if self.has_left() || matches!(self.0, Some(Ended::Panicked(_))) { self.take() } else { Ok(()) }
     }
 }
 
@@ -70,9 +77,9 @@ mod tests {
             [2, 2, 2, 2, 2, 2], // parked
             [2, 2, 1, 2, 2, 2], // disposed
             [2, 2, 2, 2, 2, 2], // panicked
-            [2, 2, 2, 2, 2, 2], // asleep
-            [2, 2, 2, 2, 2, 2], // moved
-            [2, 2, 2, 2, 2, 2], // lost
+            [1, 1, 1, 1, 1, 1], // asleep
+            [1, 1, 1, 1, 1, 1], // moved
+            [1, 1, 1, 1, 1, 1], // lost
         ];
         for (first, row) in reasons("first").into_iter().zip(winners) {
             for (second, winner) in reasons("second").into_iter().zip(row) {
@@ -85,6 +92,6 @@ mod tests {
     #[test]
     fn only_some_reasons_discard_the_queued_effects() {
         let discards = reasons("any").map(|reason| after(&[reason]).take_before_effects().is_err());
-        assert_eq!(discards, [false, false, true, false, false, false]);
+        assert_eq!(discards, [false, false, true, true, true, true]);
     }
 }

@@ -21,6 +21,9 @@ impl RoomActor {
     /// Waits for a valid lease in the middle of handling an [`Item`]. Returns `false` if this server has lost the room;
     /// the room then ends after the item.
     pub(in crate::room::actor) async fn is_still_owner(&mut self) -> bool {
+        if self.ending.has_left() {
+            return false;
+        }
         let Err(ended) = self.wait_for_lease().await else { return true };
         self.ending.set(ended);
         false

@@ -285,7 +285,7 @@ impl RoomContext {
         if let Err(RoomError::Save(error)) = &outcome
             && is_loss(error)
         {
-            core.ask(Effect::Lost { reason: error.to_string() });
+            self.loss = Some(error.to_string());
         }
         outcome
     }
