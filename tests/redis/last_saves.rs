@@ -93,15 +93,13 @@ async fn assert_others_are_saved(fault: fn(&RedisServer)) {
     let redis = RedisCluster::start();
     redis.never_fails_over();
     let manager = start(RedisOptions::new(redis.urls())).await;
-    let master = |name: &str| redis.owner(&format!("{{{name}#0}}"));
-    let lost = TYPES.into_iter().find(|name| master(name) != redis.owner("{servers}")).unwrap();
-    let lost_private = TYPES.into_iter().find(|name| master(&format!("{name}$private")) == master(lost)).unwrap();
-    // Rooms take their turns in the order of their ids.
-    let kept = TYPES.into_iter().rfind(|name| master(name) != master(lost)).unwrap();
+    let (master, lost, kept) = lost_and_kept(&redis);
+    let owner = |name: &str| redis.owner(&format!("{{{name}#0}}"));
+    let lost_private = TYPES.into_iter().find(|name| owner(&format!("{name}$private")) == owner(lost)).unwrap();
     large_rooms(&manager, lost, 10, false).await;
     large_rooms(&manager, lost_private, 10, true).await;
     let rooms = large_rooms(&manager, kept, 10, false).await;
-    fault(&redis.servers[master(lost)]);
+    fault(master);
     let error = manager.stop(true).await.unwrap_err();
     assert!(error.to_string().contains("20 rooms"), "{error}");
     assert_parked_whole(&manager, &rooms).await;
@@ -117,4 +115,37 @@ async fn silent_master_costs_no_room_of_the_others() {
 #[ignore = "needs redis-server"]
 async fn full_master_costs_no_room_of_the_others() {
     assert_others_are_saved(|master| master.wait_for(&["config", "set", "maxmemory", "1"], "OK")).await;
+}
+
+fn pause_writes(master: &RedisServer) {
+    master.wait_for(&["client", "pause", "100000", "write"], "OK");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn paused_master_costs_no_room_of_the_others() {
+    assert_others_are_saved(pause_writes).await;
+}
+
+/// Returns a master without the leases, a type that it has, and a type of another master.
+fn lost_and_kept(redis: &RedisCluster) -> (&RedisServer, &'static str, &'static str) {
+    let master = |name: &str| redis.owner(&format!("{{{name}#0}}"));
+    let lost = TYPES.into_iter().find(|name| master(name) != redis.owner("{servers}")).unwrap();
+    // Rooms take their turns in the order of their ids.
+    let kept = TYPES.into_iter().rfind(|name| master(name) != master(lost)).unwrap();
+    (&redis.servers[master(lost)], lost, kept)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn master_is_used_again_after_its_pause() {
+    let redis = RedisCluster::start();
+    let manager = start(RedisOptions::new(redis.urls())).await;
+    let (master, lost, _) = lost_and_kept(&redis);
+    let rooms = large_rooms(&manager, lost, 1, false).await;
+    pause_writes(master);
+    manager.save_snapshot(&rooms[0]).await.unwrap_err();
+    master.wait_for(&["client", "unpause"], "OK");
+    manager.stop(true).await.unwrap();
+    assert_parked_whole(&manager, &rooms).await;
 }

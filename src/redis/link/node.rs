@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::future::{BoxFuture, FutureExt, Shared};
+use futures_util::future::{BoxFuture, FutureExt, Shared, join};
 use parking_lot::Mutex;
 use redis::{Cmd, ErrorKind, RedisError, RedisResult, Value, aio::MultiplexedConnection, cluster::NodeAddress};
 use tokio::{
@@ -40,6 +40,8 @@ struct State {
     spare: Option<MultiplexedConnection>,
     /// The time of the first failure since the last successful connect.
     down_since: Option<Instant>,
+    /// Since when the node answers a ping, but not the script behind it.
+    paused_since: Option<Instant>,
     /// The latest failure.
     problem: String,
 }
@@ -59,6 +61,10 @@ impl Node {
 
     pub(super) fn down_since(&self) -> Option<Instant> {
         self.state.lock().down_since
+    }
+
+    pub(super) fn paused_since(&self) -> Option<Instant> {
+        self.state.lock().paused_since
     }
 
     /// Sends a command once. With `asking`, it may use a slot that this node is importing.
@@ -82,9 +88,35 @@ impl Node {
                 let mut state = self.state.lock();
                 if state.connection.as_ref().is_some_and(|present| present.ptr_eq(&connecting)) {
                     state.fail(format!("at {}: {error}", self.address));
+                    if error.is_timeout() && state.paused_since.is_none() {
+                        self.watch_for_pause();
+                    }
                 }
             }
         })
+    }
+
+    /// Tells `CLIENT PAUSE WRITE` from a congested link, and keeps `paused_since` set while the pause lasts. A ping and a
+    /// script leave together, so congestion delays both answers alike, and only a pause separates them.
+    fn watch_for_pause(&self) {
+        let access = Arc::clone(&self.access);
+        let address = self.address.clone();
+        let state = Arc::clone(&self.state);
+        self.runtime.spawn(boxed(async move {
+            while let Ok(connection) = open(&access, &address).await {
+                let ping = async {
+                    if connection.clone().send_packed_command(&redis::cmd("PING")).await.is_ok() {
+                        state.lock().paused_since.get_or_insert_with(Instant::now);
+                    }
+                };
+                let script =
+                    async { connection.clone().send_packed_command(redis::cmd("EVAL").arg("return 1").arg(0)).await };
+                if !join(ping, script).await.1.is_err_and(|error| error.is_timeout()) {
+                    break;
+                }
+            }
+            state.lock().paused_since = None;
+        }));
     }
 
     /// Makes the next command connect anew. Commands in flight keep their connection.

@@ -94,7 +94,8 @@ impl Router {
         let table = self.table.lock();
         let refused = table.refusals.get(&slot).filter(|refusals| refusals.are_recent()).map(|refusals| refusals.first);
         table.masters.get(&slot).is_none_or(|master| {
-            master.down_since().into_iter().chain(refused).any(|since| since.elapsed() >= STALLED_AFTER)
+            let signs = [master.down_since(), master.paused_since(), refused];
+            signs.into_iter().flatten().any(|since| since.elapsed() >= STALLED_AFTER)
         })
     }
 
