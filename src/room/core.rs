@@ -84,6 +84,8 @@ pub(crate) struct RoomCore {
     /// Whether the room was removed because nobody had used it.
     pub(crate) ended_unused: AtomicBool,
     pub(crate) saved_for_stop: SavedMark,
+    /// Locked while a save for a stop waits for its turn, or is written.
+    pub(crate) paced_write: tokio::sync::Mutex<()>,
     /// Cancelled when the room's task has ended.
     pub(crate) gone: CancellationToken,
     /// When the background work is given up. Set after `gone`.
@@ -224,6 +226,7 @@ impl RoomCore {
             ended_in_create: AtomicBool::new(false),
             ended_unused: AtomicBool::new(false),
             saved_for_stop: SavedMark::default(),
+            paced_write: tokio::sync::Mutex::default(),
             gone: CancellationToken::new(),
             work_deadline: OnceLock::new(),
             stats: Mutex::default(),

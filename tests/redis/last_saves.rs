@@ -89,6 +89,19 @@ async fn drain_goes_on_while_saves_arrive() {
     assert_saved_on_a_slow_link(async |manager| assert_eq!(manager.drain().await.stayed(), 0)).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn drain_on_a_full_redis_keeps_rooms_whose_save_is_still_queued() {
+    let redis = RedisServer::start(&[]);
+    let manager = start(RedisOptions::new([throttled(&redis, Duration::from_millis(25)).await])).await;
+    let rooms = large_rooms(&manager, "arena", 20, false).await;
+    redis.wait_for(&["config", "set", "maxmemory", "1"], "OK");
+    assert_eq!(manager.drain().await.stayed(), rooms.len());
+    for room_id in rooms {
+        manager.request::<()>(room_id.as_str(), "fill", &Value::Null, DEADLINE).await.unwrap();
+    }
+}
+
 async fn assert_others_are_saved(fault: fn(&RedisServer)) {
     let redis = RedisCluster::start();
     redis.never_fails_over();

@@ -22,6 +22,7 @@ pub(super) async fn write_paced(
     snapshot: &RawSnapshot,
     write: impl Future<Output = AdapterResult<()>>,
 ) -> AdapterResult<()> {
+    let _writing = core.paced_write.lock().await;
     // A drain must learn of that refusal at once.
     let turn = if shared.adapter.is_too_large(snapshot) { None } else { wait_for_turn(shared, snapshot).await };
     let attempt = async {

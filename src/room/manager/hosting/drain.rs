@@ -233,6 +233,11 @@ impl Drain {
                 _ = retry(|| room.save_for(Purpose::Stop)) => {}
                 () = self.local.shared.last_saves.stalled_for(self.local.options.migration_timeout / 4) => {}
             }
+            if room.core().save_failure().is_none() {
+                // The save may still wait for its turn. A room that is stuck in a hook has not begun it.
+                let written = pin!(room.core().paced_write.lock());
+                drop(self.local.shared.adapter.unless_stalled(room.id(), written).await);
+            }
             if let Some(failure) = room.core().save_failure().filter(|_| !room.has_ended()) {
                 return RoomFate::Stayed { reason: format!("it cannot be saved, and keeps running: {failure}") };
             }
