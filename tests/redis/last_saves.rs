@@ -1,4 +1,4 @@
-//! A stop saves large rooms on a slow link, and past a master that takes none.
+//! A stop or a drain saves large rooms on a slow link, and goes past a master that takes none.
 
 use std::{sync::Arc, time::Duration};
 
@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 use roomraft::{adapter::Consistency, game, prelude::*, room::GroupRequest};
 use test_support::{
     redis::{RedisCluster, RedisServer},
-    wait::DEADLINE,
+    wait::{DEADLINE, until},
 };
 
 use crate::proxies::throttled;
@@ -28,7 +28,12 @@ impl Room for World {
 }
 
 async fn start(redis: RedisOptions) -> DistributedRoomManager {
+    start_as("s1", redis).await
+}
+
+async fn start_as(server_id: &str, redis: RedisOptions) -> DistributedRoomManager {
     let options = ManagerOptions {
+        server_id: server_id.parse().unwrap(),
         migration_timeout: Duration::from_secs(5),
         snapshot_interval: Duration::ZERO,
         ..ManagerOptions::default()
@@ -161,4 +166,29 @@ async fn master_is_used_again_after_its_pause() {
     master.wait_for(&["client", "unpause"], "OK");
     manager.stop(true).await.unwrap();
     assert_parked_whole(&manager, &rooms).await;
+}
+
+/// In their turns, the 80 rooms of the silent master would take 50 s.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn rooms_of_a_silent_master_move_last_and_outlast_a_timeout() {
+    let redis = RedisCluster::start();
+    redis.never_fails_over();
+    let manager = start(RedisOptions::new(redis.urls())).await;
+    let target = start_as("s2", RedisOptions::new(redis.urls())).await;
+    let (master, lost, kept) = lost_and_kept(&redis);
+    let mut rooms = Vec::new();
+    for room_type in [lost; 80].into_iter().chain([kept; 10]) {
+        rooms.push(manager.create(&room_type.parse().unwrap(), Value::Null).await.unwrap());
+    }
+    master.signal(Signal::SIGSTOP);
+    let outage = async {
+        let moved = || target.rooms_by_type(&kept.parse().unwrap()).len();
+        until("ten moves", async || (moved() == 10).then_some(()).ok_or_else(moved)).await;
+        manager.adapter().room(rooms[0].id(), Consistency::Linearizable).await.unwrap_err();
+        master.signal(Signal::SIGCONT);
+    };
+    let (report, ()) = tokio::join!(manager.drain(), outage);
+    // Only the rooms whose move has timed out are parked instead.
+    assert!(report.stayed() == 0 && report.moved() > 50, "{report:?}");
 }

@@ -33,7 +33,7 @@ pub struct ManagerOptions {
     /// Time between snapshots of a room whose state has changed; zero = none. Default 30 s.
     pub snapshot_interval: Duration,
     /// Timeout for migrating one room. Also limits how long a stopping server waits for its rooms to end,
-    /// counted on Raft from the latest save. Default 10 s.
+    /// counted from the latest save. Default 10 s.
     pub migration_timeout: Duration,
     /// Whether this server takes over rooms that lost their server. Default true.
     pub enable_failover: bool,

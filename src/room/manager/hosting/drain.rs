@@ -1,7 +1,7 @@
 //! Draining: moves all rooms of this server to other servers.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     pin::pin,
     sync::Arc,
     time::Duration,
@@ -77,6 +77,27 @@ struct Turns {
     preferred: Semaphore,
 }
 
+/// One pass over this server's rooms. The rooms of stalled shards get a second pass, so that they delay no others.
+struct Pass<'a> {
+    unsaved: UnsavedRooms,
+    targets: &'a Mutex<Targets>,
+    skips_stalled: bool,
+    /// The rooms that this pass leaves alone.
+    skipped: Mutex<HashSet<RoomId>>,
+}
+
+impl Pass<'_> {
+    fn skip(&self, room: &RoomHandle) {
+        self.skipped.lock().insert(room.id().clone());
+    }
+
+    fn rooms(&self, hosting: &Hosting) -> Vec<RoomHandle> {
+        let mut rooms = hosting.table.rooms();
+        rooms.retain(|room| !self.skipped.lock().contains(room.id()));
+        rooms
+    }
+}
+
 pub(crate) struct Drain {
     local: Arc<LocalServer>,
     hosting: Arc<Hosting>,
@@ -104,13 +125,12 @@ impl Drain {
         let targets = Mutex::default();
         // Loop, because a join that began before the drain may still start a room.
         while self.hosting.table.len() > 0 {
-            tokio::select! {
-                biased;
-                () = self.local.lease_lost() => {}
-                () = self.move_rooms(&targets, &mut drained) => {}
+            let first = Pass { unsaved, targets: &targets, skips_stalled: true, skipped: Mutex::default() };
+            let mut left = self.move_or_park(&first, &mut drained).await;
+            if !first.skipped.lock().is_empty() {
+                let skipped = Mutex::new(left.iter().map(|room| room.id().clone()).collect());
+                left.extend(self.move_or_park(&Pass { skips_stalled: false, skipped, ..first }, &mut drained).await);
             }
-            let left = self.hosting.table.rooms();
-            self.park_rooms(&left, unsaved, &mut drained).await;
             if left.iter().any(|room| !room.has_ended()) {
                 break;
             }
@@ -118,17 +138,29 @@ impl Drain {
         DrainReport { rooms: drained.into_values().collect(), took: began.elapsed() }
     }
 
+    /// Returns the rooms that it has tried to park.
+    async fn move_or_park(&self, pass: &Pass<'_>, drained: &mut BTreeMap<RoomId, DrainedRoom>) -> Vec<RoomHandle> {
+        tokio::select! {
+            biased;
+            () = self.local.lease_lost() => {}
+            () = self.move_rooms(pass, drained) => {}
+        }
+        let left = pass.rooms(&self.hosting);
+        self.park_rooms(&left, pass.unsaved, drained).await;
+        left
+    }
+
     /// Moves the rooms that other servers can take.
-    async fn move_rooms(&self, targets: &Mutex<Targets>, drained: &mut BTreeMap<RoomId, DrainedRoom>) {
+    async fn move_rooms(&self, pass: &Pass<'_>, drained: &mut BTreeMap<RoomId, DrainedRoom>) {
         let mut excluded: HashMap<RoomId, BTreeSet<ServerId>> = HashMap::new();
         for _ in 0..ROUNDS {
             let rooms: Vec<RoomHandle> =
-                self.hosting.table.rooms().into_iter().filter(|room| !room.has_ended()).collect();
+                pass.rooms(&self.hosting).into_iter().filter(|room| !room.has_ended()).collect();
             let mut servers = match self.local.adapter.servers(Consistency::Linearizable).await {
                 Ok(servers) => servers,
                 Err(error) => return tracing::warn!(%error, "no room was moved: the servers could not be listed"),
             };
-            servers.retain(|server| !targets.lock().silent().contains(&server.server_id));
+            servers.retain(|server| !pass.targets.lock().silent().contains(&server.server_id));
             let to_move = |room: &RoomHandle| RoomToMove {
                 room_type: room.core().saved_type.clone(),
                 excluded: excluded.get(room.id()).cloned().unwrap_or_default(),
@@ -144,7 +176,7 @@ impl Drain {
             let turns = &Turns { required: Semaphore::new(PARALLEL.1), preferred: Semaphore::new(parallel) };
             let mut outcomes = stream::iter(plan)
                 .map(|(room, target)| async move {
-                    let outcome = self.move_in_turn(&room, &target, turns, targets).await;
+                    let outcome = self.move_in_turn(&room, &target, turns, pass).await;
                     (room, target, outcome)
                 })
                 .buffer_unordered(STARTED_MAX);
@@ -168,31 +200,46 @@ impl Drain {
         }
     }
 
-    /// Moves a room. One that waits for its background work leaves its turn to the next room.
+    /// Moves a room. One that waits for its background work, or is skipped, leaves its turn to the next room.
     async fn move_in_turn(
         &self,
         room: &RoomHandle,
         target: &ServerId,
         turns: &Turns,
-        targets: &Mutex<Targets>,
+        pass: &Pass<'_>,
     ) -> Result<RoomMoved, MigrationError> {
+        let adapter = &self.local.shared.adapter;
         let turn = (turns.required.acquire().await, timeout(TURN_MAX, turns.preferred.acquire()).await);
-        if targets.lock().silent().contains(target) {
+        if pass.skips_stalled && adapter.is_stalled(room.id()).await {
+            pass.skip(room);
+            let reason = "its shard of Redis is stalled, so it moves last".to_owned();
+            return Err(MigrationError::NotTaken { target: target.clone(), reason });
+        }
+        if pass.targets.lock().silent().contains(target) {
             let reason = "it has not answered an earlier offer".to_owned();
             return Err(MigrationError::NotTaken { target: target.clone(), reason });
         }
         let progress = Arc::<MoveProgress>::default();
         let mut moving = pin!(self.hosting.order_move(room, target, Arc::clone(&progress)));
-        let outcome = if let Some(outcome) = progress.awaits_work.run_until_cancelled(&mut moving).await {
+        let stalls = async {
+            adapter.unless_stalled(room.id(), std::future::pending::<()>()).await;
+            pass.skip(room);
+        };
+        let in_turn = tokio::select! {
+            biased;
+            outcome = progress.awaits_work.run_until_cancelled(&mut moving) => outcome,
+            () = stalls, if pass.skips_stalled => None,
+        };
+        let outcome = if let Some(outcome) = in_turn {
             outcome
         } else {
             drop(turn);
             moving.await
         };
         if outcome.is_ok() {
-            targets.lock().room_taken(target, Instant::now());
+            pass.targets.lock().room_taken(target, Instant::now());
         } else if let Some(unclaimed) = progress.unclaimed.lock().take() {
-            targets.lock().offer_failed(target, unclaimed, self.local.options.migration_timeout);
+            pass.targets.lock().offer_failed(target, unclaimed, self.local.options.migration_timeout);
         }
         outcome
     }
