@@ -74,6 +74,30 @@ test("a round has its whole time again after an outage", () => {
   assert.equal(room.timeLeft("round"), whole)
 })
 
+test("a round starts again if a pause has made its timer late", (context) => {
+  const room = duelBeforeLastSign()
+  const late = Date.now() + room.timeLeft("round") + 5000
+  context.mock.method(Date, "now", () => late)
+  room.skipTo("round")
+  assert.deepEqual([room.state.round, room.requests], [2, []])
+  room.skipTo("round")
+  assert.equal(room.state.result.winner, "ada")
+})
+
+test("a duel is not rated if nobody is connected at a deadline", () => {
+  const room = duelBeforeLastSign()
+  for (const player of room.players) player.connected = false
+  room.skipTo("round")
+  assert.deepEqual([room.hasEnded, room.requests], [true, []])
+})
+
+test("a player who alone disconnects still loses", () => {
+  const room = duelBeforeLastSign()
+  room.players[1].connected = false
+  room.skipTo("round")
+  assert.equal(room.state.result.winner, "ada")
+})
+
 test("a duel ends without a result if the opponent never comes", () => {
   const room = fakeRoom(duel)
   duel.onJoin(room, ADA, { name: "Ada", skill: 1000 })
@@ -109,6 +133,7 @@ function startedDuel() {
   const room = fakeRoom(duel)
   duel.onJoin(room, ADA, { name: "Ada", skill: 1000 })
   duel.onJoin(room, BOB, { name: "Bob", skill: 1200 })
+  room.players = [ADA, BOB].map((player) => ({ ...player, connected: true }))
   return room
 }
 

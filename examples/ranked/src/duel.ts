@@ -7,6 +7,8 @@ const ROUNDS_TO_WIN = 2
 const ROUND_MS = 20_000
 /** A finished duel stays this long for a player who is reconnecting. */
 const RESULT_MS = 10_000
+/** A timer that is later than this shows that the room was paused. */
+const LATE_MS = 1000
 const POINTS_MAX = 32
 /** Each beats the one before it. */
 const SIGNS = ["rock", "paper", "scissors"]
@@ -50,13 +52,10 @@ export default defineRoom({
       if (room.state.seats.every((each) => each.sign)) endRound(room)
     },
   },
-  onTimer(room, name, winnerId: string) {
-    const { seats, round, result } = room.state
-    if (result) room.dispose("The duel is over.")
-    else if (name === "forfeit") finish(room, seatOf(room.state, winnerId))
-    else if (round === 0) room.dispose("Your opponent has not come. Please search again.")
-    else if (seats.some((seat) => seat.sign)) endRound(room)
-    else room.dispose("Nobody has played.")
+  onTimer(room, name, data) {
+    if (room.state.result) room.dispose("The duel is over.")
+    else if (name === "forfeit") finish(room, seatOf(room.state, data))
+    else onDeadline(room, data)
   },
 
   view: (state) => ({ ...state, seats: state.seats.map(({ sign, ...seat }) => ({ ...seat, isReady: sign !== null })) }),
@@ -68,7 +67,17 @@ function seatOf(state: State, playerId: string) {
 
 /** One timer limits the wait for the opponent, each round, and the time after the result. */
 function startClock(room: Duel) {
-  room.setTimer("round", room.state.result ? RESULT_MS : ROUND_MS)
+  const ms = room.state.result ? RESULT_MS : ROUND_MS
+  room.setTimer("round", ms, Date.now() + ms)
+}
+
+function onDeadline(room: Duel, deadline: number) {
+  const { seats, round } = room.state
+  if (Date.now() > deadline + LATE_MS) startClock(room)
+  else if (round === 0) room.dispose("Your opponent has not come. Please search again.")
+  else if (!room.players.some((player) => player.connected)) room.dispose("Both players were disconnected. The duel is not rated.")
+  else if (seats.some((seat) => seat.sign)) endRound(room)
+  else room.dispose("Nobody has played.")
 }
 
 function nextRound(room: Duel) {
