@@ -54,6 +54,8 @@ async fn guests_in_chromium_play_a_ranked_duel_on_plain_http() {
     for round in ["Round 1", "Round 2"] {
         shows(&mut ada, round).await;
         ada.reload().await;
+        shows(&mut ada, "<ada>: 1000 points").await;
+        ada.click("Play").await;
         for (page, sign) in [(&mut ada, "Paper"), (&mut bob, "Rock")] {
             shows(page, round).await;
             page.click(sign).await;

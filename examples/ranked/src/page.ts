@@ -2,16 +2,13 @@ import { client, playerId } from "./client"
 
 for (;;) {
   try {
-    // After a reload, the same search resumes the duel.
-    if (!sessionStorage.isPlaying) await showMenu()
-    sessionStorage.isPlaying = true
+    await showMenu()
     await playDuel()
   } catch (error) {
     setText("news", `${(error as Error).message} (click to go on)`)
     await new Promise((resolve) => addEventListener("click", resolve, { once: true }))
     setText("news", "")
   }
-  delete sessionStorage.isPlaying
 }
 
 /** Returns when the player wants to play. */
@@ -43,6 +40,7 @@ async function joinBoard() {
 
 async function playDuel() {
   setText("news", "Looking for an opponent …")
+  // After a reload, the same search resumes the duel.
   const duel = await client.findMatch<"duel">("duel")
   duel.onState(({ seats, round, result }) => {
     if (result) return
