@@ -5,7 +5,8 @@ const TAGS = /<script [^>]*src="([^"]+)"><\/script>|<link rel="stylesheet" [^>]*
 /** @type {import("vite").Plugin} */
 export const inline = {
   name: "inline",
-  apply: "build",
+  // Several pages share chunks, which must stay files.
+  apply: (config, { command }) => command === "build" && pagesOf(config).length === 1,
   // Other assets lie beside the page, so that relative addresses in the inlined code still find them.
   config: () => ({ build: { assetsDir: "", rolldownOptions: { output: { codeSplitting: false } } } }),
   generateBundle: {
@@ -20,6 +21,12 @@ export const inline = {
       })
     },
   },
+}
+
+/** @param {import("vite").UserConfig} config */
+function pagesOf(config) {
+  const input = config.build?.rolldownOptions?.input ?? config.build?.rollupOptions?.input ?? config.input ?? "index.html"
+  return typeof input === "string" ? [input] : Object.values(input)
 }
 
 /**

@@ -71,6 +71,13 @@ async fn guests_in_chromium_play_a_ranked_duel_on_plain_http() {
     follow_recipe(&game, &mut image);
     image.start().await;
     enter(&browser, image.any(), "cy").await;
+    assert_second_page_builds(&game);
+}
+
+fn assert_second_page_builds(game: &Path) {
+    let pages = r#"rolldownOptions: { input: ["index.html", "login.html"] }, "#;
+    insert(&game.join("vite.config.mjs"), "build: { ", pages);
+    shell(game, "cp index.html login.html; npx vite build; test -s dist/web/login.html");
 }
 
 /// A server that starts while its script is written reads an empty file. The stand-in for it edits one type's rules.
