@@ -112,6 +112,12 @@ async fn the_manuals_guild_needs_a_founder_with_a_login() {
     let refused = Guest::try_join(&anonymous, "ada", JoinOptions::named(game(), "foxes")).await;
     assert!(refused.is_err_and(|error| error.contains("log in to found a guild")));
 
+    let mut with_guests = nodes(1, &script, "", &["--adapter", "memory", "--guests"]);
+    with_guests.start().await;
+    let mut guest = log_in(&with_guests, test_support::guest::GUEST_TOKEN).await.expect("a login");
+    let refused = guest.call("JoinRoom", json!({ "roomType": "game", "roomKey": "foxes" })).await;
+    assert!(format!("{refused:?}").contains("log in to found a guild"), "{refused:?}");
+
     let mut cluster = nodes(1, &script, "", &MEMORY);
     require_logins(&mut cluster);
     cluster.start().await;

@@ -1,4 +1,14 @@
 //! What all rooms of a server share.
+//!
+//! | subject | files |
+//! |---|---|
+//! | whether this server may act, and how long it could not | `lease_deadline`, `outages` |
+//! | whose turn it is to tick, restore or write | `tick_slots`, `restore_queue`, `turns`, `last_saves`, `script_types` |
+//! | where players are, and which seats they have left | `seated`, `seat_releases` |
+//! | copies, and states that could not be stored | `standby`, `json_fallback`, `lost_rooms` |
+//! | what other servers support, and which have just left | `rollout`, `departures` |
+//! | logs and problems | `tally`, `disconnect_log`, `failed_admissions`, `health_finding` |
+//! | the game's shared values, and `dev` mode | `shared_values`, `dev_mode` |
 
 pub(super) mod departures;
 pub(super) mod dev_mode;
