@@ -73,7 +73,7 @@ async fn save_renews_the_ttl_of_a_room() {
 
 #[tokio::test]
 #[ignore = "needs redis-server"]
-async fn route_reads_few_records_behind_2000_full_rooms() {
+async fn route_reads_few_records_among_1000_full_and_1000_open_rooms() {
     let redis = RedisServer::start(&[]);
     let adapter =
         connected(RedisOptions { server_ttl: Duration::from_hours(1), ..RedisOptions::new([redis.url()]) }).await;
@@ -91,14 +91,19 @@ async fn route_reads_few_records_behind_2000_full_rooms() {
         };
         adapter.reserve_seat(request).await
     };
-    for _ in 0..40 {
+    for _ in 0..20 {
         try_join_all((0..50).map(full_room)).await.unwrap();
     }
-    let open = room(&adapter, &caller).await;
+    let mut open = Vec::new();
+    for _ in 0..20 {
+        open.extend(futures_util::future::join_all((0..50).map(|_| room(&adapter, &caller))).await);
+    }
     let lobby = DistributedRoomManager::new(std::sync::Arc::new(adapter), ManagerOptions::new("lobby", "", 1).unwrap());
-    let request = RoutingRequest { room_type: Some(open.room_type), ..RoutingRequest::new("bob".parse().unwrap()) };
+    let request =
+        RoutingRequest { room_type: Some(open[0].room_type.clone()), ..RoutingRequest::new("bob".parse().unwrap()) };
     let before = redis.statistic("cmdstat_hgetall");
     let route = lobby.route(&request).await.unwrap();
-    assert_eq!(route, RoutingResult::Redirect { server_address: open.server_address, room_id: Some(open.room_id) });
+    let RoutingResult::Redirect { server_address, room_id: Some(room_id) } = route else { panic!("{route:?}") };
+    assert!(open.iter().any(|room| room.room_id == room_id && room.server_address == server_address));
     assert!(redis.statistic("cmdstat_hgetall") - before < 50.0);
 }

@@ -59,6 +59,10 @@ async fn a_payout_gets_all_its_refunds_through_a_kill() {
     until_coins(&cluster, GUILD, refunded).await;
     until_backlog(&cluster, 0, 0).await;
     assert_eq!(run(&cluster, GUILD, "[room.state.coins, room.state.unsent]").await, json!([refunded, []]));
+    for member in 1..=members {
+        let coins = run(&cluster, &format!("game:{member}"), "room.state.coins").await;
+        assert_eq!(coins, if member % 3 == 0 { 1000 } else { 10 }, "member {member}");
+    }
 }
 
 #[tokio::test]
