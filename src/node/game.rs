@@ -19,7 +19,7 @@ use crate::{
     matchmaking::Queue,
     room::{DistributedRoomManager, ServiceError, ServiceRequest},
     server::{ServerBuilder, players_runtime},
-    util::threads,
+    util::{crash_point, threads},
 };
 
 /// A debug build warns about slow, unoptimized key derivation if loading the configuration takes longer than this.
@@ -191,6 +191,7 @@ impl Game {
         self,
         loaded: impl FnOnce(&NodeConfig, Instant) -> Result<(), ConfigError>,
     ) -> Result<(), GameError> {
+        let _crash_points = crash_point::arm();
         check_worker_threads()?;
         let runtime =
             players_runtime().map_err(|error| GameError::Failed(format!("cannot start threads ({error})")))?;
@@ -203,6 +204,8 @@ impl Game {
 
     /// Serves players like [`run`](Self::run), but on the caller's Tokio runtime and without setting up logging. The
     /// signal handlers stay installed after this returns.
+    ///
+    /// The future can be spawned. Await it to its end: if it is dropped, no room is moved or saved.
     ///
     /// # Errors
     /// [`GameError`].

@@ -58,7 +58,7 @@ use crate::{
     platform::{files, process::raise_open_files_limit},
     room::InvalidRoomType,
     server::{OpsOptions, Server, ServerBuilder, ServerError},
-    util::{crash_point, task::spawn, threads},
+    util::{task::spawn, threads},
 };
 
 /// A game's customizations, applied on top of the configuration.
@@ -74,7 +74,6 @@ type Prepare = Box<dyn FnOnce(&Server) -> Result<(), InvalidRoomType> + Send>;
 
 /// Runs a node until a signal stops it. Prints one line once it serves players.
 async fn run(config: NodeConfig, setup: Setup, mut signals: StopSignals) -> Result<(), NodeFault> {
-    let _crash_points = crash_point::arm();
     raise_open_files_limit();
     let build = async {
         // Let a second stop signal force an exit. This needs its own task, because the game's setup code or a hung
