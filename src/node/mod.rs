@@ -195,33 +195,7 @@ async fn server(
     proxy: Option<SocketAddr>,
 ) -> Result<Server, NodeFault> {
     let adapter = backend::adapter(config)?;
-    let mut manager = config.manager.clone();
-    manager.server_port = proxy.map_or(manager.server_port, |proxy| proxy.port());
-    let mut builder = Server::builder()
-        .bind_address(config.gateway.listen.ip())
-        .port(config.gateway.listen.port())
-        // A room type with a tick rate of 0 inherits the server's rate. Set the server's rate to 0 too, so that such
-        // rooms do not tick.
-        .tick_rate(0)
-        .duplicate_join_policy(config.gateway.duplicate_join_policy)
-        .gateway(config.gateway.clone())
-        .adapter(Arc::clone(&adapter))
-        .fast_failover(config.fast_failover)
-        .files(config.served_folder.clone().map(folder::router))
-        .ops(ops)
-        .wait_for_cluster(true)
-        .distributed(manager);
-    if let Some(relay) = config.relay.clone() {
-        builder = builder.relay(relay);
-        if let Backend::Redis(redis, _) = &config.backend
-            && !config.states_own_address
-        {
-            builder = builder.relay_towards(redis.hosts());
-        }
-    }
-    if let Some(limit) = config.rooms_per_address {
-        builder = builder.rooms_per_address(limit);
-    }
+    let mut builder = configured_builder(config, proxy).adapter(Arc::clone(&adapter)).ops(ops);
     let accounts = OptionFuture::from(config.login.clone().map(ReloadingLogin::start)).await.transpose()?;
     let login_keys = accounts.as_ref().map(ReloadingLogin::keys);
     if config.has_guests {
@@ -251,6 +225,35 @@ async fn server(
     define_services(&server, config)?;
     built_in::define(&server, &config.rooms, setup.queues)?;
     Ok(server)
+}
+
+fn configured_builder(config: &NodeConfig, proxy: Option<SocketAddr>) -> ServerBuilder {
+    let mut manager = config.manager.clone();
+    manager.server_port = proxy.map_or(manager.server_port, |proxy| proxy.port());
+    let mut builder = Server::builder()
+        .bind_address(config.gateway.listen.ip())
+        .port(config.gateway.listen.port())
+        // A room type with a tick rate of 0 inherits the server's rate. Set the server's rate to 0 too, so that such
+        // rooms do not tick.
+        .tick_rate(0)
+        .duplicate_join_policy(config.gateway.duplicate_join_policy)
+        .gateway(config.gateway.clone())
+        .fast_failover(config.fast_failover)
+        .files(config.served_folder.clone().map(folder::router))
+        .wait_for_cluster(true)
+        .distributed(manager);
+    if let Some(relay) = config.relay.clone() {
+        builder = builder.relay(relay);
+        if let Backend::Redis(redis, _) = &config.backend
+            && !config.states_own_address
+        {
+            builder = builder.relay_towards(redis.hosts());
+        }
+    }
+    if let Some(limit) = config.rooms_per_address {
+        builder = builder.rooms_per_address(limit);
+    }
+    builder
 }
 
 fn define_services(server: &Server, config: &NodeConfig) -> Result<(), ConfigError> {
