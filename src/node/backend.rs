@@ -28,3 +28,15 @@ pub(super) fn adapter(node: &NodeConfig) -> Result<Arc<dyn DistributedAdapter>, 
         }
     })
 }
+
+/// Logs the backend, so that operators see whether and where rooms are persisted.
+pub(super) fn log_configured(config: &NodeConfig) {
+    match &config.backend {
+        Backend::Memory(_) => tracing::info!("starting on the memory backend: rooms end with this process"),
+        Backend::Redis(..) => tracing::info!("starting on the redis backend"),
+        Backend::Raft(raft, _) => {
+            let purpose = if config.dev.is_some() { ", for development" } else { "" };
+            tracing::info!(data_dir = %raft.data_dir.display(), "starting on the raft backend{purpose}");
+        }
+    }
+}

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::{
     NodeFault, Setup, StopSignals,
-    config::{Backend, ConfigError, LogFormat, NodeArguments, NodeConfig, check_worker_threads, clap_line},
+    config::{ConfigError, LogFormat, NodeArguments, NodeConfig, check_worker_threads, clap_line},
     logs, run,
 };
 use crate::{
@@ -210,11 +210,7 @@ impl Game {
     /// # Errors
     /// [`GameError`].
     pub async fn serve(self) -> Result<(), GameError> {
-        let loaded = |config: &NodeConfig, _| {
-            log_backend(config);
-            Ok(())
-        };
-        self.load_and_run(loaded).await
+        self.load_and_run(|_, _| Ok(())).await
     }
 
     /// Calls `loaded` with the configuration and the time at which loading began, then runs the node.
@@ -238,7 +234,6 @@ impl Game {
 
 fn start_logs(config: &NodeConfig, began: Instant) -> Result<(), ConfigError> {
     logs::to_standard_error(config.log_format)?;
-    log_backend(config);
     if cfg!(debug_assertions) && config.secret().is_some() && began.elapsed() > SLOW {
         let ms = crate::clock::millis(began.elapsed());
         tracing::warn!(
@@ -247,18 +242,6 @@ fn start_logs(config: &NodeConfig, began: Instant) -> Result<(), ConfigError> {
         );
     }
     Ok(())
-}
-
-/// Logs the backend in use, so that operators see whether and where rooms are persisted.
-fn log_backend(config: &NodeConfig) {
-    match &config.backend {
-        Backend::Memory(_) => tracing::info!("starting on the memory backend: rooms end with this process"),
-        Backend::Redis(..) => tracing::info!("starting on the redis backend"),
-        Backend::Raft(raft, _) => {
-            let purpose = if config.dev.is_some() { ", for development" } else { "" };
-            tracing::info!(data_dir = %raft.data_dir.display(), "starting on the raft backend{purpose}");
-        }
-    }
 }
 
 impl fmt::Debug for Game {

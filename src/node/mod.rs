@@ -69,11 +69,21 @@ struct Setup {
     queues: Vec<(String, Queue)>,
 }
 
+impl Setup {
+    /// If so, the backend is known only once the server is built.
+    fn may_replace_adapter(&self) -> bool {
+        !self.build.is_empty()
+    }
+}
+
 /// A callback that runs after the server is built and before it starts.
 type Prepare = Box<dyn FnOnce(&Server) -> Result<(), InvalidRoomType> + Send>;
 
 /// Runs a node until a signal stops it. Prints one line once it serves players.
 async fn run(config: NodeConfig, setup: Setup, mut signals: StopSignals) -> Result<(), NodeFault> {
+    if !setup.may_replace_adapter() {
+        backend::log_configured(&config);
+    }
     raise_open_files_limit();
     let build = async {
         // Let a second stop signal force an exit. This needs its own task, because the game's setup code or a hung
@@ -203,15 +213,21 @@ async fn server(
     } else if let Some(accounts) = accounts {
         builder = builder.authentication(accounts);
     }
+    let may_replace_adapter = setup.may_replace_adapter();
     builder = setup.build.into_iter().fold(builder, |builder, change| change(builder));
     if config.dev.is_some() {
         // Override the address and adapter that the game has set. `dev` mode must listen only on loopback, and must not
         // connect to a real cluster, whose rooms it could discard.
         let listen = config.gateway.listen;
-        builder =
-            builder.bind_address(listen.ip()).port(if proxy.is_some() { 0 } else { listen.port() }).adapter(adapter);
+        let port = if proxy.is_some() { 0 } else { listen.port() };
+        builder = builder.bind_address(listen.ip()).port(port).adapter(Arc::clone(&adapter));
     }
     let server = builder.build().await?;
+    if !Arc::ptr_eq(server.manager().adapter(), &adapter) {
+        tracing::info!(adapter = server.manager().adapter().name(), "starting on the game's own adapter");
+    } else if may_replace_adapter {
+        backend::log_configured(config);
+    }
     if let Some(keys) = login_keys {
         keys.report_while_missing(server.manager().own_health());
     }
