@@ -134,7 +134,13 @@ pub fn decode_version<'a, T: Deserialize<'a>>(version: u8, bytes: &'a [u8]) -> R
     }
 }
 
-fn decode_value<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, CodecError> {
+/// Encodes a value without a version byte. Games' snapshots hold this encoding, so it must stay readable.
+pub(crate) fn encode_value<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
+    Ok(bincode::serde::encode_to_vec(value, config())?)
+}
+
+/// Decodes a value without a version byte.
+pub(crate) fn decode_value<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, CodecError> {
     let mut decoder = DecoderImpl::new(SliceReader::new(bytes), config(), ());
     // Limit allocations according to the input size, because bincode trusts a string's length prefix when allocating.
     let most = bytes.len().saturating_mul(EXPANSION_MAX).min(DECODE_BYTES_MAX);

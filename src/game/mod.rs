@@ -48,6 +48,7 @@
 //!
 #![cfg_attr(any(doc, doctest), doc = concat!(include_str!("../guide/links.txt"), include_str!("README.md")))]
 
+pub mod as_bincode;
 pub(crate) mod definition;
 mod exact;
 mod feed;

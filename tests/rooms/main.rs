@@ -2,6 +2,7 @@
 #![expect(clippy::expect_used, reason = "a helper of a test that cannot go on fails it")]
 
 mod admission;
+mod as_bincode;
 mod author_limits;
 mod bans;
 mod blocked_hooks;
