@@ -1,6 +1,7 @@
 //! Failover from a standby's copy. Two servers share the memory backend and are partners over loopback.
 
 use std::{
+    collections::BTreeMap,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -427,4 +428,69 @@ async fn older_server_passes_a_copy_on_and_players_learn_of_the_failover() {
     let (connection, mut inbox) = Connection::new(64);
     newer.reconnect(&token, connection, Box::new(|_| None)).await.unwrap();
     assert!(format!("{:?}", inbox.recv().await).contains("$restored"));
+}
+
+/// A room that JSON cannot hold while it has walls.
+#[derive(Default, Serialize, Deserialize)]
+struct Maze<const SNAPSHOT_HOURS: u64> {
+    score: u64,
+    walls: BTreeMap<(u8, u8), bool>,
+}
+
+impl<const SNAPSHOT_HOURS: u64> Room for Maze<SNAPSHOT_HOURS> {
+    type Input = ();
+    const SAVING: SaveConfig = SaveConfig::new().copy_rate(100).snapshot_interval(Duration::from_hours(SNAPSHOT_HOURS));
+
+    fn on_join(&mut self, _: &mut RoomContext, _: &Player) -> Result<(), RoomError> {
+        self.score = 1;
+        Ok(())
+    }
+
+    fn on_remote_request(&mut self, _: &mut RoomContext, request: RoomRequest) -> Result<Value, RoomError> {
+        self.score = request.data().as_u64().expect("a score");
+        self.walls = (self.score == CURSED).then_some(((1, 1), true)).into_iter().collect();
+        Ok(Value::Null)
+    }
+
+    fn view(&self) -> impl Serialize {}
+}
+
+/// Changes the room for longer than an early snapshot may take to begin. Each answer shows that no output is discarded.
+async fn keep_setting(pair: &Pair, room: &RoomId, score: u64) {
+    for _ in 0..30 {
+        pair.set(room, score).await;
+        sleep(Duration::from_millis(50)).await;
+    }
+}
+
+#[tokio::test]
+async fn failed_copy_causes_one_early_snapshot_until_a_copy_succeeds() {
+    let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
+    let _recording = metrics::set_default_local_recorder(&recorder);
+    let have_failed = |count| recorder.handle().render().contains(&format!("unsavable_states_total {count}\n"));
+    let pair = Pair::start().await;
+    define::<Maze<10_000>>(&pair.owner.manager, "maze").expect("a type");
+    let room = pair.settled("maze").await;
+    for count in [1, 2] {
+        pair.set(&room, CURSED).await;
+        until(async || have_failed(count)).await;
+        assert!(pair.owner.manager.health().await.iter().any(|problem| problem.message.contains("cannot be saved")));
+        keep_setting(&pair, &room, CURSED).await;
+        assert!(have_failed(count));
+        pair.set(&room, 100 + count).await;
+        until(async || pair.copied(&room) == Some(100 + count)).await;
+    }
+}
+
+#[tokio::test]
+async fn failed_copy_causes_no_snapshot_in_a_room_without_periodic_ones() {
+    let pair = Pair::start().await;
+    define::<Maze<0>>(&pair.owner.manager, "maze").expect("a type");
+    let room = pair.create("maze").await;
+    pair.join(&room, "ada").await;
+    pair.owner.manager.save_snapshot(&room).await.expect("a save");
+    pair.set(&room, 7).await;
+    until(async || pair.copied(&room) == Some(7)).await;
+    keep_setting(&pair, &room, CURSED).await;
+    assert!(!pair.owner.manager.health().await.iter().any(|problem| problem.message.contains("cannot be saved")));
 }

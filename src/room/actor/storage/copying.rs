@@ -44,6 +44,8 @@ pub(in crate::room::actor) struct Copying {
     not_before: Instant,
     writer: CopyWriter,
     is_on_trial: bool,
+    /// Whether the last copy could not be written.
+    is_failing: bool,
 }
 
 impl Copying {
@@ -56,6 +58,7 @@ impl Copying {
             not_before: Instant::now(),
             writer: CopyWriter::default(),
             is_on_trial: false,
+            is_failing: false,
         }))
     }
 
@@ -140,13 +143,18 @@ impl RoomActor {
         // Measure inside the guard, whose handover between threads is no cost of the copy.
         match guard_call(HookOf(self.handle.room_type(), "save"), || copying.write(&*self.room, &self.context)) {
             Ok(Ok(content)) if content.len() <= SNAPSHOT_BYTES_MAX => {
+                copying.is_failing = false;
                 let copy = NewCopy { follows, content: content.into(), changed_at };
                 if copying.standby.put(&copying.core.room_epoch(), copy) {
                     self.context.saves.copied();
                 }
             }
-            // Ignore a failed copy: the next snapshot fails too, and reports the error to the game.
-            Ok(_) => {}
+            // The next snapshot fails too, and reports the error. A requested save would also discard held output.
+            Ok(_) => {
+                if !std::mem::replace(&mut copying.is_failing, true) {
+                    self.timers.save_soon();
+                }
+            }
             Err(panic) => self.check(Err(panic)).await,
         }
     }
