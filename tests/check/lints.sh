@@ -15,12 +15,14 @@ quick_lint_shell() {
 quick_lint_workflows() { with shellcheck with actionlint actionlint .github/workflows/*.yml; }
 
 # The examples in TypeScript need their own packages, so the suite `sdk` checks their types.
-quick_lint_types() { with npm each check_types src/sdk/js src/script src/ops/page examples/{tag,shooter} tests/sdk/types; }
+quick_lint_types() {
+  with npm each check_types src/sdk/js src/script src/ops/page examples/{tag,shooter,physics} tests/sdk/types
+}
 check_types() { tsc --project "$1"; }
 
 quick_lint_eslint() {
   with npm eslint --config .config/eslint.config.cjs \
-    src/sdk/js src/script tests/{sdk,scripts,cluster} examples/{tag,shooter,database,typescript,ranked} \
+    src/sdk/js src/script tests/{sdk,scripts,cluster} examples/{tag,shooter,database,physics,typescript,ranked} \
     bench/{packet_loss,ranked,rooms,state} bench/traffic/bun_relay.mjs &&
     with npm lint_page_script examples/coins.html
 }

@@ -64,3 +64,9 @@ fn drills() {
 fn database_example() {
     cargo_test("--test results");
 }
+
+#[test]
+#[ignore = "another build: cargo test --workspace --all-features --test physics"]
+fn physics_example() {
+    cargo_test("--test physics");
+}
