@@ -3,7 +3,7 @@
 use axum::{
     Router,
     body::Body,
-    extract::Request,
+    extract::{ConnectInfo, Request},
     http::{Method, StatusCode, header},
     response::Response,
 };
@@ -11,7 +11,7 @@ use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
 
 use super::{
-    address::sender,
+    address::{Sender, sender},
     downloads::Downloads,
     handshake,
     place::{Accepted, count_refused},
@@ -21,10 +21,12 @@ use crate::{
     util::log_limit::log_limited,
 };
 
-pub(super) async fn answer(shared: &Shared, accepted: &Accepted, request: Request) -> Response {
+pub(super) async fn answer(shared: &Shared, accepted: &Accepted, mut request: Request) -> Response {
     if let Some(file) = sdk_files::file(&request) {
         return file;
     }
+    let sender = sender(accepted.remote, request.headers(), &shared.config.trusted_proxies);
+    request.extensions_mut().insert(ConnectInfo(sender.address));
     // Such a request comes from a player whose proxy dropped the `Upgrade` header; others may be health checks.
     let is_player = request.headers().contains_key(header::SEC_WEBSOCKET_KEY);
     let prefixed = web_file_under_prefix(&request);
@@ -42,7 +44,9 @@ pub(super) async fn answer(shared: &Shared, accepted: &Accepted, request: Reques
     };
     match (prefixed, for_folder) {
         (Some(file), _) => file,
-        (None, Some((downloads, request))) => download(shared, downloads, accepted, request).await.unwrap_or(unrouted),
+        (None, Some((downloads, request))) => {
+            download(shared, downloads, accepted, sender, request).await.unwrap_or(unrouted)
+        }
         (None, None) => unrouted,
     }
 }
@@ -57,8 +61,13 @@ fn not_a_websocket(is_player: bool) -> Response {
 }
 
 /// Returns `None` if the folder has no such file.
-async fn download(shared: &Shared, downloads: &Downloads, accepted: &Accepted, request: Request) -> Option<Response> {
-    let sender = sender(accepted.remote, request.headers(), &shared.config.trusted_proxies);
+async fn download(
+    shared: &Shared,
+    downloads: &Downloads,
+    accepted: &Accepted,
+    sender: Sender,
+    request: Request,
+) -> Option<Response> {
     let address = sender.address.ip();
     let Some(permit) = accepted.begin_download(shared, downloads, sender).await else {
         log_limited!(warn, %address, "a download was refused: too many are running, from this address or in all");
