@@ -42,7 +42,8 @@ use crate::{
 
 /// After a drain, how long the gateway waits for its players to be reconnected to their migrated rooms.
 const RETURN_MAX: Duration = Duration::from_secs(2);
-/// How long a graceful stop waits for pongs, in all. A game that loads a level may not read for seconds.
+/// How long a graceful stop waits for pongs and HTTP requests, in all. A game that loads a level may not read for
+/// seconds.
 const PONGS_MAX: Duration = Duration::from_secs(5);
 /// How long it then waits for the connections that have not answered to close.
 const LAST_CLOSE_MAX: Duration = Duration::from_secs(1);
@@ -151,6 +152,7 @@ impl BoundGateway {
             open,
             pong_deadline: OnceLock::new(),
             tasks,
+            http_connections: TaskTracker::new(),
             endings,
             bound_here,
             relay,
@@ -242,13 +244,16 @@ impl Gateway {
         self.close_all(Instant::now() + STOP_MAX).await;
     }
 
-    /// Like [`stop`](Self::stop), but each connection waits up to 5 s for its player to read everything.
+    /// Like [`stop`](Self::stop), but each connection waits up to 5 s for its player to read everything. Running
+    /// HTTP requests have the same deadline.
     pub(crate) async fn stop_gracefully(&self) {
         let deadline = *self.shared.pong_deadline.get_or_init(|| Instant::now() + PONGS_MAX);
         self.stop_accepting();
         let open = self.shared.open.lock().clone();
         join_all(open.values().map(|open| close_once_reading(open, deadline))).await;
         self.close_all(deadline + LAST_CLOSE_MAX).await;
+        self.shared.http_connections.close();
+        let _ = timeout_at(deadline, self.shared.http_connections.wait()).await;
     }
 
     fn stop_accepting(&self) {

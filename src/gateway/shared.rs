@@ -105,6 +105,8 @@ pub(super) struct Shared {
     /// Set by a graceful stop: until when connections wait for a pong before they close.
     pub(super) pong_deadline: OnceLock<Instant>,
     pub(super) tasks: TaskTracker,
+    /// Tracks connections until they close or become WebSockets.
+    pub(super) http_connections: TaskTracker,
     /// Limits concurrent disconnects.
     pub(super) endings: Semaphore,
     /// Tracks the players in local rooms who rely on the gateway to reconnect them after a migration. A drain waits for

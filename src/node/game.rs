@@ -143,7 +143,8 @@ impl Game {
     /// Serves custom HTTP routes on the players' port. The closure receives the manager, for use as router state.
     ///
     /// The routes receive all requests except WebSocket upgrades and downloads of the browser and C# clients. The
-    /// operator endpoints use a different port.
+    /// operator endpoints use a different port. Routes get the caller's address, and
+    /// [time to finish at a stop](crate::guide::embedding#in-your-runtime).
     pub fn routes(mut self, routes: impl FnOnce(&DistributedRoomManager) -> Router + Send + 'static) -> Self {
         self.setup.prepare.push(Box::new(move |server| {
             server.routes(routes(server.manager()));

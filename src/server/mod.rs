@@ -192,7 +192,8 @@ impl Server {
     }
 
     /// Serves the game's own HTTP routes on the players' port. Has no effect if called after [`start`](Self::start).
-    /// WebSocket upgrades and requests for the browser SDK do not reach these routes.
+    /// WebSocket upgrades and requests for the browser SDK do not reach these routes. They get the caller's address, and
+    /// [time to finish at a stop](crate::guide::embedding#in-your-runtime).
     pub fn routes(&self, routes: Router) {
         *self.parts.routes.lock() = Some(routes);
     }

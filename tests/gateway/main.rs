@@ -25,6 +25,7 @@ mod named_limits;
 mod named_rooms;
 mod other_servers;
 mod outgrown;
+mod own_routes;
 mod parting;
 mod passing_on;
 mod placement;

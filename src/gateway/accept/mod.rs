@@ -11,7 +11,7 @@ mod place;
 pub(super) mod proxy_header;
 pub(super) mod web_origin;
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
 use axum::{
     Extension, Router,
@@ -84,25 +84,40 @@ pub(super) async fn accept_all(
                 count_refused();
                 continue;
             };
-            let router = router.clone();
-            let certificate = certificate.clone();
-            let shared = Arc::clone(&shared);
-            spawn(async move {
-                // An error before the upgrade affects only this connection.
-                let _ = answer(stream, certificate, router, accepted, &shared).await;
-            });
+            let answering =
+                answer(stream, certificate.clone(), router.clone(), accepted, Arc::clone(&shared), stopping.clone());
+            spawn(shared.http_connections.track_future(answering));
         }
     };
     stopping.run_until_cancelled(join(accept, shared.room_quota.clean_up())).await;
 }
 
 async fn answer(
-    mut stream: TcpStream,
+    stream: TcpStream,
     certificate: Option<Certificate>,
     router: Router,
     mut accepted: Accepted,
+    shared: Arc<Shared>,
+    stopping: CancellationToken,
+) {
+    let opening = open_stream(stream, certificate, &mut accepted, &shared);
+    // An error before the upgrade affects only this connection.
+    let Some(Ok(stream)) = stopping.run_until_cancelled(opening).await else { return };
+    let progress = accepted.progress.clone();
+    let service = router.layer(Extension(accepted));
+    tokio::select! {
+        () = serve_requests(stream, service, shared.config.handshake_timeout, &stopping) => {}
+        () = progress.stalled() => {}
+    }
+}
+
+/// Reads what precedes HTTP: a proxy's header, and the TLS handshake.
+async fn open_stream(
+    mut stream: TcpStream,
+    certificate: Option<Certificate>,
+    accepted: &mut Accepted,
     shared: &Shared,
-) -> io::Result<()> {
+) -> io::Result<HttpStream> {
     // No other option helps: thin-stream timeouts, a lower minimum timeout and BBR repair a lost packet no sooner.
     stream.set_nodelay(true)?;
     let limit = shared.config.handshake_timeout;
@@ -111,26 +126,31 @@ async fn answer(
     {
         accepted.remote = source;
     }
-    let stream = match certificate {
+    Ok(match certificate {
         None => Either::Left(stream),
         Some(certificate) => Either::Right(Box::new(timeout(limit, certificate.acceptor().accept(stream)).await??)),
-    };
-    let progress = accepted.progress.clone();
-    tokio::select! {
-        () = serve_request(stream, router.layer(Extension(accepted)), limit) => {}
-        () = progress.stalled() => {}
-    }
-    Ok(())
+    })
 }
 
 /// Serves HTTP until the connection closes or is upgraded. An upgraded connection continues in its own task.
-async fn serve_request(stream: HttpStream, service: Router, limit: Duration) {
+async fn serve_requests(stream: HttpStream, service: Router, limit: Duration, stopping: &CancellationToken) {
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(limit)
         .serve_connection(TokioIo::new(stream), TowerToHyperService::new(service));
+    let mut connection = pin!(connection.with_upgrades());
+    let outcome = tokio::select! {
+        // Read a request that has already arrived.
+        biased;
+        outcome = connection.as_mut() => outcome,
+        () = stopping.cancelled() => {
+            // Closes an idle connection at once, and any other after its response.
+            connection.as_mut().graceful_shutdown();
+            connection.await
+        }
+    };
     // Count only parse errors as refused connections, since ordinary TCP health checks cause resets and timeouts.
-    if connection.with_upgrades().await.is_err_and(|error| error.is_parse()) {
+    if outcome.is_err_and(|error| error.is_parse()) {
         count_refused();
     }
 }
