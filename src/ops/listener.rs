@@ -19,7 +19,10 @@ use tokio_util::{
 };
 use tower_http::limit::RequestBodyLimitLayer;
 
-use super::{OpsState, admin::Caller, history::History, journal::Journal, resting, resting::IdleConnections, router};
+use super::{
+    OpsState, admin::Caller, history::History, journal::Journal, metrics::refresh_other_recorder, resting,
+    resting::IdleConnections, router,
+};
 use crate::util::{
     open_files::{Shares, pause_after},
     task::{boxed, spawn},
@@ -67,7 +70,10 @@ impl OpsListener {
             spawn(Arc::clone(&history).record()),
         ]
         .map(AbortOnDropHandle::new);
-        self.serve_router(router(state, journal, history), Shares::of_this_process().operators, stop).await;
+        tokio::join!(
+            boxed(refresh_other_recorder(state.clone(), stop.clone())),
+            self.serve_router(router(state, journal, history), Shares::of_this_process().operators, stop),
+        );
     }
 
     /// Serves `router`. At `connections_max`, a new connection evicts the one that has been idle longest.

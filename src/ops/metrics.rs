@@ -6,7 +6,11 @@ use ::metrics::{counter, describe_counter, describe_gauge, describe_histogram, g
 use axum::{extract::State, http::header, response::IntoResponse};
 use futures_util::future::try_join;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
-use tokio::{runtime::Handle, time::timeout};
+use tokio::{
+    runtime::Handle,
+    time::{sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
 
 use super::{
     OpsState, Role,
@@ -21,6 +25,8 @@ use crate::{
 /// The timeout for reading the registry. A scrape must succeed even while Redis is down. Otherwise no alert could
 /// report the outage.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
+/// The pause between two updates of the gauges in an application's own recorder.
+const REFRESH_PAUSE: Duration = Duration::from_secs(5);
 
 /// Upper bounds of the histogram buckets, in seconds.
 const SECONDS: [f64; 13] = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0];
@@ -30,15 +36,16 @@ const WAIT_SECONDS: [f64; 10] = [0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 60.0, 120.
 static RECORDER: OnceLock<Option<PrometheusHandle>> = OnceLock::new();
 
 /// Installs the metrics recorder for `GET /metrics`. A second call does nothing. Returns `false` if the process already
-/// has another recorder. In that case the other recorder receives the metrics, and `/metrics` is empty.
+/// has another recorder. In that case the other recorder receives the metrics, and `/metrics` is empty. The ops
+/// listener then updates the gauges every 5 s.
 pub fn install_metrics() -> bool {
     RECORDER
         .get_or_init(|| {
             let builder = PrometheusBuilder::new().set_buckets(&SECONDS).ok()?;
             let waits = Matcher::Full("roomraft_queue_wait_seconds".to_owned());
-            let handle = builder.set_buckets_for_metric(waits, &WAIT_SECONDS).ok()?.install_recorder().ok()?;
+            let handle = builder.set_buckets_for_metric(waits, &WAIT_SECONDS).ok()?.install_recorder().ok();
             describe_metrics();
-            Some(handle)
+            handle
         })
         .is_some()
 }
@@ -60,19 +67,42 @@ fn describe_metrics() {
 }
 
 pub(super) async fn metrics(State(state): State<OpsState>) -> impl IntoResponse {
-    tokio::join!(refresh_node(&state), refresh_counts(&state), refresh_sleeping(&state));
-    refresh_store(&state);
+    refresh(&state).await;
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], rendered())
 }
 
 /// All metrics as text; empty if the process has another recorder.
 pub(super) fn rendered() -> String {
-    let handle = RECORDER.get().and_then(Option::as_ref);
-    let text = handle.map(|handle| {
+    let text = installed_recorder().map(|handle| {
         handle.run_upkeep();
         handle.render()
     });
     text.unwrap_or_default()
+}
+
+/// Updates the gauges until `stop`, unless scrapes of `/metrics` do that.
+pub(super) async fn refresh_other_recorder(state: OpsState, stop: CancellationToken) {
+    if installed_recorder().is_some() {
+        return;
+    }
+    let repeat = async {
+        loop {
+            refresh(&state).await;
+            sleep(REFRESH_PAUSE).await;
+        }
+    };
+    stop.run_until_cancelled(repeat).await;
+    // The application may go on, and export the last values.
+    set("roomraft_ready", 0);
+}
+
+fn installed_recorder() -> Option<&'static PrometheusHandle> {
+    RECORDER.get()?.as_ref()
+}
+
+async fn refresh(state: &OpsState) {
+    tokio::join!(refresh_node(state), refresh_counts(state), refresh_sleeping(state));
+    refresh_store(state);
 }
 
 async fn refresh_node(state: &OpsState) {
