@@ -5,7 +5,7 @@
 //! room.request ─► backlog ─┬─ `manager::delivery` ─► the target room, under an idempotency key
 //!                          └─ `node::webhook` ─────► the game's backend
 //! ```
-#![cfg_attr(not(feature = "cli"), allow(dead_code, reason = "a server without scripts can only retry them"))]
+#![cfg_attr(not(feature = "scripts"), allow(dead_code, reason = "a server without scripts can only retry them"))]
 
 use std::time::Duration;
 
@@ -13,7 +13,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::registry::{ServiceCall, StoredCall};
+use crate::{
+    adapter::{DistributedAdapter, Support},
+    protocol::RequestError,
+    registry::{ServiceCall, StoredCall},
+};
 
 /// The names of the services. Operators type them, so they have no `$`.
 pub(crate) const TO_ROOMS: &str = "roomraft/rooms";
@@ -42,6 +46,16 @@ pub(crate) enum Response {
     /// As JSON text, which adds no nesting.
     Answer(String),
     Refusal(String),
+}
+
+/// Refuses a request that could never get its idempotency key, while its sender can still undo it.
+pub(super) fn check_deliverable(service: &str, adapter: &dyn DistributedAdapter) -> Result<(), RequestError> {
+    if service == TO_ROOMS && Support::of(adapter) != Support::BuiltIn {
+        let cause =
+            "`room.request` to a room needs the memory, Raft or Redis backend, or a wrapper that forwards to one";
+        return Err(RequestError::NotHandled(cause.to_owned()));
+    }
+    Ok(())
 }
 
 /// Returns the name by which the target recognizes the repetitions of a call.

@@ -45,7 +45,8 @@ impl RoomContext {
     ) {
         let write = self.new_write(service);
         let request = match self.service_for(&write, request_type) {
-            Some(_) => Request::new(service, request_type, data),
+            Some(_) => super::durable::check_deliverable(service, &*self.adapter)
+                .and_then(|()| Request::new(service, request_type, data)),
             None => Err(RequestError::NotHandled(NO_SERVICE.to_owned())),
         };
         self.send_request(service, request, wait, move |room, ctx, outcome| {
