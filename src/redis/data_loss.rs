@@ -57,7 +57,8 @@ impl DataLoss {
         if before.is_none_or(|before| before.elapsed() > SAME_LOSS) {
             tracing::error!(
                 sign,
-                "Redis has lost data: running rooms are saved again where that undoes nothing, but sleeping rooms, locks and bans may be outdated or gone"
+                "Redis has lost data: sleeping rooms, locks and bans may be outdated or gone. A running room that Redis \
+                 has lost is stored again only if that undoes nothing, and never behind a wrapping adapter"
             );
         }
     }
