@@ -12,13 +12,13 @@ macro_rules! __contract_cases {
         $($callback)+! {
             $($arguments)*
             lifecycle: calls_before_connect_say_so, connecting_and_disconnecting_twice_is_harmless,
-                disconnecting_ends_subscriptions_and_calls;
+                disconnecting_ends_subscriptions_and_calls, a_late_handle_reads_earlier_writes;
             servers: a_server_is_seen_on_every_handle_until_it_is_unregistered, an_update_is_seen_on_every_handle,
                 a_draining_server_gets_no_new_room, an_older_registration_is_fenced,
                 heartbeats_keep_a_server_online, a_crash_is_detected_and_announced_once,
                 a_late_heartbeat_leaves_no_half_record, unregistering_a_server_disposes_of_its_rooms,
                 a_server_that_registers_again_gives_its_rooms_up, counts_follow_the_seats,
-                a_server_that_lets_players_in_knows_itself;
+                a_server_that_lets_players_in_knows_itself, a_lease_does_not_end_early;
             rooms: a_room_is_seen_on_every_handle_until_it_is_unregistered, a_rooms_name_is_never_given_twice,
                 room_ids_never_collide, lock_and_metadata_reach_every_handle, seats_are_never_cut_below_those_taken,
                 a_server_at_its_capacity_gets_no_room, a_room_of_another_owner_is_fenced,

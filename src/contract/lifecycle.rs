@@ -1,7 +1,7 @@
 //! Connecting and disconnecting.
 
 use super::{
-    cluster::{Cluster, Handle, ms},
+    cluster::{Cluster, Handle, ms, snapshot},
     wait::until,
 };
 use crate::{
@@ -51,4 +51,22 @@ pub(super) async fn disconnecting_ends_subscriptions_and_calls(cluster: &Cluster
     assert_eq!(tokio::time::timeout(super::wait::DEADLINE, events.next()).await, Ok(None));
     every_call_is_refused(cluster.spare()).await;
     assert!(matches!(cluster.spare().subscribe(EventFilter::All, None).await, Err(AdapterError::Disconnected)));
+}
+
+pub(super) async fn a_late_handle_reads_earlier_writes(cluster: &Cluster) {
+    let room_type = cluster.room_type();
+    let server = cluster.server(&room_type, 7).await;
+    let room = server.room(&room_type).await;
+    let saved = snapshot(&room, 1);
+    server.handle.save_snapshot(room.epoch, &saved).await.unwrap();
+    let late = cluster.spare();
+    late.connect().await.unwrap();
+    until("the spare handle has a room and a snapshot from before it connected", async || {
+        let record = late.room(&room.room_id, Consistency::Linearizable).await;
+        match (record, late.load_snapshot(&room.room_id).await) {
+            (Ok(Some(_)), Ok(Some(loaded))) if loaded.state == saved.state => Ok(()),
+            seen => Err(format!("{seen:?}")),
+        }
+    })
+    .await;
 }

@@ -77,7 +77,7 @@ pub struct Backend {
 
 impl Backend {
     /// Creates a test backend. `handles` are adapters that share one registry, one per simulated server; the suite
-    /// connects and disconnects them. `spare` is an additional adapter that is not connected yet.
+    /// connects and disconnects them. `spare` is another adapter of that registry, which is not connected yet.
     ///
     /// Configure a lease of about 2 s, because cases wait for leases to expire. Keep the default snapshot limits.
     ///

@@ -2,7 +2,12 @@
 
 use std::sync::Arc;
 
-use super::cluster::{Cluster, Server, any_room, by_id, is_fenced, next_event, rejection};
+use tokio::time::Instant;
+
+use super::{
+    cluster::{Cluster, Server, any_room, by_id, is_fenced, next_event, rejection},
+    wait::until,
+};
 use crate::{
     adapter::{Consistency, EventFilter},
     model::{EventKind, EventPayload, Metadata, RoomState, ServerStatus, ServerUpdate},
@@ -77,6 +82,21 @@ pub(super) async fn heartbeats_keep_a_server_online(cluster: &Cluster) {
     dying.crash().await;
     let seen = cluster.any().server(living.id()).await.unwrap().expect("it is registered");
     assert_eq!((seen.status, seen.epoch), (ServerStatus::Online, living.epoch.epoch));
+}
+
+/// A server runs its rooms for 90 % of a lease, from when it sent the heartbeat. Any delay only lengthens the time that
+/// is measured here, so a slow machine cannot fail this case.
+pub(super) async fn a_lease_does_not_end_early(cluster: &Cluster) {
+    let (server, sent, lease) = until("a heartbeat succeeds", async || {
+        let server = cluster.server(&cluster.room_type(), 7).await;
+        let sent = Instant::now();
+        let renewed = server.handle.heartbeat(&server.epoch).await;
+        renewed.map(|lease| (server, sent, lease.length))
+    })
+    .await;
+    server.crash().await;
+    let lasted = sent.elapsed();
+    assert!(lasted >= lease * 9 / 10, "a lease of {lease:?} has ended within {lasted:?} of its heartbeat");
 }
 
 pub(super) async fn a_crash_is_detected_and_announced_once(cluster: &Cluster) {

@@ -25,3 +25,10 @@ async fn suite_reports_the_failed_case_by_name() {
     options.snapshots.bytes_max = usize::MAX;
     contract::run(async || backend(options.clone())).await;
 }
+
+#[tokio::test(start_paused = true)]
+#[should_panic(expected = "from before it connected did not come true")]
+async fn suite_fails_a_late_handle_that_starts_empty() {
+    let backend = Backend::new([MemoryAdapter::default()], MemoryAdapter::default());
+    contract::run_case("lifecycle::a_late_handle_reads_earlier_writes", backend).await;
+}

@@ -15,11 +15,12 @@ use test_support::ports::free_address;
 pub static SECRET: LazyLock<ClusterSecret> =
     LazyLock::new(|| ClusterSecret::parse("the secret of the contract's clusters").unwrap());
 
-/// Sets up a single-node cluster.
+/// Sets up a single-node cluster, and a spare node that may join it.
 pub async fn start_one() -> Backend {
     let folder = tempfile::tempdir().unwrap();
-    let handle = node(&folder, "only", free_address(), &[]);
-    let spare = node(&folder, "spare", free_address(), &[]);
+    let address = free_address();
+    let handle = node(&folder, "only", address, &[]);
+    let spare = node(&folder, "spare", free_address(), &[address]);
     Backend::new([handle], spare).without_skips().keep(folder)
 }
 

@@ -20,13 +20,15 @@ pub struct Wrapper<const OVERRIDES: bool = false> {
     pub inner: Arc<dyn DistributedAdapter>,
     /// Whether `forward_defaults_to` returns the wrapped adapter.
     pub forwards: bool,
+    /// How much more a heartbeat promises than the wrapped adapter has granted.
+    pub lease_excess: Duration,
     /// The names of the event methods and overrides that were called, in order.
     pub calls: Arc<Mutex<Vec<&'static str>>>,
 }
 
 impl Wrapper {
     pub fn new(inner: impl DistributedAdapter) -> Self {
-        Self { inner: Arc::new(inner), forwards: true, calls: Arc::default() }
+        Self { inner: Arc::new(inner), forwards: true, lease_excess: Duration::ZERO, calls: Arc::default() }
     }
 }
 
@@ -81,7 +83,8 @@ macro_rules! impl_adapter { ($wrapper:ty { $($overrides:tt)* }) => {
             self.inner.unregister_server(server).await
         }
         async fn heartbeat(&self, server: &ServerEpoch) -> AdapterResult<Lease> {
-            self.inner.heartbeat(server).await
+            let lease = self.inner.heartbeat(server).await?;
+            Ok(Lease { length: lease.length + self.lease_excess, ..lease })
         }
         fn lease(&self) -> Lease {
             self.inner.lease()

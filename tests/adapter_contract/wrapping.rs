@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use crate::wrapper::Wrapper;
 
 const SLEEP_CASE: &str = "built_in::a_room_sleeps_until_a_join_wakes_it";
+const LEASE_CASE: &str = "servers::a_lease_does_not_end_early";
 
 fn backend(wrap: fn(MemoryAdapter) -> Wrapper) -> Backend {
     let options =
@@ -43,6 +44,19 @@ async fn start_server(adapter: impl DistributedAdapter, name: &str) -> Distribut
 #[tokio::test(start_paused = true)]
 async fn nested_wrappers_around_the_in_memory_backend_pass_the_contract_suite() {
     contract::run(async || backend(nested).without_skips()).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[should_panic(expected = "a lease of 2.5s has ended within 2")]
+async fn contract_suite_fails_a_lease_that_ends_early() {
+    let wrap = |inner| Wrapper { lease_excess: Duration::from_millis(500), ..Wrapper::new(inner) };
+    contract::run_case(LEASE_CASE, backend(wrap)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_suite_passes_a_lease_that_ends_in_its_last_tenth() {
+    let wrap = |inner| Wrapper { lease_excess: Duration::from_millis(200), ..Wrapper::new(inner) };
+    contract::run_case(LEASE_CASE, backend(wrap)).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -79,7 +93,8 @@ async fn overrides_are_called_through_a_wrapper() {
     impl RoomHooks for Table {}
 
     for forwards in [true, false] {
-        let overriding = Wrapper::<true> { inner: Arc::new(MemoryAdapter::default()), forwards, calls: Arc::default() };
+        let inner = Arc::new(MemoryAdapter::default());
+        let overriding = Wrapper::<true> { inner, forwards, lease_excess: Duration::ZERO, calls: Arc::default() };
         let calls = Arc::clone(&overriding.calls);
         let manager = start_server(Wrapper::new(overriding), "s1").await;
         manager.define("table", RoomConfig::default(), || Table).unwrap();
