@@ -28,7 +28,7 @@ use roomraft::{
     clock::{Clock, millis},
     contract::{self, Backend},
     model::{DistributedEvent, NodeId, RoomId, ServerEpoch, ServerId, ServerRegistration, ServerStatus},
-    registry::{Change, Command, Operation, Registry, Rejection, Reply},
+    registry::{Change, Command, Format, Operation, Registry, Rejection, Reply},
 };
 
 const LEASE: Lease = Lease { length: Duration::from_secs(2), renewal: Duration::from_millis(200) };
@@ -48,6 +48,20 @@ fn adapter_passes_the_contract_suite() {
     main();
 }
 
+#[tokio::test(start_paused = true)]
+async fn pause_of_the_store_starts_each_lease_again() -> Result<(), Box<dyn std::error::Error>> {
+    use roomraft::{adapter::DistributedAdapter, model::NewServer};
+
+    let adapter = Handle::new(&Store::start());
+    adapter.connect().await?;
+    adapter.register_server(NewServer::new("s1".parse()?, "127.0.0.1", 3000)).await?;
+    tokio::time::advance(LEASE.length * 3).await;
+    assert_eq!(adapter.servers(Consistency::Linearizable).await?.len(), 1);
+    tokio::time::sleep(LEASE.length + LEASE.renewal).await;
+    assert_eq!(adapter.servers(Consistency::Linearizable).await?.len(), 0, "it has stayed silent");
+    Ok(())
+}
+
 /// The state that all servers share.
 #[derive(Debug)]
 struct Store {
@@ -56,14 +70,21 @@ struct Store {
     snapshots: BTreeMap<RoomId, Bytes>,
     heartbeats: BTreeMap<ServerId, u64>,
     hubs: BTreeMap<NodeId, EventHub>,
+    /// When the leases were last checked.
+    checked_ms: u64,
+    /// When the store's last pause ended.
+    resumed_ms: u64,
 }
 
 impl Store {
     fn start() -> Arc<Mutex<Self>> {
         let (snapshots, heartbeats, hubs) = Default::default();
         let clock = Clock::runtime();
-        let registry = Registry::newest();
-        let store = Arc::new(Mutex::new(Self { clock, registry, snapshots, heartbeats, hubs }));
+        let registry = Registry::default();
+        let mut store = Self { clock, registry, snapshots, heartbeats, hubs, checked_ms: 0, resumed_ms: 0 };
+        // As a command, the format is in the log, so a later release replays old commands under the old rules.
+        store.apply(Operation::RaiseFormat(Format::NEWEST));
+        let store = Arc::new(Mutex::new(store));
         tokio::spawn(Self::keep_time(Arc::downgrade(&store)));
         store
     }
@@ -90,9 +111,14 @@ impl Store {
     /// Notifies the registry of expired leases and deadlines, since the registry has no clock.
     fn expire(&mut self) {
         let now = self.clock.wall_ms();
+        // No heartbeat could arrive while the store was paused or unreachable, so every lease starts again.
+        if self.checked_ms + millis(LEASE.length / 2) < now {
+            self.resumed_ms = now;
+        }
+        self.checked_ms = now;
         let is_silent = |server: &&ServerRegistration| {
             let seen = self.heartbeats.get(&server.server_id).copied().unwrap_or(0).max(server.last_heartbeat);
-            server.status != ServerStatus::Offline && seen + millis(LEASE.length) < now
+            server.status != ServerStatus::Offline && seen.max(self.resumed_ms) + millis(LEASE.length) < now
         };
         let silent: Vec<_> = self.registry.servers().filter(is_silent).map(ServerRegistration::server_epoch).collect();
         for server in silent {
