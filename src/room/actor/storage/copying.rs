@@ -8,7 +8,7 @@ use std::{
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::copy_writer::CopyWriter;
+use super::{copy_failures::CopyFailures, copy_writer::CopyWriter};
 use crate::{
     adapter::{RawSnapshot, Sealed, SnapshotContent},
     model::SavedLogins,
@@ -44,8 +44,7 @@ pub(in crate::room::actor) struct Copying {
     not_before: Instant,
     writer: CopyWriter,
     is_on_trial: bool,
-    /// Whether the last copy could not be written.
-    is_failing: bool,
+    failures: CopyFailures,
 }
 
 impl Copying {
@@ -58,7 +57,7 @@ impl Copying {
             not_before: Instant::now(),
             writer: CopyWriter::default(),
             is_on_trial: false,
-            is_failing: false,
+            failures: CopyFailures::default(),
         }))
     }
 
@@ -143,7 +142,7 @@ impl RoomActor {
         // Measure inside the guard, whose handover between threads is no cost of the copy.
         match guard_call(HookOf(self.handle.room_type(), "save"), || copying.write(&*self.room, &self.context)) {
             Ok(Ok(content)) if content.len() <= SNAPSHOT_BYTES_MAX => {
-                copying.is_failing = false;
+                copying.failures.succeeded();
                 let copy = NewCopy { follows, content: content.into(), changed_at };
                 if copying.standby.put(&copying.core.room_epoch(), copy) {
                     self.context.saves.copied();
@@ -151,7 +150,7 @@ impl RoomActor {
             }
             // The next snapshot fails too, and reports the error. A requested save would also discard held output.
             Ok(_) => {
-                if !std::mem::replace(&mut copying.is_failing, true) {
+                if copying.failures.failed(Instant::now()) {
                     self.timers.save_soon();
                 }
             }

@@ -8,8 +8,10 @@
 //! | `recovery` | offers a lost room to a backend that has lost it too |
 //! | `copying` | when the standby gets a copy |
 //! | `copy_writer` | the form of a copy |
+//! | `copy_failures` | when a failed copy causes a snapshot |
 //! | `record` | updates the registry's record, and asks whether all seats are free |
 
+mod copy_failures;
 mod copy_writer;
 pub(super) mod copying;
 mod last_save;
