@@ -253,7 +253,10 @@ impl Gateway {
         join_all(open.values().map(|open| close_once_reading(open, deadline))).await;
         self.close_all(deadline + LAST_CLOSE_MAX).await;
         self.shared.http_connections.close();
-        let _ = timeout_at(deadline, self.shared.http_connections.wait()).await;
+        if timeout_at(deadline, self.shared.http_connections.wait()).await.is_err() {
+            let count = self.shared.http_connections.len();
+            tracing::warn!(count, "HTTP requests have not finished within {PONGS_MAX:?}: the stop goes on");
+        }
     }
 
     fn stop_accepting(&self) {

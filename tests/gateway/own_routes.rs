@@ -104,6 +104,8 @@ async fn stop_closes_idle_connections_at_once() {
     for trusted in [&[][..], &["127.0.0.0/8"]] {
         let (server, _) = shop(trusted).await;
         let unused = TcpStream::connect(server.address()).await.expect("a connection");
+        let mut half_sent = TcpStream::connect(server.address()).await.expect("a connection");
+        half_sent.write_all(b"GET /address").await.expect("sent");
         let mut used = request(&server, "/address", "").await;
         used.read_u8().await.expect("a response");
         let began = Instant::now();

@@ -11,7 +11,16 @@ mod place;
 pub(super) mod proxy_header;
 pub(super) mod web_origin;
 
-use std::{io, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
+use std::{
+    io,
+    net::SocketAddr,
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use axum::{
     Extension, Router,
@@ -20,7 +29,11 @@ use axum::{
     response::Response,
 };
 use futures_util::future::join;
-use hyper::{server::conn::http1, upgrade::OnUpgrade};
+use hyper::{
+    server::conn::http1,
+    service::{Service, service_fn},
+    upgrade::OnUpgrade,
+};
 use hyper_util::{
     rt::{TokioIo, TokioTimer},
     service::TowerToHyperService,
@@ -133,17 +146,27 @@ async fn open_stream(
 }
 
 /// Serves HTTP until the connection closes or is upgraded. An upgraded connection continues in its own task.
-async fn serve_requests(stream: HttpStream, service: Router, limit: Duration, stopping: &CancellationToken) {
+async fn serve_requests(stream: HttpStream, router: Router, limit: Duration, stopping: &CancellationToken) {
+    let router = TowerToHyperService::new(router);
+    let has_had_request = AtomicBool::new(false);
+    let service = service_fn(|request: Request<hyper::body::Incoming>| {
+        has_had_request.store(true, Ordering::Relaxed);
+        router.call(request)
+    });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(limit)
-        .serve_connection(TokioIo::new(stream), TowerToHyperService::new(service));
+        .serve_connection(TokioIo::new(stream), service);
     let mut connection = pin!(connection.with_upgrades());
     let outcome = tokio::select! {
         // Read a request that has already arrived.
         biased;
         outcome = connection.as_mut() => outcome,
         () = stopping.cancelled() => {
+            // hyper would wait for the rest of a first header.
+            if !has_had_request.load(Ordering::Relaxed) {
+                return;
+            }
             // Closes an idle connection at once, and any other after its response.
             connection.as_mut().graceful_shutdown();
             connection.await
