@@ -162,5 +162,6 @@ fn type_that_bincode_cannot_hold_fails_its_save_without_that_advice() {
         room.join("ada");
         let report = room.warnings().concat();
         assert!(report.contains(&format!("fields: `as_bincode` {cause}")) && !report.contains("pairs"), "{report}");
+        assert!(!report.contains("serde(default)"), "{report}");
     }
 }

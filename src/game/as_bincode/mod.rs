@@ -35,6 +35,7 @@ use crate::codec;
 
 /// Tells bincode from the field's former JSON, which may be a string too.
 const PREFIX: &str = "bincode2:";
+pub(super) const UNREADABLE: &str = "`as_bincode` cannot read this field";
 
 /// Writes `value` as a string.
 ///
@@ -83,7 +84,7 @@ impl<'de, T: DeserializeOwned> Visitor<'de> for EitherForm<T> {
         let Some(base64) = text.strip_prefix(PREFIX) else {
             return T::deserialize(FormerJson(text.into_deserializer()));
         };
-        decode(base64).map_err(|error| E::custom(format!("`as_bincode` cannot read this field: {error}")))
+        decode(base64).map_err(|error| E::custom(format!("{UNREADABLE}: {error}")))
     }
 
     scalars!(visit_bool(bool), visit_i64(i64), visit_u64(u64), visit_f64(f64));
