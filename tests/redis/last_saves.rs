@@ -189,6 +189,5 @@ async fn rooms_of_a_silent_master_move_last_and_outlast_a_timeout() {
         master.signal(Signal::SIGCONT);
     };
     let (report, ()) = tokio::join!(manager.drain(), outage);
-    // Only the rooms whose move has timed out are parked instead.
-    assert!(report.stayed() == 0 && report.moved() > 50, "{report:?}");
+    assert!(report.stayed() == 0 && report.moved() == 90, "{report:?}");
 }

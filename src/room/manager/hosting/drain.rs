@@ -41,6 +41,8 @@ const TURN_MAX: Duration = Duration::from_secs(1);
 const STARTED_MAX: usize = 1_024;
 /// Maximum number of servers that a room is offered to before it is parked.
 const ROUNDS: usize = 3;
+/// For how many migration timeouts the rooms of a stalled shard run undisturbed, once all others have left.
+const STALL_TIMEOUTS: u32 = 3;
 
 impl DistributedRoomManager {
     /// Moves all rooms of this server to other servers. Returns when none is left, or reports those that stayed.
@@ -127,7 +129,9 @@ impl Drain {
         while self.hosting.table.len() > 0 {
             let first = Pass { unsaved, targets: &targets, skips_stalled: true, skipped: Mutex::default() };
             let mut left = self.move_or_park(&first, &mut drained).await;
-            if !first.skipped.lock().is_empty() {
+            let stalled = first.skipped.lock().iter().min().cloned();
+            if let Some(room_id) = stalled {
+                self.wait_for_shard(&room_id).await;
                 let skipped = Mutex::new(left.iter().map(|room| room.id().clone()).collect());
                 left.extend(self.move_or_park(&Pass { skips_stalled: false, skipped, ..first }, &mut drained).await);
             }
@@ -136,6 +140,15 @@ impl Drain {
             }
         }
         DrainReport { rooms: drained.into_values().collect(), took: began.elapsed() }
+    }
+
+    /// Gives a room's shard time to return, since a move or a last save would freeze the room in vain.
+    async fn wait_for_shard(&self, room_id: &RoomId) {
+        let limit = self.local.options.migration_timeout.saturating_mul(STALL_TIMEOUTS);
+        tokio::select! {
+            _ = timeout(limit, retry(|| self.local.adapter.room(room_id, Consistency::Linearizable))) => {}
+            () = self.local.lease_lost() => {}
+        }
     }
 
     /// Returns the rooms that it has tried to park.
