@@ -2,26 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use async_trait::async_trait;
-use quinn::{RecvStream, SendStream};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Endpoint, Hello, Peer, StreamHandler, read_frame,
-    test_network::{Network, SECURITY, Socket, identity},
-    write_frame,
+    Endpoint, Peer,
+    test_network::{Echo, Network, SECURITY, Socket, identity},
 };
 
 const SECOND: Duration = Duration::from_secs(1);
-
-struct Echo;
-
-#[async_trait]
-impl StreamHandler for Echo {
-    async fn handle(&self, _: Hello, mut send: SendStream, mut receive: RecvStream) {
-        write_frame(&mut send, read_frame(&mut receive, 1024).await.unwrap().unwrap()).await.unwrap();
-    }
-}
 
 fn node(network: &Network, port: u16) -> Endpoint {
     let endpoint = Endpoint::on(network.socket(port), identity(port), &SECURITY).unwrap();

@@ -219,28 +219,16 @@ fn cause(error: &QuicError) -> String {
 mod tests {
     use std::net::SocketAddr;
 
-    use async_trait::async_trait;
     use quinn::ConnectionError;
 
     use super::*;
     use crate::{
         model::{NodeId, ServerId},
         quic::{
-            ClusterId, ClusterSecret, ClusterSecurity, EndpointError, Identity, Refusal, StreamHandler,
-            own_certificate::COMMON_NAME,
+            ClusterId, ClusterSecret, ClusterSecurity, EndpointError, Identity, Refusal, own_certificate::COMMON_NAME,
+            test_network::Echo,
         },
     };
-
-    struct Echo;
-
-    #[async_trait]
-    impl StreamHandler for Echo {
-        async fn handle(&self, _: Hello, mut send: SendStream, mut receive: RecvStream) {
-            while let Ok(Some(frame)) = read_frame(&mut receive, 1024).await {
-                write_frame(&mut send, frame).await.expect("the caller listens");
-            }
-        }
-    }
 
     fn parse(secret: &str) -> ClusterSecret {
         ClusterSecret::parse(secret).expect("a secret")

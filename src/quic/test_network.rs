@@ -12,14 +12,15 @@ use std::{
     task::{Context, Poll, ready},
 };
 
+use async_trait::async_trait;
 use parking_lot::Mutex;
 use quinn::{
-    AsyncUdpSocket, UdpPoller,
+    AsyncUdpSocket, RecvStream, SendStream, UdpPoller,
     udp::{RecvMeta, Transmit},
 };
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::{ClusterSecret, ClusterSecurity, Identity};
+use super::{ClusterSecret, ClusterSecurity, Hello, Identity, StreamHandler, read_frame, write_frame};
 use crate::model::{NodeId, ServerId};
 
 pub(super) static SECURITY: LazyLock<ClusterSecurity> =
@@ -27,6 +28,17 @@ pub(super) static SECURITY: LazyLock<ClusterSecurity> =
 
 pub(super) fn identity(port: u16) -> Identity {
     Identity::new(NodeId(port.into()), ServerId::new(format!("s{port}")).unwrap(), None)
+}
+
+pub(super) struct Echo;
+
+#[async_trait]
+impl StreamHandler for Echo {
+    async fn handle(&self, _: Hello, mut send: SendStream, mut receive: RecvStream) {
+        while let Ok(Some(frame)) = read_frame(&mut receive, 1024).await {
+            write_frame(&mut send, frame).await.expect("the caller listens");
+        }
+    }
 }
 
 /// A packet and its sender.
