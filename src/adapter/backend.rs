@@ -277,6 +277,10 @@ impl Backend {
         shards.is_room_stalled(room_id).await
     }
 
+    pub(crate) fn has_paused_master(&self) -> bool {
+        self.shards().is_some_and(ShardedRegistry::has_paused_master)
+    }
+
     /// Waits for `work`, unless the room's shard is stalled.
     pub(crate) async fn unless_stalled<T>(&self, room_id: &RoomId, work: impl Future<Output = T> + Unpin) -> Option<T> {
         let Some(shards) = self.shards() else { return Some(work.await) };

@@ -14,6 +14,8 @@ pub trait ShardedRegistry: Send + Sync {
     async fn is_room_stalled(&self, room_id: &RoomId) -> bool;
     /// Returns once that is so.
     async fn until_stalled(&self, room_id: &RoomId);
+    /// Whether some master answers, but takes no writes.
+    fn has_paused_master(&self) -> bool;
     /// Frees seats like `release_seats`, but skips stalled shards. Returns the releases that must be sent again.
     async fn release_reachable(&self, server: &ServerEpoch, all: &[SeatRelease]) -> AdapterResult<Vec<SeatRelease>>;
     /// Lists a server's rooms in the shards that answer, and returns whether all have.

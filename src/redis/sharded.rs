@@ -25,6 +25,10 @@ impl Core {
 }
 
 impl ShardedRegistry for Core {
+    fn has_paused_master(&self) -> bool {
+        self.link().is_ok_and(|link| link.has_paused_master())
+    }
+
     fn report_loss(&self, sign: &str) {
         self.data_loss.report(sign);
     }

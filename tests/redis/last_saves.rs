@@ -168,26 +168,60 @@ async fn master_is_used_again_after_its_pause() {
     assert_parked_whole(&manager, &rooms).await;
 }
 
-/// In their turns, the 80 rooms of the silent master would take 50 s.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server"]
-async fn rooms_of_a_silent_master_move_last_and_outlast_a_timeout() {
-    let redis = RedisCluster::start();
+/// Starts two servers, of which the first has this many rooms of each type.
+async fn source_and_target(redis: &RedisCluster, counts: [(&str, usize); 2]) -> [DistributedRoomManager; 2] {
     redis.never_fails_over();
-    let manager = start(RedisOptions::new(redis.urls())).await;
-    let target = start_as("s2", RedisOptions::new(redis.urls())).await;
-    let (master, lost, kept) = lost_and_kept(&redis);
-    let mut rooms = Vec::new();
-    for room_type in [lost; 80].into_iter().chain([kept; 10]) {
-        rooms.push(manager.create(&room_type.parse().unwrap(), Value::Null).await.unwrap());
+    let source = start(RedisOptions::new(redis.urls())).await;
+    for (room_type, count) in counts {
+        for _ in 0..count {
+            source.create(&room_type.parse().unwrap(), Value::Null).await.unwrap();
+        }
     }
-    master.signal(Signal::SIGSTOP);
+    [source, start_as("s2", RedisOptions::new(redis.urls())).await]
+}
+
+/// The outage lasts until the healthy rooms have moved, and then for the timeouts of two calls.
+async fn assert_rooms_move_last(count: usize, fault: fn(&RedisServer), repair: fn(&RedisServer)) {
+    let redis = RedisCluster::start();
+    let (master, lost, kept) = lost_and_kept(&redis);
+    let [source, target] = source_and_target(&redis, [(lost, count), (kept, 10)]).await;
+    let stalled = source.rooms_by_type(&lost.parse().unwrap()).remove(0);
+    let time_out = async || source.adapter().room(stalled.id(), Consistency::Linearizable).await.unwrap_err();
+    fault(master);
     let outage = async {
         let moved = || target.rooms_by_type(&kept.parse().unwrap()).len();
         until("ten moves", async || (moved() == 10).then_some(()).ok_or_else(moved)).await;
-        manager.adapter().room(rooms[0].id(), Consistency::Linearizable).await.unwrap_err();
-        master.signal(Signal::SIGCONT);
+        time_out().await;
+        time_out().await;
+        repair(master);
     };
-    let (report, ()) = tokio::join!(manager.drain(), outage);
-    assert!(report.stayed() == 0 && report.moved() == 90, "{report:?}");
+    let (report, ()) = tokio::join!(source.drain(), outage);
+    assert!(report.stayed() == 0 && report.moved() == count + 10, "{report:?}");
+}
+
+/// In their turns, these rooms would hold up the others for 50 s.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn rooms_of_a_silent_master_move_last_and_outlast_a_timeout() {
+    assert_rooms_move_last(80, |master| master.signal(Signal::SIGSTOP), |master| master.signal(Signal::SIGCONT)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn even_one_room_waits_for_a_paused_master() {
+    assert_rooms_move_last(1, pause_writes, |master| master.wait_for(&["client", "unpause"], "OK")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn drain_soon_gives_up_on_a_dead_master_with_few_rooms() {
+    let redis = RedisCluster::start();
+    let (master, lost, kept) = lost_and_kept(&redis);
+    let [source, _target] = source_and_target(&redis, [(lost, 3), (kept, 3)]).await;
+    let stalled = source.rooms_by_type(&lost.parse().unwrap());
+    master.signal(Signal::SIGKILL);
+    source.adapter().room(stalled[0].id(), Consistency::Linearizable).await.unwrap_err();
+    let report = source.drain().await;
+    assert!((report.moved(), report.stayed()) == (3, 3) && report.took < Duration::from_secs(15), "{report:?}");
+    assert_eq!(format!("{report:?}").matches("keeps running").count(), 3, "{report:?}");
 }

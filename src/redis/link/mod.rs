@@ -123,6 +123,10 @@ impl Link {
         self.inner.calls.router().is_some_and(|router| router.is_stalled(key))
     }
 
+    pub(super) fn has_paused_master(&self) -> bool {
+        self.inner.calls.router().is_some_and(|router| router.has_paused_master())
+    }
+
     /// Waits for `work`, but fails with `Unavailable` once the slot of `key` is stalled.
     pub(super) async fn unless_stalled<T>(
         &self,

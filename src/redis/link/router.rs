@@ -99,6 +99,10 @@ impl Router {
         })
     }
 
+    pub(super) fn has_paused_master(&self) -> bool {
+        self.table.lock().masters.values().any(|master| master.paused_since().is_some())
+    }
+
     pub(super) fn master(&self, slot: Slot) -> RedisResult<Arc<Node>> {
         self.table.lock().masters.get(&slot).cloned().ok_or_else(|| {
             self.outdated.notify_one();

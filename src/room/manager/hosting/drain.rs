@@ -14,7 +14,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::Hosting;
+use super::{Hosting, stalled_shard::wait_for_shard};
 use crate::{
     adapter::{Consistency, retry},
     model::{RoomId, ServerId},
@@ -24,6 +24,7 @@ use crate::{
         core::Ended,
         manager::local_server::{LocalServer, Phase},
         migration::{RoomToMove, Targets, spread},
+        saves::health::SaveFailure,
     },
     util::{log_limit::log_limited, task::join_all},
 };
@@ -41,8 +42,6 @@ const TURN_MAX: Duration = Duration::from_secs(1);
 const STARTED_MAX: usize = 1_024;
 /// Maximum number of servers that a room is offered to before it is parked.
 const ROUNDS: usize = 3;
-/// For how many migration timeouts the rooms of a stalled shard run undisturbed, once all others have left.
-const STALL_TIMEOUTS: u32 = 3;
 
 impl DistributedRoomManager {
     /// Moves all rooms of this server to other servers. Returns when none is left, or reports those that stayed.
@@ -81,21 +80,26 @@ struct Turns {
 
 /// One pass over this server's rooms. The rooms of stalled shards get a second pass, so that they delay no others.
 struct Pass<'a> {
-    unsaved: UnsavedRooms,
     targets: &'a Mutex<Targets>,
+    /// The rooms that an earlier pass has tried to park.
+    handled: HashSet<RoomId>,
     skips_stalled: bool,
-    /// The rooms that this pass leaves alone.
-    skipped: Mutex<HashSet<RoomId>>,
+    skipped: Mutex<BTreeSet<RoomId>>,
 }
 
-impl Pass<'_> {
+impl<'a> Pass<'a> {
+    fn new(targets: &'a Mutex<Targets>, handled: &[RoomHandle], skips_stalled: bool) -> Self {
+        let handled = handled.iter().map(|room| room.id().clone()).collect();
+        Self { targets, handled, skips_stalled, skipped: Mutex::default() }
+    }
+
     fn skip(&self, room: &RoomHandle) {
         self.skipped.lock().insert(room.id().clone());
     }
 
     fn rooms(&self, hosting: &Hosting) -> Vec<RoomHandle> {
         let mut rooms = hosting.table.rooms();
-        rooms.retain(|room| !self.skipped.lock().contains(room.id()));
+        rooms.retain(|room| !self.handled.contains(room.id()) && !self.skipped.lock().contains(room.id()));
         rooms
     }
 }
@@ -127,14 +131,7 @@ impl Drain {
         let targets = Mutex::default();
         // Loop, because a join that began before the drain may still start a room.
         while self.hosting.table.len() > 0 {
-            let first = Pass { unsaved, targets: &targets, skips_stalled: true, skipped: Mutex::default() };
-            let mut left = self.move_or_park(&first, &mut drained).await;
-            let stalled = first.skipped.lock().iter().min().cloned();
-            if let Some(room_id) = stalled {
-                self.wait_for_shard(&room_id).await;
-                let skipped = Mutex::new(left.iter().map(|room| room.id().clone()).collect());
-                left.extend(self.move_or_park(&Pass { skips_stalled: false, skipped, ..first }, &mut drained).await);
-            }
+            let left = self.move_or_park(unsaved, &targets, &mut drained).await;
             if left.iter().any(|room| !room.has_ended()) {
                 break;
             }
@@ -142,25 +139,44 @@ impl Drain {
         DrainReport { rooms: drained.into_values().collect(), took: began.elapsed() }
     }
 
-    /// Gives a room's shard time to return, since a move or a last save would freeze the room in vain.
-    async fn wait_for_shard(&self, room_id: &RoomId) {
-        let limit = self.local.options.migration_timeout.saturating_mul(STALL_TIMEOUTS);
-        tokio::select! {
-            _ = timeout(limit, retry(|| self.local.adapter.room(room_id, Consistency::Linearizable))) => {}
-            () = self.local.lease_lost() => {}
+    /// Returns the rooms that have not moved.
+    async fn move_or_park(
+        &self,
+        unsaved: UnsavedRooms,
+        targets: &Mutex<Targets>,
+        drained: &mut BTreeMap<RoomId, DrainedRoom>,
+    ) -> Vec<RoomHandle> {
+        let first = Pass::new(targets, &[], true);
+        self.while_leased(self.move_rooms(&first, drained)).await;
+        let left = first.rooms(&self.hosting);
+        self.park_rooms(&left, unsaved, drained).await;
+
+        let stalled = first.skipped.into_inner();
+        let Some(room_id) = stalled.first() else { return left };
+        let waiting = wait_for_shard(&*self.local.adapter, room_id, stalled.len());
+        let has_returned = self.while_leased(waiting).await.unwrap_or(false);
+        // Even if that shard has not returned, another one may have.
+        let second = Pass::new(targets, &left, !has_returned);
+        self.while_leased(self.move_rooms(&second, drained)).await;
+        let still_stalled = std::mem::take(&mut *second.skipped.lock());
+        let stays = |room: &RoomHandle| unsaved == UnsavedRooms::Stay && still_stalled.contains(room.id());
+        let (staying, last): (Vec<_>, Vec<_>) = second.rooms(&self.hosting).into_iter().partition(stays);
+        for room in &staying {
+            drained.insert(
+                room.id().clone(),
+                DrainedRoom { fate: keeps_running(SaveFailure::Backend), ..drained_room(room) },
+            );
         }
+        self.park_rooms(&last, unsaved, drained).await;
+        [left, staying, last].concat()
     }
 
-    /// Returns the rooms that it has tried to park.
-    async fn move_or_park(&self, pass: &Pass<'_>, drained: &mut BTreeMap<RoomId, DrainedRoom>) -> Vec<RoomHandle> {
+    async fn while_leased<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
-            () = self.local.lease_lost() => {}
-            () = self.move_rooms(pass, drained) => {}
+            () = self.local.lease_lost() => None,
+            output = work => Some(output),
         }
-        let left = pass.rooms(&self.hosting);
-        self.park_rooms(&left, pass.unsaved, drained).await;
-        left
     }
 
     /// Moves the rooms that other servers can take.
@@ -225,7 +241,7 @@ impl Drain {
         let turn = (turns.required.acquire().await, timeout(TURN_MAX, turns.preferred.acquire()).await);
         if pass.skips_stalled && adapter.is_stalled(room.id()).await {
             pass.skip(room);
-            let reason = "its shard of Redis is stalled, so it moves last".to_owned();
+            let reason = "its shard of Redis is stalled".to_owned();
             return Err(MigrationError::NotTaken { target: target.clone(), reason });
         }
         if pass.targets.lock().silent().contains(target) {
@@ -234,15 +250,13 @@ impl Drain {
         }
         let progress = Arc::<MoveProgress>::default();
         let mut moving = pin!(self.hosting.order_move(room, target, Arc::clone(&progress)));
-        let stalls = async {
-            adapter.unless_stalled(room.id(), std::future::pending::<()>()).await;
+        let mut in_turn = None;
+        let moves = async { in_turn = progress.awaits_work.run_until_cancelled(&mut moving).await };
+        if !pass.skips_stalled {
+            moves.await;
+        } else if adapter.unless_stalled(room.id(), pin!(moves)).await.is_none() {
             pass.skip(room);
-        };
-        let in_turn = tokio::select! {
-            biased;
-            outcome = progress.awaits_work.run_until_cancelled(&mut moving) => outcome,
-            () = stalls, if pass.skips_stalled => None,
-        };
+        }
         let outcome = if let Some(outcome) = in_turn {
             outcome
         } else {
@@ -299,13 +313,17 @@ impl Drain {
                 drop(self.local.shared.adapter.unless_stalled(room.id(), written).await);
             }
             if let Some(failure) = room.core().save_failure().filter(|_| !room.has_ended()) {
-                return RoomFate::Stayed { reason: format!("it cannot be saved, and keeps running: {failure}") };
+                return keeps_running(failure);
             }
         }
         room.stop(Stop::Park);
         room.wait_until_ended().await;
         fate(room)
     }
+}
+
+fn keeps_running(failure: SaveFailure) -> RoomFate {
+    RoomFate::Stayed { reason: format!("it cannot be saved, and keeps running: {failure}") }
 }
 
 /// The drain outcome of a room that has ended on this server.

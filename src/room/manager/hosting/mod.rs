@@ -13,6 +13,7 @@ mod probation;
 pub(super) mod reconcile;
 mod snapshots;
 mod stale_seats;
+mod stalled_shard;
 pub(super) mod start;
 mod start_share;
 mod stop;
