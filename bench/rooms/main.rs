@@ -32,14 +32,13 @@ mod built_in;
 mod game;
 mod quiet;
 mod script;
+mod side;
 mod ticks;
 mod turn;
 
 use std::{env, process::ExitCode};
 
 const SEATS: usize = 8;
-const WORLD_SCRIPT: [&str; 2] = ["--room", concat!("world=", env!("CARGO_MANIFEST_DIR"), "/bench/rooms/world.js")];
-const BOARD_SCRIPT: [&str; 2] = ["--room", concat!("world=", env!("CARGO_MANIFEST_DIR"), "/bench/rooms/board.js")];
 
 fn main() -> ExitCode {
     // The benchmark starts itself as each node.

@@ -6,23 +6,17 @@ use bench_support::{
     Options,
     figures::{Figure, count},
 };
-use serde_json::{Value, json};
-use test_support::{
-    ports::free_address,
-    process::{Cluster, Node},
-};
+use serde_json::json;
 
 use crate::{
-    BOARD_SCRIPT, SEATS, WORLD_SCRIPT,
-    script::{self, FOLDER},
+    SEATS, script,
+    side::{PACKAGES, Players, Side},
     turn::{Comparison, Turn},
 };
 
 const TICK_RATE: f64 = 20.0;
 /// Of one player in `steering.mjs`.
 const INPUT_RATE: f64 = 2.0;
-const PACKAGES: [&str; 6] =
-    ["@colyseus/core@0.18", "@colyseus/ws-transport@0.18", "@colyseus/schema@5", "@colyseus/sdk@0.18", "express", "ws"];
 
 const SMALL: Row = Row { name: "small", rooms: 60, things: 100, views: false, relayed: 0, rules: Rules::Rust };
 const ROWS: [Row; 7] = [
@@ -65,15 +59,16 @@ pub fn measure(options: &Options) -> Vec<Figure> {
     for row in ROWS.into_iter().filter(|row| options.wants(row.name)) {
         let row = Row { rooms: options.number("--rooms", row.rooms, row.rooms), ..row };
         let (mut ours, mut theirs) = (Vec::new(), Vec::new());
-        let (own, peer) = (Some(own.as_path()), peer.as_deref().map(Path::new));
+        let peer = peer.as_deref().map(|path| Side::Game(Path::new(path)));
         let (own, peer) = match row.rules {
-            Rules::Rust => (own, peer),
-            Rules::Script => (None, peer.or(own)),
-            Rules::Still | Rules::Board => (None, None),
+            Rules::Rust => (Side::Game(&own), peer.unwrap_or(Side::Colyseus("world"))),
+            Rules::Script => (Side::Script("world"), peer.unwrap_or(Side::Game(&own))),
+            Rules::Still => (Side::Script("world"), Side::Colyseus("world")),
+            Rules::Board => (Side::Script("board"), Side::Colyseus("board")),
         };
         for _ in 0..turns {
-            ours.push(row.on_nodes(own, time));
-            theirs.push(if peer.is_some() { row.on_nodes(peer, time) } else { row.on_colyseus(time) });
+            ours.push(row.play(own, time));
+            theirs.push(row.play(peer, time));
         }
         figures.extend(row.figures(&ours, &theirs));
     }
@@ -81,36 +76,11 @@ pub fn measure(options: &Options) -> Vec<Figure> {
 }
 
 impl Row {
-    /// Without a game, the binary runs the script.
-    fn on_nodes(&self, game: Option<&Path>, time: Duration) -> Turn {
-        let mut cluster = Cluster::new(3, &["--capacity", "1000"]);
-        let with_world = |node: Node| match game {
-            Some(game) => node.with_game(game),
-            None if self.rules == Rules::Board => node.with(&BOARD_SCRIPT),
-            None => node.with(&WORLD_SCRIPT),
-        };
-        cluster.nodes = cluster.nodes.into_iter().map(with_world).collect();
-        bench_support::runtime().block_on(cluster.start());
-        let servers: Vec<_> =
-            cluster.nodes.iter().map(|node| json!({ "id": node.server_id, "address": node.gateway })).collect();
-        let ids: Vec<_> = cluster.nodes.iter().map(|node| node.process().expect("a process").to_string()).collect();
-        self.play("roomraft", &servers, &ids, time)
-    }
-
-    fn on_colyseus(&self, time: Duration) -> Turn {
-        let port = free_address().port().to_string();
-        let server =
-            script::start("peer.mjs", &[FOLDER, &port, if self.rules == Rules::Board { "board" } else { "world" }]);
-        self.play("colyseus", &[json!({ "address": format!("127.0.0.1:{port}") })], &[server.id()], time)
-    }
-
-    fn play(&self, side: &str, servers: &[Value], process_ids: &[String], time: Duration) -> Turn {
-        let Self { rooms, things, views, relayed, .. } = self;
+    fn play(&self, side: Side, time: Duration) -> Turn {
+        let Self { things, views, relayed, .. } = self;
         let options = json!({ "things": things, "views": views, "still": self.rules == Rules::Still });
-        let plan =
-            json!({ "servers": servers, "rooms": rooms, "seats": SEATS, "relayed": relayed, "options": options });
-        let players = script::start("steering.mjs", &[side, &plan.to_string(), FOLDER]);
-        Turn::watch(process_ids, players, rooms * SEATS, time)
+        let plan = json!({ "relayed": relayed, "options": options });
+        side.play(Players { script: "steering.mjs", rooms: self.rooms, seats: SEATS, plan }, time)
     }
 
     fn figures(&self, ours: &[Turn], theirs: &[Turn]) -> Vec<Figure> {

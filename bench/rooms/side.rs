@@ -1,0 +1,71 @@
+//! Starts the servers and the players of one turn.
+
+use std::{path::Path, time::Duration};
+
+use serde_json::{Value, json};
+use test_support::{
+    ports::free_address,
+    process::{Cluster, Node},
+};
+
+use crate::{
+    script::{self, FOLDER},
+    turn::Turn,
+};
+
+pub const PACKAGES: [&str; 6] =
+    ["@colyseus/core@0.18", "@colyseus/ws-transport@0.18", "@colyseus/schema@5", "@colyseus/sdk@0.18", "express", "ws"];
+
+#[derive(Clone, Copy)]
+pub enum Side<'a> {
+    /// Three Raft nodes of this program.
+    Game(&'a Path),
+    /// Three Raft nodes of the binary, with the script of this name as the type `world`.
+    Script(&'a str),
+    /// One process, with the room of this name in `peer.mjs` as the type `world`.
+    Colyseus(&'a str),
+}
+
+pub struct Players {
+    pub script: &'static str,
+    pub rooms: usize,
+    pub seats: usize,
+    /// An object with what else the script reads.
+    pub plan: Value,
+}
+
+impl Side<'_> {
+    pub fn play(self, players: Players, time: Duration) -> Turn {
+        match self {
+            Self::Game(game) => players.on_nodes(|node| node.with_game(game), time),
+            Self::Script(name) => {
+                let room = format!("world={}/bench/rooms/{name}.js", env!("CARGO_MANIFEST_DIR"));
+                players.on_nodes(|node| node.with(&["--room", &room]), time)
+            }
+            Self::Colyseus(name) => {
+                let address = free_address();
+                let server = script::start("peer.mjs", &[FOLDER, &address.port().to_string(), name]);
+                players.play("colyseus", vec![json!({ "address": address })], &[server.id()], time)
+            }
+        }
+    }
+}
+
+impl Players {
+    fn on_nodes(self, with_rooms: impl Fn(Node) -> Node, time: Duration) -> Turn {
+        let mut cluster = Cluster::new(3, &["--capacity", "1000"]);
+        cluster.nodes = cluster.nodes.into_iter().map(with_rooms).collect();
+        bench_support::runtime().block_on(cluster.start());
+        let servers = cluster.nodes.iter().map(|node| json!({ "id": node.server_id, "address": node.gateway }));
+        let ids: Vec<_> = cluster.nodes.iter().map(|node| node.process().expect("a process").to_string()).collect();
+        self.play("roomraft", servers.collect(), &ids, time)
+    }
+
+    fn play(mut self, side: &str, servers: Vec<Value>, process_ids: &[String], time: Duration) -> Turn {
+        self.plan["servers"] = servers.into();
+        self.plan["rooms"] = self.rooms.into();
+        self.plan["seats"] = self.seats.into();
+        let script = script::start(self.script, &[side, &self.plan.to_string(), FOLDER]);
+        Turn::watch(process_ids, script, self.rooms * self.seats, time)
+    }
+}
