@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use roomraft::{game::Sight, prelude::*};
 
+use crate::table::Table;
+
 const SIDE: f32 = 1000.0;
 /// How far a thing moves in a tick.
 const STEP: f32 = 5.0;
@@ -118,5 +120,5 @@ impl Room for World {
 }
 
 pub fn main() -> Result<(), GameError> {
-    Game::from_args().room::<World>("world").run()
+    Game::from_args().room::<World>("world").room::<Table>("table").run()
 }

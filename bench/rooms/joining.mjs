@@ -3,12 +3,13 @@ import { once } from "node:events"
 import { createRequire } from "node:module"
 import { pathToFileURL } from "node:url"
 import { counts } from "./counts.mjs"
+import { startHeartbeats } from "./heartbeats.mjs"
 
 /** @typedef {{ id?: string, address: string }} Server */
 
 const [, , side, planJson, folder] = process.argv
 export const plan = JSON.parse(planJson)
-const { options } = plan
+const { options, roomType = "world", heartbeats } = plan
 const require = createRequire(folder + "/")
 
 /** Tells a patch by its first bytes: `$rf` and the kind for roomraft, the code below three flags for Colyseus. */
@@ -20,7 +21,10 @@ class Counting extends require("ws") {
     if (event === "message") {
       const [data, isBinary] = values
       counts.bytes += data.byteLength
-      if (isBinary && isPatch(data instanceof ArrayBuffer ? new Uint8Array(data) : data)) return Boolean(++counts.states)
+      if (isBinary && isPatch(data instanceof ArrayBuffer ? new Uint8Array(data) : data)) {
+        counts.states++
+        return super.emit("patch")
+      }
     }
     return super.emit(event, ...values)
   }
@@ -31,7 +35,7 @@ globalThis.WebSocket = Counting
 async function joinRoomraft(server, roomId) {
   const socket = new Counting(`ws://${server.address}`)
   await once(socket, "open")
-  const room = roomId ? { roomId } : { roomType: "world", options, private: true, preferredServerId: server.id }
+  const room = roomId ? { roomId } : { roomType, options, private: true, preferredServerId: server.id }
   socket.send(JSON.stringify([0, 1, "JoinRoom", { ...room, compactState: true }]))
   const answer = await new Promise((resolve, reject) => {
     socket.on("close", (code) => reject(new Error(`closed with ${code}`)))
@@ -41,7 +45,15 @@ async function joinRoomraft(server, roomId) {
     })
   })
   if (!answer.roomId) throw new Error(JSON.stringify(answer))
-  return { roomId: answer.roomId, send: (type, data) => socket.send(JSON.stringify([3, "RoomMessage", { type, data }])) }
+  let sentCount = 0
+  if (heartbeats) startHeartbeats(socket, () => sentCount)
+  return {
+    roomId: answer.roomId,
+    send(type, data) {
+      sentCount++
+      socket.send(JSON.stringify([3, "RoomMessage", { type, data }]))
+    },
+  }
 }
 
 async function joinColyseus(server, roomId) {

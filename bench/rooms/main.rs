@@ -16,7 +16,7 @@
 //! | `board` | 3 | 5,000 | `board.js` has no ticks, and each input changes one score |
 //!
 //! The part `sync` instead compares the two built-in rooms: see `built_in`. The part `quiet` measures the memory of
-//! rooms with a script.
+//! rooms with a script, and `moves` the CPU of small turn-based rooms.
 //!
 //! ```sh
 //! cargo bench --bench rooms
@@ -24,15 +24,17 @@
 //! cargo bench --bench rooms -- large --rooms 20 --turns 5 --seconds 10
 //! cargo bench --bench rooms -- sync
 //! ```
-//! `ROOMRAFT_PEER` names another build of this benchmark, whose nodes then take the place of Colyseus.
+//! `ROOMRAFT_PEER` names another build of this benchmark, whose nodes then take the place of Colyseus in those rows.
 #![allow(clippy::expect_used, clippy::print_stdout, clippy::print_stderr, reason = "a benchmark reports by printing")]
 #![allow(missing_docs, missing_debug_implementations, unreachable_pub, reason = "nobody links a benchmark")]
 
 mod built_in;
 mod game;
+mod moves;
 mod quiet;
 mod script;
 mod side;
+mod table;
 mod ticks;
 mod turn;
 
@@ -49,6 +51,8 @@ fn main() -> ExitCode {
     bench_support::run("rooms", &["--rooms", "--turns", "--seconds"], |options| {
         if options.names("sync") {
             built_in::measure(options)
+        } else if options.names("moves") {
+            moves::measure(options)
         } else if options.names("quiet") {
             quiet::measure(options)
         } else {

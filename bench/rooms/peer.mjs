@@ -1,4 +1,4 @@
-// The world of game.rs and board.js on Colyseus: `node peer.mjs FOLDER PORT world|board`, with the packages in the folder.
+// game.rs, board.js and table.rs on Colyseus: `node peer.mjs FOLDER PORT world|board|table`, with the packages in the folder.
 import { createRequire } from "node:module"
 import { pathToFileURL } from "node:url"
 
@@ -7,7 +7,7 @@ const { resolve } = createRequire(process.argv[2] + "/")
 const load = (name) => import(pathToFileURL(resolve(name).replace(/\.cjs$/, ".mjs")))
 const { Server, Room } = await load("@colyseus/core")
 const { WebSocketTransport } = await load("@colyseus/ws-transport")
-const { schema, t, Encoder, MapSchema, StateView } = await load("@colyseus/schema")
+const { schema, t, ArraySchema, Encoder, MapSchema, StateView } = await load("@colyseus/schema")
 
 const SIDE = 1000
 const STEP = 5
@@ -87,7 +87,28 @@ class Board extends Room {
   }
 }
 
+const TableState = schema({ cells: t.array("uint32"), moves: t.uint32(), scores: t.map("uint32") })
+
+class Table extends Room {
+  maxClients = 4
+
+  onCreate() {
+    const cells = new ArraySchema(...Array(9).fill(0))
+    const scores = new MapSchema()
+    this.state = Object.assign(new TableState(), { cells, moves: 0, scores })
+    this.onMessage("play", ({ sessionId }) => {
+      cells[++this.state.moves % cells.length]++
+      scores.set(sessionId, scores.get(sessionId) + 1)
+    })
+  }
+
+  /** @param {{ sessionId: string }} client */
+  onJoin({ sessionId }) {
+    this.state.scores.set(sessionId, 0)
+  }
+}
+
 const server = new Server({ transport: new WebSocketTransport(), greet: false })
-server.define("world", process.argv[4] === "board" ? Board : World)
+server.define("world", { world: World, board: Board, table: Table }[process.argv[4]])
 await server.listen(Number(process.argv[3]), "127.0.0.1")
 console.log(JSON.stringify("ready"))

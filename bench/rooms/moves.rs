@@ -1,0 +1,46 @@
+//! The part `moves`: 400 rooms of four without ticks, and a move a second in each.
+//!
+//! Players connect to their room's server. Those of roomraft send heartbeats as the browser client does, and those of
+//! Colyseus use its own client. Colyseus stores nothing, so all rows are compared with the same turns of it.
+
+use std::{env, time::Duration};
+
+use bench_support::{Options, figures::Figure};
+use serde_json::json;
+
+use crate::{
+    script,
+    side::{PACKAGES, Players, Side},
+    turn::Comparison,
+};
+
+pub fn measure(options: &Options) -> Vec<Figure> {
+    let rooms = options.number("--rooms", 400, 400);
+    let time = Duration::from_secs(options.number("--seconds", 3, 15) as u64);
+    let play = |side: Side, save: bool| {
+        let room_type = if matches!(side, Side::Game(_)) { "table" } else { "world" };
+        let plan = json!({ "roomType": room_type, "heartbeats": true, "save": save });
+        let turn = side.play(Players { script: "moves.mjs", rooms, seats: 4, plan }, time);
+        assert!(turn.states_per_second > 0.9, "only {} patches a second reach a player", turn.states_per_second);
+        turn
+    };
+    let own = env::current_exe().expect("this program");
+    let mut rows = [
+        ("Rust", Side::Game(&own), false, Vec::new()),
+        ("a script", Side::Script("table"), false, Vec::new()),
+        ("Rust, each move saved", Side::Game(&own), true, Vec::new()),
+    ];
+    script::install(&PACKAGES);
+    let mut theirs = Vec::new();
+    for _ in 0..options.number("--turns", 1, 3) {
+        for (_, side, save, turns) in &mut rows {
+            turns.push(play(*side, *save));
+        }
+        theirs.push(play(Side::Colyseus("table"), false));
+    }
+    let figures = rows.iter().map(|(name, _, _, ours)| {
+        let both = Comparison { name: &format!("{name}, {rooms} rooms"), ours, theirs: &theirs };
+        both.figure("CPU", "% of a core", |turn| turn.cores * 100.0)
+    });
+    figures.collect()
+}
