@@ -28,7 +28,7 @@ use super::{
 use crate::{
     gateway::shared::Shared,
     protocol::{MESSAGE_BYTES_MAX, Packet, check_message, encode_heartbeat, heartbeat_number, message},
-    room::{Connection, Outgoing},
+    room::{Connection, Outgoing, write_after},
 };
 
 /// Approximate memory limit for a connection's pending calls, queued here or in a room's mailbox. A single call may
@@ -163,7 +163,7 @@ impl Reader {
                 self.connection.send(busy(json!({})));
             }
             Action::Reply(Packet::Heartbeat) => {
-                self.connection.send(Outgoing::Text(encode_heartbeat(heartbeat_number(bytes)).into()));
+                write_after(|| self.connection.send(Outgoing::Text(encode_heartbeat(heartbeat_number(bytes)).into())));
             }
             Action::Reply(packet) => {
                 if matches!(packet, Packet::Message { .. }) {

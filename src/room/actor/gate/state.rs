@@ -20,10 +20,11 @@ impl RoomActor {
             || self.gate.outbox.has_events()
     }
 
-    /// Sends a patch if one is due. The gate holds patches like any other message.
-    pub(super) async fn show_state(&mut self) {
+    /// Sends a patch if one is due. The gate holds patches like any other message. Returns whether the patch was due by
+    /// the schedule, so that a pause follows it.
+    pub(super) async fn show_state(&mut self) -> bool {
         if matches!(self.gate.schedule, PatchSchedule::Never) {
-            return;
+            return false;
         }
         self.timers.patch = None;
         if self.context.has_answered_player() {
@@ -31,16 +32,18 @@ impl RoomActor {
         }
         if self.context.saves.is_holding() && !self.context.saves.is_fresh() {
             // Send no patch while a save is pending. This function runs again when the save completes.
-            return self.gate.outbox.set_awaiting_state(true);
+            self.gate.outbox.set_awaiting_state(true);
+            return false;
         }
-        let Some(_permit) = self.wait_for_permit_and_lease("view").await else { return };
+        let Some(_permit) = self.wait_for_permit_and_lease("view").await else { return false };
         let now = Instant::now();
         if !self.gate.has_had_player && self.core().player_count() > 0 {
             // A room shows its state when it starts, just before the player who has created or woken it enters.
             self.gate.has_had_player = true;
             self.gate.schedule.end_pause(now);
         }
-        if self.gate.schedule.is_due(now, &mut self.timers.patch) {
+        let is_due = self.gate.schedule.is_due(now, &mut self.timers.patch);
+        if is_due {
             self.show_now().await;
         } else if !self.gate.outbox.has_events() {
             self.release_events();
@@ -49,6 +52,7 @@ impl RoomActor {
         } else {
             self.order_events(now).await;
         }
+        is_due
     }
 
     /// Whether the queued messages cannot wait for the next patch: they belong to a save, the room is leaving this
