@@ -4,7 +4,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 
 use tokio::time::sleep;
 
-use super::ROOMS_PER_MOMENT;
+use super::moments::ROOMS_PER_MOMENT;
 use crate::{partners::Partners, room::Effect};
 
 /// The pause after each group of rooms: the default interval between copies.

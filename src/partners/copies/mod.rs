@@ -9,7 +9,7 @@
 //! | to understand | read |
 //! |---|---|
 //! | the wire format | `frame`, `delta`, `word_delta` |
-//! | the owner's side | `outbox`, `batch`, `sending`, `first_copies` |
+//! | the owner's side | `moments`, `outbox`, `batch`, `sending`, `first_copies` |
 //! | the standby's side | `store`, `keeping` |
 //! | a takeover | `fetching`, `asking` |
 
@@ -20,6 +20,7 @@ mod fetching;
 mod first_copies;
 mod frame;
 mod keeping;
+mod moments;
 mod outbox;
 mod sending;
 mod store;
@@ -45,6 +46,7 @@ use fetching::Request;
 #[cfg(all(feature = "internals", feature = "cli"))]
 pub(crate) use frame::DECODERS;
 use frame::Update;
+use moments::Moments;
 use outbox::Outbox;
 use store::Store;
 
@@ -57,16 +59,12 @@ use crate::{
 
 /// Memory limit for the copies of other servers' rooms. Those in words can take a quarter of it more.
 const STORE_BYTES_MAX: usize = 256 * 1024 * 1024;
-/// Target number of rooms that copy their state at the same instant. Larger groups would delay the rooms' hooks.
-const ROOMS_PER_MOMENT: usize = 64;
-/// Maximum number of instants within one copy interval over which the rooms' copies are spread.
-const MOMENTS_MAX: usize = 10;
 
 /// The copies on one server: those of its own rooms, and those that it keeps for others.
 #[derive(Debug)]
 pub(super) struct Copies {
     partners: watch::Receiver<Vec<Partner>>,
-    began: Instant,
+    moments: Mutex<Moments>,
     outbox: Mutex<Outbox>,
     outbox_changed: Notify,
     refused_at: Mutex<Option<Instant>>,
@@ -85,7 +83,7 @@ impl Copies {
         let copies = Self {
             refused_at: Mutex::default(),
             partners,
-            began: Instant::now(),
+            moments: Mutex::new(Moments::new()),
             outbox,
             outbox_changed: Notify::new(),
             store,
@@ -129,10 +127,8 @@ impl Standby for Copies {
     }
 
     fn next_moment(&self, room_id: &RoomId, period: Duration, earliest: Instant) -> Instant {
-        let moments = u32::try_from((1 + self.outbox.lock().len() / ROOMS_PER_MOMENT).min(MOMENTS_MAX)).unwrap_or(1);
-        let offset = period / moments * (crc32fast::hash(room_id.as_str().as_bytes()) % moments);
-        let passed = (earliest - self.began + offset).as_nanos() % period.as_nanos();
-        earliest + period - Duration::from_nanos(u64::try_from(passed).unwrap_or_default())
+        let rooms = self.outbox.lock().len();
+        self.moments.lock().next(room_id, rooms, period, earliest)
     }
 
     fn format_for(&self, room: &RoomEpoch) -> CopyFormat {
