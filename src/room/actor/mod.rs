@@ -423,6 +423,8 @@ impl RoomActor {
                 self.context.expire_requests();
                 self.send_receipts();
                 Box::pin(self.perform(self.context.saves.interval_passed())).await;
+                let bytes = self.core().stats.lock().state_bytes;
+                self.timers.group_snapshots(&self.shared.snapshot_groups, bytes.unwrap_or(usize::MAX));
             }
             Item::Timer(Timer::Game) => Box::pin(self.fire_game_timer()).await,
             Item::Timer(Timer::Sleep) => Box::pin(self.try_to_sleep()).await,

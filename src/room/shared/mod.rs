@@ -3,7 +3,7 @@
 //! | subject | files |
 //! |---|---|
 //! | whether this server may act, and how long it could not | `lease_deadline`, `outages` |
-//! | whose turn it is to tick, restore or write | `tick_slots`, `restore_queue`, `turns`, `last_saves`, `script_types` |
+//! | whose turn it is to tick, restore or write | `tick_slots`, `snapshot_groups`, `restore_queue`, `turns`, `last_saves`, `script_types` |
 //! | where players are, and which seats they have left | `seated`, `seat_releases` |
 //! | copies, and states that could not be stored | `standby`, `json_fallback`, `lost_rooms` |
 //! | what other servers support, and which have just left | `rollout`, `departures` |
@@ -26,6 +26,7 @@ pub(super) mod script_types;
 pub(super) mod seat_releases;
 pub(super) mod seated;
 pub(super) mod shared_values;
+pub(super) mod snapshot_groups;
 #[cfg_attr(not(feature = "gateway"), allow(dead_code, reason = "without a relay, no copy is sent"))]
 pub(super) mod standby;
 pub(super) mod tally;
@@ -72,6 +73,7 @@ pub(crate) struct Shared {
     pub(crate) registration: tokio::sync::watch::Receiver<Option<ServerEpoch>>,
     pub(crate) departures: departures::Departures,
     pub(crate) tick_slots: Arc<TickSlots>,
+    pub(crate) snapshot_groups: snapshot_groups::SnapshotGroups,
     pub(crate) lease: Arc<LeaseDeadline>,
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) seat_releases: SeatReleases,

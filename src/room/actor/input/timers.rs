@@ -10,7 +10,10 @@ use crate::{
     bounds::SNAPSHOT_INTERVAL,
     room::{
         actor::end::empty_room::EmptyRoom,
-        shared::tick_slots::{TickSlot, TickSlots},
+        shared::{
+            snapshot_groups::{SnapshotGroup, SnapshotGroups},
+            tick_slots::{TickSlot, TickSlots},
+        },
     },
 };
 
@@ -58,6 +61,7 @@ pub(in crate::room::actor) struct Timers {
     tick_advance: Duration,
     pub(in crate::room::actor) ticks: Ticks,
     snapshot: Option<Instant>,
+    snapshot_group: Option<SnapshotGroup>,
     /// Whether the next snapshot comes earlier than usual.
     saves_soon: bool,
     pub(in crate::room::actor) copy: Option<Instant>,
@@ -84,6 +88,7 @@ impl Timers {
             tick_advance: Duration::ZERO,
             ticks: Ticks::new(tick_period.unwrap_or_default(), Instant::now()),
             snapshot: None,
+            snapshot_group: None,
             saves_soon: false,
             copy: None,
             grace: None,
@@ -138,6 +143,18 @@ impl Timers {
         if !self.saves_soon {
             self.saves_soon = true;
             self.snapshot = self.snapshots(SOON);
+        }
+    }
+
+    /// Moves the next snapshot to the time of a group, or away from it if the room has grown. Call after each snapshot.
+    pub(in crate::room::actor) fn group_snapshots(&mut self, groups: &SnapshotGroups, bytes: usize) {
+        let Some(period) = self.snapshot_period.filter(|_| !self.saves_soon) else { return };
+        let former = self.snapshot_group;
+        self.snapshot_group = groups.assign(former, bytes);
+        if let Some(group) = self.snapshot_group {
+            self.snapshot = Some(groups.next(group, period, Instant::now()));
+        } else if former.is_some() {
+            self.snapshot = self.snapshots(Duration::MAX);
         }
     }
 
@@ -201,4 +218,44 @@ fn repeat(planned: Instant, period: Duration) -> Instant {
     }
     let missed = if late > JITTER { late.as_nanos() / period.as_nanos().max(1) } else { 0 };
     planned + period.saturating_mul(u32::try_from(missed + 1).unwrap_or(u32::MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use tokio::time::advance;
+
+    use super::*;
+
+    const PERIOD: Duration = Duration::from_secs(10);
+
+    /// Returns at how many different times the rooms take their next snapshots.
+    fn times(rooms: &mut [Timers], groups: &SnapshotGroups, bytes: usize) -> usize {
+        let next = |room: &mut Timers| {
+            room.group_snapshots(groups, bytes);
+            room.snapshot.unwrap() - Instant::now()
+        };
+        let times: BTreeSet<_> = rooms.iter_mut().map(next).collect();
+        assert!(times.iter().all(|time| *time <= PERIOD));
+        times.len()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn rooms_share_the_time_of_their_snapshots_only_while_they_are_small() {
+        let groups = SnapshotGroups::new(Instant::now());
+        let mut rooms: Vec<_> = (0..48).map(|_| Timers::new(0, PERIOD)).collect();
+        advance(PERIOD * 7 / 3).await;
+        assert_eq!(times(&mut rooms, &groups, 500), 3);
+        assert_eq!(times(&mut rooms[8..24], &groups, 500), 2);
+        assert_eq!(times(&mut rooms, &groups, 50_000), 48);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn group_does_not_postpone_an_early_snapshot() {
+        let mut room = Timers::new(0, PERIOD);
+        room.save_soon();
+        room.group_snapshots(&SnapshotGroups::new(Instant::now()), 500);
+        assert!(room.snapshot.unwrap() <= Instant::now() + SOON);
+    }
 }
