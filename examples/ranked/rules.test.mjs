@@ -84,6 +84,14 @@ test("a round starts again if a pause has made its timer late", (context) => {
   assert.equal(room.state.result.winner, "ada")
 })
 
+test("a timer that is only slightly late ends the round", (context) => {
+  const room = duelBeforeLastSign()
+  const now = Date.now() + room.timeLeft("round") + 100
+  context.mock.method(Date, "now", () => now)
+  room.skipTo("round")
+  assert.equal(room.state.result.winner, "ada")
+})
+
 test("a duel is not rated if nobody is connected at a deadline", () => {
   const room = duelBeforeLastSign()
   for (const player of room.players) player.connected = false

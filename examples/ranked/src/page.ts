@@ -57,7 +57,12 @@ async function playDuel() {
   element("duel").hidden = false
   const reason = await new Promise<string | void>((resolve) => {
     duel.onState(({ result }) => result && resolve())
-    duel.onStatus((status, { error }) => status === "left" && resolve(error?.message))
+    // A player who is away when the room ends does not get its reason.
+    let wasAway = false
+    duel.onStatus((status, { error }) => {
+      if (status === "left") resolve(wasAway ? "You were disconnected. If your opponent was too, the duel is not rated." : error?.message)
+      wasAway = status === "reconnecting"
+    })
   })
   duel.leave()
   element("duel").hidden = true
