@@ -247,6 +247,10 @@ impl RoomHandle {
         });
     }
 
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.stop.borrow().is_some()
+    }
+
     /// Whether the room runs, and has begun nothing that gives it up.
     pub(crate) fn is_staying(&self) -> bool {
         let is_leaving = self.core.is_moving() || self.core.is_closing.load(Ordering::Acquire);

@@ -8,6 +8,7 @@ use test_support::{
     redis::{RedisCluster, RedisServer},
     wait::{DEADLINE, until},
 };
+use tokio::time::timeout;
 
 use crate::proxies::throttled;
 
@@ -224,4 +225,49 @@ async fn drain_soon_gives_up_on_a_dead_master_with_few_rooms() {
     let report = source.drain().await;
     assert!((report.moved(), report.stayed()) == (3, 3) && report.took < Duration::from_secs(15), "{report:?}");
     assert_eq!(format!("{report:?}").matches("keeps running").count(), 3, "{report:?}");
+}
+
+/// The drain would wait 90 s for the dead master.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn rooms_of_a_returning_master_do_not_wait_for_a_dead_one() {
+    let redis = RedisCluster::start();
+    let owner = |name: &str| redis.owner(&format!("{{{name}#0}}"));
+    let (dead, lost, _) = lost_and_kept(&redis);
+    let late = TYPES.into_iter().find(|name| ![owner(lost), redis.owner("{servers}")].contains(&owner(name))).unwrap();
+    let paused = &redis.servers[owner(late)];
+    let [source, target] = source_and_target(&redis, [(lost, 90), (late, 3)]).await;
+    let room = source.rooms_by_type(&late.parse().unwrap()).remove(0);
+    let time_out = async || source.adapter().room(room.id(), Consistency::Linearizable).await.unwrap_err();
+    dead.signal(Signal::SIGKILL);
+    pause_writes(paused);
+    time_out().await;
+    let outage = async {
+        time_out().await;
+        paused.wait_for(&["client", "unpause"], "OK");
+        let moved = || target.rooms_by_type(room.room_type()).len();
+        until("three moves", async || (moved() == 3).then_some(()).ok_or_else(moved)).await;
+    };
+    tokio::select! {
+        report = source.drain() => panic!("it has not waited: {report:?}"),
+        () = outage => {}
+    }
+}
+
+/// A server's stop drains twice. The last saves take two timeouts of 5 s, and a wait for the shard would add 60 s.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn stop_does_not_wait_for_the_shard_of_rooms_that_are_frozen_already() {
+    let redis = RedisCluster::start();
+    let (master, lost, _) = lost_and_kept(&redis);
+    let source = start(RedisOptions::new(redis.urls())).await;
+    redis.never_fails_over();
+    for _ in 0..60 {
+        source.create(&lost.parse().unwrap(), Value::Null).await.unwrap();
+    }
+    master.signal(Signal::SIGKILL);
+    // Without another server, the drain stops the rooms at once.
+    assert_eq!(source.drain().await.stayed(), 60);
+    let _target = start_as("s2", RedisOptions::new(redis.urls())).await;
+    timeout(Duration::from_secs(45), source.stop(true)).await.unwrap().unwrap_err();
 }

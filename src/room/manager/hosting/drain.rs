@@ -14,7 +14,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{Hosting, stalled_shard::wait_for_shard};
+use super::{Hosting, stalled_shard::wait_for_any_shard};
 use crate::{
     adapter::{Consistency, retry},
     model::{RoomId, ServerId},
@@ -78,13 +78,13 @@ struct Turns {
     preferred: Semaphore,
 }
 
-/// One pass over this server's rooms. The rooms of stalled shards get a second pass, so that they delay no others.
+/// One pass over this server's rooms. The rooms of stalled shards get a later pass, so that they delay no others.
 struct Pass<'a> {
     targets: &'a Mutex<Targets>,
     /// The rooms that an earlier pass has tried to park.
     handled: HashSet<RoomId>,
     skips_stalled: bool,
-    skipped: Mutex<BTreeSet<RoomId>>,
+    skipped: Mutex<HashSet<RoomId>>,
 }
 
 impl<'a> Pass<'a> {
@@ -93,14 +93,21 @@ impl<'a> Pass<'a> {
         Self { targets, handled, skips_stalled, skipped: Mutex::default() }
     }
 
+    /// A room that an earlier drain has stopped gets no later pass: it is frozen, and would only prolong the stop.
     fn skip(&self, room: &RoomHandle) {
-        self.skipped.lock().insert(room.id().clone());
+        if !room.is_stopping() {
+            self.skipped.lock().insert(room.id().clone());
+        }
     }
 
     fn rooms(&self, hosting: &Hosting) -> Vec<RoomHandle> {
         let mut rooms = hosting.table.rooms();
         rooms.retain(|room| !self.handled.contains(room.id()) && !self.skipped.lock().contains(room.id()));
         rooms
+    }
+
+    fn skipped_rooms(&self, hosting: &Hosting) -> Vec<RoomHandle> {
+        hosting.table.rooms().into_iter().filter(|room| self.skipped.lock().contains(room.id())).collect()
     }
 }
 
@@ -146,29 +153,44 @@ impl Drain {
         targets: &Mutex<Targets>,
         drained: &mut BTreeMap<RoomId, DrainedRoom>,
     ) -> Vec<RoomHandle> {
-        let first = Pass::new(targets, &[], true);
-        self.while_leased(self.move_rooms(&first, drained)).await;
-        let left = first.rooms(&self.hosting);
-        self.park_rooms(&left, unsaved, drained).await;
+        let mut left = Vec::new();
+        let mut stalled_before = usize::MAX;
+        let mut skips_stalled = true;
+        let mut waiting_since = None;
+        loop {
+            let pass = Pass::new(targets, &left, skips_stalled);
+            self.while_leased(self.move_rooms(&pass, drained)).await;
+            let unmoved = pass.rooms(&self.hosting);
+            self.park_rooms(&unmoved, unsaved, drained).await;
+            left.extend(unmoved);
 
-        let stalled = first.skipped.into_inner();
-        let Some(room_id) = stalled.first() else { return left };
-        let waiting = wait_for_shard(&*self.local.adapter, room_id, stalled.len());
-        let has_returned = self.while_leased(waiting).await.unwrap_or(false);
-        // Even if that shard has not returned, another one may have.
-        let second = Pass::new(targets, &left, !has_returned);
-        self.while_leased(self.move_rooms(&second, drained)).await;
-        let still_stalled = std::mem::take(&mut *second.skipped.lock());
-        let stays = |room: &RoomHandle| unsaved == UnsavedRooms::Stay && still_stalled.contains(room.id());
-        let (staying, last): (Vec<_>, Vec<_>) = second.rooms(&self.hosting).into_iter().partition(stays);
-        for room in &staying {
-            drained.insert(
-                room.id().clone(),
-                DrainedRoom { fate: keeps_running(SaveFailure::Backend), ..drained_room(room) },
-            );
+            let stalled = pass.skipped_rooms(&self.hosting);
+            if stalled.is_empty() {
+                return left;
+            }
+            let since = *waiting_since.get_or_insert_with(Instant::now);
+            if self.while_leased(wait_for_any_shard(&*self.local.adapter, &stalled, since.elapsed())).await
+                != Some(true)
+            {
+                let stalled = pass.skipped_rooms(&self.hosting);
+                self.give_up(&stalled, unsaved, drained).await;
+                return [left, stalled].concat();
+            }
+            // A shard that keeps returning and stalling must not keep the drain going.
+            skips_stalled = stalled.len() < stalled_before;
+            stalled_before = stalled.len();
         }
-        self.park_rooms(&last, unsaved, drained).await;
-        [left, staying, last].concat()
+    }
+
+    /// Handles the rooms whose shard has not returned.
+    async fn give_up(&self, rooms: &[RoomHandle], unsaved: UnsavedRooms, drained: &mut BTreeMap<RoomId, DrainedRoom>) {
+        if unsaved == UnsavedRooms::End || !self.local.shared.lease.may_act() {
+            return self.park_rooms(rooms, unsaved, drained).await;
+        }
+        for room in rooms {
+            let fate = keeps_running(SaveFailure::Backend);
+            drained.insert(room.id().clone(), DrainedRoom { fate, ..drained_room(room) });
+        }
     }
 
     async fn while_leased<T>(&self, work: impl Future<Output = T>) -> Option<T> {
