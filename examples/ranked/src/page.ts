@@ -60,7 +60,7 @@ async function playDuel() {
     // A player who is away when the room ends does not get its reason.
     let wasAway = false
     duel.onStatus((status, { error }) => {
-      if (status === "left") resolve(wasAway ? "You were disconnected. If your opponent was too, the duel is not rated." : error?.message)
+      if (status === "left") resolve(wasAway ? "You were disconnected. The duel counts unless both players were." : error?.message)
       wasAway = status === "reconnecting"
     })
   })
