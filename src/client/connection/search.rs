@@ -113,6 +113,8 @@ pub(in crate::client) struct Search {
     offered: Option<Offered>,
     /// Whether the last call has accepted an offer.
     has_accepted: bool,
+    /// The address for whose takeover the last call has let a server wait.
+    awaited: Option<String>,
     /// The redirect that the seat could not follow in its previous search.
     failed_before: Option<Offered>,
     /// Whether the target of the last redirect has got only a short wait.
@@ -142,6 +144,7 @@ impl Search {
             offer: None,
             offered: None,
             has_accepted: false,
+            awaited: None,
             failed_before: None,
             is_brief: false,
             stage: Stage::Starting,
@@ -341,6 +344,7 @@ impl Search {
     fn ask(&mut self, input: Value, turn: &Turn<'_>) -> Option<News> {
         let Some(name) = self.goal.name else { return self.found(Value::Null) };
         self.has_accepted = !input[RELAY_OFFER].is_null();
+        self.awaited = input[UNREACHABLE].as_str().filter(|_| !self.has_accepted).map(str::to_owned);
         let answer = self.link.as_mut()?.call(name, input);
         self.stage = Stage::Asking(answer, Countdown::new(turn.context.config.call_timeout));
         None
@@ -378,8 +382,9 @@ impl Search {
                     offer.input[UNREACHABLE] = address.as_str().into();
                 }
                 let has_failed = turn.context.memory.lock().addresses.has_failed(&url, turn.now);
+                let has_waited = offer.is_some() && self.awaited.as_ref() == Some(&address);
                 self.offer = offer;
-                self.is_brief = has_failed && self.may_report_unreachable();
+                self.is_brief = has_failed && !has_waited && self.may_report_unreachable();
                 let dial = self.dialer.dial(&url, self.is_brief, turn);
                 self.stage = Stage::Dialing(dial, Some(output));
                 self.hops += 1;

@@ -115,7 +115,7 @@ EXTRA_WAIT_MS,v),a.opened.catch(o);for(let p of this.#live())t.includes(p.url)&&
 $}#start(e){this.#abortRivals(e);let t=Date.now(),i=new Link(this.#config,e);return this.#attempts.add(i),i.opened.then(()=>{this.#config.handshakeMs=Date.now()-
 t,this.#config.probe?.onConnected(e)},()=>{this.#attempts.delete(i)&&i.error&&!this.#isClosed&&this.#config.probe?.onFailed(e),i.close()}),i}#abortRivals(e){let t=this.
 #config.isFirefox?"hostname":"host";for(let i of this.#live())i.hasOpened||parseUrl(i.url)[t]!==parseUrl(e)[t]||(this.#attempts.delete(i),this.#replacedCount++,i.close())}#live(){
-return Array.from(this.#attempts).filter(e=>!e.error)}},BACKOFF_MIN_MS=100,BACKOFF_MAX_MS=2e3,REDIRECTS_MAX=8,Search=class{#config;#connector;#unreachable;#silent;#link;#failure;#stopReason;#reject=()=>{};#endBackoff=()=>{};#isFirstRound=!0;#hasAsked=!1;#isAbandoned=!1;#relayedPast;#offered="";#hasAccepted=!1;constructor(e,t=[],i=void 0){
+return Array.from(this.#attempts).filter(e=>!e.error)}},BACKOFF_MIN_MS=100,BACKOFF_MAX_MS=2e3,REDIRECTS_MAX=8,Search=class{#config;#connector;#unreachable;#silent;#link;#failure;#stopReason;#reject=()=>{};#endBackoff=()=>{};#isFirstRound=!0;#hasAsked=!1;#isAbandoned=!1;#relayedPast;#offered="";#hasAccepted=!1;#awaited;constructor(e,t=[],i=void 0){
 this.#relayedPast=i,this.#config=e,this.#connector=new Connector(e),this.#unreachable=new Set(t),this.#silent=t}run(e,t,i,r){let a=countdown(i,()=>{let s=`${t.map(
 withoutQuery).join(", ")} did not answer ${e.name} within ${i/1e3} s`;this.stop(this.#failure??new RoomraftError("TIMEOUT",s))},()=>r?.()||!this.#link?.error&&this.#link?.heartbeat.
 isTransferring);return new Promise((s,$)=>{this.#reject=$,this.#retry(e,t).then(s,$)}).finally(()=>{a(),this.#connector.close()})}backOff(e){let t=Math.min(Math.max(e/4,BACKOFF_MIN_MS),
@@ -129,18 +129,18 @@ REDIRECTS_MAX;$++){let n;try{if(n=await this.#request(r,a),!n.redirect)return{li
 (s={url:s?.url??r.url,call:relayed(i,n)});let o=await this.#follow(r,a,n.redirect,s);o?[r,a]=[o,redirected(a.input.relay?i:a,n)]:[a,s]=[avoiding(a,n.redirect),void 0]}catch(o){let v=n?!r.error:
 r.error&&isTemporary(o);if(!s||!v||this.#stopReason)throw o;(r.error||r.url!==s.url)&&(r=await this.#use(s.url,this.#connector.connect(s.url))),[a,s]=[s.call,void 0]}}throw new RoomraftError(
 "UNAVAILABLE",`the servers redirected the player more than ${REDIRECTS_MAX} times`)}async #follow(e,t,i,r){let a=this.#config.addresses.redirectTarget(i,e.url);if(r&&a===e.url)throw new RoomraftError(
-"UNAVAILABLE",`${withoutQuery(a)} redirects to itself`);r&&t.name==="ReconnectRoom"&&(r.call=avoiding(r.call,i));let s=t.name==="ReconnectRoom"&&!t.input.unreachable,$=s&&this.#config.addresses.
-hasFailed(a);try{return await this.#use(a,$?this.#connector.connectBriefly(a):this.#connector.connect(a))}catch(n){if(!s||!isTemporary(n)||e.error||r&&!($&&n.code==="TIMEOUT"))
-throw n}}async #use(e,t){let{addresses:i}=this.#config,r=await t.catch(a=>{throw i.onFailed(e),(a.code!=="TIMEOUT"||!i.isLearned(e))&&this.#unreachable.add(e),a});if(this.#link?.
-close(),this.#link=r,this.#stopReason)throw this.#stopReason;return i.onConnected(r.url),this.#unreachable.has(r.url)&&this.#unreachable.clear(),r}async #request(e,t){
-t.name!=="ReconnectRoom"?await this.#logIn(e):t.mayBeReserved&&await this.#tryToLogIn(e),this.#hasAsked=!0;let i=await this.#ask(e,t);if(i.relay&&!t.input.relay&&this.#offered===
-this.#relayedPast)return this.#ask(e,relayed(t,i));let r=t.name==="ReconnectRoom"&&i.redirect;if(!r||r===t.input.unreachable)return i;let a=resolveRedirect(r,e.url);if(!this.#unreachable.
-delete(a))return i;let s=this.#isFirstRound&&!this.#silent.includes(a)?i.relay:void 0;return this.#ask(e,{...t,input:{...avoiding(t,r).input,relay:s}})}async #ask(e,{name:t,
-input:i}){this.#hasAccepted=!!i.relay;let r=await e.request(t,i);return r.relay&&(this.#offered=`${r.redirect} ${r.relay}`),r}async #tryToLogIn(e){try{await this.#logIn(
-e)}catch(t){if(e.error||this.#isFirstRound&&isTemporary(t))throw e.error??t}}async #logIn(e){let{token:t}=this.#config;if(t===void 0)return;let i=await e.request("Authenticate",
-{token:typeof t=="function"?await t():t});if(!i.success)throw new RoomraftError("UNAUTHORIZED",i.error)}};function redirected(e,{roomId:t,reservation:i}){let{name:r,input:a}=e;if(r!=="JoinRoom")return e;
-let s=a.reservation?void 0:a.roomType;return{name:r,input:{...a,roomType:s,roomId:t,reservation:i}}}function relayed(e,t){return{...e,input:{...redirected(e,t).input,relay:t.relay}}}function avoiding(e,t){
-return{...e,input:{...e.input,unreachable:t}}}var STEP={descend:2,numbers:3,remove:4,insert:5,repeat:6},KEYS=new WeakMap,Reader=class{#names=[];#at=4;#bytes;#view;#options;constructor(e,t={}){
+"UNAVAILABLE",`${withoutQuery(a)} redirects to itself`);r&&t.name==="ReconnectRoom"&&(r.call=avoiding(r.call,i));let s=t.name==="ReconnectRoom"&&!t.input.unreachable&&!(r&&i===this.#awaited),$=s&&
+this.#config.addresses.hasFailed(a);try{return await this.#use(a,$?this.#connector.connectBriefly(a):this.#connector.connect(a))}catch(n){if(!s||!isTemporary(n)||e.error||
+r&&!($&&n.code==="TIMEOUT"))throw n}}async #use(e,t){let{addresses:i}=this.#config,r=await t.catch(a=>{throw i.onFailed(e),(a.code!=="TIMEOUT"||!i.isLearned(e))&&this.#unreachable.
+add(e),a});if(this.#link?.close(),this.#link=r,this.#stopReason)throw this.#stopReason;return i.onConnected(r.url),this.#unreachable.has(r.url)&&this.#unreachable.
+clear(),r}async #request(e,t){t.name!=="ReconnectRoom"?await this.#logIn(e):t.mayBeReserved&&await this.#tryToLogIn(e),this.#hasAsked=!0;let i=await this.#ask(e,
+t);if(i.relay&&!t.input.relay&&this.#offered===this.#relayedPast)return this.#ask(e,relayed(t,i));let r=t.name==="ReconnectRoom"&&i.redirect;if(!r||r===t.input.unreachable)return i;
+let a=resolveRedirect(r,e.url);if(!this.#unreachable.delete(a))return i;let s=this.#isFirstRound&&!this.#silent.includes(a)?i.relay:void 0;return this.#ask(e,{...t,input:{
+...avoiding(t,r).input,relay:s}})}async #ask(e,{name:t,input:i}){this.#hasAccepted=!!i.relay,this.#awaited=i.relay?void 0:i.unreachable;let r=await e.request(t,i);return r.relay&&
+(this.#offered=`${r.redirect} ${r.relay}`),r}async #tryToLogIn(e){try{await this.#logIn(e)}catch(t){if(e.error||this.#isFirstRound&&isTemporary(t))throw e.error??t}}async #logIn(e){
+let{token:t}=this.#config;if(t===void 0)return;let i=await e.request("Authenticate",{token:typeof t=="function"?await t():t});if(!i.success)throw new RoomraftError("UNAUTHORIZED",i.error)}};function redirected(e,{
+roomId:t,reservation:i}){let{name:r,input:a}=e;if(r!=="JoinRoom")return e;let s=a.reservation?void 0:a.roomType;return{name:r,input:{...a,roomType:s,roomId:t,reservation:i}}}function relayed(e,t){return{
+...e,input:{...redirected(e,t).input,relay:t.relay}}}function avoiding(e,t){return{...e,input:{...e.input,unreachable:t}}}var STEP={descend:2,numbers:3,remove:4,insert:5,repeat:6},KEYS=new WeakMap,Reader=class{#names=[];#at=4;#bytes;#view;#options;constructor(e,t={}){
 this.#options=t,this.#bytes=new Uint8Array(e),this.#view=new DataView(e),this.isState=String.fromCharCode(...this.#bytes.subarray(0,3))==="$rf",this.isOwn=this.#bytes[3]>
 1}read(e){let t=this.#read(e);if(this.#at>this.#bytes.length)throw new RangeError("a state is cut short");return t}#read(e){if(this.#bytes[3]%2){let t=this.#number(
 0,!1),i=new this.constructor(this.#view.buffer);return i.#at=this.#at,this.#at+=t,e=this.#writable(e),{value:e,changes:this.#change(e,i)}}return e=this.

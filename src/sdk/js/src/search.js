@@ -38,6 +38,8 @@ export class Search {
   #offered = ""
   /** Whether the last request has accepted an offer. */
   #hasAccepted = false
+  /** @type {string | undefined} The address for whose takeover the last request has let a server wait. */
+  #awaited
 
   /**
    * @param {Config} config
@@ -167,7 +169,7 @@ export class Search {
     if (offer && target === link.url) throw new RoomraftError("UNAVAILABLE", `${withoutQuery(target)} redirects to itself`)
     if (offer && call.name === "ReconnectRoom") offer.call = avoiding(offer.call, address)
     // The server may not know yet that the room's owner is dead. If so, it is told on the same connection.
-    const mayAskAgain = call.name === "ReconnectRoom" && !call.input.unreachable
+    const mayAskAgain = call.name === "ReconnectRoom" && !call.input.unreachable && !(offer && address === this.#awaited)
     const isDoubtful = mayAskAgain && this.#config.addresses.hasFailed(target)
     try {
       return await this.#use(target, isDoubtful ? this.#connector.connectBriefly(target) : this.#connector.connect(target))
@@ -219,6 +221,7 @@ export class Search {
   /** @param {Link} link @param {Call} call */
   async #ask(link, { name, input }) {
     this.#hasAccepted = Boolean(input.relay)
+    this.#awaited = input.relay ? undefined : input.unreachable
     const response = await link.request(name, input)
     // The offer changes when its server restarts, whose address may have failed only because it was dead.
     if (response.relay) this.#offered = `${response.redirect} ${response.relay}`

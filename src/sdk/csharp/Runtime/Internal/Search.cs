@@ -85,6 +85,8 @@ namespace Roomraft.Internal
         string _offered;
         /// <summary>Whether the last request has accepted an offer.</summary>
         bool _hasAccepted;
+        /// <summary>The address for whose takeover the last request has let a server wait.</summary>
+        string _awaited;
 
         public Search(Context context, string silent = null, string relayedPast = null)
         {
@@ -228,7 +230,7 @@ namespace Roomraft.Internal
                 throw new RoomraftException(ErrorCodes.Unavailable, $"{label} redirects to itself");
             if (offer != null && call.IsReconnect) offer.Call = offer.Call.Avoiding(address);
             // The server may not know yet that the room's owner is dead. If so, it is told on the same connection.
-            var mayAskAgain = call.IsReconnect && !call.Input.ContainsKey("unreachable");
+            var mayAskAgain = call.IsReconnect && !call.Input.ContainsKey("unreachable") && (offer == null || address != _awaited);
             var isDoubtful = mayAskAgain && _context.Addresses.HasFailed(target);
             try
             {
@@ -286,6 +288,7 @@ namespace Roomraft.Internal
         async Task<JsonValue> Ask(string name, JsonValue input)
         {
             _hasAccepted = input["relay"].StringOrNull != null;
+            _awaited = _hasAccepted ? null : input["unreachable"].StringOrNull;
             var response = await Link.Request(name, input);
             // The offer changes when its server restarts, whose address may have failed only because it was dead.
             var offer = response["relay"].StringOrNull;

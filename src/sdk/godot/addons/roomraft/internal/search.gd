@@ -42,6 +42,8 @@ var _unreachable: Array[String] = []
 var _failure: RoomraftError
 # The last redirect with an offer to relay.
 var _offered := ""
+# The address for whose takeover the last call has let a server wait.
+var _awaited := ""
 # These belong to the current attempt.
 var _input: Dictionary
 var _call: _Task
@@ -240,7 +242,8 @@ func _follow(target: String) -> void:
 		if _offer_url and _name == "ReconnectRoom":
 			_offer_input["unreachable"] = _redirect.redirect
 		# The server may not know yet that the room's owner is dead. If so, it is told next.
-		_is_brief = _may_ask_again() and _context.book.has_failed(target)
+		var has_waited: bool = _offer_url != "" and _redirect.redirect == _awaited
+		_is_brief = _may_ask_again() and not has_waited and _context.book.has_failed(target)
 		_connector.open(target, _is_brief)
 		_stage = _await_connection
 
@@ -260,6 +263,7 @@ func _accept_offer() -> void:
 func _ask(extra := {}) -> void:
 	var input := _input.merged(extra, true)
 	relayed_past = _offered if "relay" in input else ""
+	_awaited = "" if "relay" in input else input.get("unreachable", "")
 	_call = link.request(_name, input)
 	_stage = _await_response
 
