@@ -113,6 +113,11 @@ pub enum ProblemKind {
     ///
     /// Remove or raise them.
     ShortTimeouts,
+    /// For 10 s, a server has not reached the Raft or relay port of another, although both have a lease.
+    ///
+    /// Open that UDP port in both directions, or correct the address that the other server advertises. The log of the
+    /// first server has the error.
+    UnreachableServer,
     /// For 10 s, a server has reached no standby, or that has refused its copies.
     ///
     /// Open the `--relay` port, or add servers.
@@ -166,6 +171,7 @@ impl ProblemKind {
         Self::WaitingServer,
         Self::RefusedPeer,
         Self::ShortTimeouts,
+        Self::UnreachableServer,
         Self::NoStandby,
         Self::NoWitnesses,
         Self::ExpiringCertificate,

@@ -84,6 +84,12 @@ impl Backend {
         registry.dependent_servers().await
     }
 
+    /// The registered servers whose Raft node this one has just failed to dial, with that address.
+    pub(crate) async fn unreached_servers(&self) -> Vec<(ServerEpoch, String)> {
+        let Some(registry) = self.internal() else { return Vec::new() };
+        registry.unreached_servers().await.unwrap_or_default()
+    }
+
     pub(crate) fn snapshot_bytes_max(&self) -> Option<usize> {
         Some(self.internal()?.snapshot_bytes_max())
     }

@@ -67,6 +67,10 @@ pub trait InternalRegistry: Send + Sync {
     }
     /// The other servers, if they lose their majority when this node stops.
     async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>>;
+    /// The registered servers whose node this one has just failed to dial, with that address.
+    async fn unreached_servers(&self) -> AdapterResult<Vec<(ServerEpoch, String)>> {
+        Ok(Vec::new())
+    }
     /// The number of nodes, running or not; 0 if the backend has no list of them.
     fn member_count(&self) -> usize {
         0

@@ -79,7 +79,7 @@ pub(crate) use remote::{CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, Re
 pub(crate) use retry::{Pauses, Retryable, retry, retry_for};
 pub(crate) use sharded::ShardedRegistry;
 pub(crate) use store_status::StoreStatus;
-pub(crate) use support::{Sealed, Support, log_missing_features};
+pub(crate) use support::{BackendMember, Sealed, Support, log_missing_features};
 use wrapping::{PendingSave, innermost, with_recipient};
 pub(crate) use wrapping::{SaveArguments, save_arguments, take_recipient};
 

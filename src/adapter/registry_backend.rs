@@ -9,7 +9,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use super::{AdapterResult, ClockRequest, Consistency, DeathReport, EventHub, Lease, Sealed, StoreStatus, Support};
+use super::{
+    AdapterResult, BackendMember, ClockRequest, Consistency, DeathReport, EventHub, Lease, Sealed, StoreStatus, Support,
+};
 use crate::{
     clock::Clock,
     health::HealthProblem,
@@ -42,9 +44,9 @@ pub trait RegistryBackend: Send + Sync + fmt::Debug + 'static {
     fn roomraft_problems(&self, _: Sealed) -> Vec<HealthProblem> {
         Vec::new()
     }
-    /// All members, and whether each is one of the voters, of which a majority must run.
+    /// All members of the cluster.
     #[doc(hidden)]
-    fn roomraft_members(&self, _: Sealed) -> Vec<(NodeId, bool)> {
+    fn roomraft_members(&self, _: Sealed) -> Vec<BackendMember> {
         Vec::new()
     }
     /// Whether so many voters have stopped gracefully that no call can succeed.

@@ -179,7 +179,7 @@ impl<B: RegistryBackend> InternalRegistry for B {
     async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>> {
         let own = self.node_id();
         let members = self.roomraft_members(Sealed);
-        let voters: Vec<_> = members.into_iter().filter_map(|(node, is_voter)| is_voter.then_some(node)).collect();
+        let voters: Vec<_> = members.iter().filter(|member| member.is_voter).map(|member| member.node_id).collect();
         if !voters.contains(&own) {
             return Ok(Vec::new());
         }
@@ -195,6 +195,18 @@ impl<B: RegistryBackend> InternalRegistry for B {
             }
         }
         Ok(Vec::new())
+    }
+
+    async fn unreached_servers(&self) -> AdapterResult<Vec<(ServerEpoch, String)>> {
+        let mut members = self.roomraft_members(Sealed);
+        members.retain(|member| member.unreached_at.is_some());
+        if members.is_empty() {
+            return Ok(Vec::new());
+        }
+        let registry = self.view(Consistency::Local).await?;
+        let servers = registry.servers().filter(|server| server.status != ServerStatus::Offline);
+        let address_of = |node_id| members.iter().find(|member| member.node_id == node_id)?.unreached_at.clone();
+        Ok(servers.filter_map(|server| Some((server.server_epoch(), address_of(server.node_id)?))).collect())
     }
 
     fn member_count(&self) -> usize {

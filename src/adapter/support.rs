@@ -1,10 +1,21 @@
 //! Detects whether an adapter supports the features behind the `#[doc(hidden)]` trait methods.
 
 use super::{DistributedAdapter, wrapping::innermost};
+use crate::model::NodeId;
 
 /// Seals a trait method. Other crates cannot name this type, so they cannot call or override a method that takes it.
 #[derive(Debug, Clone, Copy)]
 pub struct Sealed;
+
+/// A member of a built-in backend's cluster.
+#[derive(Debug)]
+pub struct BackendMember {
+    pub(crate) node_id: NodeId,
+    /// A majority of the voters must run.
+    pub(crate) is_voter: bool,
+    /// Its address, if this node's last dial to it has just failed.
+    pub(crate) unreached_at: Option<String>,
+}
 
 /// The kind of implementation behind an adapter, which decides the features that it supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

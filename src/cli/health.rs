@@ -79,7 +79,7 @@ fn missing_quorum(status: &Value) -> Option<String> {
 fn member_problem(member: &Value, status: &Value) -> Option<String> {
     let name = output::cell(&member["server_id"]);
     if member["reachable"] != true {
-        return Some(format!("{name} does not answer"));
+        return Some(format!("{name} does not answer at {}", output::cell(&member["addr"])));
     }
     let is_online = list(status, "servers").any(|server| server["serverId"] == member["server_id"]);
     (!is_online).then(|| format!("{name} takes no players: it is drained, starting or has lost its lease"))

@@ -12,6 +12,8 @@ use super::{Kind, Partner, Partners, stream};
 use crate::{model::ServerEpoch, quic::QuicError, util::task::join_all};
 
 const PERIOD: Duration = Duration::from_secs(1);
+/// A server that was only slow has registered again by then.
+const ASK_AFTER: Duration = Duration::from_secs(2);
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 impl Partners {
@@ -20,11 +22,12 @@ impl Partners {
         let manager = &self.inner.manager;
         loop {
             sleep(PERIOD).await;
-            if manager.stranded_connections().is_empty() || !self.is_cut_off().await {
+            let is_cut_off = manager.time_without_lease() >= ASK_AFTER && self.is_cut_off().await;
+            manager.set_cut_off(is_cut_off);
+            let connections = if is_cut_off { manager.stranded_connections() } else { Vec::new() };
+            if connections.is_empty() {
                 continue;
             }
-            // Look again, since the lease may have been renewed meanwhile.
-            let connections = manager.stranded_connections();
             tracing::warn!(
                 players = connections.len(),
                 "the cluster runs without this server: it disconnects its players, so that they reconnect to another"

@@ -51,7 +51,7 @@ impl Partners {
             return;
         }
         for partner in after.iter().filter(|partner| !before.contains(partner)) {
-            spawn(partner.clone().stay_connected());
+            spawn(partner.clone().stay_connected(self.inner.manager.clone()));
         }
         for partner in before.iter().filter(|partner| !after.contains(partner)) {
             partner.dismiss();

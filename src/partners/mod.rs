@@ -128,6 +128,10 @@ impl Partners {
         chosen.iter().map(Partner::peer).find(|peer| peer.address() == address && peer.is_connected()).cloned()
     }
 
+    pub(crate) fn manager(&self) -> &DistributedRoomManager {
+        &self.inner.manager
+    }
+
     /// Stops the background tasks and dismisses the partners.
     pub fn close(&self) {
         self.inner.closed.cancel();

@@ -10,6 +10,7 @@ use super::{Attribute, Kind, choice::Member, stream};
 use crate::{
     model::ServerEpoch,
     quic::{Endpoint, Peer, QuicError},
+    room::DistributedRoomManager,
 };
 
 /// Time between two checks that the connection is open.
@@ -84,11 +85,13 @@ impl Partner {
     }
 
     /// Keeps the connection open until the partner is dismissed, so that a takeover need not wait for a handshake.
-    pub(super) async fn stay_connected(self) {
+    pub(super) async fn stay_connected(self, manager: DistributedRoomManager) {
         let dial = async {
             loop {
                 // `Peer` logs dial failures.
-                let _ = self.peer.hello().await;
+                if self.peer.hello().await.is_err() {
+                    manager.watch_relay_link(self.server(), &self.peer);
+                }
                 sleep(CONNECTION_CHECK).await;
             }
         };

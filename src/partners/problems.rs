@@ -34,7 +34,8 @@ impl Partners {
         let cause = if chosen.iter().all(|partner| partner.round_trip().is_none()) {
             let (server, address) =
                 chosen.first().map(|partner| (&partner.server().server_id, partner.peer().address()))?;
-            format!("server {server} does not answer at {address}: give it a --relay address that others reach by UDP")
+            let own = &self.inner.manager.options().server_id;
+            format!("{own} does not reach {server} at {address}: both need a --relay address that is open for UDP")
         } else {
             self.inner
                 .copies

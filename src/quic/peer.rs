@@ -91,7 +91,7 @@ impl Peer {
     }
 
     /// Whether the last dial has failed, and its backoff has ended less than `age_max` ago.
-    #[cfg(feature = "gateway")]
+    #[cfg(any(feature = "gateway", feature = "raft"))]
     pub(crate) fn has_failed_within(&self, age_max: Duration) -> bool {
         self.shared.link.state.lock().failed.as_ref().is_some_and(|(_, until)| until.elapsed() < age_max)
     }

@@ -25,8 +25,8 @@ use super::{
 };
 use crate::{
     adapter::{
-        AdapterError, AdapterResult, ClockRequest, Consistency, DeathReport, EventHub, Lease, RegistryBackend, Sealed,
-        SnapshotTerms, StoreStatus, Support,
+        AdapterError, AdapterResult, BackendMember, ClockRequest, Consistency, DeathReport, EventHub, Lease,
+        RegistryBackend, Sealed, SnapshotTerms, StoreStatus, Support,
     },
     bounds::CALL_MAX,
     clock::Clock,
@@ -400,12 +400,8 @@ impl RegistryBackend for RaftAdapter {
         self.running().map(|node| node.problems()).unwrap_or_default()
     }
 
-    fn roomraft_members(&self, _: Sealed) -> Vec<(NodeId, bool)> {
-        self.running()
-            .iter()
-            .flat_map(RaftNode::member_votes)
-            .map(|(node, is_voter)| (NodeId(node), is_voter))
-            .collect()
+    fn roomraft_members(&self, _: Sealed) -> Vec<BackendMember> {
+        self.running().map(|node| node.backend_members()).unwrap_or_default()
     }
 
     fn roomraft_has_majority_stopped(&self, _: Sealed) -> bool {

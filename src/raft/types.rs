@@ -16,6 +16,9 @@ pub(in crate::raft) type NodeNumber = u64;
 /// The sets of voters: two while the membership changes, otherwise one.
 pub(in crate::raft) type Voters = Vec<BTreeSet<NodeNumber>>;
 
+/// The remedy for a member that does not answer. A node cannot tell whether it has stopped.
+pub(in crate::raft) const SILENT_ADVICE: &str = "start it, or open that UDP port if it runs";
+
 /// Whether `nodes` contains a majority of each voter set.
 pub(in crate::raft) fn is_quorum(nodes: &BTreeSet<NodeNumber>, voters: &Voters) -> bool {
     voters.iter().all(|set| set.intersection(nodes).count() * 2 > set.len())

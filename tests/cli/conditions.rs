@@ -106,7 +106,7 @@ async fn standby_out_of_reach_on_redis_is_a_problem() {
     let elsewhere = format!("127.0.0.2:{}", free_address().port());
     cluster.nodes.push(cluster.another("s2").with(&["--advertise", &elsewhere]));
     cluster.start().await;
-    until_listed(&cluster.nodes[0], "no_standby", "server s2 does not answer").await;
+    until_listed(&cluster.nodes[0], "no_standby", "s1 does not reach s2 at 127.0.0.2:").await;
 }
 
 #[tokio::test]

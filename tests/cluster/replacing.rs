@@ -141,13 +141,13 @@ async fn stops_move_no_vote_and_the_nodes_say_what_to_do() {
         stop(&mut cluster.nodes[place]).await;
         assert_eq!(cluster.nodes[place].log().contains("roomraft leave"), takes_majority);
     }
-    assert_removal(&cluster.nodes[2], "s1", 1, "needs a majority of the voters: start s1 at");
+    assert_removal(&cluster.nodes[2], "s1", 1, "needs a majority of the voters: s3 does not reach s1 at");
     for node in &cluster.nodes[2..] {
         until_checked(node, 1, "it waits for s1 or s2").await;
         until("the awaited voters in the log and the status", async || {
             let (log, problems) = (node.log(), node.status().await?["problems"].to_string());
-            let is_named =
-                log.contains("reaches no majority of the voters: start s") && problems.contains("start s1 at");
+            let is_named = log.contains("reaches no majority of the voters, and waits for s")
+                && problems.contains("does not reach s1 at");
             if is_named { Ok(()) } else { Err(format!("{problems}\n{log}")) }
         })
         .await;

@@ -46,8 +46,9 @@ use super::{
     types::{Member, NodeNumber, TypeConfig},
 };
 use crate::{
-    adapter::EventHub,
+    adapter::{BackendMember, EventHub},
     health::{HealthProblem, ProblemKind},
+    model::NodeId,
     quic::ClusterId,
     registry::ProposerId,
     util::{task::boxed, threads::OwnThread},
@@ -205,10 +206,14 @@ impl RaftNode {
         2 * stopped >= voters.len() && voters.contains(self.raft().node_id())
     }
 
-    /// All members, and whether each is a voter.
-    pub(in crate::raft) fn member_votes(&self) -> Vec<(NodeNumber, bool)> {
+    pub(in crate::raft) fn backend_members(&self) -> Vec<BackendMember> {
         let config = Arc::clone(&self.shared.parts.raft.metrics().borrow_watched().membership_config);
-        config.nodes().map(|(node, _)| (*node, config.voter_ids().any(|voter| voter == *node))).collect()
+        let member = |node: NodeNumber| BackendMember {
+            node_id: NodeId(node),
+            is_voter: config.voter_ids().any(|voter| voter == node),
+            unreached_at: self.shared.parts.links.unreached_address(node),
+        };
+        config.nodes().map(|(node, _)| member(*node)).collect()
     }
 
     /// Round-trip times to the other reachable members, by server id. The first call makes a learner measure them all.

@@ -6,7 +6,7 @@ use openraft::{RaftMetrics, ServerState};
 
 use crate::{
     quic::ClusterId,
-    raft::types::{Member, NodeNumber, TypeConfig},
+    raft::types::{Member, NodeNumber, SILENT_ADVICE, TypeConfig},
 };
 
 /// The role of a node in the Raft group.
@@ -83,11 +83,13 @@ impl RaftStatus {
         self.role != RaftRole::Leader && (self.quorum || silent == 0) && 2 * silent < voters.count()
     }
 
-    /// Tells an operator which voters to start; `None` if all answer.
+    /// Tells an operator which voters this node does not reach; `None` if all answer. It cannot know whether they run.
     pub(crate) fn majority_advice(&self) -> Option<String> {
         let silent = self.members.iter().filter(|member| member.voter && !member.reachable);
         let silent: Vec<_> = silent.map(|member| format!("{} at {}", member.server_id, member.addr)).collect();
-        (!silent.is_empty()).then(|| format!("start {}", silent.join(" or ")))
+        let own = self.members.iter().find(|member| member.node_id == self.node_id);
+        let own = own.map_or("it", |member| &member.server_id);
+        (!silent.is_empty()).then(|| format!("{own} does not reach {}: {SILENT_ADVICE}", silent.join(" or ")))
     }
 }
 

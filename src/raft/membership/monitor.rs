@@ -39,7 +39,7 @@ use crate::{
             rejection::Cause,
         },
         timing::Timing,
-        types::{Member, NodeNumber},
+        types::{Member, NodeNumber, SILENT_ADVICE},
     },
     util::{gather::Gather, task::join_all},
 };
@@ -147,7 +147,7 @@ impl MemberMonitor {
         let silent = voters.iter().filter(|voter| **voter != self.own.node && !self.applied.lock().contains_key(voter));
         let silent: Vec<_> = silent.filter_map(|voter| members.get(voter)).collect();
         if let Some(names) = awaited.news(&silent, voters.len(), Instant::now()) {
-            warn!("this node reaches no majority of the voters: start {names}");
+            warn!("this node reaches no majority of the voters, and waits for {names}: {SILENT_ADVICE}");
         }
     }
 

@@ -30,6 +30,8 @@ use crate::{
 
 /// How long a connection stays open after an application request.
 const IDLE_MAX: Duration = Duration::from_mins(1);
+/// How long a failed dial counts. Longer than the next dial and the pause before it.
+const FAILURE_KEPT: Duration = Duration::from_secs(4);
 
 /// The connections that this node has made, by address. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -178,6 +180,13 @@ impl Links {
     pub(in crate::raft) fn has_stopped(&self, node: NodeNumber) -> bool {
         let address = self.address_of(node, "");
         self.shared.peers.lock().get(&address).is_some_and(Peer::has_stopped)
+    }
+
+    /// Returns a node's address if the last dial to it has failed, and is recent.
+    pub(in crate::raft) fn unreached_address(&self, node: NodeNumber) -> Option<String> {
+        let address = self.address_of(node, "");
+        let has_failed = self.shared.peers.lock().get(&address)?.has_failed_within(FAILURE_KEPT);
+        has_failed.then_some(address)
     }
 
     /// Returns the newest command format that the node at `address` supports, or `None` if it is unreachable.

@@ -1,6 +1,6 @@
 //! Disconnects the players of a server that is cut off, while their rooms' next owners still keep their seats.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use super::DistributedRoomManager;
 use crate::{
@@ -14,10 +14,20 @@ use crate::{
 const GRACE_MIN: Duration = Duration::from_millis(MOVE_GRACE_MS);
 
 impl DistributedRoomManager {
+    /// Zero while the lease is valid.
+    pub(crate) fn time_without_lease(&self) -> Duration {
+        self.parts.local.shared.lease.time_since_end()
+    }
+
+    /// Records whether another server has confirmed that the cluster runs without this one.
+    pub(crate) fn set_cut_off(&self, is_cut_off: bool) {
+        self.parts.local.is_cut_off.store(is_cut_off, Ordering::Relaxed);
+    }
+
     /// Returns the open connections to the local rooms that have paused for half of their players' grace. Until then
     /// they may still follow their room without a reconnect, which not every client can do.
     pub(crate) fn stranded_connections(&self) -> Vec<Connection> {
-        let paused = self.parts.local.shared.lease.time_since_end();
+        let paused = self.time_without_lease();
         if paused < GRACE_MIN / 2 {
             return Vec::new();
         }

@@ -1,13 +1,13 @@
 //! Server state shared by all parts of the manager: backend, lifecycle phase and registration.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{ManagerOptions, refusal::refusal, room_types::RoomTypes};
+use super::{ManagerOptions, link::Link, refusal::refusal, room_types::RoomTypes};
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, InternalRegistry, ServerList, retry_for},
     model::{Metadata, NewServer, ServerEpoch, ServerStatus, ServerUpdate},
@@ -49,6 +49,11 @@ pub(crate) struct LocalServer {
     pub(super) registered: watch::Sender<Option<ServerEpoch>>,
     /// Set while the rooms are saved and pause, because another node's stop takes the majority away.
     pub(super) majority_leaves: watch::Sender<bool>,
+    /// The links whose dials fail, and whether each is known to be cut.
+    pub(super) failing_links: watch::Sender<BTreeMap<Link, bool>>,
+    /// Whether a partner has just confirmed that the cluster runs without this server.
+    #[cfg(feature = "gateway")]
+    pub(super) is_cut_off: std::sync::atomic::AtomicBool,
     pub(super) cancel: CancellationToken,
 }
 

@@ -9,7 +9,8 @@
 //!
 //! | part | job |
 //! |---|---|
-//! | `local_server`, `room_types` | this server's backend, phase, registration and room types |
+//! | `link`, `local_server`, `room_types` | this server's backend, phase, registration and room types |
+//! | `unreached` | finds the servers that have a lease, and that this one does not reach |
 //! | `seats` | takes and frees seats in the registry |
 //! | `handovers` | waits for a room to change its owner; knows the servers that are suspected to be dead |
 //! | `last_save` | has all servers save before a stop takes the majority away |
@@ -27,11 +28,13 @@
 //! | `events` | reacts to the backend's events |
 //!
 //! The remaining files group the public methods by subject: `starting`, `stopping`, `players`, `operators`, `requests`,
-//! `game_services`, `call_key`, `web_backend`, `delivery`, `weak`, `dev`.
+//! `game_services`, `call_key`, `web_backend`, `delivery`, `cut_links`, `cut_off`, `weak`, `dev`.
 
 #[cfg(feature = "gateway")]
 mod call_key;
 mod clock_check;
+#[cfg(feature = "gateway")]
+mod cut_links;
 #[cfg(feature = "gateway")]
 mod cut_off;
 #[cfg(feature = "cli")]
@@ -47,6 +50,7 @@ mod hosting;
 mod join;
 mod last_save;
 mod lease;
+mod link;
 mod local_server;
 mod old_failures;
 mod operators;
@@ -70,6 +74,7 @@ mod server_changes;
 mod sleep_rules;
 mod starting;
 mod stopping;
+mod unreached;
 #[cfg(feature = "cli")]
 mod weak;
 #[cfg(feature = "gateway")]
@@ -238,6 +243,9 @@ impl DistributedRoomManager {
             phase: Mutex::new(Phase::New),
             registered: server,
             majority_leaves: watch::Sender::new(false),
+            failing_links: watch::Sender::default(),
+            #[cfg(feature = "gateway")]
+            is_cut_off: false.into(),
             cancel: CancellationToken::new(),
         });
         let hosting = Arc::new(Hosting::new(Arc::clone(&local)));

@@ -70,6 +70,17 @@ impl Seats {
         }
     }
 
+    /// Like [`free_held_seat`](Self::free_held_seat), in a room of another server. After a failure the seat expires.
+    #[cfg(feature = "gateway")]
+    pub(crate) async fn free_seat_held_elsewhere(&self, room_id: &RoomId, seat_id: SeatId) {
+        let Ok(Some(room)) = self.local.adapter.room(room_id, Consistency::Local).await else { return };
+        let token = SessionToken::random(seat_id).hash();
+        let confirmation = SeatConfirmation { room: room.room_epoch(), seat_id, token };
+        if let Ok(grant) = self.local.adapter.confirm_seat(confirmation).await {
+            self.free_unused_seats(&[grant]).await;
+        }
+    }
+
     /// Frees a seat that nobody will take.
     pub(crate) fn give_back(&self, room_id: RoomId, seat_id: SeatId) {
         self.local.shared.seat_releases.release(room_id, seat_id, 0);

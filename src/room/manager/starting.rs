@@ -10,6 +10,7 @@ use super::{
     local_server::{LocalServer, Phase},
     old_failures::retry_old_failures,
     sleep_rules::keep_declared,
+    unreached::watch_members,
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, log_missing_features},
@@ -81,6 +82,9 @@ impl DistributedRoomManager {
         }
         local.spawn_until_stopped(Arc::clone(events).follow(subscription));
         local.spawn_until_stopped(publish_problems(Arc::clone(local)));
+        if local.adapter.internal().is_some_and(|registry| registry.member_count() > 0) {
+            local.spawn_until_stopped(watch_members(Arc::clone(local)));
+        }
         spawn(Reconciler::new(Arc::clone(hosting)).run());
         local.spawn_until_stopped(clock_check.run());
         local.spawn_until_stopped(keep_declared(Arc::clone(local)));

@@ -8,6 +8,9 @@ use crate::{
     registry::ROOMS_NAMED_MAX,
 };
 
+/// The length of a message from which on it names no further cut link.
+const LINKS_BYTES: usize = 300;
+
 /// All problems of one kind and room type. The JSON form is part of `GET /status`, and is sent between servers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HealthFinding {
@@ -21,7 +24,7 @@ pub struct HealthFinding {
     pub rooms: Vec<RoomId>,
     /// The first few servers that report the problem.
     pub servers: Vec<ServerId>,
-    /// The cause and remedy for the first room or server.
+    /// The cause and remedy for the first room or server, or the first few cut links.
     pub message: String,
 }
 
@@ -40,6 +43,10 @@ pub(in crate::room) fn merge(mut findings: Vec<HealthFinding>) -> Vec<HealthFind
             first.count = first.count.saturating_add(next.count);
             add_names(&mut first.rooms, &next.rooms);
             add_names(&mut first.servers, &next.servers);
+            // Only several links together show which server is at fault.
+            if first.kind == ProblemKind::UnreachableServer && first.message.len() < LINKS_BYTES {
+                first.message = format!("{}; {}", first.message, next.message);
+            }
         }
         is_same
     });

@@ -135,6 +135,18 @@ impl DistributedRoomManager {
         (room.core().has_started() && room.core().player_on_seat(token.seat_id()).is_none()).then_some(room)
     }
 
+    /// Fails with the refusal that a join gets from a server that drains or has no lease.
+    #[cfg(feature = "gateway")]
+    pub(crate) async fn require_accepting(&self) -> Result<(), JoinError> {
+        self.parts.local.require_accepting().await.map(drop)
+    }
+
+    /// Frees a seat that a join has held in a room of another server, unless its player has joined.
+    #[cfg(feature = "gateway")]
+    pub(crate) async fn free_seat_held_elsewhere(&self, room_id: &RoomId, seat_id: crate::model::SeatId) {
+        self.parts.joins.seats.free_seat_held_elsewhere(room_id, seat_id).await;
+    }
+
     /// Whether the join is for a side seat, which a player holds in addition to its other seats.
     #[cfg(feature = "gateway")]
     pub(crate) async fn gives_side_seat(

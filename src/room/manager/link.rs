@@ -1,0 +1,28 @@
+//! The way from this server to one port of another.
+
+use std::fmt;
+
+use crate::model::ServerEpoch;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Port {
+    Raft,
+    #[cfg(feature = "gateway")]
+    Relay,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Link {
+    pub(super) server: ServerEpoch,
+    pub(super) port: Port,
+}
+
+impl fmt::Display for Port {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Raft => "Raft port",
+            #[cfg(feature = "gateway")]
+            Self::Relay => "relay port",
+        })
+    }
+}
