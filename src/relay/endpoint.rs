@@ -14,7 +14,7 @@ use tokio::{
     sync::broadcast::{self, error::RecvError},
     time::{Instant, sleep, timeout},
 };
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::task::TaskTracker;
 
 use super::{
     frame::{Attribute, Entry, VERSION},
@@ -23,8 +23,11 @@ use super::{
     session::RelayedSession,
 };
 use crate::{
-    adapter::{EventItem, witnessed_end},
-    model::{Metadata, NodeId, RoomId, ServerId, ServerRegistration, encoding::server_keys::RELAY},
+    adapter::{DistributedAdapter, EventItem, Freshness},
+    model::{
+        DistributedEvent, Epoch, EventKind, EventPayload, Metadata, NodeId, RoomId, ServerEpoch, ServerId,
+        ServerRegistration, encoding::server_keys::RELAY,
+    },
     partners::{self, Partners},
     platform::machine_name,
     quic::{ClusterSecurity, Endpoint, EndpointError, Identity, LinkLimits, Peer},
@@ -94,6 +97,7 @@ impl fmt::Display for RelayError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RelayHost {
     pub(crate) server_id: ServerId,
+    epoch: Epoch,
     attribute: Attribute,
 }
 
@@ -101,7 +105,11 @@ impl RelayHost {
     /// Reads the relay endpoint from a server's record. Returns `None` if the server accepts no relayed players.
     pub(crate) fn of(server: &ServerRegistration) -> Option<Self> {
         let attribute: Attribute = serde_json::from_value(server.metadata.value(RELAY)?.clone()).ok()?;
-        Some(Self { server_id: server.server_id.clone(), attribute })
+        Some(Self { server_id: server.server_id.clone(), epoch: server.epoch, attribute })
+    }
+
+    pub(crate) fn server_epoch(&self) -> ServerEpoch {
+        ServerEpoch { server_id: self.server_id.clone(), epoch: self.epoch }
     }
 
     /// Whether this host lets a player keep its seat when rejoining its current room. Older releases remove the player
@@ -133,7 +141,7 @@ struct Inner {
     /// Whether this server has a public address configured for redirects.
     public: bool,
     peers: Mutex<HashMap<ServerId, KnownPeer>>,
-    room_streams: Mutex<HashMap<(ServerId, RoomId), Arc<RoomStream>>>,
+    room_streams: Mutex<HashMap<(ServerEpoch, RoomId), Arc<RoomStream>>>,
     /// The tasks of all streams, in both directions.
     streams: TaskTracker,
     /// The connections to this server's partners, which share the relay's socket.
@@ -146,8 +154,6 @@ struct KnownPeer {
     peer: Arc<Peer>,
     /// Whether the peer was used since the last idle check.
     was_used: bool,
-    /// Cancelled when the peer's process is known to have exited.
-    ended: CancellationToken,
     /// When it has last failed to [answer](Relay::answers).
     silent_at: Option<Instant>,
 }
@@ -205,7 +211,7 @@ impl Relay {
     /// Starts accepting relayed players. `leaves_first` applies when a joining player is already in a local room
     /// through another connection: if true, the player leaves that room; if false, the join is rejected.
     pub(crate) fn serve(&self, manager: DistributedRoomManager, leaves_first: bool) {
-        spawn(follow_deaths(Arc::downgrade(&self.inner), manager.server_events()));
+        spawn(follow_deaths(Arc::downgrade(&self.inner), Arc::clone(manager.adapter()), manager.server_events()));
         let partners = Partners::start(self.inner.endpoint.clone(), manager.clone());
         let partners = partners.map(|partners| self.inner.partners.get_or_init(|| partners).clone());
         let host = Host { manager, leaves_first, streams: self.inner.streams.clone(), partners };
@@ -286,7 +292,7 @@ impl Relay {
 
     /// Adds a player to the room's stream, opening a new stream if none is active.
     fn add_player(&self, host: &RelayHost, room_id: &RoomId, connection: &Connection) -> RelayedSession {
-        let key = (host.server_id.clone(), room_id.clone());
+        let key = (host.server_epoch(), room_id.clone());
         let player = Arc::new(RelayedPlayer::new(connection.clone()));
         let mut room_streams = self.inner.room_streams.lock();
         loop {
@@ -298,11 +304,14 @@ impl Relay {
             let (stream, to_send) = RoomStream::new();
             room_streams.insert(key.clone(), Arc::clone(&stream));
             let inner = Arc::clone(&self.inner);
-            let KnownPeer { peer, ended, .. } = self.inner.peer(host);
+            let peer = self.inner.peer(host).peer;
             let key = key.clone();
             let version = host.version();
             self.inner.streams.spawn(boxed(async move {
-                stream.run(&peer, &key.0, version, to_send, &ended).await;
+                stream.run(&peer, &key.0.server_id, version, to_send).await;
+                if let Some(partners) = inner.partners.get().filter(|_| !peer.is_connected()) {
+                    partners.manager().watch_relay_link(&key.0, &peer);
+                }
                 let mut room_streams = inner.room_streams.lock();
                 if room_streams.get(&key).is_some_and(|present| Arc::ptr_eq(present, &stream)) {
                     room_streams.remove(&key);
@@ -321,7 +330,7 @@ impl Inner {
         let mut known = known.unwrap_or_else(|| {
             let label = format!("the --relay port of server {}", host.server_id);
             let peer = Arc::new(Peer::labelled(self.endpoint.clone(), address, label));
-            KnownPeer { peer, was_used: true, ended: CancellationToken::new(), silent_at: None }
+            KnownPeer { peer, was_used: true, silent_at: None }
         });
         if !known.peer.is_connected()
             && let Some(open) = self.partners.get().and_then(|partners| partners.connection_to(address))
@@ -334,11 +343,16 @@ impl Inner {
         known
     }
 
-    /// Closes the streams to a server whose process has ended. The players on these streams then need not wait for the
-    /// QUIC timeout.
-    fn forget_dead_peer(&self, server_id: &ServerId) {
-        if let Some(known) = self.peers.lock().remove(server_id) {
-            known.ended.cancel();
+    /// Closes the streams to a server that was declared dead, except those to its `current` registration. Their players
+    /// then need not wait for the QUIC timeout, which never comes if that server is only cut off from the registry.
+    fn forget_dead_peer(&self, server_id: &ServerId, current: Option<Epoch>) {
+        if current.is_none() {
+            self.peers.lock().remove(server_id);
+        }
+        for ((server, _), stream) in &*self.room_streams.lock() {
+            if server.server_id == *server_id && Some(server.epoch) != current {
+                stream.abort();
+            }
         }
     }
 
@@ -355,16 +369,30 @@ impl Inner {
     }
 }
 
-async fn follow_deaths(relay: Weak<Inner>, mut events: broadcast::Receiver<EventItem>) {
+async fn follow_deaths(
+    relay: Weak<Inner>,
+    adapter: Arc<dyn DistributedAdapter>,
+    mut events: broadcast::Receiver<EventItem>,
+) {
     loop {
         let item = events.recv().await;
         let Some(relay) = relay.upgrade().filter(|_| item != Err(RecvError::Closed)) else { return };
         if let Ok(EventItem::Event(event)) = item
-            && let Some(server_id) = witnessed_end(&event)
+            && let Some(server_id) = declared_dead(&event)
+            && relay.peers.lock().contains_key(server_id)
         {
-            relay.forget_dead_peer(server_id);
+            // The event names no epoch, and the server may have registered again since.
+            let servers = adapter.server_list(Freshness::Current).await.unwrap_or_default();
+            let current = servers.iter().find(|server| server.server_id == *server_id);
+            relay.forget_dead_peer(server_id, current.map(|server| server.epoch));
         }
     }
+}
+
+/// A server that has unregistered ends its streams itself, and says how far each room got.
+fn declared_dead(event: &DistributedEvent) -> Option<&ServerId> {
+    let has_expired = matches!(&event.payload, EventPayload::Reason(reason) if reason != "unregistered");
+    event.server_id.as_ref().filter(|_| event.kind == EventKind::ServerOffline && has_expired)
 }
 
 impl fmt::Debug for Relay {
@@ -376,11 +404,7 @@ impl fmt::Debug for Relay {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        adapter::WITNESSED,
-        model::{DistributedEvent, EventKind, EventPayload},
-        quic::ClusterSecret,
-    };
+    use crate::{adapter::MemoryAdapter, quic::ClusterSecret, room::ManagerOptions};
 
     fn relay() -> Relay {
         let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of these tests").unwrap());
@@ -390,7 +414,7 @@ mod tests {
 
     fn host_at(address: String) -> RelayHost {
         let attribute = Attribute { address, version: VERSION, public: false, rejoins: true };
-        RelayHost { server_id: ServerId::random(), attribute }
+        RelayHost { server_id: ServerId::random(), epoch: Epoch(0), attribute }
     }
 
     #[tokio::test(start_paused = true)]
@@ -404,22 +428,26 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn streams_close_at_once_when_a_witness_reports_the_peer_dead() {
+    async fn streams_close_at_once_when_their_registration_is_declared_dead() {
         let relay = relay();
         let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
-        let host = host_at(silent.local_addr().unwrap().to_string());
+        let former = host_at(silent.local_addr().unwrap().to_string());
+        let adapter = Arc::new(MemoryAdapter::default());
+        let registration = ManagerOptions::new(former.server_id.as_str(), "host", 1).unwrap().registration();
+        let current = RelayHost { epoch: adapter.register_server(registration).await.unwrap(), ..former.clone() };
         let (connection, _queue) = Connection::new(8);
-        let session = relay.add_player(&host, &RoomId::new("arena-1").unwrap(), &connection);
+        let sessions = [&former, &current].map(|host| relay.add_player(host, &"arena-1".parse().unwrap(), &connection));
         let (events, received) = broadcast::channel(1);
-        tokio::spawn(follow_deaths(Arc::downgrade(&relay.inner), received));
+        tokio::spawn(follow_deaths(Arc::downgrade(&relay.inner), adapter, received));
 
-        for (reason, ends) in [("unregistered", false), (WITNESSED, true)] {
+        for (reason, ended) in [("unregistered", [false, false]), ("its lease has ended", [true, false])] {
             let kind = EventKind::ServerOffline;
             let payload = EventPayload::Reason(reason.to_owned());
-            let server_id = Some(host.server_id.clone());
+            let server_id = Some(former.server_id.clone());
             let event = DistributedEvent { kind, server_id, room_id: None, payload, timestamp: 0, revision: None };
             events.send(EventItem::Event(event.into())).unwrap();
-            assert_eq!(timeout(Duration::from_millis(1), session.player.end.wait()).await.is_ok(), ends);
+            sleep(Duration::from_millis(1)).await;
+            assert_eq!(sessions.each_ref().map(|session| session.player.end.initialized()), ended);
         }
     }
 }

@@ -70,7 +70,7 @@ pub(super) struct Caller {
     /// This server's epoch when the player was last known to be connected. If the epoch has changed since, this server
     /// was cut off and the player may have reconnected elsewhere.
     pub(super) registered: Option<Epoch>,
-    /// Set when the connection is closed because no server has taken over the player's room.
+    /// Set when the connection is closed because this server does not reach the player's room.
     pub(super) room_lost: Arc<AtomicBool>,
     pub(super) state: Arc<ConnectionState>,
 }

@@ -58,6 +58,9 @@ impl Caller {
             found = timeout(SEARCH_MAX, self.search(&former.joined, lost, moved_from)) => found,
             () = abandoned => Ok(Ok(())),
         };
+        if self.room_lost.load(Ordering::Acquire) {
+            return;
+        }
         if self.seat.is_none() && connection.is_closed() {
             // Resend only if this server was not cut off from the cluster. Otherwise the messages are stale, because
             // the player may have reconnected elsewhere.
@@ -76,10 +79,15 @@ impl Caller {
             Ok(Err(error)) => _ = connection.send(left_message(&former.joined.room_id, &error.to_string(), false)),
             Err(_) => {
                 tracing::debug!(room = %former.joined.room_id, "no server has taken over a player's room in time");
-                self.room_lost.store(true, Ordering::Release);
-                connection.close();
+                self.close_for_lost_room();
             }
         }
+    }
+
+    /// Tells the player to look for its room through another server.
+    pub(super) fn close_for_lost_room(&self) {
+        self.room_lost.store(true, Ordering::Release);
+        self.connection.close();
     }
 
     /// Retries until the player has its seat back or disconnects. An error means that the seat cannot be recovered.

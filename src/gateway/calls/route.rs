@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -13,7 +13,7 @@ use super::{Caller, seat::Seat};
 use crate::{
     adapter::Consistency,
     gateway::config::RedirectPolicy,
-    model::{RoomFailure, RoomId, ServerEpoch},
+    model::{RoomFailure, RoomId, ServerEpoch, ServerStatus},
     protocol::CallId,
     relay::{Entry, Relay, RelayHost},
     room::{Attempt, Entered, EntryRequest, Goal, JoinError, PlayerGateway, Redirect, Setback},
@@ -35,7 +35,11 @@ pub(in crate::gateway) struct Referral {
 /// How a player gets to a room on another server.
 enum Way {
     Relay(Relay, RelayHost),
-    Redirect { offer: Option<ServerEpoch> },
+    /// It would be relayed, but that server is offline, or the link to it is cut.
+    Blocked(RelayHost),
+    Redirect {
+        offer: Option<ServerEpoch>,
+    },
 }
 
 /// Routing state of one join or reconnect.
@@ -47,13 +51,15 @@ pub(in crate::gateway) struct Route<'c> {
     host: Option<RelayHost>,
     /// The server that was unreachable in the last attempt.
     lost: Option<RelayHost>,
+    /// Whether that server has lost the room meanwhile, so that another attempt is likely to succeed.
+    has_room_left: bool,
     /// The offer that goes with the redirect of the last attempt.
     offer: Option<ServerEpoch>,
 }
 
 impl<'c> Route<'c> {
     pub(in crate::gateway) fn new(caller: &'c mut Caller, call: Option<&'c CallId>) -> Self {
-        Self { caller, call, host: None, lost: None, offer: None }
+        Self { caller, call, host: None, lost: None, has_room_left: false, offer: None }
     }
 
     /// Seats the player, or returns the redirect that the player must follow.
@@ -76,10 +82,18 @@ impl<'c> Route<'c> {
         let registration = self.caller.registration();
         if lost.is_some() || registration != self.caller.registered {
             // Check liveness first: a dead connection must not take the seat from the player's new connection.
-            let signs = async { tokio::join!(self.wait_for_owner(room_id, lost), self.caller.state.probe_liveness()) };
+            let owner = self.wait_for_owner(room_id, lost.clone());
+            let signs = async { tokio::join!(owner, self.caller.state.probe_liveness()) };
+            // Nobody takes over from a living owner. A client that searches by itself may reach it another way.
+            let watched = lost.filter(|_| self.caller.follows_redirects).map(|host| host.server_epoch());
+            let cut = watched.as_ref().map(|server| self.caller.shared.manager.wait_until_relay_link_is_cut(server));
             tokio::select! {
                 biased;
                 () = self.caller.connection.closed() => return false,
+                Some(()) = OptionFuture::from(cut) => {
+                    self.caller.close_for_lost_room();
+                    return false;
+                }
                 _ = signs => {}
             }
             self.caller.registered = registration;
@@ -89,8 +103,9 @@ impl<'c> Route<'c> {
 
     /// Waits before retrying a call. Returns `false` if the call should fail instead.
     async fn wait_to_answer(&mut self, room_id: &RoomId, lost: Option<RelayHost>, deadline: Instant) -> bool {
+        let has_room_left = std::mem::take(&mut self.has_room_left);
         let Caller { connection, shared, state, follows_redirects, .. } = &*self.caller;
-        if *follows_redirects || connection.is_closed() {
+        if (*follows_redirects && !has_room_left) || connection.is_closed() {
             return false;
         }
         let record = shared.manager.adapter().room(room_id, Consistency::Local).await.ok().flatten();
@@ -134,15 +149,44 @@ impl<'c> Route<'c> {
         if policy.redirects(*follows_redirects, host.is_public()) {
             return Way::Redirect { offer: (policy == RedirectPolicy::Auto).then(|| server.server_epoch()) };
         }
+        if server.status == ServerStatus::Offline || shared.manager.is_relay_link_cut(&server.server_epoch()) {
+            return Way::Blocked(host);
+        }
         Way::Relay(relay, host)
+    }
+
+    /// Decides what a call gets whose room's server was not reached, if its client searches by itself.
+    async fn after_failed_relay(&mut self, goal: &mut Goal, redirect: Box<Redirect>) -> Attempt {
+        let shared = &self.caller.shared;
+        let now = shared.manager.redirect_to_owner(&redirect.room_id).await;
+        self.has_room_left = now.is_none_or(|now| now.server_id != redirect.server_id);
+        if self.has_room_left {
+            return Err(Setback::NotReached(redirect));
+        }
+        if shared.config.redirect != RedirectPolicy::Never {
+            return Ok(Entered::Redirected(*redirect));
+        }
+        // The client never learns of a seat that this call has held, which could keep its next attempt out of the room.
+        if let Goal::Join(join) = goal
+            && let Some(seat_id) = redirect.reservation.filter(|seat_id| Some(*seat_id) != join.request.reservation)
+        {
+            shared.manager.free_seat_held_elsewhere(&redirect.room_id, seat_id).await;
+        }
+        Err(Setback::NotReached(redirect))
     }
 }
 
 impl PlayerGateway for Route<'_> {
     fn relay<'a>(&'a mut self, goal: &'a mut Goal, redirect: Redirect) -> BoxFuture<'a, Attempt> {
         Box::pin(async move {
-            let (relay, host) = match self.way(&redirect).await {
-                Way::Relay(relay, host) => (relay, host),
+            let (host, attempt) = match self.way(&redirect).await {
+                Way::Relay(relay, host) => {
+                    let entry = Entry::of(goal, &redirect);
+                    let call = self.call.map(|call| json!(call).to_string());
+                    let attempt = relay.enter(&host, redirect, entry, call, &self.caller.connection).await;
+                    (host, attempt)
+                }
+                Way::Blocked(host) => (host, Err(Setback::NotReached(redirect.into()))),
                 Way::Redirect { .. } if self.caller.shared.config.redirect == RedirectPolicy::Never => {
                     let problem = "the room is on a server that cannot be reached from here: try again shortly";
                     return Err(JoinError::Unavailable(problem.to_owned()).into());
@@ -152,12 +196,10 @@ impl PlayerGateway for Route<'_> {
                     return Ok(Entered::Redirected(redirect));
                 }
             };
-            let entry = Entry::of(goal, &redirect);
-            let call = self.call.map(|call| json!(call).to_string());
-            let attempt = relay.enter(&host, redirect, entry, call, &self.caller.connection).await;
             match attempt {
                 Err(Setback::NotReached(redirect)) if self.call.is_some() && self.caller.follows_redirects => {
-                    return Ok(Entered::Redirected(*redirect));
+                    self.lost = Some(host);
+                    return self.after_failed_relay(goal, redirect).await;
                 }
                 Err(Setback::NotReached(_)) => self.lost = Some(host),
                 Ok(_) => self.host = Some(host),
@@ -178,7 +220,7 @@ impl PlayerGateway for Route<'_> {
             // Redirect a legacy client only if it already has a seat in the room. A legacy client may follow a redirect
             // using only the room type, and so end up in the wrong room.
             let is_useful = *follows_redirects
-                || matches!(self.way(&redirect).await, Way::Relay(..))
+                || !matches!(self.way(&redirect).await, Way::Redirect { .. })
                 || shared.manager.adapter().players(room_id).await.ok()?.contains(player_id);
             is_useful.then_some(redirect)
         })
