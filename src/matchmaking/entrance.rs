@@ -56,6 +56,10 @@ impl Presence for Line {
     fn patience(&self) -> Duration {
         Duration::from_secs(5)
     }
+
+    fn has_seat(&self) -> bool {
+        false
+    }
 }
 
 impl QueueEntrance {

@@ -39,6 +39,7 @@ impl Caller {
             return Err(self.visitor.login_required());
         }
         let queue = self.shared.queues.client(&input.queue).map_err(|problem| (ErrorCode::NotFound, problem))?;
+        self.shared.manager.require_accepting().await.map_err(|error| (ErrorCode::Unavailable, error.to_string()))?;
         let player_id = self.user.as_ref().map_or(&self.player_id, |user| &user.player_id).clone();
         if self.user.is_some()
             && let Some(problem) = self.ban_of(&player_id).await
@@ -76,5 +77,9 @@ impl Presence for Pings {
 
     fn patience(&self) -> Duration {
         self.interval / 2
+    }
+
+    fn has_seat(&self) -> bool {
+        self.state.has_seat()
     }
 }

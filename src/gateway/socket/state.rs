@@ -39,6 +39,8 @@ pub(in crate::gateway) struct ConnectionState {
     /// The session through which the reader sends messages directly to the room. `None` while a call is queued or
     /// running, so that messages cannot overtake the call.
     to_room: Mutex<Option<Arc<dyn Session>>>,
+    /// Whether the connection had a seat after its last call.
+    has_seat: AtomicBool,
     /// Whether some received messages may never reach a room.
     pub(super) is_delivery_uncertain: AtomicBool,
     /// Sequence number of the latest liveness probe. The ping carries it, and the pong echoes it.
@@ -52,6 +54,7 @@ impl ConnectionState {
         Self {
             heard: Mutex::new(Some(Instant::now())),
             to_room: Mutex::default(),
+            has_seat: AtomicBool::new(false),
             is_delivery_uncertain: AtomicBool::new(false),
             asks: AtomicU64::new(0),
             asked: Notify::new(),
@@ -110,6 +113,7 @@ impl ConnectionState {
 
     /// Lets the reader send messages directly to the room, provided that no calls are queued.
     pub(in crate::gateway) fn open(&self, queued: &mpsc::Receiver<Waiting>, seat: Option<&Seat>) {
+        self.has_seat.store(seat.is_some(), Ordering::Relaxed);
         let mut to_room = self.to_room.lock();
         if queued.is_empty() {
             *to_room = seat.and_then(|seat| seat.session.clone());
@@ -121,6 +125,10 @@ impl ConnectionState {
     pub(in crate::gateway) fn close(&self) {
         *self.to_room.lock() = None;
         self.is_delivery_uncertain.store(true, Ordering::Release);
+    }
+
+    pub(in crate::gateway) fn has_seat(&self) -> bool {
+        self.has_seat.load(Ordering::Relaxed)
     }
 
     /// Whether the player has a session with a room, and no call in progress.

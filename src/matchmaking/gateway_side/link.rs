@@ -60,7 +60,11 @@ impl Link {
                 () = self.client.wake.notified() => {}
                 Some(room) = self.new_matches.recv() => self.reports.watch(room),
             }
-            self.run_while_needed().await;
+            let client = Arc::clone(&self.client);
+            tokio::select! {
+                () = self.run_while_needed() => {}
+                () = client.disconnect_when_cut() => {}
+            }
         }
     }
 

@@ -14,7 +14,7 @@ use futures_util::FutureExt;
 use parking_lot::Mutex;
 use tokio::{
     sync::{Notify, watch},
-    time::{Instant, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use link::Link;
@@ -26,7 +26,7 @@ use super::{
     queue::DefinedQueue,
     resume::ResumeKey,
     ticket::key,
-    wire::{PlayerTicket, TicketId},
+    wire::{HEARTBEAT, PlayerTicket, TicketId},
 };
 use crate::{
     model::{PlayerId, RoomId},
@@ -68,6 +68,9 @@ pub(crate) trait Presence: Send + Sync {
 
     /// The ping timeout.
     fn patience(&self) -> Duration;
+
+    /// Whether the same connection also has a seat in a room.
+    fn has_seat(&self) -> bool;
 }
 
 /// Removes the player from the queue when dropped.
@@ -104,6 +107,10 @@ impl QueueClient {
         former_rooms: &[RoomId],
         deposit: Option<Deposit>,
     ) -> Result<Admitted, (ErrorCode, String)> {
+        if self.is_cut_from_owner().await {
+            let problem = "this server does not reach the queue's server: connect to another one";
+            return Err((ErrorCode::Unavailable, problem.to_owned()));
+        }
         let player_id = entrant.player_id.clone();
         let has_login = entrant.profile.is_some();
         let entrant = self.check(entrant).await?;
@@ -148,6 +155,25 @@ impl QueueClient {
         self.tickets.lock().enter(admitted, seeker, Instant::now());
         self.wake.notify_one();
         TicketGuard { client: self, player_id, connection: connection.id(), matched }
+    }
+
+    async fn is_cut_from_owner(&self) -> bool {
+        self.queue.manager.is_cut_from_room(&self.queue.room_id).await
+    }
+
+    /// Makes the waiting players enter through another server while this one cannot reach the queue. Never returns.
+    async fn disconnect_when_cut(&self) {
+        loop {
+            sleep(HEARTBEAT).await;
+            if self.is_cut_from_owner().await && self.tickets.lock().disconnect_players() {
+                let queue = self.name();
+                log_limited!(
+                    warn,
+                    queue,
+                    "this server does not reach a queue's server, and disconnects those who wait"
+                );
+            }
+        }
     }
 
     async fn check(&self, entrant: Entrant) -> Result<Entrant, (ErrorCode, String)> {

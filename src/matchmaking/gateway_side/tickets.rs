@@ -198,6 +198,17 @@ impl Tickets {
         }
     }
 
+    /// Closes the waiting players' connections, and returns whether there were any. One that also has a seat stays open,
+    /// since that room may not keep the seat.
+    pub(super) fn disconnect_players(&self) -> bool {
+        let seekers = self.waiting.values().map(|waiting| &waiting.seeker);
+        let seatless: Vec<_> = seekers.filter(|seeker| !seeker.presence.has_seat()).collect();
+        for seeker in &seatless {
+            seeker.connection.close();
+        }
+        !seatless.is_empty()
+    }
+
     fn remove(&mut self, id: &TicketId) -> Option<Waiting> {
         self.waiting.get(&id.player_id).filter(|waiting| waiting.ticket.id == *id)?;
         self.waiting.remove(&id.player_id)
