@@ -17,6 +17,7 @@ mod formation;
 mod frame_loop;
 mod identity;
 mod joining;
+mod links;
 mod machines;
 mod metronome;
 mod migration;

@@ -32,6 +32,8 @@ struct Cuts {
     mute: BTreeSet<SocketAddr>,
     /// Nodes whose incoming packets are dropped.
     deaf: BTreeSet<SocketAddr>,
+    /// Senders and receivers between which packets are dropped.
+    links: BTreeSet<(SocketAddr, SocketAddr)>,
 }
 
 impl Network {
@@ -75,6 +77,11 @@ impl Network {
     /// Drops all packets to `node`.
     pub fn deafen(&self, node: &str) {
         self.cuts.lock().deaf.insert(node.parse().expect("an address"));
+    }
+
+    /// Drops the packets from one socket to another, and no others.
+    pub fn cut(&self, from: &str, to: &str) {
+        self.cuts.lock().links.insert((from.parse().expect("an address"), to.parse().expect("an address")));
     }
 
     /// Undoes `mute` and `deafen` for `node`.
@@ -147,6 +154,6 @@ impl Proxy {
 
     fn passes(&self, from: SocketAddr, to: SocketAddr) -> bool {
         let cuts = self.cuts.lock();
-        !cuts.mute.contains(&from) && !cuts.deaf.contains(&to)
+        !cuts.mute.contains(&from) && !cuts.deaf.contains(&to) && !cuts.links.contains(&(from, to))
     }
 }

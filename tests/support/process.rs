@@ -108,6 +108,11 @@ impl Node {
         self.set_variable("FAKETIME_DONT_FAKE_MONOTONIC", "1");
     }
 
+    /// Returns the value of a flag that was added with [`with`](Self::with).
+    pub fn flag(&self, name: &str) -> Option<&str> {
+        self.arguments.windows(2).find(|pair| pair[0] == name).map(|pair| pair[1].as_str())
+    }
+
     /// Returns the configured value of an environment variable.
     pub fn variable(&self, name: &str) -> Option<&str> {
         self.variables.iter().rfind(|(given, _)| given == name).map(|(_, value)| value.as_str())

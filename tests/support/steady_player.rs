@@ -45,10 +45,7 @@ impl SteadyPlayer {
     }
 
     fn join(cluster: &Cluster, through: &Node, room_id: &str) -> Self {
-        // A lobby shuffles its addresses.
-        let mut lobbies = std::iter::repeat_with(|| Lobby::new(cluster.gateways()).expect("addresses"));
-        let lobby = lobbies.find(|lobby| lobby.addresses()[0].contains(&through.gateway)).expect("a lobby");
-        let seat = lobby.join(JoinOptions::room_id(room_id.parse().expect("a room id")));
+        let seat = lobby_through(cluster, through).join(JoinOptions::room_id(room_id.parse().expect("a room id")));
         let record = Arc::default();
         let playing = tokio::spawn(play(seat, through.server_id.clone(), Arc::clone(&record)));
         Self { record, _playing: AbortOnDropHandle::new(playing) }
@@ -67,6 +64,13 @@ impl SteadyPlayer {
     pub fn interruptions(&self) -> Vec<SeatEvent> {
         self.record.lock().interruptions.clone()
     }
+}
+
+/// Returns a lobby that knows all addresses, and tries that of `first` first.
+pub fn lobby_through(cluster: &Cluster, first: &Node) -> Lobby {
+    // A lobby shuffles its addresses.
+    let mut lobbies = std::iter::repeat_with(|| Lobby::new(cluster.gateways()).expect("addresses"));
+    lobbies.find(|lobby| lobby.addresses()[0].contains(&first.gateway)).expect("a lobby")
 }
 
 /// Each move writes its own time to `key`.
