@@ -77,10 +77,8 @@ impl LeaseKeeper {
                 let epoch = self.local.adapter.register_server(self.local.description()).await?;
                 let server = ServerEpoch { server_id: options.server_id.clone(), epoch };
                 let lease = self.renew(&server).await?;
-                // Wait until the local copy of the registry lists this server. Otherwise the router would not find this
-                // server, and the first joins could fail.
                 if !self.local.adapter.is_remote() {
-                    self.local.adapter.servers(Consistency::Linearizable).await?;
+                    self.catch_up(&server, lease).await?;
                 }
                 Ok((server, lease))
             };
@@ -96,6 +94,24 @@ impl LeaseKeeper {
         self.local.registered.send_replace(Some(server));
         self.hosting.compare_now.notify_one();
         Ok(lease)
+    }
+
+    /// Waits until the local copy of the registry lists this server. Otherwise the router would not find this server,
+    /// and the first joins could fail. On a slow disk that takes longer than a lease, so it is renewed meanwhile.
+    async fn catch_up(&self, server: &ServerEpoch, lease: Lease) -> AdapterResult<()> {
+        let renewals = async {
+            let mut beat = self.beat(lease);
+            loop {
+                beat.tick().await;
+                // The first regular heartbeat deals with a failure.
+                let _ = self.renew(server).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            listed = self.local.adapter.servers(Consistency::Linearizable) => listed.map(drop),
+            never = renewals => never,
+        }
     }
 
     /// Starts to send heartbeats, for as long as this server runs and the current runtime exists.
