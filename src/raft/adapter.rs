@@ -3,7 +3,7 @@
 //! Each adapter runs one node of the cluster. Connecting starts the node and waits until it is a member; disconnecting
 //! stops it cleanly. Any adapter accepts any call, whether or not its node is the leader.
 
-use std::{collections::BTreeMap, io, path::Path, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, io, path::Path, pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
@@ -38,6 +38,8 @@ use crate::{
 
 /// How long startup waits for the cluster to upgrade its data format. Members on an older release block the upgrade.
 const FORMAT_WAIT: Duration = Duration::from_secs(1);
+/// Time between two warnings while the data directory is being opened.
+const OPENING_WARNING_EVERY: Duration = Duration::from_secs(5);
 
 /// Options of a [`RaftAdapter`]. `snapshot_ttl` and `call_max` may be `Duration::MAX`.
 #[derive(Debug, Clone)]
@@ -162,6 +164,13 @@ impl RaftAdapter {
         }
     }
 
+    /// Says what this node waits for while it opens its data directory.
+    pub(crate) fn opening_problem(&self) -> Option<String> {
+        let path = self.options.node.data_dir.display();
+        let problem = || format!("this node is still opening {path}: unless the store is large, check its disk");
+        self.opening.read().is_some().then(problem)
+    }
+
     /// Returns this node's view of the cluster; `None` unless the adapter is connected or connecting.
     pub fn status(&self) -> Option<RaftStatus> {
         self.running().map(|node| node.status())
@@ -223,8 +232,8 @@ impl RaftAdapter {
         Ok(recovery::stream(calls.registry(), skips_damaged, |stamp_ms| calls.wall_ms_of(stamp_ms)))
     }
 
-    /// Waits for a fatal error of the node, such as a disk failure, and returns the reason. The process should then
-    /// exit. Stays pending while the node works or the adapter is not connected.
+    /// Waits for a fatal error of the node, such as a disk that fails or hangs, and returns the reason. The process
+    /// should then exit. Stays pending while the node works or the adapter is not connected.
     pub async fn failed(&self) -> String {
         let mut node = self.node.subscribe();
         let running = node.wait_for(Option::is_some).await.ok().and_then(|node| node.clone());
@@ -283,13 +292,25 @@ impl RaftAdapter {
         self.start_once(cancel).await
     }
 
+    /// Opens the data directory, however long its disk takes.
+    async fn open_node(&self, config: RaftConfig) -> AdapterResult<RaftNode> {
+        let on_thread = |thread| *self.opening.write() = Some(thread);
+        let mut opened = pin!(RaftNode::start_with(config, self.fixed, self.hub.clone(), on_thread));
+        loop {
+            if let Ok(node) = timeout(OPENING_WARNING_EVERY, &mut opened).await {
+                *self.opening.write() = None;
+                return node.map_err(|error| start_error(&error));
+            }
+            if let Some(problem) = self.opening_problem() {
+                tracing::warn!("{problem}");
+            }
+        }
+    }
+
     async fn start_once(&self, cancel: &CancellationToken) -> AdapterResult<RaftCalls> {
         let RaftOptions { node: config, call_max, clock, .. } = self.options.clone();
         let times = CallTimeouts { answer_max: config.timing.request, call_max };
-        let on_thread = |thread| *self.opening.write() = Some(thread);
-        let node = RaftNode::start_with(config, self.fixed, self.hub.clone(), on_thread).await;
-        *self.opening.write() = None;
-        let node = node.map_err(|error| start_error(&error))?;
+        let node = self.open_node(config).await?;
         self.node.send_replace(Some(node.clone()));
         let meter = Arc::new(SpaceMeter::new(&self.options.node, self.store_quota, node.registry().clone()).await);
         let calls = RaftCalls::start(node.clone(), self.hub.clone(), clock, times, self.format_max, meter).await;

@@ -7,7 +7,8 @@ use crate::{
 };
 
 pub(super) fn in_quorum(raft: &RaftAdapter, holds_lease: bool) -> Result<(), String> {
-    let status = raft.status().ok_or("this node has not started yet")?;
+    let status =
+        raft.status().ok_or_else(|| raft.opening_problem().unwrap_or("this node has not started yet".to_owned()))?;
     if status.cluster_id.is_none() {
         return Err("this node waits for its cluster to form".to_owned());
     }
