@@ -65,6 +65,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     };
     // The data directory must be closed after an error too.
     let stopped = server.stop(true).await;
-    server.manager().adapter().disconnect().await?;
-    Ok(ended.and(stopped)?)
+    let disconnected = server.manager().adapter().disconnect().await;
+    ended.and(stopped)?;
+    Ok(disconnected?)
 }

@@ -109,7 +109,9 @@ async fn run(config: NodeConfig, setup: Setup, mut signals: StopSignals) -> Resu
             Ok(config.drain_wait)
         }
     };
-    // Skip the graceful stop after a failure. The node's lease simply expires.
+    if outcome.is_err() {
+        shutdown::halt(&node.server).await;
+    }
     tokio::select! {
         stopped = node.stop(outcome?) => stopped.inspect(|()| tracing::info!("stopped")),
         signal = signals.second() => Err(NodeFault::Other(format!("stopped at once by a second {signal}"))),

@@ -23,11 +23,19 @@ const PROBE_MAX: Duration = Duration::from_secs(1);
 const STALL_MAX: Duration = Duration::from_secs(8);
 /// Timeout for the rest of the shutdown when the cluster is unhealthy.
 const DEGRADED_MAX: Duration = Duration::from_secs(7);
+/// How long a node that has failed waits for its connections to close.
+const HALT_MAX: Duration = Duration::from_secs(1);
 
 /// Fails if a room has lost its last changes.
 pub(super) async fn stop(server: &Server) -> Result<(), NodeFault> {
     stop_and_disconnect(server).await?;
     server.manager().check_all_saved().map_err(|error| NodeFault::Other(error.to_string()))
+}
+
+/// Takes the place of the stop after a failure: the lease simply expires. The exit alone would not do, because a
+/// process keeps its sockets for as long as one of its threads waits for a hung disk.
+pub(super) async fn halt(server: &Server) {
+    let _ = timeout(HALT_MAX, server.halt()).await;
 }
 
 async fn stop_and_disconnect(server: &Server) -> Result<(), NodeFault> {

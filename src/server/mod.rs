@@ -248,11 +248,25 @@ impl Server {
         self.parts.manager.stop_with(graceful, closing).await
     }
 
+    /// Ends this server like a crash, but closes the sockets of players and operators. The relay stays as it is,
+    /// because closing it would tell the partners that this is no crash.
+    #[cfg(feature = "cli")]
+    pub(crate) async fn halt(&self) {
+        use futures_util::future::OptionFuture;
+
+        // First, or a room would end when its players are disconnected.
+        self.parts.manager.halt();
+        let gateway = self.parts.gateway.lock().begin_closing();
+        let players = OptionFuture::from(gateway.as_deref().map(Gateway::stop));
+        let operators = OptionFuture::from(self.operators.as_ref().map(Operators::stop));
+        tokio::join!(players, operators);
+    }
+
     /// Waits until this server cannot go on. Call [`stop`](Self::stop) then, as after a signal. Returns `Ok` after
     /// `roomraft leave`, and never returns on other backends than Raft.
     ///
     /// # Errors
-    /// If the Raft node has failed for good, for example with its disk.
+    /// If the Raft node has failed for good, for example with a disk that is full or hangs.
     pub async fn ended(&self) -> Result<(), ServerError> {
         #[cfg(feature = "raft")]
         if let Some(raft) = self.parts.raft() {

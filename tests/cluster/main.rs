@@ -15,6 +15,7 @@ mod fast_failover;
 mod fencing;
 mod formation;
 mod frame_loop;
+mod hung_disk;
 mod identity;
 mod joining;
 mod links;

@@ -12,6 +12,7 @@ pub(in crate::raft) mod cluster_clock;
 mod conditional;
 mod death_reports;
 mod death_tally;
+mod disk_watch;
 pub(in crate::raft) mod event_codec;
 mod event_frame;
 mod event_gap;
@@ -42,6 +43,7 @@ use tracing::info;
 
 use self::{
     conditional::{Finding, PresumedOwner},
+    disk_watch::DiskWatch,
     event_codec::{Encoded, encode_event},
     event_queues::{EVENT_BYTES_MAX, EventQueues},
     handler::RequestHandler,
@@ -109,6 +111,7 @@ struct Shared {
     leases: Arc<Leases>,
     meter: Arc<SpaceMeter>,
     queues: EventQueues,
+    disk: Arc<DiskWatch>,
     stopping: CancellationToken,
 }
 
@@ -180,12 +183,15 @@ impl RaftCalls {
         let proposer = Proposer::start(node.proposer(), Arc::clone(&route));
         let reads = Reads::start(Arc::clone(&route));
         let queues = EventQueues::new(node.clone(), times.answer_max);
+        let disk = Arc::new(DiskWatch::new(node.clone(), proposer.clone()));
         let stopping = CancellationToken::new();
         spawn(stopping.clone().run_until_cancelled_owned(Arc::clone(&leases).run()));
         spawn(stopping.clone().run_until_cancelled_owned(formats));
         spawn(stopping.clone().run_until_cancelled_owned(quota.run()));
         spawn(stopping.clone().run_until_cancelled_owned(Arc::clone(&meter).run()));
-        Self { shared: Arc::new(Shared { node, hub, times, route, proposer, reads, leases, meter, queues, stopping }) }
+        spawn(stopping.clone().run_until_cancelled_owned(Arc::clone(&disk).run()));
+        let shared = Shared { node, hub, times, route, proposer, reads, leases, meter, queues, disk, stopping };
+        Self { shared: Arc::new(shared) }
     }
 
     pub(in crate::raft) fn node(&self) -> &RaftNode {
@@ -297,8 +303,10 @@ impl RaftCalls {
     /// expire meanwhile.
     ///
     /// # Errors
-    /// `Unavailable` if no leader confirms the lease in time.
+    /// `Unavailable` if no leader confirms the lease in time, or if this node's disk hangs.
     pub(in crate::raft) async fn heartbeat(&self, server: &ServerEpoch) -> AdapterResult<Renewal> {
+        // The rooms must fail over even if the node's owner does not stop it.
+        self.shared.disk.recovered(self.shared.times.call_max).await?;
         let calls = self.clone();
         let asked = server.clone();
         let known_leader = self.retry(move || {

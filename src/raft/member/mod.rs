@@ -22,8 +22,8 @@ use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 use futures_util::future::{self, BoxFuture, FutureExt};
 use openraft::{Instant as _, async_runtime::WatchReceiver, raft::TransferLeaderRequest};
 use tokio::{
-    sync::{oneshot, watch},
-    time::timeout,
+    sync::{SetOnce, oneshot, watch},
+    time::{Instant, timeout},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -81,6 +81,8 @@ struct Shared {
     joined: watch::Receiver<Option<ClusterId>>,
     /// The fatal error, if one has occurred.
     fatal: watch::Receiver<Option<String>>,
+    /// A fatal error that was reported through the handle. A sender of `fatal` here would hide a panic of the thread.
+    reported: SetOnce<String>,
     stopping: CancellationToken,
     thread: NodeThread,
 }
@@ -128,7 +130,7 @@ impl RaftNode {
         let stop_if_dropped = stopping.drop_guard();
         let parts = starting.await.map_err(|_| RaftNodeError::Raft("its thread ended".to_owned()))??;
         let stopping = stop_if_dropped.disarm();
-        Ok(Self { shared: Arc::new(Shared { parts, joined, fatal, stopping, thread }) })
+        Ok(Self { shared: Arc::new(Shared { parts, joined, fatal, reported: SetOnce::new(), stopping, thread }) })
     }
 
     /// Sets the handler for other members' requests. Requests are rejected until it is set. Later calls have no effect.
@@ -156,12 +158,22 @@ impl RaftNode {
     /// while the node is healthy, or after a normal stop.
     pub async fn fatal(&self) -> String {
         let mut fatal = self.shared.fatal.clone();
-        let reason = fatal.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
+        let reason = tokio::select! {
+            biased;
+            reason = self.shared.reported.wait() => Some(reason.clone()),
+            reason = fatal.wait_for(Option::is_some) => reason.ok().and_then(|reason| reason.clone()),
+        };
         match reason {
             Some(reason) => reason,
             None if !self.shared.stopping.is_cancelled() => "the consensus thread has panicked".to_owned(),
             None => std::future::pending().await,
         }
+    }
+
+    /// Makes [`fatal`](Self::fatal) return. The node runs on until it is stopped.
+    pub(in crate::raft) fn fail(&self, reason: String) {
+        // The first reason stays.
+        let _ = self.shared.reported.set(reason);
     }
 
     /// The cluster as this node sees it.
@@ -267,6 +279,17 @@ impl RaftNode {
     pub(in crate::raft) fn has_slow_disk(&self) -> bool {
         let parts = &self.shared.parts;
         elections::is_slow(parts.log.flush_time(), &parts.timing.current().raft)
+    }
+
+    /// The start time of the log's running flush.
+    pub(in crate::raft) fn running_flush(&self) -> Option<Instant> {
+        self.shared.parts.log.running_flush()
+    }
+
+    /// Whether the other voters that answer and have fast disks are a majority. Must be called on
+    /// [`runtime`](Self::runtime).
+    pub(in crate::raft) async fn others_can_commit(&self) -> bool {
+        self.shared.parts.departure.leadership.others_can_commit().await
     }
 
     /// Whether this node has recently received a message from a leader, even if this node's log is behind.

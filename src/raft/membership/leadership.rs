@@ -16,9 +16,9 @@ use crate::{
         },
         storage::{RaftHandle, log::LogStore},
         timing::{LOCAL_MAX, Timing},
-        types::{NodeNumber, Vote},
+        types::{NodeNumber, Vote, is_quorum},
     },
-    util::task::join_all,
+    util::{gather::Gather, task::join_all},
 };
 
 /// Timeout for a leadership transfer on a local network.
@@ -90,6 +90,14 @@ impl Leadership {
     /// disk is slow.
     pub(in crate::raft) fn offer(&self) -> Option<Duration> {
         self.majority_round_trip().filter(|_| !is_slow(self.log.flush_time(), &self.timing.current().raft))
+    }
+
+    /// Whether the other voters that answer and have fast disks are a majority.
+    pub(in crate::raft) async fn others_can_commit(&self) -> bool {
+        let membership = self.raft.metrics().borrow_watched().membership_config.clone();
+        let others = membership.voter_ids().filter(|node| node != self.raft.node_id());
+        let offers = join_all(others.map(|node| self.offer_of(node))).await;
+        is_quorum(&offers.into_iter().flatten().map(|(_, node)| node).gather(), membership.get_joint_config())
     }
 
     fn majority_round_trip(&self) -> Option<Duration> {

@@ -58,6 +58,10 @@ impl LogStore {
         match self.0 {}
     }
 
+    pub(in crate::raft) fn running_flush(&self) -> Option<tokio::time::Instant> {
+        match self.0 {}
+    }
+
     pub(in crate::raft) fn failure(&self) -> Option<String> {
         match self.0 {}
     }

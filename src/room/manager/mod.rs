@@ -341,6 +341,13 @@ impl DistributedRoomManager {
         self.parts.local.shared.lease.hold(held);
     }
 
+    /// Pauses all rooms for good and ends the heartbeats, so that other servers take over as after a crash.
+    #[cfg(feature = "cli")]
+    pub(crate) fn halt(&self) {
+        self.hold(true);
+        self.parts.local.cancel.cancel();
+    }
+
     /// Cancels the background work of all rooms, to simulate a killed process.
     pub(crate) fn cancel_work(&self) {
         self.parts.local.shared.work.cancel.cancel();

@@ -2,6 +2,7 @@
 
 mod cut_links;
 mod full_disk;
+mod hung_disk;
 mod killed;
 mod leases;
 mod paused;

@@ -145,6 +145,11 @@ impl LogStore {
         self.shared.lock().pace.flush_time(Instant::now())
     }
 
+    /// Returns the start time of the running flush.
+    pub(in crate::raft) fn running_flush(&self) -> Option<Instant> {
+        self.shared.lock().pace.running()
+    }
+
     /// Returns the write failure that stopped the log, if any.
     pub(in crate::raft) fn failure(&self) -> Option<String> {
         self.shared.lock().failure()

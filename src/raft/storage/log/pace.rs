@@ -32,6 +32,11 @@ impl DiskPace {
         Some(took)
     }
 
+    /// Returns the start time of the running flush.
+    pub(in crate::raft) fn running(&self) -> Option<Instant> {
+        self.begun
+    }
+
     /// Returns the duration of the slowest recent flush, or of the running flush if that is longer. The value does not
     /// decay while the log is idle.
     pub(in crate::raft) fn flush_time(&self, now: Instant) -> Duration {
