@@ -131,6 +131,11 @@ impl Cluster {
         Self::with_game(seed, (3 + learners, 3), players, None)
     }
 
+    /// A cluster of three in which nobody plays or takes locks.
+    pub(crate) fn idle(seed: u64) -> Self {
+        Self::with_game(seed, (3, 3), 0, Some(Game::Chests))
+    }
+
     fn with_game(seed: u64, (nodes, voters_max): (usize, usize), players: usize, game: Option<Game>) -> Self {
         let folder = folder().expect("a folder for the nodes' data");
         let world = Arc::new(World::new(nodes));

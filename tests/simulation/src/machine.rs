@@ -1,4 +1,4 @@
-//! A node's simulated socket and disk. The disk can be slow or full, and can lose unsynced data.
+//! A node's simulated socket and disk. The disk can be slow, hung or full, and can lose unsynced data.
 
 use std::{
     collections::BTreeMap,
@@ -21,6 +21,8 @@ use crate::network::{Network, address};
 
 /// The unit of atomic disk writes, in bytes.
 const SECTOR: usize = 512;
+/// How often a sync looks whether its disk still hangs.
+const HANG_POLL: Duration = Duration::from_millis(10);
 
 /// A disk's current fault settings.
 #[derive(Debug, Clone, Copy)]
@@ -29,9 +31,11 @@ pub(crate) struct Condition {
     pub(crate) sync_ms: u64,
     /// Whether the disk is full, which makes every sync fail.
     pub(crate) full: bool,
+    /// Whether the disk hangs, so that no sync ends.
+    pub(crate) hung: bool,
 }
 
-pub(crate) const HEALTHY: Condition = Condition { sync_ms: 3, full: false };
+pub(crate) const HEALTHY: Condition = Condition { sync_ms: 3, full: false, hung: false };
 
 /// The simulated socket and disk of one process. A node gets a new `Machine` each time it restarts.
 #[derive(Debug)]
@@ -168,6 +172,9 @@ impl Seam for Machine {
         let takes = disk.lock().dice.random_range(longest / 4..=longest);
         async move {
             tokio::time::sleep(Duration::from_millis(takes)).await;
+            while disk.lock().condition.hung {
+                tokio::time::sleep(HANG_POLL).await;
+            }
             let mut disk = disk.lock();
             if disk.condition.full {
                 return Err(io::ErrorKind::StorageFull.into());

@@ -15,6 +15,7 @@
 //! | how soon one connection is back after a cut | `redials` |
 //! | standbys: their faults, and nodes without them | `copies` |
 //! | fast failover: its faults, scripted runs and TCP | `witnesses`, `deaths`, `tcp` |
+//! | disks that hang, and a start on a slow one | `disks` |
 //! | stops of a whole cluster | `stops` |
 //! | what must always hold | `rules` |
 //! | a run from its beginning to its end | `cluster` |
@@ -32,6 +33,7 @@ mod cluster;
 mod copies;
 mod deaths;
 mod deployments;
+mod disks;
 mod games;
 mod hall;
 mod kill_switch;
@@ -108,6 +110,9 @@ struct Run {
     /// Checks how late the nodes are in a cluster with learners, instead of random faults.
     #[arg(long, conflicts_with_all = ["game", "bugs", "only", "layout", "death", "bad_links", "redials", "round_trip_ms"])]
     learners: bool,
+    /// Runs this scenario of hung or slow disks instead of random faults.
+    #[arg(long, conflicts_with_all = ["game", "bugs", "deployment", "stops", "learners", "only", "layout", "death", "bad_links", "redials", "round_trip_ms"])]
+    disks: Option<disks::Scenario>,
     /// Runs this fast failover scenario instead of random faults.
     #[arg(long, conflicts_with_all = ["only", "layout", "round_trip_ms"])]
     death: Option<deaths::Scenario>,
@@ -155,6 +160,7 @@ fn run(options: Run) -> bool {
             (.., Some(seconds), _) => deaths::run_bad_links(seed, seconds),
             (.., Some(cuts)) => redials::run(seed, round_trip_ms, cuts),
             _ if !bugs.is_empty() => cluster::run_bugs(seed, &bugs),
+            _ if let Some(scenario) = options.disks => disks::run(seed, scenario),
             _ if options.stops => stops::run(seed),
             _ if options.learners => learners::run(seed),
             _ if options.deployment => cluster::run_deployment(seed),

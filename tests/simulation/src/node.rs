@@ -189,7 +189,8 @@ impl Node {
         if self.condition.full {
             self.full_ms = now_ms;
         }
-        if self.process.is_none() && self.downs == 0 && now_ms >= self.start_at_ms {
+        // A real process would wait in its start, whose syncs are not simulated.
+        if self.process.is_none() && self.downs == 0 && !self.condition.hung && now_ms >= self.start_at_ms {
             self.start(now_ms);
         }
         let Some(process) = &mut self.process else { return };
@@ -256,7 +257,7 @@ impl Node {
     fn end(&mut self, reason: &str, now_ms: u64) {
         // Strip the temporary path, which differs between runs.
         let reason = reason.replace(&*self.common.folder.to_string_lossy(), "");
-        if reason != STOPPED && now_ms > self.full_ms + FULL_NOTICED_MS {
+        if reason != STOPPED && !self.condition.hung && now_ms > self.full_ms + FULL_NOTICED_MS {
             self.common.world.fail(&format!("s{} ended by itself: {reason}", self.number));
         }
         self.common.world.trace(&format!("s{} ended: {reason}", self.number), &[]);

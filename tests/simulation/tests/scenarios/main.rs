@@ -1,6 +1,7 @@
 //! Short runs of the simulation. `tests/simulation/run` plays longer campaigns.
 
 mod bugs;
+mod disks;
 mod fast_failover;
 mod games;
 mod seeds;
