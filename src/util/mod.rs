@@ -18,6 +18,7 @@ pub(crate) mod lifo_slot;
 pub(crate) mod log_limit;
 #[cfg(any(feature = "raft", feature = "gateway"))]
 pub(crate) mod open_files;
+pub(crate) mod phase;
 #[cfg(feature = "cli")]
 pub(crate) mod printable;
 #[cfg_attr(not(feature = "raft"), allow(dead_code, reason = "only a node locks its data directory"))]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::model::RoomId;
+use crate::{model::RoomId, util::phase::next_in_phase};
 
 /// Target number of rooms that copy their state at the same instant. Larger groups would delay the rooms' hooks.
 pub(super) const ROOMS_PER_MOMENT: usize = 64;
@@ -41,8 +41,7 @@ impl Moments {
         let busy_rooms = rooms.min(self.peak.requests * windows);
         let moments = u32::try_from((1 + busy_rooms / ROOMS_PER_MOMENT).min(MOMENTS_MAX)).unwrap_or(1);
         let offset = period / moments * (crc32fast::hash(room_id.as_str().as_bytes()) % moments);
-        let passed = (earliest - self.origin + offset).as_nanos() % period.as_nanos();
-        earliest + period - Duration::from_nanos_u128(passed)
+        next_in_phase(self.origin, period, offset, earliest)
     }
 
     fn count_request(&mut self) {

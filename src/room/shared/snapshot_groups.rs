@@ -8,6 +8,8 @@ use std::{
 
 use tokio::time::Instant;
 
+use crate::util::phase::next_in_phase;
+
 const GROUP_SIZE: u32 = 16;
 /// A group of larger snapshots would delay other rooms' hooks and writes.
 const GROUPED_BYTES_MAX: usize = 4 * 1024;
@@ -36,6 +38,6 @@ impl SnapshotGroups {
     pub(crate) fn next(&self, group: SnapshotGroup, period: Duration, now: Instant) -> Instant {
         // Multiples of the golden ratio spread any number of groups evenly.
         let offset = period.mul_f64((f64::from(group.0) * GOLDEN_RATIO).fract());
-        now + period - Duration::from_nanos_u128((now - self.origin + offset).as_nanos() % period.as_nanos())
+        next_in_phase(self.origin, period, offset, now)
     }
 }

@@ -11,6 +11,8 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
+use crate::util::phase::next_in_phase;
+
 /// Maximum time between the slots in which periodic snapshots are written. If the snapshot interval is short, the slots
 /// are closer together, so that one interval still contains `MOMENTS_EACH` slots.
 const MOMENTS_MAX: Duration = Duration::from_millis(200);
@@ -49,15 +51,10 @@ impl Turns {
 
     /// Waits for a permit to write a periodic snapshot of this size.
     pub(crate) async fn snapshot(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
-        sleep_until(self.next_moment(Instant::now())).await;
+        sleep_until(next_in_phase(self.began, self.pause, Duration::ZERO, Instant::now())).await;
         let kib = u32::try_from(bytes / 1_024).unwrap_or(u32::MAX).clamp(SNAPSHOT_KIB_MIN, SNAPSHOTS_KIB);
         // Cannot fail: the semaphore is never closed.
         self.snapshots.acquire_many(kib).await.ok()
-    }
-
-    fn next_moment(&self, now: Instant) -> Instant {
-        let since = now.duration_since(self.began).as_nanos() % self.pause.as_nanos();
-        now + self.pause - Duration::from_nanos(u64::try_from(since).unwrap_or_default())
     }
 
     /// Waits for a permit to end a room. Do not hold the permit across retries.
