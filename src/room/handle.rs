@@ -254,7 +254,7 @@ impl RoomHandle {
     /// Whether the room runs, and has begun nothing that gives it up.
     pub(crate) fn is_staying(&self) -> bool {
         let is_leaving = self.core.is_moving() || self.core.is_closing.load(Ordering::Acquire);
-        self.core.has_started() && !is_leaving && self.core.ended.get().is_none() && self.stop.borrow().is_none()
+        self.core.has_started() && !is_leaving && self.core.ended.get().is_none() && !self.is_stopping()
     }
 
     /// How many commands wait in the mailbox.
