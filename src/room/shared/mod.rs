@@ -3,7 +3,7 @@
 //! | subject | files |
 //! |---|---|
 //! | whether this server may act, and how long it could not | `lease_deadline`, `outages` |
-//! | whose turn it is to tick, restore or write | `tick_slots`, `snapshot_groups`, `restore_queue`, `turns`, `last_saves`, `script_types` |
+//! | whose turn it is to tick, restore or write | `tick_slots`, `snapshot_groups`, `restore_queue`, `registry_permits`, `last_saves`, `script_types` |
 //! | where players are, and which seats they have left | `seated`, `seat_releases` |
 //! | copies, and states that could not be stored | `standby`, `json_fallback`, `lost_rooms` |
 //! | what other servers support, and which have just left | `rollout`, `departures` |
@@ -20,6 +20,7 @@ pub(super) mod last_saves;
 pub(super) mod lease_deadline;
 pub(super) mod lost_rooms;
 mod outages;
+pub(super) mod registry_permits;
 pub(super) mod restore_queue;
 pub(super) mod rollout;
 pub(super) mod script_types;
@@ -31,7 +32,6 @@ pub(super) mod snapshot_groups;
 pub(super) mod standby;
 pub(super) mod tally;
 pub(super) mod tick_slots;
-pub(super) mod turns;
 
 use std::{
     sync::{Arc, OnceLock},
@@ -41,9 +41,9 @@ use std::{
 use tokio::sync::SemaphorePermit;
 
 use self::{
-    dev_mode::DevMode, last_saves::LastSaves, lease_deadline::LeaseDeadline, restore_queue::RestoreQueue,
-    rollout::Rollout, seat_releases::SeatReleases, seated::Sessions, shared_values::SharedValues, standby::Standby,
-    tally::RoomTally, tick_slots::TickSlots, turns::Turns,
+    dev_mode::DevMode, last_saves::LastSaves, lease_deadline::LeaseDeadline, registry_permits::RegistryPermits,
+    restore_queue::RestoreQueue, rollout::Rollout, seat_releases::SeatReleases, seated::Sessions,
+    shared_values::SharedValues, standby::Standby, tally::RoomTally, tick_slots::TickSlots,
 };
 use super::{
     faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
@@ -81,7 +81,7 @@ pub(crate) struct Shared {
     pub(crate) dispatcher: Dispatcher,
     pub(crate) caller: Arc<Caller>,
     pub(crate) waker: Arc<Waker>,
-    pub(crate) turns: Turns,
+    pub(crate) registry_permits: RegistryPermits,
     pub(crate) last_saves: LastSaves,
     pub(crate) restore_queue: RestoreQueue,
     pub(crate) script_types: script_types::ScriptTypes,
@@ -108,14 +108,14 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    /// Holds one of the [`Turns`] during `work`. Gives it up early if the room's shard stalls, since other rooms need it.
-    pub(crate) async fn in_turn<T>(
+    /// Holds `permit` during `work`. Gives it up early if the room's shard stalls, since other rooms need it.
+    pub(crate) async fn with_permit<T>(
         &self,
-        turn: Option<SemaphorePermit<'_>>,
+        permit: Option<SemaphorePermit<'_>>,
         room_id: &RoomId,
         mut work: impl Future<Output = T> + Unpin,
     ) -> T {
-        if let Some(_turn) = turn
+        if let Some(_permit) = permit
             && let Some(output) = self.adapter.unless_stalled(room_id, &mut work).await
         {
             return output;

@@ -45,7 +45,7 @@ pub(crate) struct RestoreQueue {
 }
 
 /// The permission to restore a room. Drop it afterwards.
-pub(crate) struct Turn {
+pub(crate) struct RestorePermit {
     _done: oneshot::Sender<()>,
 }
 
@@ -58,7 +58,7 @@ impl Default for RestoreQueue {
 
 impl RestoreQueue {
     /// Waits until a state of this size may be restored. The room skips the backlog once `awaited` completes.
-    pub(crate) async fn turn(&self, bytes: usize, awaited: impl Future<Output = ()>) -> Turn {
+    pub(crate) async fn turn(&self, bytes: usize, awaited: impl Future<Output = ()>) -> RestorePermit {
         let threads = Handle::current().metrics().num_workers();
         let share = bytes.clamp(ROOM_BYTES_MIN, TURN_BYTES as usize / 2).div_ceil(threads);
         let share = u32::try_from(share).unwrap_or(TURN_BYTES);
@@ -75,7 +75,7 @@ impl RestoreQueue {
             yield_now().await;
             drop((running, backlog));
         });
-        Turn { _done: done }
+        RestorePermit { _done: done }
     }
 
     /// Lets a restored room wait for the next ones, if there is a backlog. Returns early once `awaited` completes.

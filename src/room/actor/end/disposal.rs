@@ -126,8 +126,8 @@ pub(crate) async fn unregister(shared: &Shared, core: &RoomCore, reason: &str) -
 async fn unregister_with(shared: &Shared, core: &RoomCore, reason: &str, calls: &[Arc<PendingCall>]) -> bool {
     let room = &core.room_epoch();
     let ended = retry(|| async {
-        let turn = shared.turns.ending().await;
-        shared.in_turn(turn, &room.room_id, pin!(shared.caller.end_room(room, reason, calls))).await
+        let permit = shared.registry_permits.ending().await;
+        shared.with_permit(permit, &room.room_id, pin!(shared.caller.end_room(room, reason, calls))).await
     });
     match ended.await {
         Err(error) if !is_loss(&error) => {

@@ -44,9 +44,9 @@ impl RoomActor {
             return;
         }
         shared.seat_releases.flush().await;
-        let turn = shared.turns.ending().await;
+        let permit = shared.registry_permits.ending().await;
         let room_id = self.core().room_id.clone();
-        let saved = shared.in_turn(turn, &room_id, pin!(self.save_now(Purpose::Plain))).await;
+        let saved = shared.with_permit(permit, &room_id, pin!(self.save_now(Purpose::Plain))).await;
         match saved {
             Ok(version) if self.is_at_rest() => self.fall_asleep(version).await,
             Ok(_) => {}

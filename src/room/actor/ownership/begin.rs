@@ -23,7 +23,7 @@ use crate::{
         RoomError,
         actor::{Countdown, Hook, Purpose, RoomActor, Stop, hooks::hook::BEGIN_LIMIT, is_loss},
         core::{Ended, RoomCore},
-        shared::restore_queue::{Turn, bytes_for},
+        shared::restore_queue::{RestorePermit, bytes_for},
     },
     util::crash_point::crash_point,
 };
@@ -176,7 +176,7 @@ impl RoomActor {
                 let may_have_lost_changes = former_owner.is_none_or(|owner| !owner.has_run) && !is_waking;
                 let may_use_copy = is_first_attempt && may_have_lost_changes && former_owner.is_none();
                 let copy = if may_use_copy { self.fetch_copy(&snapshot).await } else { None };
-                let _turn = self.wait_for_turn(copy.as_ref().map_or(snapshot.content.bytes(), Bytes::len)).await?;
+                let _permit = self.wait_for_turn(copy.as_ref().map_or(snapshot.content.bytes(), Bytes::len)).await?;
                 let copy = copy.and_then(|copy| self.accept_copy(&copy));
                 self.context.release.behind_copy = copy.is_some().then(|| Arc::clone(&snapshot.content.state));
                 let (content, logins) = copy.unwrap_or((snapshot.content, logins));
@@ -199,7 +199,7 @@ impl RoomActor {
         }
     }
 
-    async fn wait_for_turn(&mut self, bytes: usize) -> Result<Turn, Ended> {
+    async fn wait_for_turn(&mut self, bytes: usize) -> Result<RestorePermit, Ended> {
         self.wait_for_lease().await?;
         let core = self.handle.core();
         if self.transfer.former_owner.is_some() {

@@ -27,8 +27,8 @@ impl RoomActor {
         spawn(async move {
             sleep(DELAY).await;
             let attempts = retry(|| async {
-                let turn = shared.turns.restored_seats().await;
-                shared.in_turn(turn, &core.room_id, pin!(confirm_restored_seats(&shared, &core))).await
+                let permit = shared.registry_permits.restored_seats().await;
+                shared.with_permit(permit, &core.room_id, pin!(confirm_restored_seats(&shared, &core))).await
             });
             core.gone.run_until_cancelled(attempts).await;
         });

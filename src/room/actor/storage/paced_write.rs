@@ -24,7 +24,7 @@ pub(super) async fn write_paced(
 ) -> AdapterResult<()> {
     let _writing = core.paced_write.lock().await;
     // A drain must learn of that refusal at once.
-    let turn = if shared.adapter.is_too_large(snapshot) { None } else { wait_for_turn(shared, snapshot).await };
+    let permit = if shared.adapter.is_too_large(snapshot) { None } else { wait_for_turn(shared, snapshot).await };
     let attempt = async {
         let sent = Instant::now();
         let outcome = write.await;
@@ -35,7 +35,7 @@ pub(super) async fn write_paced(
             outcome => outcome,
         }
     };
-    shared.in_turn(turn, &core.room_id, pin!(attempt)).await?;
+    shared.with_permit(permit, &core.room_id, pin!(attempt)).await?;
     core.set_saved(snapshot.version);
     shared.last_saves.record_progress();
     Ok(())

@@ -118,8 +118,8 @@ pub(super) async fn in_own_task<T: Send + 'static>(
 /// before the room ends.
 pub(in crate::room::actor) async fn is_vacant(shared: &Shared, core: &RoomCore) -> AdapterResult<Vacancy> {
     shared.seat_releases.flush().await;
-    let turn = shared.turns.ending().await;
-    shared.in_turn(turn, &core.room_id, pin!(lock_if_vacant(shared, core))).await
+    let permit = shared.registry_permits.ending().await;
+    shared.with_permit(permit, &core.room_id, pin!(lock_if_vacant(shared, core))).await
 }
 
 async fn lock_if_vacant(shared: &Shared, core: &RoomCore) -> AdapterResult<Vacancy> {

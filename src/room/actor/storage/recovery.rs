@@ -31,8 +31,9 @@ impl RoomActor {
         let Some(shards) = shared.adapter.unwrapped_shards() else { return };
         let Some(lost) = self.as_lost() else { return };
         let room = &lost.snapshot.room_id;
-        let attempts =
-            retry(|| async { shared.in_turn(shared.turns.ending().await, room, shards.recover_room(&lost)).await });
+        let attempts = retry(|| async {
+            shared.with_permit(shared.registry_permits.ending().await, room, shards.recover_room(&lost)).await
+        });
         let reason = match timeout(RECOVERY_MAX, attempts).await {
             Ok(Ok(Recovery::Needless)) => return,
             Ok(Ok(Recovery::Stored)) => {

@@ -167,13 +167,13 @@ impl RoomActor {
         let calls = self.context.with_calls(|calls| calls.unstored());
         let task = async move {
             // Players wait for a requested save, so it does not queue behind other rooms' periodic saves.
-            let turn = match reason {
-                Reason::Periodic => shared.turns.snapshot(unsaved.snapshot.content.bytes()).await,
+            let permit = match reason {
+                Reason::Periodic => shared.registry_permits.snapshot(unsaved.snapshot.content.bytes()).await,
                 Reason::Requested => None,
             };
             let limit = if reason == Reason::Requested { Duration::MAX } else { Duration::ZERO };
             let written = retry_for(limit, || write_new(&*shared.adapter, &core, &unsaved, &logins));
-            shared.in_turn(turn, &core.room_id, pin!(written)).await?;
+            shared.with_permit(permit, &core.room_id, pin!(written)).await?;
             // After a lasting error, each call is stored once the gate has released it.
             let _ = retry(|| shared.caller.store(&calls)).await;
             Ok(unsaved)

@@ -72,7 +72,7 @@ enum UnsavedRooms {
 }
 
 /// The permits of concurrent migrations.
-struct Turns {
+struct MovePermits {
     required: Semaphore,
     /// Awaited for `TURN_MAX` at most.
     preferred: Semaphore,
@@ -224,10 +224,10 @@ impl Drain {
                 return;
             }
             let parallel = (plan.len() / ROOMS_FOR_ONE_MORE).clamp(PARALLEL.0, PARALLEL.1);
-            let turns = &Turns { required: Semaphore::new(PARALLEL.1), preferred: Semaphore::new(parallel) };
+            let permits = &MovePermits { required: Semaphore::new(PARALLEL.1), preferred: Semaphore::new(parallel) };
             let mut outcomes = stream::iter(plan)
                 .map(|(room, target)| async move {
-                    let outcome = self.move_in_turn(&room, &target, turns, pass).await;
+                    let outcome = self.move_in_turn(&room, &target, permits, pass).await;
                     (room, target, outcome)
                 })
                 .buffer_unordered(STARTED_MAX);
@@ -256,11 +256,11 @@ impl Drain {
         &self,
         room: &RoomHandle,
         target: &ServerId,
-        turns: &Turns,
+        permits: &MovePermits,
         pass: &Pass<'_>,
     ) -> Result<RoomMoved, MigrationError> {
         let adapter = &self.local.shared.adapter;
-        let turn = (turns.required.acquire().await, timeout(TURN_MAX, turns.preferred.acquire()).await);
+        let turn = (permits.required.acquire().await, timeout(TURN_MAX, permits.preferred.acquire()).await);
         if pass.skips_stalled && adapter.is_stalled(room.id()).await {
             pass.skip(room);
             let reason = "its shard of Redis is stalled".to_owned();

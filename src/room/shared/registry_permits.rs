@@ -29,7 +29,7 @@ const RESTORED_MAX: usize = 8;
 
 /// The permits that throttle periodic snapshots and room removals on one server.
 #[derive(Debug)]
-pub(crate) struct Turns {
+pub(crate) struct RegistryPermits {
     began: Instant,
     /// Interval between the write slots for periodic snapshots.
     pause: Duration,
@@ -38,7 +38,7 @@ pub(crate) struct Turns {
     restored: Semaphore,
 }
 
-impl Turns {
+impl RegistryPermits {
     pub(crate) fn new(snapshot_interval: Duration) -> Self {
         Self {
             began: Instant::now(),
@@ -76,30 +76,30 @@ mod tests {
     use super::*;
 
     /// Requests permits for `snapshots` snapshots, and returns how many are granted in the next time slot.
-    async fn at_once(turns: &Turns, snapshots: usize, bytes: usize) -> usize {
-        let mut waiting: FuturesUnordered<_> = (0..snapshots).map(|_| turns.snapshot(bytes)).collect();
+    async fn at_once(permits: &RegistryPermits, snapshots: usize, bytes: usize) -> usize {
+        let mut waiting: FuturesUnordered<_> = (0..snapshots).map(|_| permits.snapshot(bytes)).collect();
         let mut held = Vec::new();
-        while let Ok(Some(turn)) = timeout(MOMENTS_MAX * 2, waiting.next()).await {
-            held.push(turn);
+        while let Ok(Some(permit)) = timeout(MOMENTS_MAX * 2, waiting.next()).await {
+            held.push(permit);
         }
         held.len()
     }
 
     #[tokio::test(start_paused = true)]
     async fn snapshot_concurrency_is_limited_by_size() {
-        let turns = Turns::new(Duration::from_secs(30));
-        assert_eq!(at_once(&turns, 3, 50_000_000).await, 1);
-        assert_eq!(at_once(&turns, 1_000, 10).await, 256);
+        let permits = RegistryPermits::new(Duration::from_secs(30));
+        assert_eq!(at_once(&permits, 3, 50_000_000).await, 1);
+        assert_eq!(at_once(&permits, 1_000, 10).await, 256);
     }
 
     #[tokio::test(start_paused = true)]
     async fn snapshots_in_the_same_time_slot_are_written_together() {
-        let turns = Turns::new(Duration::from_secs(30));
-        let turn = async |after: u64| {
+        let permits = RegistryPermits::new(Duration::from_secs(30));
+        let permit = async |after: u64| {
             tokio::time::sleep(Duration::from_millis(after)).await;
-            turns.snapshot(10).await.map(|_turn| turns.began.elapsed())
+            permits.snapshot(10).await.map(|_permit| permits.began.elapsed())
         };
-        let (first, second, third) = tokio::join!(turn(10), turn(190), turn(210));
+        let (first, second, third) = tokio::join!(permit(10), permit(190), permit(210));
         assert_eq!((first, third), (second, Some(MOMENTS_MAX * 2)));
     }
 }
