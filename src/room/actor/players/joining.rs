@@ -203,7 +203,7 @@ impl RoomActor {
         self.core().outbox.discard(entry.connection.id());
         self.free(entry.seat_id);
         let refusal = match &error {
-            RoomError::Panicked(_) => JoinError::Internal("the room failed and was closed".to_owned()),
+            RoomError::Panicked(_) => JoinError::Internal("the room failed during the join".to_owned()),
             refused => JoinError::Refused { room_id: self.core().room_id.clone(), reason: refused.to_string() },
         };
         let _ = entry.reply.send(Err(refusal));
