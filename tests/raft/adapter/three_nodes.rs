@@ -202,11 +202,10 @@ async fn late_node_catches_up_from_a_snapshot() {
         for taken in join_all(locks.map(async |key| second.acquire_lock(&key, Duration::from_mins(30)).await)).await {
             assert!(taken.unwrap().is_some());
         }
-        let purged = first.node().unwrap().raft().metrics().borrow_watched().purged;
-        match purged {
-            Some(purged) if purged.index > 2 => Ok(()),
-            purged => Err(format!("purged up to {purged:?}")),
-        }
+        // Either node may lead, and would send its log if it still had all of it.
+        let purged = [&first, &second].map(|handle| handle.node().unwrap().raft().metrics().borrow_watched().purged);
+        let is_purged = purged.iter().all(|purged| purged.is_some_and(|purged| purged.index > 2));
+        if is_purged { Ok(()) } else { Err(format!("purged up to {purged:?}")) }
     })
     .await;
     let mut events = late.hub().subscribe(EventFilter::All, None);
