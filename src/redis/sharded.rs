@@ -2,7 +2,7 @@
 
 use std::{future::pending, pin::pin, time::Duration};
 
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::{
     core::{Core, timed},
@@ -17,6 +17,8 @@ use crate::{
 
 /// The time between two checks for a stall, if each needs a lookup of the room's shard.
 const LOOKUP_PAUSE: Duration = Duration::from_millis(500);
+/// A lookup at a paused master that takes longer counts as a stall, since other rooms wait for its turn.
+const PAUSED_LOOKUP_MAX: Duration = Duration::from_millis(500);
 
 impl Core {
     fn shard_by_id(&self, room_id: &RoomId) -> Option<ShardName> {
@@ -49,10 +51,17 @@ impl ShardedRegistry for Core {
             }
             let Some(link) = self.link().ok().filter(|link| link.access().is_cluster()) else { return false };
             let name = name_base(&self.options.prefix, room_id);
-            if link.is_stalled(&name) {
+            let lookup = pin!(self.shard_of(room_id));
+            let found = if link.is_paused(&name) {
+                // Saves and moves only read this key, which a pause allows.
+                let Ok(found) = timeout(PAUSED_LOOKUP_MAX, lookup).await else { return true };
+                found
+            } else if link.is_stalled(&name) {
                 return true;
-            }
-            match link.unless_stalled(&name, pin!(self.shard_of(room_id))).await {
+            } else {
+                link.unless_stalled(&name, lookup).await
+            };
+            match found {
                 Ok(shard) => shard.is_some_and(|shard| self.is_stalled(&shard)),
                 Err(error) => error.is_temporary(),
             }

@@ -13,6 +13,7 @@ mod handles;
 mod last_saves;
 mod library_calls;
 mod nodes;
+mod paused_names;
 mod proxies;
 mod recovery;
 mod redis_attributes;

@@ -123,6 +123,11 @@ impl Link {
         self.inner.calls.router().is_some_and(|router| router.is_stalled(key))
     }
 
+    /// Whether the master of `key` is known to take only reads. Never without a cluster.
+    pub(super) fn is_paused(&self, key: &str) -> bool {
+        self.inner.calls.router().is_some_and(|router| router.is_paused(key))
+    }
+
     pub(super) fn has_paused_master(&self) -> bool {
         self.inner.calls.router().is_some_and(|router| router.has_paused_master())
     }

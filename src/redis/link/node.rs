@@ -17,6 +17,7 @@ use super::{
     access::{Access, no_response},
     announced,
     failure::Failure,
+    route::is_get,
 };
 use crate::util::task::boxed;
 
@@ -40,10 +41,16 @@ struct State {
     spare: Option<MultiplexedConnection>,
     /// The time of the first failure since the last successful connect.
     down_since: Option<Instant>,
-    /// Since when the node answers a ping, but not the script behind it.
-    paused_since: Option<Instant>,
+    pause: Option<Pause>,
     /// The latest failure.
     problem: String,
+}
+
+/// The node answers a ping, but not the script behind it.
+struct Pause {
+    since: Instant,
+    /// A connection without writes. On the usual one, a read would wait behind them.
+    reader: MultiplexedConnection,
 }
 
 impl State {
@@ -64,11 +71,14 @@ impl Node {
     }
 
     pub(super) fn paused_since(&self) -> Option<Instant> {
-        self.state.lock().paused_since
+        self.state.lock().pause.as_ref().map(|pause| pause.since)
     }
 
     /// Sends a command once. With `asking`, it may use a slot that this node is importing.
     pub(super) async fn send(&self, command: &Cmd, asking: bool) -> RedisResult<Value> {
+        if let Some(mut reader) = self.reader().filter(|_| !asking && is_get(command)) {
+            return reader.send_packed_command(command).await?.extract_error();
+        }
         let connecting = self.connection()?;
         let mut connection = connecting.clone().await.map_err(|failure| not_sent(failure.problem()))?;
         let reply = async {
@@ -88,7 +98,7 @@ impl Node {
                 let mut state = self.state.lock();
                 if state.connection.as_ref().is_some_and(|present| present.ptr_eq(&connecting)) {
                     state.fail(format!("at {}: {error}", self.address));
-                    if error.is_timeout() && state.paused_since.is_none() {
+                    if error.is_timeout() && state.pause.is_none() {
                         self.watch_for_pause();
                     }
                 }
@@ -96,17 +106,23 @@ impl Node {
         })
     }
 
-    /// Tells `CLIENT PAUSE WRITE` from a congested link, and keeps `paused_since` set while the pause lasts. A ping and a
+    fn reader(&self) -> Option<MultiplexedConnection> {
+        self.state.lock().pause.as_ref().map(|pause| pause.reader.clone())
+    }
+
+    /// Tells `CLIENT PAUSE WRITE` from a congested link, and keeps `pause` set while the pause lasts. A ping and a
     /// script leave together, so congestion delays both answers alike, and only a pause separates them.
     fn watch_for_pause(&self) {
         let access = Arc::clone(&self.access);
         let address = self.address.clone();
         let state = Arc::clone(&self.state);
         self.runtime.spawn(boxed(async move {
-            while let Ok(connection) = open(&access, &address).await {
+            while let (Ok(connection), Ok(reader)) = join(open(&access, &address), open(&access, &address)).await {
                 let ping = async {
                     if connection.clone().send_packed_command(&redis::cmd("PING")).await.is_ok() {
-                        state.lock().paused_since.get_or_insert_with(Instant::now);
+                        let mut state = state.lock();
+                        let since = state.pause.as_ref().map_or_else(Instant::now, |pause| pause.since);
+                        state.pause = Some(Pause { since, reader });
                     }
                 };
                 let script =
@@ -115,7 +131,7 @@ impl Node {
                     break;
                 }
             }
-            state.lock().paused_since = None;
+            state.lock().pause = None;
         }));
     }
 

@@ -16,10 +16,7 @@ pub(super) enum Route {
 impl Route {
     /// Covers only the commands that this backend sends.
     pub(super) fn of(command: &Cmd) -> Self {
-        let word = |index| match command.args_iter().nth(index) {
-            Some(Arg::Simple(word)) => word,
-            _ => &[][..],
-        };
+        let word = |index| word(command, index);
         match word(0) {
             b"EVAL" | b"EVALSHA" => Self::Script(Slot::for_key(word(3))),
             b"PING" => Self::AnyMaster,
@@ -27,5 +24,16 @@ impl Route {
             b"PUBSUB" => Self::AllNodes,
             _ => Self::Key(Slot::for_key(word(1))),
         }
+    }
+}
+
+pub(super) fn is_get(command: &Cmd) -> bool {
+    word(command, 0) == b"GET"
+}
+
+fn word(command: &Cmd, index: usize) -> &[u8] {
+    match command.args_iter().nth(index) {
+        Some(Arg::Simple(word)) => word,
+        _ => &[],
     }
 }

@@ -99,6 +99,10 @@ impl Router {
         })
     }
 
+    pub(super) fn is_paused(&self, key: &str) -> bool {
+        self.table.lock().masters.get(&Slot::for_key(key)).is_some_and(|master| master.paused_since().is_some())
+    }
+
     pub(super) fn has_paused_master(&self) -> bool {
         self.table.lock().masters.values().any(|master| master.paused_since().is_some())
     }
