@@ -229,6 +229,8 @@ impl RoomContext {
 
     /// Ends the room permanently, once the current hook has returned. A crash right afterwards can bring the room back.
     /// Also call [`save`](Self::save) to hold the hook's output until the disposal is durable.
+    ///
+    /// In `on_create`, this refuses the players who are joining the room, with `reason`.
     pub fn dispose(&self, reason: &str) {
         self.disposal.get_or_init(|| reason.to_owned());
         self.core.ask(Effect::Dispose { reason: reason.to_owned() });

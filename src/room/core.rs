@@ -79,8 +79,8 @@ pub(crate) struct RoomCore {
     pub(crate) awaited: Notify,
     /// Why the room ended; unset while it runs.
     pub(crate) ended: OnceLock<Ended>,
-    /// Whether `on_create` has succeeded, and has ended the room.
-    pub(crate) ended_in_create: AtomicBool,
+    /// The reason with which a successful `on_create` has ended the room.
+    pub(crate) ended_in_create: OnceLock<String>,
     /// Whether the room was removed because nobody had used it.
     pub(crate) ended_unused: AtomicBool,
     pub(crate) saved_for_stop: SavedMark,
@@ -223,7 +223,7 @@ impl RoomCore {
             begun: CancellationToken::new(),
             awaited: Notify::new(),
             ended: OnceLock::new(),
-            ended_in_create: AtomicBool::new(false),
+            ended_in_create: OnceLock::new(),
             ended_unused: AtomicBool::new(false),
             saved_for_stop: SavedMark::default(),
             paced_write: tokio::sync::Mutex::default(),

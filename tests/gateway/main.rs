@@ -11,6 +11,7 @@ mod closing;
 mod cluster;
 mod codes;
 mod disconnect_causes;
+mod disposed_in_create;
 mod engines;
 mod exchanges;
 mod game_updates;

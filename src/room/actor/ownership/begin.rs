@@ -97,7 +97,9 @@ impl RoomActor {
         made.map_err(|ended| self.end_without_state(ended))?;
         self.has_state = true;
         let applied = self.apply_effects().await;
-        self.core().ended_in_create.store(is_new && matches!(applied, Err(Ended::Disposed(_))), Ordering::Release);
+        if is_new && let Err(Ended::Disposed(reason)) = &applied {
+            self.core().ended_in_create.get_or_init(|| reason.clone());
+        }
         applied?;
         // Take only the pending record update from the gate. Other output is held until the room is live.
         let mut update = self.gate.take_update();

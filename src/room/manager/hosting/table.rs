@@ -2,7 +2,7 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
     time::Duration,
 };
 
@@ -13,7 +13,7 @@ use super::waitlist::Waitlist;
 use crate::{
     model::{Epoch, RoomEpoch, RoomId},
     room::{
-        RoomHandle,
+        JoinError, RoomHandle,
         actor::Stop,
         core::{Ended, RoomCore},
     },
@@ -21,7 +21,7 @@ use crate::{
 
 /// How many ended rooms are remembered.
 const OVER_KEPT: usize = 4_096;
-/// How many reasons of failed creations are remembered.
+/// How many reasons are remembered of failed creations, and of rooms that ended in theirs.
 const FAILURES_KEPT: usize = 256;
 
 /// The local rooms by id. Also remembers the epochs of ended rooms, so that a stale record cannot start a room twice.
@@ -42,6 +42,8 @@ struct Inner {
     interrupted: VecDeque<RoomEpoch>,
     /// Rooms whose creation has recently failed, with the reason.
     failures: VecDeque<(RoomEpoch, String)>,
+    /// Rooms that have recently ended in their `on_create`, with the reason.
+    ended_in_create: VecDeque<(RoomEpoch, String)>,
     is_closed: bool,
 }
 
@@ -169,6 +171,18 @@ impl RoomTable {
         self.inner.lock().failures.iter().find(|(failed, _)| failed == room).map(|(_, reason)| reason.clone())
     }
 
+    /// Returns the refusal for the players of a room that has ended in its `on_create`. Without an epoch, any counts.
+    pub(crate) fn refusal_in_create(&self, room_id: &RoomId, epoch: Option<Epoch>) -> Option<JoinError> {
+        let inner = self.inner.lock();
+        let is_meant = |room: &RoomEpoch| room.room_id == *room_id && epoch.is_none_or(|epoch| room.epoch == epoch);
+        let running = inner.rooms.get(room_id).map(|entry| entry.handle.core());
+        let reason = match running.filter(|core| is_meant(&core.room_epoch())) {
+            Some(core) => core.ended_in_create.get()?,
+            None => &inner.ended_in_create.iter().find(|(room, _)| is_meant(room))?.1,
+        };
+        Some(JoinError::Refused { room_id: room_id.clone(), reason: reason.clone() })
+    }
+
     /// Whether messages for this room must be resent, because it recently fell asleep or could not be restored here.
     pub(crate) fn returns_messages(&self, room_id: &RoomId) -> bool {
         let inner = self.inner.lock();
@@ -195,6 +209,10 @@ impl RoomTable {
             inner.failures.push_front((core.room_epoch(), reason.clone()));
             inner.failures.truncate(FAILURES_KEPT);
         }
+        if let Some(reason) = core.ended_in_create.get() {
+            inner.ended_in_create.push_front((core.room_epoch(), reason.clone()));
+            inner.ended_in_create.truncate(FAILURES_KEPT);
+        }
         if core.returns_messages() {
             inner.returning.push_front(core.room_id.clone());
             inner.returning.truncate(OVER_KEPT);
@@ -216,7 +234,7 @@ impl Fate {
     fn of(core: &RoomCore, ended: &Ended) -> Self {
         if ended.goes_on() || matches!(ended, Ended::GivenUp(_)) {
             Self::Kept
-        } else if core.has_started() || core.ended_in_create.load(Ordering::Acquire) {
+        } else if core.has_started() || core.ended_in_create.get().is_some() {
             Self::Finished
         } else {
             Self::NeverStarted

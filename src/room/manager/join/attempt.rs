@@ -157,6 +157,10 @@ impl Joins {
             attempt = self.enter_room(&room, player, token.clone(), command, ENDED).await;
         }
         if matches!(attempt, Err(Setback::RoomEnded(_))) {
+            // A further attempt would only create another room with the same options.
+            if let Some(refusal) = self.hosting.table.refusal_in_create(&grant.room.room_id, Some(grant.room.epoch)) {
+                return Err(refusal.into());
+            }
             join.request.player_id = player_id;
             join.request.reservation = None;
             round.left_behind = Some((grant.room.room_id, token));

@@ -30,6 +30,12 @@ impl Joins {
                 {
                     self.reserve_in(seat, &room_id.clone(), join).await
                 }
+                // A held seat starts a new room, which may end before a player from another server arrives.
+                Ok(Err(_)) | Err(JoinError::NotFound(_))
+                    if let Some(refusal) = self.hosting.table.refusal_in_create(room_id, None) =>
+                {
+                    Err(refusal)
+                }
                 Err(error) => Err(error),
                 Ok(Ok(found)) => Ok(found),
                 Ok(Err(room_type)) => {
