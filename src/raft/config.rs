@@ -41,7 +41,8 @@ pub struct RaftConfig {
     /// How long a voter may be unresponsive before an up-to-date learner replaces it: 2 s to a day. Default 30 s.
     pub voter_silence_max: Duration,
     /// How long a member may be silent before it is removed, provided a majority is alive: 2 s to 30 days. Default one
-    /// day. A removed node keeps its data, and rejoins automatically when it comes back.
+    /// day. A learner is removed after an hour at most, unless `voter_silence_max` is longer. Each leader counts anew.
+    /// A removed node keeps its data, and rejoins automatically when it comes back.
     pub member_silence_max: Duration,
     /// Thresholds for Raft snapshots, and the size limit of room snapshots.
     pub snapshots: SnapshotLimits,

@@ -274,7 +274,7 @@ pub(crate) struct NodeArguments {
     /// How long a voter may be unreachable before a learner replaces it [default: 30000]
     #[arg(long, help_heading = "Raft", env = "ROOMRAFT_VOTER_SILENCE_MAX_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) voter_silence_max_ms: Option<i64>,
-    /// How long a member may be unreachable before it is removed; it rejoins when it returns [default: 86400000, a day]
+    /// How long a member may be unreachable before it is removed, a learner after an hour at most; it rejoins when it returns [default: 86400000, a day]
     #[arg(long, help_heading = "Raft", env = "ROOMRAFT_MEMBER_SILENCE_MAX_MS", value_name = "MS", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) member_silence_max_ms: Option<i64>,
     /// Heartbeat interval of the Raft leader [default: 100]

@@ -5,7 +5,7 @@
 //!
 //! A new node replaces a dead member with the same server id. A voter that is dead for `replace_after` swaps roles with
 //! a learner that has caught up. A member that is dead for `remove_after` is removed, and rejoins automatically if it
-//! comes back.
+//! comes back. A learner is removed sooner, because each leader counts anew, and may lead for less than a day.
 //!
 //! The voters do not grow while one of them is absent: that voter swaps roles with a learner instead, as does a stopped
 //! voter when a new member joins. Otherwise replaced machines would keep their votes until they are the majority. If the
@@ -20,10 +20,12 @@ mod sequences;
 
 use std::{collections::BTreeSet, time::Duration};
 
-use crate::raft::types::NodeNumber;
+use crate::{raft::types::NodeNumber, registry::OFFLINE_MS};
 
 /// A member that was silent for this long counts as dead: a new node may replace it, and it is not made a voter.
 pub(in crate::raft) const DEAD_AFTER: Duration = Duration::from_secs(2);
+/// A silent learner goes when the registry removes its server.
+const LEARNER_SILENCE_MAX: Duration = Duration::from_millis(OFFLINE_MS);
 /// Maximum lag, in entries, at which a learner counts as caught up.
 const CAUGHT_UP_ENTRIES: u64 = 1000;
 
@@ -77,6 +79,13 @@ pub(in crate::raft) struct VoterSettings {
     pub(in crate::raft) replace_after: Duration,
     /// How long a member may be silent until it is removed.
     pub(in crate::raft) remove_after: Duration,
+}
+
+impl VoterSettings {
+    /// A voter that is back within `replace_after` gets its vote back, so it must stay a member for that long.
+    fn remove_learner_after(self) -> Duration {
+        self.remove_after.min(LEARNER_SILENCE_MAX.max(self.replace_after))
+    }
 }
 
 /// A change of the membership.
@@ -185,7 +194,8 @@ fn remove_long_dead(members: &[MemberView], settings: VoterSettings) -> Option<C
     if !quorum_lives(members) {
         return None;
     }
-    if let Some(learner) = longest_silent(members.iter().filter(|member| !member.voter), settings.remove_after) {
+    let learners = members.iter().filter(|member| !member.voter);
+    if let Some(learner) = longest_silent(learners, settings.remove_learner_after()) {
         return Some(Change::Forget(learner.node));
     }
     let voters = members.iter().filter(|member| member.voter).count();
@@ -302,6 +312,18 @@ mod tests {
         assert_eq!(next_change(None, &members, settings(5)), None, "two voters of five decide nothing");
         let learner = [voters(3), vec![member(4, false, 0, 50)]].concat();
         assert_eq!(next_change(None, &learner, settings(5)), Some(Change::Forget(4)));
+    }
+
+    #[test]
+    fn silent_learner_is_removed_after_an_hour_but_no_voter() {
+        let daily = VoterSettings { remove_after: Duration::from_hours(24), ..settings(5) };
+        let with = |gone: &[MemberView], settings| next_change(None, &[&voters(3), gone].concat(), settings);
+        assert_eq!(with(&[member(4, false, 0, 3599)], daily), None);
+        assert_eq!(with(&[member(4, false, 0, 3600)], daily), Some(Change::Forget(4)));
+        assert_eq!(with(&[member(4, true, 0, 86_399), member(5, true, 0, 86_399)], daily), None);
+        let patient = VoterSettings { replace_after: Duration::from_hours(2), ..daily };
+        assert_eq!(with(&[member(4, false, 0, 7199)], patient), None, "it may get a vote back");
+        assert_eq!(with(&[member(4, false, 0, 7200)], patient), Some(Change::Forget(4)));
     }
 
     #[test]
