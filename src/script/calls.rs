@@ -12,7 +12,7 @@ use super::{
     fault::{FaultKind, INTERRUPTED},
     limits::HookUsage,
     memory::Memory,
-    walk::{self, Mode},
+    walk,
 };
 use crate::{
     clock::millis,
@@ -192,7 +192,7 @@ impl<'js> Call<'_, 'js> {
     }
 
     fn json(&self, index: usize, name: &str) -> Result<String> {
-        let json = walk::json(&self.argument(index), name, Mode::Exact).map_err(|fault| match fault.kind {
+        let json = walk::json(&self.argument(index), name).map_err(|fault| match fault.kind {
             FaultKind::OutOfMemory => Exception::throw_internal(self.js, "out of memory"),
             _ => self.wrong(&fault.message),
         })?;

@@ -10,12 +10,12 @@ use tracing::Level;
 use super::{
     calls::HookScope,
     fault::{Fault, FaultKind, OrFault},
+    hook::Hook,
     json_sinks::ValueSink,
-    limits::{HookUsage, STACK_BYTES_MAX},
+    limits::{HOOK_TIME, HookUsage, RESTORE_TIME, STACK_BYTES_MAX, TimeLimit},
     memory::Counting,
     program::{GLOBALS, HOST, Program, RULES, WARNINGS},
-    state_check, url_watch,
-    walk::{self, Mode},
+    state_check, url_watch, walk,
     warnings::Warning,
     web,
 };
@@ -40,8 +40,6 @@ pub(super) struct Engine {
     pub(super) scope: Arc<HookScope>,
     /// Such an engine may be left in any state, and runs nothing more.
     is_out_of_memory: Cell<bool>,
-    /// The checks of the state that have found nothing so far.
-    checks: Cell<[Option<Mode>; 2]>,
 }
 
 impl Engine {
@@ -54,7 +52,6 @@ impl Engine {
             room,
             scope,
             is_out_of_memory: Cell::new(false),
-            checks: Cell::new([Mode::FindNulls, Mode::FindShared].map(|mode| program.log.is_dev.then_some(mode))),
         };
         engine.enter(|js| engine.load(js).or_fault(js))?;
         // Only now, since the script's own exception rejects the promise of its import.
@@ -67,6 +64,16 @@ impl Engine {
 
     pub(super) fn run(&self, function: &str, arguments: &[Argument]) -> Result<(), Fault> {
         self.enter(|js| call(js, function, arguments).map(drop))
+    }
+
+    /// Runs a function that calls `upgrade` or `onRestore`. Warns if that needs its longer time limit.
+    pub(super) fn run_restore(&self, hook: Hook, function: &str, arguments: &[Argument]) -> Result<(), Fault> {
+        self.enter_for(RESTORE_TIME, |js| call(js, function, arguments).map(drop))?;
+        let took = self.scope.usage.lock().cpu_time();
+        if took > HOOK_TIME.cpu_time {
+            self.program.log.warn_once("", Warning::of_slow_restore(hook, took));
+        }
+        Ok(())
     }
 
     /// Returns the function's result, which errors call `name`. One that is not plain data counts as an exception.
@@ -91,30 +98,24 @@ impl Engine {
         name: &str,
         sink: &mut impl Sink,
     ) -> Result<(), Fault> {
-        self.enter(|js| walk::write(&call(js, function, arguments)?, name, Mode::Exact, &self.program.names, sink))
+        self.enter(|js| walk::write(&call(js, function, arguments)?, name, &self.program.names, sink))
     }
 
     /// Returns `room.state` as JSON. In `dev`, it warns of what a restore would change.
     pub(super) fn state_text(&self) -> Result<String, Fault> {
-        let text = self.enter(|js| {
-            let state = call(js, "currentState", &[])?;
-            let text = walk::json(&state, "state", Mode::Exact)?;
-            let warn = |found: &Fault| self.program.log.console(Level::WARN, self.room.as_ref(), &found.message);
-            let passes = |mode: &Mode| walk::json(&state, "state", *mode).inspect_err(warn).is_ok();
-            self.checks.update(|checks| checks.map(|check| check.filter(passes)));
-            Ok(text)
-        })?;
+        let text = self.enter(|js| walk::json(&call(js, "currentState", &[])?, "state"))?;
         if self.program.log.is_dev {
             self.warn_of_state();
         }
         Ok(text)
     }
 
-    /// Warns of getters and odd arrays in the state. The check has a time limit of its own, and never fails a room.
+    /// Warns of what a restore would change. The check has a time limit of its own, and never fails a room.
     pub(super) fn warn_of_state(&self) {
         let found = self.enter(|js| {
             let state = host(js, "currentState").and_then(|function| function.call::<_, Object>(()));
-            state.and_then(|state| state_check::changed_by_restore(&state)).or_fault(js)
+            let Program { names, log, .. } = &*self.program;
+            state.and_then(|state| state_check::changed_by_restore(&state, names, log.is_dev)).or_fault(js)
         });
         for warning in found.into_iter().flatten() {
             self.program.log.warn_once("", warning);
@@ -126,10 +127,14 @@ impl Engine {
     }
 
     fn enter<T>(&self, action: impl FnOnce(&Ctx<'_>) -> Result<T, Fault>) -> Result<T, Fault> {
+        self.enter_for(HOOK_TIME, action)
+    }
+
+    fn enter_for<T>(&self, limit: TimeLimit, action: impl FnOnce(&Ctx<'_>) -> Result<T, Fault>) -> Result<T, Fault> {
         if self.is_out_of_memory.get() {
             return Err(Fault::out_of_memory());
         }
-        *self.scope.usage.lock() = HookUsage::begin();
+        *self.scope.usage.lock() = HookUsage::begin(limit);
         let outcome = self.context.with(|js| {
             let outcome = action(&js);
             if let Some(stack) = url_watch::unanswered_read(&js, &self.scope) {

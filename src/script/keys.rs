@@ -36,6 +36,10 @@ impl Names {
         let names: Vec<_> = names.take(SOURCE_NAMES_MAX).collect();
         Self(names.join(" ").leak().split(' ').collect())
     }
+
+    pub(super) fn contains(&self, word: &str) -> bool {
+        self.0.contains(word)
+    }
 }
 
 pub(super) struct Keys<'a, 'js> {

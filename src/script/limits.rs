@@ -13,8 +13,11 @@ pub(super) const DEPTH_MAX: usize = 64;
 pub(super) const VALUES_MAX: usize = 500_000;
 /// Many values can be one string, which the engine's memory has only once.
 pub(super) const TEXT_BYTES_MAX: usize = MEMORY_BYTES_MAX;
-/// Wall time would stop a healthy hook on a busy machine.
-const CPU_TIME_MAX: Duration = Duration::from_secs(1);
+pub(super) const HOOK_TIME: TimeLimit =
+    TimeLimit { cpu_time: Duration::from_secs(1), problem: "it has computed for more than 1 s" };
+/// A restore may replay a whole match, and a room whose restore is stopped cannot run at all.
+pub(super) const RESTORE_TIME: TimeLimit =
+    TimeLimit { cpu_time: Duration::from_secs(5), problem: "it has computed for more than 5 s" };
 /// A hook's output waits outside the engine's memory.
 const OUTPUT_BYTES_MAX: usize = 32 << 20;
 
@@ -43,9 +46,16 @@ fn values_in(data: &Value) -> usize {
     }
 }
 
+#[derive(Debug, Clone, Copy)]
+pub(super) struct TimeLimit {
+    /// Wall time would stop a healthy hook on a busy machine.
+    pub(super) cpu_time: Duration,
+    problem: &'static str,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct HookUsage {
-    began: Option<Instant>,
+    began: Option<(Instant, TimeLimit)>,
     cpu_time_at_start: Duration,
     output_bytes: usize,
     /// Stays set, since a script may catch the exception.
@@ -53,16 +63,22 @@ pub(super) struct HookUsage {
 }
 
 impl HookUsage {
-    pub(super) fn begin() -> Self {
-        Self { began: Some(Instant::now()), cpu_time_at_start: thread_cpu_time(), ..Self::default() }
+    pub(super) fn begin(limit: TimeLimit) -> Self {
+        Self { began: Some((Instant::now(), limit)), cpu_time_at_start: thread_cpu_time(), ..Self::default() }
+    }
+
+    pub(super) fn cpu_time(&self) -> Duration {
+        thread_cpu_time().saturating_sub(self.cpu_time_at_start)
     }
 
     /// The engine asks after each 10,000 jumps and calls, and `globals.js` before each slow built-in function.
     pub(super) fn must_stop(&mut self) -> bool {
         // Only the CPU clock takes a system call.
-        let is_late = self.began.is_some_and(|began| began.elapsed() > CPU_TIME_MAX);
-        if is_late && thread_cpu_time().saturating_sub(self.cpu_time_at_start) > CPU_TIME_MAX {
-            self.exceeded.get_or_insert("it has computed for more than 1 s");
+        if let Some((began, limit)) = self.began
+            && began.elapsed() > limit.cpu_time
+            && self.cpu_time() > limit.cpu_time
+        {
+            self.exceeded.get_or_insert(limit.problem);
         }
         self.exceeded.is_some()
     }

@@ -87,7 +87,8 @@ impl Room for ScriptRoom {
         if ctx.release.carried.is_some() {
             self.saved.fields.extend(fields);
         }
-        self.run(ctx, Hook::OnRestore.into(), |engine| engine.run("restore", &[Json(&json), Json(&known)]))
+        let arguments = [Json(&json), Json(&known)];
+        self.run(ctx, Hook::OnRestore.into(), |engine| engine.run_restore(Hook::OnRestore, "restore", &arguments))
     }
 
     // `check_join` cannot lend the context, so `checkJoin` runs here.

@@ -58,7 +58,7 @@ impl Definition<ScriptRoom> for ScriptType {
         }
         let saved = SavedRoom::deserialize(saved)?;
         let json = Engine::start(&self.rules.program, None).and_then(|engine| {
-            engine.run("upgrade", &[Number(version.into()), Json(&saved.json)])?;
+            engine.run_restore(Hook::Upgrade, "upgrade", &[Number(version.into()), Json(&saved.json)])?;
             engine.state_text()
         });
         Ok(json!(SavedRoom {

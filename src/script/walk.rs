@@ -2,8 +2,6 @@
 //!
 //! `JSON.stringify` is several times slower, and would silently turn a `Map` into `{}`.
 
-use std::collections::HashSet;
-
 use rquickjs::{Array, Atom, Ctx, Object, Value};
 
 use super::{
@@ -18,37 +16,21 @@ use crate::util::sink::{Container, Key, Sink};
 /// How many steps of a path an error names.
 const PATH_STEPS_MAX: usize = 12;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mode {
-    Exact,
-    /// Fails at a value that would be restored as null.
-    FindNulls,
-    /// Fails at the second reference to an object.
-    FindShared,
-}
-
 /// Writes `value`, which errors call `name`. After an error, the sink has only a part of it.
-pub(super) fn write(
-    value: &Value<'_>,
-    name: &str,
-    mode: Mode,
-    names: &Names,
-    sink: &mut impl Sink,
-) -> Result<(), Fault> {
+pub(super) fn write(value: &Value<'_>, name: &str, names: &Names, sink: &mut impl Sink) -> Result<(), Fault> {
     let js = value.ctx();
     let mut walk = Walk {
-        output: Output { js, mode, sink, values: 0, text_bytes: 0 },
+        output: Output { js, sink, values: 0, text_bytes: 0 },
         keys: Keys::new(names),
         object_prototype: Object::new(js.clone()).or_fault(js)?.get_prototype(),
-        seen: HashSet::new(),
     };
     walk.value(value, 0).map_err(|failure| failure.into_fault(name))
 }
 
 /// Returns `value` as JSON text, with its keys in their order.
-pub(super) fn json(value: &Value<'_>, name: &str, mode: Mode) -> Result<String, Fault> {
+pub(super) fn json(value: &Value<'_>, name: &str) -> Result<String, Fault> {
     let mut sink = TextSink::default();
-    write(value, name, mode, &Names::default(), &mut sink)?;
+    write(value, name, &Names::default(), &mut sink)?;
     Ok(sink.finish())
 }
 
@@ -63,7 +45,6 @@ struct Walk<'a, 'js, S> {
     output: Output<'a, 'js, S>,
     keys: Keys<'a, 'js>,
     object_prototype: Option<Object<'js>>,
-    seen: HashSet<Value<'js>>,
 }
 
 impl<'js, S: Sink> Walk<'_, 'js, S> {
@@ -79,8 +60,6 @@ impl<'js, S: Sink> Walk<'_, 'js, S> {
         };
         if depth == DEPTH_MAX {
             refuse("is more than 64 levels deep, or contains itself")
-        } else if self.output.mode == Mode::FindShared && !self.seen.insert(value.clone()) {
-            refuse("is an object that the state has twice, and will be two objects after a restore")
         } else if value.is_array()
             // Alone, this would ask the engine for each other class of an object.
             && let Some(array) = value.as_array()
@@ -134,7 +113,6 @@ impl<'js, S: Sink> Walk<'_, 'js, S> {
 /// The part of a walk that can be used while a key is borrowed.
 struct Output<'a, 'js, S> {
     js: &'a Ctx<'js>,
-    mode: Mode,
     sink: &'a mut S,
     values: usize,
     text_bytes: usize,
@@ -148,7 +126,8 @@ impl<'js, S: Sink> Output<'_, 'js, S> {
             self.sink.integer(number.into());
             Ok(())
         } else if let Some(number) = value.as_float() {
-            self.float(number)
+            self.float(number);
+            Ok(())
         } else {
             self.other(value)
         }
@@ -156,7 +135,7 @@ impl<'js, S: Sink> Output<'_, 'js, S> {
 
     #[expect(clippy::cast_possible_truncation, clippy::cast_precision_loss, reason = "the result is compared")]
     #[inline]
-    fn float(&mut self, number: f64) -> Walked {
+    fn float(&mut self, number: f64) {
         // The engine has any large or computed integer as a float, but clients with types need an integer.
         let whole = number as i64;
         if (whole as f64).to_bits() == (number + 0.0).to_bits() && whole.unsigned_abs() < 1 << 53 {
@@ -164,33 +143,21 @@ impl<'js, S: Sink> Output<'_, 'js, S> {
         } else if number.is_finite() {
             self.sink.float(number);
         } else {
-            self.null_for(if number.is_nan() { "NaN" } else { "infinite" })?;
+            self.sink.null();
         }
-        Ok(())
     }
 
     fn other(&mut self, value: &Value<'js>) -> Walked {
         if let Some(flag) = value.as_bool() {
             self.sink.flag(flag);
-        } else if value.is_null() {
+        } else if value.is_null() || value.is_undefined() {
             self.sink.null();
-        } else if value.is_undefined() {
-            self.null_for("undefined")?;
         } else {
             let Some(string) = value.as_string() else { return not_plain(value) };
             let string = caught(self.js, string.clone().to_cstring())?;
             self.count(string.len(), 0)?;
             self.sink.text(&well_formed(string.as_bytes()));
         }
-        Ok(())
-    }
-
-    #[cold]
-    fn null_for(&mut self, lost: &str) -> Walked {
-        if self.mode == Mode::FindNulls {
-            return refuse(&format!("is {lost}, and will be null after a restore"));
-        }
-        self.sink.null();
         Ok(())
     }
 

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::{
     json_sinks::ValueSink,
     keys::{Keys, Names, WALK_NAMES_MAX},
-    walk::{self, Mode},
+    walk,
 };
 use crate::{
     state::{NullFields, Tape, tape_sink::TapeSink},
@@ -23,13 +23,13 @@ fn in_engine(test: impl FnOnce(Ctx<'_>)) {
 }
 
 fn text(value: &Value<'_>) -> String {
-    walk::json(value, "state", Mode::Exact).unwrap()
+    walk::json(value, "state").unwrap()
 }
 
 fn view(value: &Value<'_>, names: &Names) -> String {
     let mut tape = Tape::default();
     let written = tape.replace(|tape| {
-        walk::write(value, "state", Mode::Exact, names, &mut TapeSink::new(tape, None)).unwrap();
+        walk::write(value, "state", names, &mut TapeSink::new(tape, None)).unwrap();
         Ok(())
     });
     written.map(|()| tape.json(NullFields::Keep)).unwrap()
@@ -37,7 +37,7 @@ fn view(value: &Value<'_>, names: &Names) -> String {
 
 fn record(value: &Value<'_>, names: &Names, writer: &mut Writer) -> Option<Vec<u8>> {
     writer.list(|list| {
-        let quoted = list.quote(|sink| walk::write(value, "state", Mode::Exact, names, sink).ok())?;
+        let quoted = list.quote(|sink| walk::write(value, "state", names, sink).ok())?;
         // A struct, whose names must still find a place.
         list.add(&(..quoted))
     })
@@ -65,7 +65,7 @@ fn snapshot_view_copy_and_answer_have_the_json_of_the_engine() {
             }
             assert_copied(&state, &names, &mut writer);
             let mut answer = ValueSink::default();
-            walk::write(&state, "answer", Mode::Exact, &names, &mut answer).unwrap();
+            walk::write(&state, "answer", &names, &mut answer).unwrap();
             assert_eq!(answer.finish(), text(&state).parse::<serde_json::Value>().unwrap());
         }
     });
@@ -121,7 +121,7 @@ fn words_take_the_deepest_state_and_no_long_text() {
 fn error_names_the_key_of_a_getter_that_has_replaced_itself() {
     in_engine(|js| {
         let state = js.eval("({ get lazy() { delete this.lazy; return this.lazy = new Map() }, next: 2 })").unwrap();
-        assert!(walk::json(&state, "view", Mode::Exact).unwrap_err().message.starts_with("view.lazy is a Map"));
+        assert!(walk::json(&state, "view").unwrap_err().message.starts_with("view.lazy is a Map"));
     });
 }
 
@@ -129,6 +129,6 @@ fn error_names_the_key_of_a_getter_that_has_replaced_itself() {
 fn exception_of_a_getter_names_its_object() {
     in_engine(|js| {
         let state = js.eval("({ heroes: { 7: [{ get hp() { throw new Error('no') } }] } })").unwrap();
-        assert_eq!(walk::json(&state, "view", Mode::Exact).unwrap_err().message, "Error: no (in view.heroes.7[0])");
+        assert_eq!(walk::json(&state, "view").unwrap_err().message, "Error: no (in view.heroes.7[0])");
     });
 }

@@ -3,9 +3,12 @@
 use std::{
     collections::BTreeSet,
     hash::{DefaultHasher, Hash, Hasher},
+    time::Duration,
 };
 
 use parking_lot::Mutex;
+
+use super::{hook::Hook, limits::RESTORE_TIME};
 
 pub(super) const URL_REMEDY: &str =
     "install core-js from npm, and begin the script with `import \"core-js/actual/url\"`";
@@ -42,6 +45,18 @@ impl Warning {
             )
         };
         Self { topic: name, text }
+    }
+
+    /// Each further second is a topic of its own, so the log shows a restore that nears its limit.
+    pub(super) fn of_slow_restore(hook: Hook, took: Duration) -> Self {
+        let hook = hook.name();
+        let text = format!(
+            "{hook} has computed for {:.1} s, and is stopped after {} s, which parks its room: save the position \
+             rather than replay a growing history",
+            took.as_secs_f64(),
+            RESTORE_TIME.cpu_time.as_secs()
+        );
+        Self { topic: format!("{hook} {}", took.as_secs()), text }
     }
 
     pub(super) fn of_missing_url() -> Self {

@@ -8,7 +8,11 @@ use test_support::process::{Cluster, Node};
 use crate::fixture::{Guest, PROBE, logged, new_room, nodes, write_script};
 
 pub(crate) async fn dev() -> Cluster {
-    let mut cluster = nodes(1, PROBE, "", &[]);
+    dev_with(PROBE).await
+}
+
+pub(crate) async fn dev_with(script: &str) -> Cluster {
+    let mut cluster = nodes(1, script, "", &[]);
     cluster.nodes[0] = Node::dev(cluster.folder.path()).with(&["--room", "game=game.js"]);
     cluster.nodes[0].run_in(cluster.folder.path());
     cluster.start().await;

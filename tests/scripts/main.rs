@@ -17,6 +17,7 @@ mod ranked_operation;
 mod releases;
 mod requests;
 mod sequences;
+mod slow_restores;
 mod transfers;
 mod unchanged_views;
 mod views;

@@ -2,6 +2,7 @@
 
 use std::{fs, process::Command};
 
+use roomraft::client::Event;
 use serde_json::{Value, json};
 use test_support::{manual::snippet, process::Cluster};
 
@@ -32,6 +33,19 @@ async fn nanoid_uuid_and_yjs_work() {
     let text = json!("Grüße 🦊 ".repeat(20));
     assert_eq!(ada.ask("yjs", text.clone()).await, Ok(text));
     assert_eq!(script_log(&cluster, &ada, "WARN").await, [""; 0]);
+}
+
+#[tokio::test]
+#[ignore = "needs npm"]
+async fn yjs_document_of_the_manual_survives_a_restore() {
+    let sample = snippet("src/guide/script_libraries.md", "Bytes in the state", "js");
+    let more = format!("inputs: {{ {RUN}, read: () => doc.getText().toString(),");
+    let (_cluster, mut ada) = bundled(&sample.replace("inputs: {", &more)).await;
+    ada.ask("append", json!("Grüße 🦊")).await.expect("an answer");
+    ada.client.send("run", json!("throw null")).await.expect("sent");
+    ada.until(|event| *event == Event::RolledBack).await;
+    assert_eq!(ada.ask("read", Value::Null).await, Ok(json!("Grüße 🦊")));
+    assert_eq!(ada.run("[typeof WebAssembly, typeof Buffer, typeof process]").await, json!(vec!["undefined"; 3]));
 }
 
 #[tokio::test]

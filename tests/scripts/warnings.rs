@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use test_support::process::Cluster;
 
 use crate::{
-    dev::dev,
+    dev::{dev, dev_with},
     fixture::{Guest, MEMORY, PROBE, in_memory, logged, new_room, nodes, script_log},
 };
 
@@ -118,6 +118,43 @@ async fn the_load_names_what_a_restore_would_change_once_for_all_types() {
         "state.gold.-1 is a named key",
     ];
     assert_warnings(&cluster, &ada, &expected).await;
+}
+
+#[tokio::test]
+async fn dev_names_each_field_that_a_restore_would_change_once() {
+    let names = "// best, worst, grid, gaps, votes, seats, score, rank, first, second, third\n";
+    let faulty = "state.best = NaN; state.worst = -Infinity; state.grid = [[1, undefined], [undefined, undefined]];
+        state.gaps = []; state.gaps[2] = 1; state.votes = { zq1: undefined, zq2: undefined };
+        state.seats = { zq1: { score: NaN, rank: 1 }, zq2: { score: NaN, rank: NaN } };
+        state.first = {}; state.second = [state.first, state.first]; state.third = state.first; room.save()";
+    let expected = [
+        "state.best is NaN, and will be null",
+        "state.worst is infinite",
+        "state.grid[0][1] is undefined, and will be null",
+        "state.gaps[0] is undefined",
+        "state.votes.zq1 is undefined, and its key will be lost",
+        "state.seats.zq1.score is NaN",
+        "state.seats.zq2.rank is NaN",
+        "state.second[0] is an object that the state has twice",
+        "state.third is an object that the state has twice",
+    ];
+    let script = format!("{names}{PROBE}");
+    for (cluster, expected) in [(dev_with(&script).await, &expected[..]), (in_memory(&script, "").await, &[])] {
+        for name in ["ada", "bob"] {
+            let guest = Guest::join(&cluster, name, new_room()).await;
+            guest.run(faulty).await;
+            assert_warnings(&cluster, &guest, expected).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_load_names_lost_values_only_in_dev() {
+    let script = PROBE.replace("calls: [],", "calls: [], best: Infinity, winner: undefined,");
+    let expected = ["state.best is infinite", "state.winner is undefined"];
+    for (cluster, expected) in [(dev_with(&script).await, &expected[..]), (in_memory(&script, "").await, &[])] {
+        assert_warnings(&cluster, &Guest::join(&cluster, "ada", new_room()).await, expected).await;
+    }
 }
 
 #[tokio::test]

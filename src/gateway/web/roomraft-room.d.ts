@@ -171,7 +171,7 @@ interface Hooks<State, Types, Answer> {
   onRemoteRequest?: (room: RoomContext<State, Types>, type: string, data: any, senderRoomId: string | undefined) => Sync<Answer>
   /** Gets the outcome of a {@link RoomContext.request}, unless the room has ended. The room saves after it. */
   onAnswer?: (room: RoomContext<State, Types>, outcome: Outcome) => NoPromise
-  /** The room goes on after a move, a crash or sleep. Rebuild module variables here. An exception parks the room. */
+  /** The room goes on after a move, a crash or sleep. Rebuild module variables here, within 5 s. An exception parks the room. */
   onRestore?: (room: RoomContext<State, Types>) => NoPromise
   /** The room ends for good. */
   onDispose?: (room: RoomContext<State, Types>) => NoPromise

@@ -1,0 +1,71 @@
+//! `upgrade` and `onRestore` have more time than other hooks, because they may replay a whole match.
+
+use std::time::{Duration, SystemTime};
+
+use nix::sys::signal::Signal;
+use roomraft::client::Event;
+use serde_json::json;
+use test_support::{
+    process::Cluster,
+    wait::{DEADLINE, poll},
+};
+
+use crate::fixture::{Guest, in_memory, logged, new_room, nodes, script_log, write_script};
+
+/// `spin` computes for this long. A gap between two readings of the clock is a wait for a core, and does not count.
+const SCRIPT: &str = "
+    function spin(ms) {
+      for (let last = performance.now(), now; ms > 0; last = now) {
+        now = performance.now()
+        if (now - last < 0.2) ms -= now - last
+      }
+    }
+    export default {
+      state: () => ({ ms: 0, hooks: [] }),
+      upgrade: (version, old) => (spin(old.ms), { ...old, hooks: [...old.hooks, 'upgrade'] }),
+      onRestore: ({ state }) => (spin(state.ms), state.hooks.push('onRestore')),
+      inputs: { run: (room, player, code) => eval(code) },
+    }";
+
+async fn update(cluster: &mut Cluster, state_version: u32) {
+    cluster.nodes[0].signal(Signal::SIGTERM);
+    cluster.nodes[0].exit().await;
+    write_script(cluster.folder.path(), SCRIPT, SystemTime::now());
+    cluster.nodes[0].set_variable("ROOMRAFT_ROOM", &format!("game=game.js,state_version={state_version}"));
+    cluster.start().await;
+}
+
+#[tokio::test]
+async fn slow_restore_is_named_and_its_match_goes_on() {
+    let mut cluster = nodes(1, SCRIPT, "", &["--bootstrap-expect", "1"]);
+    cluster.start().await;
+    let mut ada = Guest::join(&cluster, "ada", new_room()).await;
+    update(&mut cluster, 2).await;
+    assert_eq!(ada.run("room.state.ms = 1300; room.state.hooks.splice(0)").await, json!(["upgrade", "onRestore"]));
+    assert_eq!(script_log(&cluster, &ada, "WARN").await.iter().find(|line| line.contains("has computed")), None);
+
+    update(&mut cluster, 3).await;
+    for hook in ["upgrade", "onRestore"] {
+        logged(cluster.any(), &format!("{hook} has computed for")).await;
+    }
+    assert_eq!(ada.run("room.state.hooks").await, json!(["upgrade", "onRestore"]));
+
+    ada.run("room.state.ms = 0; room.save()").await;
+    ada.client.send("run", json!("spin(1300)")).await.expect("sent");
+    logged(cluster.any(), "inputs.run has failed: it has computed for more than 1 s").await;
+    ada.until(|event| *event == Event::RolledBack).await;
+}
+
+#[tokio::test]
+async fn endless_restore_is_stopped() {
+    let cluster = in_memory(SCRIPT, "").await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    ada.run("room.state.ms = 1e9; room.save()").await;
+    ada.client.send("run", json!("throw null")).await.expect("sent");
+    // Rooms have a low priority, so each second of CPU time gets the usual deadline.
+    poll("a stopped restore", 5 * DEADLINE, Duration::from_millis(100), async || {
+        let is_stopped = cluster.any().log().contains("onRestore has failed: it has computed for more than 5 s");
+        if is_stopped { Ok(()) } else { Err(cluster.any().log_tail()) }
+    })
+    .await;
+}
