@@ -170,3 +170,91 @@ impl EmptyRoom {
         matches!(self.first_use, FirstUse::Missed)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use self::Event::{CheckVacancy, Join, Keep, KeepForFirstPlayer, Leave, Linger, Pass, RestartSleepTimer};
+    use super::{
+        WhenEmpty::{End, Sleep, Stay},
+        *,
+    };
+    use crate::clock::Clock;
+
+    /// Times are in ms.
+    #[derive(Debug)]
+    enum Event {
+        Join,
+        Leave,
+        Pass(u64),
+        KeepForFirstPlayer,
+        Keep(u64),
+        /// A failed check is repeated after a second.
+        CheckVacancy,
+        Linger,
+        RestartSleepTimer,
+    }
+
+    /// The times of the vacancy check and of the sleep check, in ms since the room's start.
+    type Checks = [Option<u128>; 2];
+
+    async fn checks_after(policy: WhenEmpty, events: &[Event]) -> Checks {
+        let began = Instant::now();
+        let lease = LeaseDeadline::new(Clock::runtime());
+        let mut room = EmptyRoom::new(policy);
+        let mut has_players = false;
+        room.plan(has_players, Instant::now);
+        for event in events {
+            match *event {
+                Join => {
+                    has_players = true;
+                    room.player_entered();
+                }
+                Leave => {
+                    has_players = false;
+                    room.schedule_vacancy_check(Instant::now(), &lease);
+                }
+                Pass(ms) => advance(Duration::from_millis(ms)).await,
+                KeepForFirstPlayer => room.keep_for_first_player(),
+                Keep(ms) => room.keep_during(Countdown::start(Duration::from_millis(ms), &lease)),
+                CheckVacancy => _ = room.begin_vacancy_check(Instant::now() + Duration::from_secs(1), &lease),
+                Linger => room.linger(Instant::now()),
+                RestartSleepTimer => room.restart_sleep_timer(),
+            }
+            room.plan(has_players, Instant::now);
+        }
+        [room.vacancy_check(), room.sleep_check()].map(|check| check.map(|time| (time - began).as_millis()))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn checks_follow_the_policy_the_players_and_the_waits() {
+        let sleep = Sleep(Duration::from_secs(2));
+        let cases: &[(WhenEmpty, &[Event], Checks)] = &[
+            (End, &[Join, Pass(100), Leave], [Some(100), None]),
+            (End, &[Join, Leave, Join], [None, None]),
+            (End, &[Leave, Pass(100), Leave], [Some(0), None]),
+            (End, &[Leave, CheckVacancy], [Some(1_000), None]),
+            (End, &[Linger], [None, None]),
+            (End, &[KeepForFirstPlayer, Leave], [None, None]),
+            (End, &[KeepForFirstPlayer, Join, Leave], [Some(0), None]),
+            // A countdown is checked half a second before its end.
+            (End, &[Keep(5_000), Leave], [Some(4_500), None]),
+            (End, &[Leave, Keep(5_000)], [None, None]),
+            (End, &[Keep(5_000), CheckVacancy], [Some(4_500), None]),
+            (End, &[Keep(5_000), Join, Leave], [Some(0), None]),
+            (Stay, &[Join, Leave], [None, None]),
+            (sleep, &[Pass(100)], [None, Some(2_000)]),
+            (sleep, &[Join], [None, None]),
+            (sleep, &[Join, Pass(100), Leave], [None, Some(2_100)]),
+            (sleep, &[Linger], [None, Some(2_000)]),
+            (sleep, &[Pass(1_900), Linger], [None, Some(2_400)]),
+            (sleep, &[Pass(1_900), RestartSleepTimer], [None, Some(3_900)]),
+            (Sleep(Duration::ZERO), &[], [None, Some(500)]),
+            (Sleep(Duration::MAX), &[], [None, None]),
+        ];
+        for (policy, events, checks) in cases {
+            assert_eq!(checks_after(*policy, events).await, *checks, "{policy:?} after {events:?}");
+        }
+    }
+}
