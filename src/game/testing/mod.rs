@@ -1,4 +1,13 @@
 //! The test kit: rooms, games and clusters without a server, a network or a real clock.
+//!
+//! | subject | files |
+//! |---|---|
+//! | one room, and how it is set up | `room`, `builder`, `room_tests` |
+//! | its admission, requests and steps | `admission`, `requests`, `steps` |
+//! | its background work and calls of services | `work`, `backlog` |
+//! | its saved states, panics and warnings | `saved`, `panics`, `warnings` |
+//! | a cluster, with its servers, room types and players | `cluster`, `server`, `game`, `player` |
+//! | what a player has received | `seen` |
 
 mod admission;
 mod backlog;

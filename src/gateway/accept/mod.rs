@@ -1,4 +1,12 @@
 //! Accepts connections and upgrades them to WebSockets. A connection counts against the limits once it is accepted.
+//!
+//! | subject | files |
+//! |---|---|
+//! | the player's address, also behind a proxy | `address`, `proxy_header` |
+//! | limits of connections | `place`, `address_limit`, `downloads` |
+//! | TLS, and the WebSocket's handshake | `certificate`, `handshake` |
+//! | which web pages may connect | `web_origin`, `foreign_origins` |
+//! | plain HTTP requests | `pages` |
 
 pub(super) mod address;
 pub(super) mod address_limit;

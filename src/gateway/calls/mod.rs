@@ -1,4 +1,12 @@
 //! Executes the calls of one connection, in the order in which they arrived.
+//!
+//! | subject | files |
+//! |---|---|
+//! | joins and reconnects, here or through the relay | `joining`, `route`, `fallback` |
+//! | the connection's seat, also while its room moves | `seat`, `returning` |
+//! | lists and descriptions of rooms | `listing`, `room_info` |
+//! | matchmaking | `queueing` |
+//! | limits for each address | `budget`, `room_quota` |
 
 pub(super) mod budget;
 mod fallback;

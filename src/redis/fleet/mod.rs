@@ -1,4 +1,12 @@
 //! Server records and leases in Redis, their local caches, and the periodic work that servers share.
+//!
+//! | subject | files |
+//! |---|---|
+//! | registering, changing and removing servers | `servers`, `pending`, `death_reports` |
+//! | reading them, with their loads | `view` |
+//! | caches of what was read | `directory`, `server_cache`, `routing_list` |
+//! | a server's capacity over several shards | `capacity`, `estimates` |
+//! | periodic work, and its intervals | `ticks`, `census` |
 
 mod capacity;
 pub(super) mod census;

@@ -1,4 +1,16 @@
 //! The rooms that run on this server: starts them, takes them over, moves them, and reconciles them with the registry.
+//!
+//! | subject | files |
+//! |---|---|
+//! | which rooms run here, and take messages | `table`, `acceptance` |
+//! | starting a room, and who waits for that | `launch`, `start`, `match_watchers` |
+//! | claiming rooms, and giving up lost ones | `ownership`, `orphans`, `start_share` |
+//! | repairing differences from the registry | `reconcile`, `stale_seats` |
+//! | saving and restoring on request | `snapshots` |
+//! | joins that wait for a seat | `waitlist` |
+//! | rooms that block a thread or crash servers | `blocked_room`, `probation` |
+//! | moving one room, or all | `migrate`, `drain`, `stalled_shard` |
+//! | ending the rooms that are left at a stop | `stop` |
 
 mod acceptance;
 mod blocked_room;
