@@ -214,6 +214,15 @@ impl Gateway {
         self.address
     }
 
+    /// Returns the link to the game's folder or routes, if this gateway serves any, and else the URL of its WebSockets.
+    #[cfg(feature = "cli")]
+    pub(crate) fn url(&self, address: SocketAddr) -> String {
+        let Shared { routes, downloads, config, .. } = &*self.shared;
+        let scheme = if routes.is_some() || downloads.is_some() { "http" } else { "ws" };
+        let secure = if config.tls.is_some() { "s" } else { "" };
+        format!("{scheme}{secure}://{address}/")
+    }
+
     /// How many WebSockets are open.
     pub fn connections(&self) -> usize {
         self.shared.open.lock().len()

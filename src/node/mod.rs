@@ -173,21 +173,30 @@ impl Node {
     async fn serve(&self, config: &NodeConfig) -> Result<Duration, NodeFault> {
         self.server.start().await?;
         secret_check::remember(config);
-        let server_id = &config.manager.server_id;
-        let gateway = self.gateway_address;
-        let ops = self.server.ops_address().unwrap_or(config.ops);
-        if config.dev.is_some() {
-            tracing::info!("look at the rooms on http://{ops}/");
-        }
-        // Signal readiness to the parent process. A closed standard output is not an error. One that is not read must
-        // block neither this task nor, by the lock of `stdout`, the exit.
-        let line = format!("ready server={server_id} gateway={gateway} ops={ops}\n");
-        spawn(threads::blocking(move || files::duplicate(std::io::stdout())?.write_all(line.as_bytes())));
+        self.announce_ready(config);
         tokio::select! {
             ended = self.server.ended() => ended.map_err(|error| NodeFault::Backend(error.to_string()))?,
             never = reload::follow_scripts(&self.server, &config.rooms) => match never {},
         }
         Ok(Duration::ZERO)
+    }
+
+    /// Signals readiness to the parent process. `dev` then logs its two addresses, as the last lines of its start.
+    fn announce_ready(&self, config: &NodeConfig) {
+        let server_id = &config.manager.server_id;
+        let gateway = self.gateway_address;
+        let ops = self.server.ops_address().unwrap_or(config.ops);
+        let line = format!("ready server={server_id} gateway={gateway} ops={ops}\n");
+        let game_url = config.dev.and_then(|_| self.server.game_url(gateway));
+        spawn(async move {
+            // A closed standard output is not an error. One that is not read must block neither the node nor, by the
+            // lock of `stdout`, its exit.
+            let _ = threads::blocking(move || files::duplicate(std::io::stdout())?.write_all(line.as_bytes())).await;
+            if let Some(game_url) = game_url {
+                tracing::info!("look at the rooms on http://{ops}/");
+                tracing::info!("the game is on {game_url}");
+            }
+        });
     }
 
     /// Keeps serving for `drain_wait`, so that load balancers see `/readyz` fail, and then stops.

@@ -287,6 +287,12 @@ impl Server {
         self.parts.authenticator.is_required()
     }
 
+    /// The game's URL for players who reach the gateway at `address`. `None` unless the gateway is open.
+    #[cfg(feature = "cli")]
+    pub(crate) fn game_url(&self, address: SocketAddr) -> Option<String> {
+        self.parts.gateway().map(|gateway| gateway.url(address))
+    }
+
     /// Makes `/readyz` fail, so that load balancers notice before the stop.
     #[cfg(feature = "cli")]
     pub(crate) fn announce_stop(&self) {

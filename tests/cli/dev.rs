@@ -297,3 +297,35 @@ async fn log_names_the_player_and_the_report_has_its_data() {
     assert!(report["state"]["state"]["count"] == 7 && report["panic"]["input"]["message"] == u32::MAX, "{report}");
     assert!(!node.log().contains(&u32::MAX.to_string()));
 }
+
+#[tokio::test]
+async fn start_ends_with_both_addresses() {
+    let web = tempfile::tempdir().expect("a folder");
+    let with_page = ["--serve", web.path().to_str().expect("UTF-8"), "--latency-ms", "1"];
+    for (flags, scheme) in [(&with_page[..], "http"), (&[], "ws")] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let node = started(Node::dev(folder.path()).with(flags)).await;
+        log_line(&node, "the game is on").await;
+        let log = node.log();
+        let after_ready = log.lines().skip_while(|line| !line.starts_with("ready server=")).skip(1);
+        // Raft's own tasks, such as that of the quota, log at any time.
+        let last = after_ready.filter(|line| !line.contains(" roomraft::raft::"));
+        let addresses: Vec<_> = last.filter_map(|line| line.split(' ').next_back()).collect();
+        assert_eq!(addresses, [format!("http://{}/", node.ops), format!("{scheme}://{}/", node.gateway)], "{log}");
+    }
+}
+
+#[tokio::test]
+async fn gateway_without_a_page_says_how_to_serve_one() {
+    let (_folder, node) = game(&[]).await;
+    let answer = |header: &str| {
+        let request = ureq::get(format!("http://{}/", node.gateway)).header(header, "any");
+        let mut response = request.config().http_status_as_error(false).build().call().expect("an answer");
+        assert_eq!(response.status(), 426);
+        response.body_mut().read_to_string().expect("text")
+    };
+    let to_browser = answer("accept");
+    assert!(to_browser.contains("--serve web") && !to_browser.contains("proxy"), "{to_browser}");
+    let to_player = answer("sec-websocket-key");
+    assert!(to_player.contains("A proxy must"), "{to_player}");
+}

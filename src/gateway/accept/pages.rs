@@ -40,7 +40,7 @@ pub(super) async fn answer(shared: &Shared, accepted: &Accepted, mut request: Re
         None if for_folder.is_some() => {
             handshake::refusal(StatusCode::NOT_FOUND, "the folder of --serve has no such file")
         }
-        None => not_a_websocket(is_player),
+        None => not_a_websocket(is_player, shared.manager.is_dev()),
     };
     match (prefixed, for_folder) {
         (Some(file), _) => file,
@@ -51,13 +51,17 @@ pub(super) async fn answer(shared: &Shared, accepted: &Accepted, mut request: Re
     }
 }
 
-fn not_a_websocket(is_player: bool) -> Response {
+fn not_a_websocket(is_player: bool, is_dev: bool) -> Response {
     if is_player {
         count_refused();
     }
-    let text = "this is a roomraft gateway: connect with a WebSocket, from a page with the client at /roomraft.js. \
-                A proxy must use HTTP/1.1 and forward the headers Upgrade and Connection";
-    handshake::refusal(StatusCode::UPGRADE_REQUIRED, text)
+    let what = "this is a roomraft gateway: connect with a WebSocket, from a page with the client at /roomraft.js";
+    let advice = if is_dev && !is_player {
+        "To serve a page here, save it as web/index.html and start dev with --serve web"
+    } else {
+        "A proxy must use HTTP/1.1 and forward the headers Upgrade and Connection"
+    };
+    handshake::refusal(StatusCode::UPGRADE_REQUIRED, &format!("{what}. {advice}"))
 }
 
 /// Returns `None` if the folder has no such file.
