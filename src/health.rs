@@ -138,6 +138,10 @@ pub enum ProblemKind {
     ///
     /// Fix the view, or roll the release back.
     FailingView,
+    /// Under `dev`, an edited script does not load, or a room keeps its former script.
+    ///
+    /// Fix the script, and save it again.
+    FailedEdit,
     /// A server with a newer roomraft reports a kind that this one does not know.
     ///
     /// Follow the message.
@@ -177,6 +181,7 @@ impl ProblemKind {
         Self::ExpiringCertificate,
         Self::FailingAdmission,
         Self::FailingView,
+        Self::FailedEdit,
         Self::Other,
     ];
 }

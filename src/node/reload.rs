@@ -1,6 +1,6 @@
 //! In `dev`, loads a script again when it changes, and restarts its rooms from their current state.
 
-use std::{collections::BTreeMap, convert::Infallible, panic::AssertUnwindSafe, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, future::pending, panic::AssertUnwindSafe, time::Duration};
 
 use futures_util::FutureExt;
 
@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     game::hosted_as,
+    health::{Health, HealthProblem, ProblemKind},
     model::RoomType,
     room::{RoomError, RoomHandle, RoomHooks, Stage},
     server::Server,
@@ -18,22 +19,55 @@ use crate::{
 
 pub(super) async fn follow_scripts(server: &Server, specs: &BTreeMap<RoomType, RoomSpec>) -> Infallible {
     join_all(specs.iter().map(|(room_type, spec)| follow(server, room_type, spec))).await;
-    std::future::pending().await
+    pending().await
+}
+
+/// Why the latest edit does not run.
+struct Failure {
+    message: String,
+    /// `None` if it runs in no room.
+    room: Option<RoomHandle>,
 }
 
 async fn follow(server: &Server, room_type: &RoomType, first: &RoomSpec) {
     let Some(script) = first.script() else { return };
     let Some(mut changes) = script.changes.clone() else { return };
+    let mut failures = Vec::new();
     loop {
-        changes.changed().await;
-        match reload(server, first, script.text.clone()).await {
-            Ok(()) => tracing::info!(%room_type, "the script is loaded again"),
-            Err(problem) => tracing::error!(%room_type, "the last good script keeps running: {problem}"),
+        tokio::select! {
+            () = changes.changed() => {}
+            never = list_as_problems(server.manager().own_health(), failures) => match never {},
         }
+        failures = match reload(server, first, script.text.clone()).await {
+            Ok(in_rooms) => {
+                tracing::info!(%room_type, "the script is loaded again");
+                in_rooms
+            }
+            Err(problem) => {
+                let message = format!("the last good script keeps running: {problem}");
+                tracing::error!(%room_type, "{message}");
+                vec![Failure { message, room: None }]
+            }
+        };
     }
 }
 
-async fn reload(server: &Server, first: &RoomSpec, text: String) -> Result<(), String> {
+/// Lists each failure until its room ends, or this future is dropped.
+async fn list_as_problems(health: &Health, failures: Vec<Failure>) -> Infallible {
+    let lists = failures.into_iter().map(|Failure { message, room }| async move {
+        let room_id = room.as_ref().map(|room| room.id().clone());
+        let _listed = health.report(HealthProblem { kind: ProblemKind::FailedEdit, room_id, message });
+        match room {
+            Some(room) => room.wait_until_ended().await,
+            None => pending().await,
+        }
+    });
+    join_all(lists).await;
+    pending().await
+}
+
+/// Returns the failures of the rooms that keep their former script.
+async fn reload(server: &Server, first: &RoomSpec, text: String) -> Result<Vec<Failure>, String> {
     let loaded = threads::blocking(move || config::room(&text, true)).await;
     let (room_type, spec) = loaded.map_err(|error| error.to_string())??;
     if (spec.is_named, &spec.match_size, spec.teams, spec.profile())
@@ -43,22 +77,27 @@ async fn reload(server: &Server, first: &RoomSpec, text: String) -> Result<(), S
     }
     define_type(server, &room_type, &spec).map_err(|error| error.to_string())?;
     let Some(definition) = spec.script().map(|script| script_definition(server, &room_type, &spec, script)) else {
-        return Ok(());
+        return Ok(Vec::new());
     };
     let rooms = server.manager().rooms_by_type(&room_type);
-    join_all(rooms.iter().map(|room| restart(server, room, &spec, hosted_as(definition.clone())))).await;
-    Ok(())
+    let failures = join_all(rooms.iter().map(|room| restart(server, room, &spec, hosted_as(definition.clone())))).await;
+    Ok(failures.into_iter().flatten().collect())
 }
 
-async fn restart(server: &Server, room: &RoomHandle, spec: &RoomSpec, copy: impl RoomHooks) {
+async fn restart(server: &Server, room: &RoomHandle, spec: &RoomSpec, copy: impl RoomHooks) -> Option<Failure> {
     // A room that pauses after a panic has no state to try, and may be waiting for this very edit.
     let trial =
         if room.core().has_started() && !room.is_staying() { Ok(()) } else { try_restore(room, spec, copy).await };
     match trial {
         Ok(()) => server.manager().restart(room).await,
         Err(RoomError::Ended) => {}
-        Err(error) => tracing::error!(room = %room.id(), "this room keeps its former script: {error}"),
+        Err(error) => {
+            let message = format!("this room keeps its former script: {error}");
+            tracing::error!(room = %room.id(), "{message}");
+            return Some(Failure { message, room: Some(room.clone()) });
+        }
     }
+    None
 }
 
 /// Restores, ticks, shows and saves a copy of the room, whose output goes nowhere. The room itself would end if one of

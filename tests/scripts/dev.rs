@@ -3,7 +3,10 @@
 use std::time::SystemTime;
 
 use serde_json::json;
-use test_support::process::{Cluster, Node};
+use test_support::{
+    process::{Cluster, Node},
+    wait::until,
+};
 
 use crate::fixture::{Guest, PROBE, logged, new_room, nodes, write_script};
 
@@ -17,6 +20,18 @@ pub(crate) async fn dev_with(script: &str) -> Cluster {
     cluster.nodes[0].run_in(cluster.folder.path());
     cluster.start().await;
     cluster
+}
+
+/// Waits until the status has a failed edit with this text, or else no problem.
+async fn shows_failed_edit(node: &Node, text: Option<&str>) {
+    until("the problems", async || {
+        let problems = node.status().await?["problems"].take();
+        let is_shown = text.map_or(problems == json!([]), |text| {
+            problems[0]["kind"] == "failed_edit" && problems[0]["message"].to_string().contains(text)
+        });
+        if is_shown { Ok(()) } else { Err(problems.to_string()) }
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -37,6 +52,7 @@ async fn players_play_on_through_good_and_broken_edits() {
     ] {
         edit(broken);
         logged(cluster.any(), line).await;
+        shows_failed_edit(cluster.any(), Some(line)).await;
         let moves = ada.run("++state.moves").await;
         ada.sees(&json!({ "first": moves })).await;
     }
@@ -44,6 +60,20 @@ async fn players_play_on_through_good_and_broken_edits() {
         "settings: { tickRate: 5 }, onTick: (room) => (room.state.shown.ticks = room.state.moves), view: (s) => s.shown,",
     );
     ada.sees(&json!({ "ticks": 4 })).await;
+    shows_failed_edit(cluster.any(), None).await;
+}
+
+#[tokio::test]
+async fn failed_edit_of_a_room_ends_with_that_room() {
+    let cluster = dev().await;
+    let _ada = Guest::join(&cluster, "ada", new_room()).await;
+    let script = PROBE.replace("view: (state) => state.shown,", "view() {}, onRestore: () => missing(),");
+    write_script(cluster.folder.path(), &script, SystemTime::now());
+    shows_failed_edit(cluster.any(), Some("onRestore has failed")).await;
+    let rooms = cluster.any().rooms().await.expect("a list");
+    let room_id = rooms[0]["roomId"].as_str().expect("an id");
+    ureq::post(format!("http://{}/admin/dispose?id={room_id}", cluster.any().ops)).send_empty().expect("disposed of");
+    shows_failed_edit(cluster.any(), None).await;
 }
 
 #[tokio::test]

@@ -135,6 +135,8 @@ function health(status) {
     return ["warn", `${names ? `Unreachable: ${names}. ` : ""}One more failure loses the quorum: restart a node, or add one.`];
   }
   if (names) return ["warn", `Unreachable: ${names}. Further node failures tolerated: ${status.spare_voters}.`];
+  const edit = status.problems?.find((/** @type {Item} */ problem) => problem.kind === "failed_edit");
+  if (edit) return ["bad", `The edit has failed${edit.rooms.length ? ` in ${edit.rooms[0]}` : ""}, and ${edit.message}`];
   if (status.problems?.length) return ["warn", `Degraded: ${[...new Set(status.problems.map(kindOf))].join(", ")}.`];
   const online = status.servers.map((/** @type {Item} */ server) => server.serverId);
   const idle = status.members.find((/** @type {Item} */ member) => !online.includes(member.server_id));
