@@ -134,6 +134,12 @@ impl Page {
         self.call("Page.setWebLifecycleState", json!({ "state": state })).await.expect("an open page");
     }
 
+    /// Gives the page the screen of a small phone: 375 by 667 px.
+    pub(crate) async fn use_phone(&mut self) {
+        let screen = json!({ "width": 375, "height": 667, "deviceScaleFactor": 1, "mobile": true });
+        self.call("Emulation.setDeviceMetricsOverride", screen).await.expect("an open page");
+    }
+
     /// Closes the tab.
     pub(crate) async fn close(mut self) {
         self.call("Page.close", json!({})).await.expect("an open page");

@@ -59,3 +59,47 @@ async fn page_in_chromium_shows_a_scripts_exceptions_and_its_own_state_first() {
     page.click(&place.room_id).await;
     page.until(r#"/^{\s+"gold": 7[^]*stateVersion/.test(document.querySelector('#room-live').innerText)"#, text).await;
 }
+
+/// An expression: whether this element lies within the screen's width, and nothing covers its middle.
+fn is_readable(selector: &str) -> String {
+    format!(
+        "((element) => {{
+            element.scrollIntoView({{ block: 'nearest' }})
+            for (const table of document.querySelectorAll('.wide')) table.scrollLeft = 0
+            const {{ left, right, top, bottom }} = element.getBoundingClientRect()
+            const shown = document.elementFromPoint((left + right) / 2, (top + bottom) / 2)
+            return left >= 0 && right <= 375 && shown === element
+        }})(document.querySelector('{selector}'))"
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium"]
+async fn phone_in_chromium_shows_a_failed_edit_and_the_notice_of_a_tall_dialog() {
+    let folder = tempfile::tempdir().expect("a throwaway folder");
+    let script = |hooks: &str| {
+        let text = format!("export default {{ state: () => ({{ rows: Array(99).fill(0) }}), {hooks} }}");
+        std::fs::write(folder.path().join("game.js"), text).expect("written");
+    };
+    script("");
+    let mut node = Node::dev(folder.path()).with(&["--room", "game=game.js"]);
+    node.run_in(folder.path());
+    node.start();
+    node.ready().await;
+    let (_player, place) = Player::join(&node.gateway, "game").await.expect("a seat");
+    let browser = Browser::start();
+    let mut page = browser.open(&format!("http://{}/", node.ops)).await;
+    page.use_phone().await;
+    let text = "document.body.innerText";
+
+    script("onRestore() { throw new Error('<b>no seats</b>') }");
+    page.until("document.querySelector('#health').innerText.includes('<b>no seats</b>')", text).await;
+    assert_eq!(page.run(&is_readable("#problems td:last-child")).await, Ok(true.into()));
+
+    page.click(&place.room_id).await;
+    page.until("document.querySelector('#room').open", text).await;
+    page.click("Lock").await;
+    page.until(&is_readable("#notice"), text).await;
+    page.click("Close").await;
+    page.until("document.querySelector('body > #notice') !== null", text).await;
+}

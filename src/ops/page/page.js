@@ -296,6 +296,8 @@ async function openRoom(id) {
   // Another room's buttons may look the same.
   for (const part of ["room-players", "room-actions"]) at(part).replaceChildren();
   await showRoom();
+  // A modal dialog covers everything outside it, and hides that from screen readers.
+  at("room").append(at("notice"));
   /** @type {HTMLDialogElement} */ (at("room")).showModal();
 }
 
@@ -401,6 +403,9 @@ token.oninput = () => {
   sessionStorage.setItem("token", token.value);
   refresh();
 };
-at("room").addEventListener("close", () => (view.room = null));
+at("room").addEventListener("close", () => {
+  view.room = null;
+  document.body.append(at("notice"));
+});
 document.addEventListener("visibilitychange", () => document.hidden || refresh());
 refresh();
