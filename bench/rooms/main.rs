@@ -16,7 +16,7 @@
 //! | `board` | 3 | 5,000 | `board.js` has no ticks, and each input changes one score |
 //!
 //! The part `sync` instead compares the two built-in rooms: see `built_in`. The part `quiet` measures the memory of
-//! rooms with a script, and `moves` the CPU of small turn-based rooms.
+//! rooms with a script, and `moves` the CPU of small turn-based rooms. `games` runs all rows above and then `moves`.
 //!
 //! ```sh
 //! cargo bench --bench rooms
@@ -53,10 +53,12 @@ fn main() -> ExitCode {
             built_in::measure(options)
         } else if options.names("moves") {
             moves::measure(options)
+        } else if options.names("games") {
+            ticks::measure(options, |_| true).into_iter().chain(moves::measure(options)).collect()
         } else if options.names("quiet") {
             quiet::measure(options)
         } else {
-            ticks::measure(options)
+            ticks::measure(options, |row| options.wants(row))
         }
     })
 }

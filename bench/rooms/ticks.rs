@@ -50,13 +50,13 @@ enum Rules {
     Board,
 }
 
-pub fn measure(options: &Options) -> Vec<Figure> {
+pub fn measure(options: &Options, is_wanted: impl Fn(&str) -> bool) -> Vec<Figure> {
     let (turns, seconds) = (options.number("--turns", 1, 5), options.number("--seconds", 3, 10));
     let time = Duration::from_secs(seconds as u64);
     let (own, peer) = (env::current_exe().expect("this program"), env::var_os("ROOMRAFT_PEER"));
     script::install(&PACKAGES);
     let mut figures = Vec::new();
-    for row in ROWS.into_iter().filter(|row| options.wants(row.name)) {
+    for row in ROWS.into_iter().filter(|row| is_wanted(row.name)) {
         let row = Row { rooms: options.number("--rooms", row.rooms, row.rooms), ..row };
         let (mut ours, mut theirs) = (Vec::new(), Vec::new());
         let peer = peer.as_deref().map(|path| Side::Game(Path::new(path)));
