@@ -20,6 +20,7 @@ mod navigation;
 mod noughts;
 mod operators_page;
 mod ranked;
+mod readme;
 mod requests;
 mod scripts;
 mod shooter;

@@ -1,15 +1,17 @@
-//! Plays the scripts of the README and the reference. `csharp` and `godot` play them too.
+//! Plays a counter and the scripts of the reference. `csharp` and `godot` play them too.
 
 use std::{fs, os::unix::fs::symlink, path::Path};
 
 use roomraft::client::{JoinOptions, Lobby, Seat, SeatEvent};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use test_support::{manual::snippet, process::Node, wait::until};
+use test_support::{process::Node, wait::until};
 
 use crate::{archives::succeed, chromium::Browser};
 
 const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/gateway/web");
+const COUNTER: &str =
+    "export default { state: () => ({ clicks: 0 }), inputs: { click(room) { room.state.clicks++ } } }";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium and npm"]
@@ -26,7 +28,7 @@ async fn shared_movement_in_chromium_needs_no_correction() {
 
 #[tokio::test]
 #[ignore = "needs npm"]
-async fn rust_client_plays_the_room_of_the_readme() {
+async fn rust_client_plays_a_script() {
     let (_folder, server) = serve_samples().await;
     let lobby = Lobby::new([server.gateway.as_str()]).expect("an address");
     let mut seat: Seat<Value> = lobby.join(JoinOptions::room_type("counter".parse().expect("a type")));
@@ -51,7 +53,7 @@ pub(crate) async fn serve_samples() -> (TempDir, Node) {
     let bundle = ["race.ts", "scores.ts", "web/page=page.ts", "--bundle", "--format=esm", "--outdir=."];
     succeed(path, "esbuild", &bundle);
     fs::write(path.join("web/index.html"), "<!doctype html>").expect("written");
-    fs::write(path.join("counter.js"), snippet("README.md", "roomraft", "js")).expect("written");
+    fs::write(path.join("counter.js"), COUNTER).expect("written");
 
     let rooms = "counter=counter.js;race=race.js;scores=scores.js";
     let mut server = Node::new(path, "s1").with(&["--adapter", "memory", "--room", rooms, "--serve", "web"]);
