@@ -2,9 +2,8 @@
 
 use std::{fs, process::Command};
 
-use roomraft::client::Event;
 use serde_json::{Value, json};
-use test_support::{manual::snippet, process::Cluster};
+use test_support::{manual::snippet, process::Cluster, wait::until};
 
 use crate::fixture::{Guest, MEMORY, RUN, logged, new_room, nodes, script_log};
 
@@ -40,10 +39,15 @@ async fn nanoid_uuid_and_yjs_work() {
 async fn yjs_document_of_the_manual_survives_a_restore() {
     let sample = snippet("src/guide/script_libraries.md", "Bytes in the state", "js");
     let more = format!("inputs: {{ {RUN}, read: () => doc.getText().toString(),");
-    let (_cluster, mut ada) = bundled(&sample.replace("inputs: {", &more)).await;
+    let (_cluster, ada) = bundled(&sample.replace("inputs: {", &more)).await;
     ada.ask("append", json!("Grüße 🦊")).await.expect("an answer");
+    ada.run("globalThis.isFirstEngine = true").await;
     ada.client.send("run", json!("throw null")).await.expect("sent");
-    ada.until(|event| *event == Event::RolledBack).await;
+    until("a new engine", async || match ada.ask("run", json!("globalThis.isFirstEngine")).await {
+        Ok(Value::Null) => Ok(()),
+        other => Err(other),
+    })
+    .await;
     assert_eq!(ada.ask("read", Value::Null).await, Ok(json!("Grüße 🦊")));
     assert_eq!(ada.run("[typeof WebAssembly, typeof Buffer, typeof process]").await, json!(vec!["undefined"; 3]));
 }

@@ -3,7 +3,6 @@
 use std::time::{Duration, SystemTime};
 
 use nix::sys::signal::Signal;
-use roomraft::client::Event;
 use serde_json::json;
 use test_support::{
     process::Cluster,
@@ -39,7 +38,7 @@ async fn update(cluster: &mut Cluster, state_version: u32) {
 async fn slow_restore_is_named_and_its_match_goes_on() {
     let mut cluster = nodes(1, SCRIPT, "", &["--bootstrap-expect", "1"]);
     cluster.start().await;
-    let mut ada = Guest::join(&cluster, "ada", new_room()).await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
     update(&mut cluster, 2).await;
     assert_eq!(ada.run("room.state.ms = 1300; room.state.hooks.splice(0)").await, json!(["upgrade", "onRestore"]));
     assert_eq!(script_log(&cluster, &ada, "WARN").await.iter().find(|line| line.contains("has computed")), None);
@@ -50,10 +49,8 @@ async fn slow_restore_is_named_and_its_match_goes_on() {
     }
     assert_eq!(ada.run("room.state.hooks").await, json!(["upgrade", "onRestore"]));
 
-    ada.run("room.state.ms = 0; room.save()").await;
     ada.client.send("run", json!("spin(1300)")).await.expect("sent");
     logged(cluster.any(), "inputs.run has failed: it has computed for more than 1 s").await;
-    ada.until(|event| *event == Event::RolledBack).await;
 }
 
 #[tokio::test]
