@@ -72,12 +72,14 @@ pub(crate) struct Policy {
     ended_in_a_row: usize,
     hops: usize,
     refused_by: Vec<RoomId>,
+    /// The refusal because of which the join tries its present room.
+    refusal: Option<JoinError>,
     has_made_room: bool,
 }
 
 impl Policy {
     pub(crate) fn new(kind: Kind) -> Self {
-        Self { kind, ended_in_a_row: 0, hops: 0, refused_by: Vec::new(), has_made_room: false }
+        Self { kind, ended_in_a_row: 0, hops: 0, refused_by: Vec::new(), refusal: None, has_made_room: false }
     }
 
     pub(crate) fn after(&mut self, setback: Setback) -> Next {
@@ -111,8 +113,11 @@ impl Policy {
             // Do not retry if a newly created room refused the player: any other room would refuse too.
             JoinError::Refused { room_id, .. } if self.refused_by.len() < REFUSALS_MAX && !self.has_made_room => {
                 self.refused_by.push(room_id.clone());
+                self.refusal = Some(error.clone());
                 Next::OtherRoom(error)
             }
+            // The player has not asked for the other room, so its end must not hide the reason.
+            JoinError::NotFound(_) if let Some(refusal) = self.refusal.take() => self.after_error(refusal),
             JoinError::Unavailable(_) if self.kind == Kind::Join => Next::WaitIfOrphaned(error),
             JoinError::Unavailable(_) => Next::Wait(error),
             _ => Next::Fail(error),
@@ -149,6 +154,16 @@ mod tests {
             3 => Setback::NotReached(Redirect::to(&room, None).into()),
             _ => unavailable.into(),
         }
+    }
+
+    #[test]
+    fn refusal_is_the_answer_if_the_room_made_instead_has_ended() {
+        let mut policy = Policy::new(Kind::Join);
+        let gone = || JoinError::NotFound(String::new()).into();
+        assert!(matches!(policy.after(setback(2)), Next::OtherRoom(_)));
+        assert!(matches!(policy.after(gone()), Next::OtherRoom(JoinError::Refused { .. })));
+        policy.made_room();
+        assert!(matches!(policy.after(gone()), Next::Fail(JoinError::Refused { .. })));
     }
 
     proptest::proptest! {
