@@ -15,7 +15,7 @@ pub use crate::{
         import::import_room,
         internal::InternalRegistry,
         lost_room::{LostRoom, Recovery},
-        support::{Sealed, Support},
+        support::{BackendMember, Sealed, Support},
     },
     health::ProblemKind,
     model::encoding::sleep::Sleep,

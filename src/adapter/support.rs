@@ -10,11 +10,12 @@ pub struct Sealed;
 /// A member of a built-in backend's cluster.
 #[derive(Debug)]
 pub struct BackendMember {
-    pub(crate) node_id: NodeId,
+    /// The member's node.
+    pub node_id: NodeId,
     /// A majority of the voters must run.
-    pub(crate) is_voter: bool,
+    pub is_voter: bool,
     /// Its address, if this node's last dial to it has just failed.
-    pub(crate) unreached_at: Option<String>,
+    pub unreached_at: Option<String>,
 }
 
 /// The kind of implementation behind an adapter, which decides the features that it supports.
