@@ -279,6 +279,17 @@ impl Relay {
         self.inner.room_streams.lock().values().map(|stream| stream.players()).sum()
     }
 
+    /// Tells the rooms of other servers as late of this gateway's players' disconnects as a crash would. Until then the
+    /// players can return through another gateway, even to a room without a grace.
+    #[cfg(feature = "cli")]
+    pub(crate) fn halt(&self) {
+        let streams: Vec<_> = self.inner.room_streams.lock().values().map(|stream| stream.mute()).collect();
+        spawn(async move {
+            sleep(LIMITS.silence_max).await;
+            drop(streams);
+        });
+    }
+
     /// Waits up to `CLOSE_TIMEOUT` for incoming and outgoing relay streams to end, then closes all connections.
     pub(crate) async fn close(&self) {
         if let Some(partners) = self.inner.partners.get() {

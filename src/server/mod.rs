@@ -248,7 +248,7 @@ impl Server {
         self.parts.manager.stop_with(graceful, closing).await
     }
 
-    /// Ends this server like a crash, but closes the sockets of players and operators. The relay stays as it is,
+    /// Ends this server like a crash, but closes the sockets of players and operators. The relay stays open,
     /// because closing it would tell the partners that this is no crash.
     #[cfg(feature = "cli")]
     pub(crate) async fn halt(&self) {
@@ -256,6 +256,9 @@ impl Server {
 
         // First, or a room would end when its players are disconnected.
         self.parts.manager.halt();
+        if let Some(relay) = &self.parts.relay {
+            relay.halt();
+        }
         let gateway = self.parts.gateway.lock().begin_closing();
         let players = OptionFuture::from(gateway.as_deref().map(Gateway::stop));
         let operators = OptionFuture::from(self.operators.as_ref().map(Operators::stop));
