@@ -415,7 +415,7 @@ impl fmt::Debug for Relay {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{adapter::MemoryAdapter, quic::ClusterSecret, room::ManagerOptions};
+    use crate::{adapter::MemoryAdapter, model::NewServer, quic::ClusterSecret};
 
     fn relay() -> Relay {
         let security = ClusterSecurity::Secret(ClusterSecret::parse("a secret of these tests").unwrap());
@@ -444,7 +444,7 @@ mod tests {
         let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let former = host_at(silent.local_addr().unwrap().to_string());
         let adapter = Arc::new(MemoryAdapter::default());
-        let registration = ManagerOptions::new(former.server_id.as_str(), "host", 1).unwrap().registration();
+        let registration = NewServer::new(former.server_id.clone(), "host", 1);
         let current = RelayHost { epoch: adapter.register_server(registration).await.unwrap(), ..former.clone() };
         let (connection, _queue) = Connection::new(8);
         let sessions = [&former, &current].map(|host| relay.add_player(host, &"arena-1".parse().unwrap(), &connection));
