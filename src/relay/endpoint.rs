@@ -444,6 +444,7 @@ mod tests {
         let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let former = host_at(silent.local_addr().unwrap().to_string());
         let adapter = Arc::new(MemoryAdapter::default());
+        adapter.connect().await.unwrap();
         let registration = NewServer::new(former.server_id.clone(), "host", 1);
         let current = RelayHost { epoch: adapter.register_server(registration).await.unwrap(), ..former.clone() };
         let (connection, _queue) = Connection::new(8);

@@ -79,6 +79,8 @@ impl<'c> Route<'c> {
 
     /// Waits before reconnecting the player to its room. Returns `false` if the connection has closed.
     pub(super) async fn wait_to_return(&mut self, room_id: &RoomId, lost: Option<RelayHost>) -> bool {
+        // Otherwise the attempt would wait for the lease, and could get that of a new registration without this check.
+        self.caller.shared.manager.wait_briefly_for_lease().await;
         let registration = self.caller.registration();
         if lost.is_some() || registration != self.caller.registered {
             // Check liveness first: a dead connection must not take the seat from the player's new connection.
@@ -137,6 +139,12 @@ impl<'c> Route<'c> {
         }
     }
 
+    /// Whether this server's lease has ended since the player was last known to be connected.
+    fn may_have_been_cut_off(&self) -> bool {
+        let caller = &*self.caller;
+        caller.registration() != caller.registered || !caller.shared.manager.time_without_lease().is_zero()
+    }
+
     async fn way(&self, redirect: &Redirect) -> Way {
         let Caller { shared, follows_redirects, .. } = &*self.caller;
         let target = async {
@@ -179,6 +187,10 @@ impl<'c> Route<'c> {
 impl PlayerGateway for Route<'_> {
     fn relay<'a>(&'a mut self, goal: &'a mut Goal, redirect: Redirect) -> BoxFuture<'a, Attempt> {
         Box::pin(async move {
+            if self.call.is_none() && self.may_have_been_cut_off() {
+                // The player may have returned elsewhere during this attempt. The next one begins with a check.
+                return Err(JoinError::Unavailable("this server has lost its lease".to_owned()).into());
+            }
             let (host, attempt) = match self.way(&redirect).await {
                 Way::Relay(relay, host) => {
                     let entry = Entry::of(goal, &redirect);

@@ -141,6 +141,12 @@ impl DistributedRoomManager {
         self.parts.local.require_accepting().await.map(drop)
     }
 
+    /// Waits for a lease that has just expired, for as long as a join does.
+    #[cfg(feature = "gateway")]
+    pub(crate) async fn wait_briefly_for_lease(&self) {
+        let _ = self.parts.local.require_serving().await;
+    }
+
     /// Frees a seat that a join has held in a room of another server, unless its player has joined.
     #[cfg(feature = "gateway")]
     pub(crate) async fn free_seat_held_elsewhere(&self, room_id: &RoomId, seat_id: crate::model::SeatId) {
