@@ -33,12 +33,15 @@ async fn players_are_disconnected_in_time_if_the_cluster_runs_on() {
 
     network.cut_off(&cut.listen);
     tokio::select! {
-        ended = async { tokio::join!(direct.ended(GRACE), relayed.ended(GRACE)) } => assert_eq!(ended, (true, true)),
+        has_ended = direct.ended(GRACE) => assert!(has_ended),
         _ = visitor.ended(GRACE * 2) => panic!("a player in a room of a healthy server was disconnected"),
     }
 
     let mut back = comes_back(&other.gateway, &place).await;
     assert_eq!(back.heard("$state").await.expect("the state")["number"], 1);
+    // The gateway of a healthy server has followed the room to its new owner.
+    relayed.say("$set", json!({ "key": "number", "value": 2 })).await.expect("a connection");
+    while back.heard("$state").await.expect("the relayed player's write")["number"] != 2 {}
     visitor.say("$set", json!({ "key": "number", "value": 3 })).await.expect("a connection");
     while visitor.heard("$state").await.expect("an acknowledged write")["number"] != 3 {}
 }
