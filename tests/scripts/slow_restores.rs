@@ -34,6 +34,13 @@ async fn update(cluster: &mut Cluster, state_version: u32) {
     cluster.start().await;
 }
 
+/// Rooms have a low priority, so each second of CPU time gets the usual deadline.
+async fn logged_after_computing(cluster: &Cluster, seconds: u32, text: &str) {
+    let node = cluster.any();
+    let is_logged = async || if node.log().contains(text) { Ok(()) } else { Err(node.log_tail()) };
+    poll(text, seconds * DEADLINE, Duration::from_millis(100), is_logged).await;
+}
+
 #[tokio::test]
 async fn slow_restore_is_named_and_its_match_goes_on() {
     let mut cluster = nodes(1, SCRIPT, "", &["--bootstrap-expect", "1"]);
@@ -45,7 +52,7 @@ async fn slow_restore_is_named_and_its_match_goes_on() {
 
     update(&mut cluster, 3).await;
     for hook in ["upgrade", "onRestore"] {
-        logged(cluster.any(), &format!("{hook} has computed for")).await;
+        logged_after_computing(&cluster, 2, &format!("{hook} has computed for")).await;
     }
     assert_eq!(ada.run("room.state.hooks").await, json!(["upgrade", "onRestore"]));
 
@@ -59,10 +66,5 @@ async fn endless_restore_is_stopped() {
     let ada = Guest::join(&cluster, "ada", new_room()).await;
     ada.run("room.state.ms = 1e9; room.save()").await;
     ada.client.send("run", json!("throw null")).await.expect("sent");
-    // Rooms have a low priority, so each second of CPU time gets the usual deadline.
-    poll("a stopped restore", 5 * DEADLINE, Duration::from_millis(100), async || {
-        let is_stopped = cluster.any().log().contains("onRestore has failed: it has computed for more than 5 s");
-        if is_stopped { Ok(()) } else { Err(cluster.any().log_tail()) }
-    })
-    .await;
+    logged_after_computing(&cluster, 5, "onRestore has failed: it has computed for more than 5 s").await;
 }
