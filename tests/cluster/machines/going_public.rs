@@ -115,6 +115,13 @@ async fn players_behind_nginx_keep_their_addresses_and_seats() {
         fs::write(folder.path().join("authority.pem"), made.cert.pem()).expect("written");
         fs::write(folder.path().join("key.pem"), made.signing_key.serialize_pem()).expect("written");
         play_behind(NGINX, &folder).await;
+
+        // A node that has just failed is still tried, if there is no other.
+        let page = || curl(folder.path(), &["--fail", "https://play.example.com/page.html"]);
+        shell(folder.path(), "ip -n 10.0.0.4 route add unreachable 10.0.0.0/30");
+        assert!(page().is_err_and(|error| error.contains("502")));
+        shell(folder.path(), "ip -n 10.0.0.4 route del unreachable 10.0.0.0/30");
+        assert_eq!(page().as_deref(), Ok("two\n"));
     }
 }
 
