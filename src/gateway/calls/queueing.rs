@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use serde_json::json;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::Caller;
 use crate::{
@@ -11,6 +11,9 @@ use crate::{
     matchmaking::{Entrant, Party, Presence},
     protocol::{CallId, ErrorCode, FindMatchInput, LeaveRoomOutput, RefusalReason},
 };
+
+/// Limits how often a client returns to a server that does not reach its queue.
+const CLOSE_DELAY: Duration = Duration::from_millis(750);
 
 struct Pings {
     state: Arc<ConnectionState>,
@@ -39,7 +42,10 @@ impl Caller {
             return Err(self.visitor.login_required());
         }
         let queue = self.shared.queues.client(&input.queue).map_err(|problem| (ErrorCode::NotFound, problem))?;
-        self.shared.manager.require_accepting().await.map_err(|error| (ErrorCode::Unavailable, error.to_string()))?;
+        if !self.state.has_seat() && !queue.is_reachable().await {
+            self.send_elsewhere(id).await;
+            return Ok(());
+        }
         let player_id = self.user.as_ref().map_or(&self.player_id, |user| &user.player_id).clone();
         if self.user.is_some()
             && let Some(problem) = self.ban_of(&player_id).await
@@ -63,6 +69,14 @@ impl Caller {
         let pings = Pings { state: Arc::clone(&self.state), interval: self.shared.config.ping_interval };
         self.ticket = Some(queue.enter(admitted, &self.connection, Arc::new(pings)));
         Ok(())
+    }
+
+    /// Makes the client enter through another server, or here again. It does so after any number of lost connections,
+    /// whereas refusals would end its search once an outage of all servers has outlasted its timeout.
+    async fn send_elsewhere(&self, id: &CallId) {
+        self.respond(id.clone(), &json!({}));
+        let _ = timeout(CLOSE_DELAY, self.connection.closed()).await;
+        self.connection.close();
     }
 }
 

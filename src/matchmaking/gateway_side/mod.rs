@@ -98,6 +98,11 @@ impl QueueClient {
         self.queue.options.teams.count * self.queue.options.teams.players_min
     }
 
+    /// Whether a new ticket would get to the queue's owner, as far as this server knows.
+    pub(crate) async fn is_reachable(&self) -> bool {
+        self.queue.manager.wait_briefly_for_lease().await && !self.is_cut_from_owner().await
+    }
+
     /// Runs the game's check callback on a player, and restores the waiting time from the `resume` token.
     /// `former_rooms` are the player's recent matches.
     pub(crate) async fn admit(
@@ -107,10 +112,6 @@ impl QueueClient {
         former_rooms: &[RoomId],
         deposit: Option<Deposit>,
     ) -> Result<Admitted, (ErrorCode, String)> {
-        if self.is_cut_from_owner().await {
-            let problem = "this server does not reach the queue's server: connect to another one";
-            return Err((ErrorCode::Unavailable, problem.to_owned()));
-        }
         let player_id = entrant.player_id.clone();
         let has_login = entrant.profile.is_some();
         let entrant = self.check(entrant).await?;

@@ -30,8 +30,8 @@ async fn cut_from_the_queue_keeps_a_party_whole_and_a_seated_player_connected() 
 
     network.cut(&gateway.listen, &owner.listen);
     assert!(first.player.ended(DEADLINE).await);
-    let refused = Seeker::enter(&gateway.gateway, None, ticket("friends")).await.err().expect("a refusal");
-    assert_eq!(refused.code(), "UNAVAILABLE");
+    let mut late = Seeker::enter(&gateway.gateway, None, ticket("friends")).await.expect("an answer");
+    assert!(late.player.ended(DEADLINE).await);
     let second = Seeker::enter(&third.gateway, None, ticket("friends")).await.expect("a ticket");
     let ((_first, one), (_second, other)) = tokio::join!(first.resume(&third.gateway).await.play(), second.play());
     assert_eq!(one.room_id, other.room_id);

@@ -135,16 +135,10 @@ impl DistributedRoomManager {
         (room.core().has_started() && room.core().player_on_seat(token.seat_id()).is_none()).then_some(room)
     }
 
-    /// Fails with the refusal that a join gets from a server that drains or has no lease.
+    /// Waits for a lease that has just expired, for as long as a join does. Returns whether this server serves.
     #[cfg(feature = "gateway")]
-    pub(crate) async fn require_accepting(&self) -> Result<(), JoinError> {
-        self.parts.local.require_accepting().await.map(drop)
-    }
-
-    /// Waits for a lease that has just expired, for as long as a join does.
-    #[cfg(feature = "gateway")]
-    pub(crate) async fn wait_briefly_for_lease(&self) {
-        let _ = self.parts.local.require_serving().await;
+    pub(crate) async fn wait_briefly_for_lease(&self) -> bool {
+        self.parts.local.require_serving().await.is_ok()
     }
 
     /// Frees a seat that a join has held in a room of another server, unless its player has joined.
