@@ -9,7 +9,7 @@ use test_support::{
     wait::{DEADLINE, poll},
 };
 
-use crate::fixture::{Guest, in_memory, logged, new_room, nodes, script_log, write_script};
+use crate::fixture::{Guest, MEMORY, logged, new_room, nodes, script_log, write_script};
 
 /// `spin` computes for this long. A gap between two readings of the clock is a wait for a core, and does not count.
 const SCRIPT: &str = "
@@ -22,7 +22,7 @@ const SCRIPT: &str = "
     export default {
       state: () => ({ ms: 0, hooks: [] }),
       upgrade: (version, old) => (spin(old.ms), { ...old, hooks: [...old.hooks, 'upgrade'] }),
-      onRestore: ({ state }) => (spin(state.ms), state.hooks.push('onRestore')),
+      onRestore: ({ state }) => (console.log('the restore begins'), spin(state.ms), state.hooks.push('onRestore')),
       inputs: { run: (room, player, code) => eval(code) },
     }";
 
@@ -61,10 +61,18 @@ async fn slow_restore_is_named_and_its_match_goes_on() {
 }
 
 #[tokio::test]
-async fn endless_restore_is_stopped() {
-    let cluster = in_memory(SCRIPT, "").await;
+async fn endless_restore_is_stopped_and_holds_up_no_other_room() {
+    let mut cluster = nodes(1, SCRIPT, "", &MEMORY);
+    cluster.nodes[0].set_variable("TOKIO_WORKER_THREADS", "1");
+    cluster.start().await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
+    let bob = Guest::join(&cluster, "bob", new_room()).await;
     ada.run("room.state.ms = 1e9; room.save()").await;
     ada.client.send("run", json!("throw null")).await.expect("sent");
-    logged_after_computing(&cluster, 5, "onRestore has failed: it has computed for more than 5 s").await;
+    logged(cluster.any(), "the restore begins").await;
+
+    let stopped = "onRestore has failed: it has computed for more than 5 s";
+    assert!(!script_log(&cluster, &bob, "ERROR").await.concat().contains(stopped));
+    logged_after_computing(&cluster, 5, stopped).await;
+    assert!(script_log(&cluster, &bob, "ERROR").await.concat().contains(stopped));
 }

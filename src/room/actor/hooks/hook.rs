@@ -9,7 +9,7 @@ use super::guard::{HookOf, guard};
 use crate::{
     adapter::Sealed,
     model::PlayerId,
-    room::{Player, RoomError, actor::RoomActor},
+    room::{Player, RoomError, actor::RoomActor, faults::watchdog::mark_slow},
 };
 
 /// Hook timeout. A running hook blocks joins, leaves and the room's shutdown.
@@ -66,6 +66,12 @@ impl RoomActor {
             return None;
         }
         let name = hook.name();
+        if matches!(hook, Hook::Restore(_))
+            && self.script.as_ref().is_some_and(|script| script.of_type.has_restore_hook)
+        {
+            // A takeover begins many restores at once, so the first slow ones would hold all workers.
+            mark_slow(self.handle.room_type(), name);
+        }
         let _permit = self.wait_for_permit(name).await?;
         if !self.is_still_owner().await {
             return None;

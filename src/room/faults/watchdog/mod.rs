@@ -114,6 +114,11 @@ pub(in crate::room) fn is_slow(room_type: &RoomType, hook: &str) -> bool {
     SlowHooks::of(room_type).is_marked(hook)
 }
 
+/// Gives the next calls of a hook threads of their own, without waiting for a slow one.
+pub(in crate::room) fn mark_slow(room_type: &RoomType, hook: &str) {
+    SlowHooks::of(room_type).mark(hook);
+}
+
 /// Runs one call or poll of a hook under the hook's name.
 pub(in crate::room) fn in_hook<T>(hook: &'static str, call: impl FnOnce() -> T) -> T {
     let guard = HookGuard::enter(hook);
