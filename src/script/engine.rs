@@ -12,7 +12,7 @@ use super::{
     fault::{Fault, FaultKind, OrFault},
     hook::Hook,
     json_sinks::ValueSink,
-    limits::{HOOK_TIME, HookUsage, RESTORE_TIME, STACK_BYTES_MAX, TimeLimit},
+    limits::{HOOK_TIME, HookUsage, STACK_BYTES_MAX},
     memory::Counting,
     program::{GLOBALS, HOST, Program, RULES, WARNINGS},
     state_check, url_watch, walk,
@@ -68,7 +68,10 @@ impl Engine {
 
     /// Runs a function that calls `upgrade` or `onRestore`. Warns if that needs its longer time limit.
     pub(super) fn run_restore(&self, hook: Hook, function: &str, arguments: &[Argument]) -> Result<(), Fault> {
-        self.enter_for(RESTORE_TIME, |js| call(js, function, arguments).map(drop))?;
+        let usage = HookUsage::begin_restore(Arc::clone(&self.program.long_restores));
+        let outcome = self.enter_with(usage, |js| call(js, function, arguments).map(drop));
+        self.scope.usage.lock().end_restore();
+        outcome?;
         let took = self.scope.usage.lock().cpu_time();
         if took > HOOK_TIME.cpu_time {
             self.program.log.warn_once("", Warning::of_slow_restore(hook, took));
@@ -127,14 +130,14 @@ impl Engine {
     }
 
     fn enter<T>(&self, action: impl FnOnce(&Ctx<'_>) -> Result<T, Fault>) -> Result<T, Fault> {
-        self.enter_for(HOOK_TIME, action)
+        self.enter_with(HookUsage::begin(), action)
     }
 
-    fn enter_for<T>(&self, limit: TimeLimit, action: impl FnOnce(&Ctx<'_>) -> Result<T, Fault>) -> Result<T, Fault> {
+    fn enter_with<T>(&self, usage: HookUsage, action: impl FnOnce(&Ctx<'_>) -> Result<T, Fault>) -> Result<T, Fault> {
         if self.is_out_of_memory.get() {
             return Err(Fault::out_of_memory());
         }
-        *self.scope.usage.lock() = HookUsage::begin(limit);
+        *self.scope.usage.lock() = usage;
         let outcome = self.context.with(|js| {
             let outcome = action(&js);
             if let Some(stack) = url_watch::unanswered_read(&js, &self.scope) {

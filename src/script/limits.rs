@@ -1,9 +1,13 @@
 //! The limits of a room's script, and what the running hook has used of them.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use serde_json::Value;
 
+use super::long_restores::{LongRestorePermit, LongRestores};
 use crate::{platform::process::thread_cpu_time, room::RoomError, util::json_nesting::depth_of};
 
 pub(super) const MEMORY_BYTES_MAX: usize = 32 << 20;
@@ -18,6 +22,10 @@ pub(super) const HOOK_TIME: TimeLimit =
 /// A restore may replay a whole match, and a room whose restore is stopped cannot run at all.
 pub(super) const RESTORE_TIME: TimeLimit =
     TimeLimit { cpu_time: Duration::from_secs(5), problem: "it has computed for more than 5 s" };
+const RESTORE_TIME_WITHOUT_PERMIT: TimeLimit = TimeLimit {
+    problem: "it has computed for more than 1 s, and the restores before it were stopped after 5 s",
+    ..HOOK_TIME
+};
 /// A hook's output waits outside the engine's memory.
 const OUTPUT_BYTES_MAX: usize = 32 << 20;
 
@@ -57,14 +65,27 @@ pub(super) struct TimeLimit {
 pub(super) struct HookUsage {
     began: Option<(Instant, TimeLimit)>,
     cpu_time_at_start: Duration,
+    /// Set while a restore may still ask for more time.
+    long_restores: Option<Arc<LongRestores>>,
+    permit: Option<LongRestorePermit>,
     output_bytes: usize,
     /// Stays set, since a script may catch the exception.
     pub(super) exceeded: Option<&'static str>,
 }
 
 impl HookUsage {
-    pub(super) fn begin(limit: TimeLimit) -> Self {
-        Self { began: Some((Instant::now(), limit)), cpu_time_at_start: thread_cpu_time(), ..Self::default() }
+    pub(super) fn begin() -> Self {
+        Self { began: Some((Instant::now(), HOOK_TIME)), cpu_time_at_start: thread_cpu_time(), ..Self::default() }
+    }
+
+    pub(super) fn begin_restore(long_restores: Arc<LongRestores>) -> Self {
+        Self { long_restores: Some(long_restores), ..Self::begin() }
+    }
+
+    pub(super) fn end_restore(&mut self) {
+        if let Some(permit) = self.permit.take().filter(|_| self.exceeded != Some(RESTORE_TIME.problem)) {
+            permit.finish();
+        }
     }
 
     pub(super) fn cpu_time(&self) -> Duration {
@@ -78,9 +99,21 @@ impl HookUsage {
             && began.elapsed() > limit.cpu_time
             && self.cpu_time() > limit.cpu_time
         {
+            if let Some(long_restores) = self.long_restores.take() {
+                self.began = Some((began, self.wait_for_more_time(long_restores)));
+                return self.must_stop();
+            }
             self.exceeded.get_or_insert(limit.problem);
         }
         self.exceeded.is_some()
+    }
+
+    fn wait_for_more_time(&mut self, long_restores: Arc<LongRestores>) -> TimeLimit {
+        let used = self.cpu_time();
+        self.permit = long_restores.wait_for_permit();
+        // On Windows, that clock also runs during the wait.
+        self.cpu_time_at_start = thread_cpu_time().saturating_sub(used);
+        if self.permit.is_some() { RESTORE_TIME } else { RESTORE_TIME_WITHOUT_PERMIT }
     }
 
     pub(super) fn add_output(&mut self, bytes: usize) -> Result<(), &'static str> {

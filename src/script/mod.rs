@@ -18,6 +18,7 @@ mod json_sinks;
 mod keys;
 mod limits;
 mod log;
+mod long_restores;
 mod memory;
 mod outline;
 mod polyfills;

@@ -4,6 +4,7 @@ use std::{
     collections::BTreeMap,
     fmt,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use parking_lot::Mutex;
@@ -14,6 +15,7 @@ use super::{
     keys::Names,
     limits::{MEMORY_BYTES_MAX, STACK_BYTES_MAX},
     log::ScriptLog,
+    long_restores::LongRestores,
     polyfills::Mentions,
     source_map::SourceMap,
     warnings::{URL_REMEDY, WATCHED},
@@ -45,6 +47,7 @@ pub(super) struct Program {
     pub(super) mentions: BTreeMap<&'static str, Mentions>,
     /// Those of [`WATCHED`] that the script has. Each takes memory in every room.
     pub(super) watched: Vec<&'static str>,
+    pub(super) long_restores: Arc<LongRestores>,
 }
 
 impl Program {
@@ -64,6 +67,7 @@ impl Program {
             web_globals: Mutex::new(web::NAMES.to_vec()),
             mentions: web::NAMES.into_iter().chain([URL]).map(|name| (name, Mentions::of(name, &text))).collect(),
             watched: WATCHED.into_iter().filter(|name| text.contains(name)).collect(),
+            long_restores: LongRestores::with_a_permit_for_each_core(),
         };
         program.modules = bytecode(&program.log.file, &text).map_err(|fault| program.explain(&fault))?;
         Ok(program)

@@ -1,6 +1,9 @@
 //! `upgrade` and `onRestore` have more time than other hooks, because they may replay a whole match.
 
-use std::time::{Duration, SystemTime};
+use std::{
+    thread::available_parallelism,
+    time::{Duration, SystemTime},
+};
 
 use nix::sys::signal::Signal;
 use serde_json::json;
@@ -9,7 +12,7 @@ use test_support::{
     wait::{DEADLINE, poll},
 };
 
-use crate::fixture::{Guest, MEMORY, logged, new_room, nodes, script_log, write_script};
+use crate::fixture::{Guest, MEMORY, in_memory, logged, new_room, nodes, script_log, write_script};
 
 /// `spin` computes for this long. A gap between two readings of the clock is a wait for a core, and does not count.
 const SCRIPT: &str = "
@@ -75,4 +78,19 @@ async fn endless_restore_is_stopped_and_holds_up_no_other_room() {
     assert!(!script_log(&cluster, &bob, "ERROR").await.concat().contains(stopped));
     logged_after_computing(&cluster, 5, stopped).await;
     assert!(script_log(&cluster, &bob, "ERROR").await.concat().contains(stopped));
+}
+
+#[tokio::test]
+async fn endless_restores_get_five_seconds_only_once_for_each_core() {
+    let cluster = in_memory(SCRIPT, "").await;
+    let mut guests = Vec::new();
+    for _ in 0..=available_parallelism().expect("a number").get().max(2) {
+        let guest = Guest::join(&cluster, "ada", new_room()).await;
+        guest.run("room.state.ms = 1e9; room.save()").await;
+        guests.push(guest);
+    }
+    for guest in &guests {
+        guest.client.send("run", json!("throw null")).await.expect("sent");
+    }
+    logged_after_computing(&cluster, 6, "more than 1 s, and the restores before it were stopped").await;
 }
