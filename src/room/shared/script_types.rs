@@ -19,11 +19,11 @@ pub(crate) struct ScriptTypes(RwLock<BTreeMap<RoomType, Arc<ScriptType>>>);
 pub(crate) struct ScriptType {
     /// How long each room takes to load the script.
     pub(crate) load_time: Duration,
-    /// Whether the script has `upgrade` or `onRestore`, which may compute for seconds.
-    pub(crate) has_restore_hook: bool,
     /// Each slow hook has a thread of its own, so hundreds of endless loops would take the cores from the workers. Hooks
     /// in Rust need no permit, since they may block without computing.
     pub(crate) slow_hooks: Arc<Semaphore>,
+    /// For a script with `upgrade` or `onRestore`, which always get a thread, and must not wait for other slow hooks.
+    pub(crate) restores: Option<Arc<Semaphore>>,
 }
 
 impl ScriptTypes {
@@ -31,7 +31,8 @@ impl ScriptTypes {
     #[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only a node runs scripts"))]
     pub(crate) fn insert(&self, room_type: RoomType, load_time: Duration, has_restore_hook: bool) {
         let permits = (SLOW_CALLS_PER_WORKER * Handle::current().metrics().num_workers()).min(SLOW_CALLS_MAX);
-        let script = ScriptType { load_time, has_restore_hook, slow_hooks: Arc::new(Semaphore::new(permits)) };
+        let semaphore = || Arc::new(Semaphore::new(permits));
+        let script = ScriptType { load_time, slow_hooks: semaphore(), restores: has_restore_hook.then(semaphore) };
         self.0.write().insert(room_type, Arc::new(script));
     }
 

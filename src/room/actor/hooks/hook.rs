@@ -5,11 +5,14 @@ use std::{any::Any, time::Duration};
 use futures_util::FutureExt;
 use serde_json::Value;
 
-use super::guard::{HookOf, guard};
+use super::{
+    guard::{HookOf, guard},
+    permits::RESTORE,
+};
 use crate::{
     adapter::Sealed,
     model::PlayerId,
-    room::{Player, RoomError, actor::RoomActor, faults::watchdog::mark_slow},
+    room::{Player, RoomError, actor::RoomActor},
 };
 
 /// Hook timeout. A running hook blocks joins, leaves and the room's shutdown.
@@ -41,7 +44,7 @@ impl Hook<'_> {
     fn name(&self) -> &'static str {
         match self {
             Self::Create(_) => "on_create",
-            Self::Restore(_) => "restore",
+            Self::Restore(_) => RESTORE,
             Self::Join(_) => "on_join",
             Self::Disconnected(_) => "on_player_disconnected",
             Self::Reconnected(_) => "on_player_reconnected",
@@ -66,12 +69,6 @@ impl RoomActor {
             return None;
         }
         let name = hook.name();
-        if matches!(hook, Hook::Restore(_))
-            && self.script.as_ref().is_some_and(|script| script.of_type.has_restore_hook)
-        {
-            // A takeover begins many restores at once, so the first slow ones would hold all workers.
-            mark_slow(self.handle.room_type(), name);
-        }
         let _permit = self.wait_for_permit(name).await?;
         if !self.is_still_owner().await {
             return None;

@@ -6,9 +6,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::room::{
     actor::{RoomActor, wait_for_abandon},
-    faults::watchdog::is_slow,
+    faults::watchdog::{is_slow, mark_slow},
     shared::script_types::ScriptType,
 };
+
+/// The name of the hook that runs a script's `upgrade` and `onRestore`.
+pub(super) const RESTORE: &str = "restore";
 
 /// The part of a room's task that only a script has.
 pub(in crate::room::actor) struct Scripted {
@@ -30,13 +33,20 @@ impl RoomActor {
     /// Waits until a hook may run, which is at once unless it is a script's and known to be slow. Returns `None` if this
     /// server loses the room meanwhile; the room then ends after the current [`Item`](crate::room::actor::Item).
     pub(in crate::room::actor) async fn wait_for_permit(&mut self, hook: &str) -> Option<Permit> {
-        let Some(script) = self.script.as_ref().filter(|_| is_slow(self.handle.room_type(), hook)) else {
-            return Some(Permit(None));
+        let Some(script) = &self.script else { return Some(Permit(None)) };
+        let permits = match &script.of_type.restores {
+            Some(restores) if hook == RESTORE => {
+                // A takeover begins many restores at once, so the first slow ones would hold all workers.
+                mark_slow(self.handle.room_type(), hook);
+                restores
+            }
+            _ if is_slow(self.handle.room_type(), hook) => &script.of_type.slow_hooks,
+            _ => return Some(Permit(None)),
         };
         if let Some(held) = script.held.upgrade() {
             return Some(Permit(Some(held)));
         }
-        let permits = Arc::clone(&script.of_type.slow_hooks);
+        let permits = Arc::clone(permits);
         Box::pin(self.acquire(permits)).await
     }
 
