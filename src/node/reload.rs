@@ -1,8 +1,9 @@
 //! In `dev`, loads a script again when it changes, and restarts its rooms from their current state.
 
-use std::{collections::BTreeMap, convert::Infallible, future::pending, panic::AssertUnwindSafe, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, future::pending, time::Duration};
 
 use futures_util::FutureExt;
+use tokio::sync::Semaphore;
 
 use super::{
     built_in::{define_type, script_definition},
@@ -32,24 +33,29 @@ struct Failure {
 async fn follow(server: &Server, room_type: &RoomType, first: &RoomSpec) {
     let Some(script) = first.script() else { return };
     let Some(mut changes) = script.changes.clone() else { return };
-    let mut failures = Vec::new();
+    changes.changed().await;
     loop {
+        // An edit does not wait for the trials of the one before, which may loop in each room.
         tokio::select! {
             () = changes.changed() => {}
-            never = list_as_problems(server.manager().own_health(), failures) => match never {},
+            never = apply_edit(server, room_type, first, script.text.clone()) => match never {},
         }
-        failures = match reload(server, first, script.text.clone()).await {
-            Ok(in_rooms) => {
-                tracing::info!(%room_type, "the script is loaded again");
-                in_rooms
-            }
-            Err(problem) => {
-                let message = format!("the last good script keeps running: {problem}");
-                tracing::error!(%room_type, "{message}");
-                vec![Failure { message, room: None }]
-            }
-        };
     }
+}
+
+async fn apply_edit(server: &Server, room_type: &RoomType, first: &RoomSpec, text: String) -> Infallible {
+    let failures = match reload(server, first, text).await {
+        Ok(in_rooms) => {
+            tracing::info!(%room_type, "the script is loaded again");
+            in_rooms
+        }
+        Err(problem) => {
+            let message = format!("the last good script keeps running: {problem}");
+            tracing::error!(%room_type, "{message}");
+            vec![Failure { message, room: None }]
+        }
+    };
+    list_as_problems(server.manager().own_health(), failures).await
 }
 
 /// Lists each failure until its room ends, or this future is dropped.
@@ -80,14 +86,25 @@ async fn reload(server: &Server, first: &RoomSpec, text: String) -> Result<Vec<F
         return Ok(Vec::new());
     };
     let rooms = server.manager().rooms_by_type(&room_type);
-    let failures = join_all(rooms.iter().map(|room| restart(server, room, &spec, hosted_as(definition.clone())))).await;
-    Ok(failures.into_iter().flatten().collect())
+    let trials = Semaphore::new(1);
+    let restarts = rooms.iter().map(|room| restart(server, room, &spec, hosted_as(definition.clone()), &trials));
+    Ok(join_all(restarts).await.into_iter().flatten().collect())
 }
 
-async fn restart(server: &Server, room: &RoomHandle, spec: &RoomSpec, copy: impl RoomHooks) -> Option<Failure> {
+async fn restart(
+    server: &Server,
+    room: &RoomHandle,
+    spec: &RoomSpec,
+    copy: impl RoomHooks,
+    trials: &Semaphore,
+) -> Option<Failure> {
     // A room that pauses after a panic has no state to try, and may be waiting for this very edit.
-    let trial =
-        if room.core().has_started() && !room.is_staying() { Ok(()) } else { try_restore(room, spec, copy).await };
+    let trial = if room.core().has_started() && !room.is_staying() {
+        Ok(())
+    } else {
+        let _permit = trials.acquire().await;
+        try_restore(room, spec, copy).await
+    };
     match trial {
         Ok(()) => server.manager().restart(room).await,
         Err(RoomError::Ended) => {}
@@ -107,16 +124,15 @@ async fn try_restore(room: &RoomHandle, spec: &RoomSpec, mut copy: impl RoomHook
     // The copy has no services, and would log their requests as lost.
     saved.as_object_mut().and_then(|saved| saved.remove("requests"));
     let mut stage = Stage::like(room, spec.config.clone()).map_err(|error| error.to_string())?;
-    let trial = async {
+    let tick_period = Duration::from_secs(1).checked_div(spec.config.tick_rate);
+    let trial = async move {
         copy.restore(&mut stage.context, saved).await?;
-        if let Some(period) = Duration::from_secs(1).checked_div(spec.config.tick_rate) {
+        if let Some(period) = tick_period {
             copy.on_tick(&mut stage.context, period.as_secs_f32()).await?;
         }
         copy.show_state(&mut stage.context, true)?;
         copy.try_save(&stage.context).map(drop)
     };
-    AssertUnwindSafe(trial)
-        .catch_unwind()
-        .await
-        .unwrap_or_else(|_| Err("the new one has failed, as logged above".into()))
+    let outcome = threads::isolated("trial".to_owned(), trial.boxed()).await.map_err(|error| error.to_string())?;
+    outcome.unwrap_or_else(|| Err("the new one has failed, as logged above".into()))
 }

@@ -87,3 +87,20 @@ async fn the_terminal_shows_stacks_and_what_a_restore_would_change() {
         logged(cluster.any(), line).await;
     }
 }
+
+#[tokio::test]
+async fn edit_does_not_wait_for_the_trials_of_one_that_loops() {
+    let cluster = dev().await;
+    let edit = |hooks: &str| {
+        let script = PROBE.replace("view: (state) => state.shown,", hooks);
+        write_script(cluster.folder.path(), &script, SystemTime::now());
+    };
+    let mut guests = [Guest::join(&cluster, "ada", new_room()).await, Guest::join(&cluster, "bob", new_room()).await];
+    edit("view() {}, onRestore() { console.log('it loops'); for (;;); },");
+    logged(cluster.any(), "it loops").await;
+    edit("view: () => ({ isMended: true }),");
+    for guest in &mut guests {
+        guest.sees(&json!({ "isMended": true })).await;
+    }
+    assert_eq!(cluster.any().log().matches("it loops").count(), 1);
+}
