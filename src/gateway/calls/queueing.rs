@@ -12,7 +12,7 @@ use crate::{
     protocol::{CallId, ErrorCode, FindMatchInput, LeaveRoomOutput, RefusalReason},
 };
 
-/// Limits how often a client returns to a server that does not reach its queue.
+/// Limits how often a client returns to a server that takes no tickets.
 const CLOSE_DELAY: Duration = Duration::from_millis(750);
 
 struct Pings {
@@ -42,7 +42,7 @@ impl Caller {
             return Err(self.visitor.login_required());
         }
         let queue = self.shared.queues.client(&input.queue).map_err(|problem| (ErrorCode::NotFound, problem))?;
-        if !self.state.has_seat() && !queue.is_reachable().await {
+        if !self.state.has_seat() && !queue.takes_tickets().await {
             self.send_elsewhere(id).await;
             return Ok(());
         }

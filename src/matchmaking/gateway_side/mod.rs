@@ -98,9 +98,9 @@ impl QueueClient {
         self.queue.options.teams.count * self.queue.options.teams.players_min
     }
 
-    /// Whether a new ticket would get to the queue's owner, as far as this server knows.
-    pub(crate) async fn is_reachable(&self) -> bool {
-        self.queue.manager.wait_briefly_for_lease().await && !self.is_cut_from_owner().await
+    /// Whether a new ticket would get to the queue's owner, and this server would let its player join the match.
+    pub(crate) async fn takes_tickets(&self) -> bool {
+        self.queue.manager.accepts_players().await && !self.is_cut_from_owner().await
     }
 
     /// Runs the game's check callback on a player, and restores the waiting time from the `resume` token.

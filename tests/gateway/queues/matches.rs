@@ -133,6 +133,8 @@ async fn tickets_and_matches_survive_a_drain(adapters: Adapters) {
     let mut first = fixture.guest(1 - owner, party.clone()).await;
 
     fixture.servers[owner].drain().await;
+    let mut sent_away = fixture.guest(owner, json!({})).await;
+    assert!(sent_away.player.next_message().await.is_err(), "a server that seats nobody has kept a ticket");
     let (room, server) = fixture.room(&place.room_id).await;
     assert_eq!(server, 1 - owner);
     let mut teams = until("its players", async || Some(room.players()).filter(|all| all.len() == 2).ok_or(())).await;

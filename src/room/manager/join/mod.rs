@@ -135,10 +135,16 @@ impl DistributedRoomManager {
         (room.core().has_started() && room.core().player_on_seat(token.seat_id()).is_none()).then_some(room)
     }
 
-    /// Waits for a lease that has just expired, for as long as a join does. Returns whether this server serves.
+    /// Whether a join would be accepted: not if this server drains or has no lease.
     #[cfg(feature = "gateway")]
-    pub(crate) async fn wait_briefly_for_lease(&self) -> bool {
-        self.parts.local.require_serving().await.is_ok()
+    pub(crate) async fn accepts_players(&self) -> bool {
+        self.parts.local.require_accepting().await.is_ok()
+    }
+
+    /// Waits for a lease that has just expired, for as long as a join does.
+    #[cfg(feature = "gateway")]
+    pub(crate) async fn wait_briefly_for_lease(&self) {
+        let _ = self.parts.local.require_serving().await;
     }
 
     /// Frees a seat that a join has held in a room of another server, unless its player has joined.
