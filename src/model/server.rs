@@ -141,7 +141,6 @@ impl ServerRegistration {
     }
 
     /// Whether this is the record of that registration, and the registration has not ended.
-    #[cfg(feature = "gateway")]
     pub(crate) fn is_registered_as(&self, server: &ServerEpoch) -> bool {
         self.server_epoch() == *server && self.status != ServerStatus::Offline
     }
