@@ -73,6 +73,8 @@ pub use rejection::Rejection;
 pub use reply::{Applied, Change, Reply};
 pub(crate) use survey::{ROOMS_NAMED_MAX, RoomGroup, RoomSurvey};
 
+#[cfg(any(feature = "raft", feature = "redis"))]
+pub(crate) use self::index::OFFLINE_MS;
 use self::{
     attributes::AttributeIndex,
     backlog::Backlog,
@@ -88,7 +90,7 @@ pub(crate) use self::{
     backlog::{BACKLOG_BYTES_MAX, EARLY_SCAN_MAX, FAILED_CALL_KEPT_MS},
     failures::SEATS_KEPT_MS,
     idempotency::KEY_KEPT_MS,
-    index::{OFFLINE_MS, ORPHAN_MS},
+    index::ORPHAN_MS,
     ownership::{OWNERLESS_SEATS_MS, PASSED_OVER_MAX, SHARE_MS},
     probation::{PROBATION_MAX_MS, RUNS_KEPT},
     retries::{GIVEN_UP_PAUSES_MS, PAUSE_GROWTH, PAUSE_RESET_MS, RESTORE_PAUSES_MS},
