@@ -1,0 +1,146 @@
+//! Offers the rooms of a drain to other servers, a few at a time.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    pin::pin,
+    sync::Arc,
+    time::Duration,
+};
+
+use futures_util::{StreamExt, stream};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, timeout},
+};
+
+use super::{Drain, Pass, drained_room};
+use crate::{
+    adapter::Consistency,
+    model::{RoomId, ServerId},
+    room::{
+        DrainedRoom, MigrationError, RoomFate, RoomHandle, RoomMoved,
+        actor::MoveProgress,
+        migration::{RoomToMove, spread},
+    },
+    util::log_limit::log_limited,
+};
+
+/// Lower and upper bound on concurrent migrations. Other rooms keep running meanwhile. Lower concurrency shortens each
+/// room's pause.
+const PARALLEL: (usize, usize) = (2, 8);
+/// A drain runs one concurrent migration per this many rooms, clamped to `PARALLEL`, so that a full server drains in
+/// time.
+const ROOMS_FOR_ONE_MORE: usize = 64;
+/// How long a room waits for a migration permit before it moves without one. The rooms that hold the permits may be
+/// stuck on a hook or on an unresponsive server.
+const TURN_MAX: Duration = Duration::from_secs(1);
+/// Limit of unfinished migrations, including those that wait for background work.
+const STARTED_MAX: usize = 1_024;
+/// Maximum number of servers that a room is offered to before it is parked.
+const ROUNDS: usize = 3;
+
+/// The permits of concurrent migrations.
+struct MovePermits {
+    required: Semaphore,
+    /// Awaited for `TURN_MAX` at most.
+    preferred: Semaphore,
+}
+
+impl Drain {
+    /// Moves the rooms that other servers can take.
+    pub(super) async fn move_rooms(&self, pass: &Pass<'_>, drained: &mut BTreeMap<RoomId, DrainedRoom>) {
+        let mut excluded: HashMap<RoomId, BTreeSet<ServerId>> = HashMap::new();
+        for _ in 0..ROUNDS {
+            let rooms: Vec<RoomHandle> =
+                pass.rooms(&self.hosting).into_iter().filter(|room| !room.has_ended()).collect();
+            let mut servers = match self.local.adapter.servers(Consistency::Linearizable).await {
+                Ok(servers) => servers,
+                Err(error) => return tracing::warn!(%error, "no room was moved: the servers could not be listed"),
+            };
+            servers.retain(|server| !pass.targets.lock().silent().contains(&server.server_id));
+            let to_move = |room: &RoomHandle| RoomToMove {
+                room_type: room.core().saved_type.clone(),
+                excluded: excluded.get(room.id()).cloned().unwrap_or_default(),
+            };
+            let rooms_to_move: Vec<RoomToMove> = rooms.iter().map(to_move).collect();
+            let chosen = spread(&rooms_to_move, &servers, &self.local.options.server_id);
+            let plan: Vec<(RoomHandle, ServerId)> =
+                rooms.into_iter().zip(chosen).filter_map(|(room, target)| Some((room, target?))).collect();
+            if plan.is_empty() {
+                return;
+            }
+            let parallel = (plan.len() / ROOMS_FOR_ONE_MORE).clamp(PARALLEL.0, PARALLEL.1);
+            let permits = &MovePermits { required: Semaphore::new(PARALLEL.1), preferred: Semaphore::new(parallel) };
+            let mut outcomes = stream::iter(plan)
+                .map(|(room, target)| async move {
+                    let outcome = self.move_in_turn(&room, &target, permits, pass).await;
+                    (room, target, outcome)
+                })
+                .buffer_unordered(STARTED_MAX);
+            while let Some((room, target, outcome)) = outcomes.next().await {
+                match outcome {
+                    Ok(moved) => {
+                        let fate = RoomFate::Moved { to: moved.to, frozen: moved.frozen };
+                        let entry = DrainedRoom { players: moved.players, fate, ..drained_room(&room) };
+                        drained.insert(moved.room_id, entry);
+                    }
+                    Err(error) => {
+                        log_limited!(info, room = %room.id(), %target, %error, "a room was not moved");
+                        let excluded = excluded.entry(room.id().clone()).or_default();
+                        excluded.insert(target);
+                        if !may_move_elsewhere(&error) {
+                            excluded.extend(servers.iter().map(|server| server.server_id.clone()));
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    /// Moves a room. One that waits for its background work, or is skipped, leaves its turn to the next room.
+    async fn move_in_turn(
+        &self,
+        room: &RoomHandle,
+        target: &ServerId,
+        permits: &MovePermits,
+        pass: &Pass<'_>,
+    ) -> Result<RoomMoved, MigrationError> {
+        let adapter = &self.local.shared.adapter;
+        let turn = (permits.required.acquire().await, timeout(TURN_MAX, permits.preferred.acquire()).await);
+        if pass.skips_stalled && adapter.is_stalled(room.id()).await {
+            pass.skip(room);
+            let reason = "its shard of Redis is stalled".to_owned();
+            return Err(MigrationError::NotTaken { target: target.clone(), reason });
+        }
+        if pass.targets.lock().silent().contains(target) {
+            let reason = "it has not answered an earlier offer".to_owned();
+            return Err(MigrationError::NotTaken { target: target.clone(), reason });
+        }
+        let progress = Arc::<MoveProgress>::default();
+        let mut moving = pin!(self.hosting.order_move(room, target, Arc::clone(&progress)));
+        let mut in_turn = None;
+        let moves = async { in_turn = progress.awaits_work.run_until_cancelled(&mut moving).await };
+        if !pass.skips_stalled {
+            moves.await;
+        } else if adapter.unless_stalled(room.id(), pin!(moves)).await.is_none() {
+            pass.skip(room);
+        }
+        let outcome = if let Some(outcome) = in_turn {
+            outcome
+        } else {
+            drop(turn);
+            moving.await
+        };
+        if outcome.is_ok() {
+            pass.targets.lock().room_taken(target, Instant::now());
+        } else if let Some(unclaimed) = progress.unclaimed.lock().take() {
+            pass.targets.lock().offer_failed(target, unclaimed, self.local.options.migration_timeout);
+        }
+        outcome
+    }
+}
+
+/// Whether another server may still take the room.
+fn may_move_elsewhere(error: &MigrationError) -> bool {
+    matches!(error, MigrationError::Refused(_) | MigrationError::NotTaken { .. })
+}
