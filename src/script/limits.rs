@@ -83,7 +83,7 @@ impl HookUsage {
     }
 
     pub(super) fn end_restore(&mut self) {
-        if let Some(permit) = self.permit.take().filter(|_| self.exceeded != Some(RESTORE_TIME.problem)) {
+        if let Some(permit) = self.permit.take().filter(|_| self.cpu_time() <= RESTORE_TIME.cpu_time) {
             permit.finish();
         }
     }
