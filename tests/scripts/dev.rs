@@ -34,29 +34,32 @@ async fn shows_failed_edit(node: &Node, text: Option<&str>) {
     .await;
 }
 
+/// Replaces the view of `probe.js` by these hooks.
+fn edit(cluster: &Cluster, hooks: &str) {
+    let script = PROBE.replace("view: (state) => state.shown,", hooks);
+    write_script(cluster.folder.path(), &script, SystemTime::now());
+}
+
 #[tokio::test]
 async fn players_play_on_through_good_and_broken_edits() {
     let cluster = dev().await;
-    let edit = |hooks: &str| {
-        let script = PROBE.replace("view: (state) => state.shown,", hooks);
-        write_script(cluster.folder.path(), &script, SystemTime::now());
-    };
     let mut ada = Guest::join(&cluster, "ada", new_room()).await;
     ada.run("state.moves = 1").await;
-    edit("view: (state) => ({ first: state.moves }),");
+    edit(&cluster, "view: (state) => ({ first: state.moves }),");
     ada.sees(&json!({ "first": 1 })).await;
     for (broken, line) in [
         ("view: (,", "the last good script keeps running: game.js:20:"),
         ("view() {}, onRestore: () => missing(),", "former script: onRestore has failed"),
         ("view: () => new Map(),", "former script: the new one has failed"),
     ] {
-        edit(broken);
+        edit(&cluster, broken);
         logged(cluster.any(), line).await;
         shows_failed_edit(cluster.any(), Some(line)).await;
         let moves = ada.run("++state.moves").await;
         ada.sees(&json!({ "first": moves })).await;
     }
     edit(
+        &cluster,
         "settings: { tickRate: 5 }, onTick: (room) => (room.state.shown.ticks = room.state.moves), view: (s) => s.shown,",
     );
     ada.sees(&json!({ "ticks": 4 })).await;
@@ -91,14 +94,10 @@ async fn the_terminal_shows_stacks_and_what_a_restore_would_change() {
 #[tokio::test]
 async fn edit_does_not_wait_for_the_trials_of_one_that_loops() {
     let cluster = dev().await;
-    let edit = |hooks: &str| {
-        let script = PROBE.replace("view: (state) => state.shown,", hooks);
-        write_script(cluster.folder.path(), &script, SystemTime::now());
-    };
     let mut guests = [Guest::join(&cluster, "ada", new_room()).await, Guest::join(&cluster, "bob", new_room()).await];
-    edit("view() {}, onRestore() { console.log('it loops'); for (;;); },");
+    edit(&cluster, "view() {}, onRestore() { console.log('it loops'); for (;;); },");
     logged(cluster.any(), "it loops").await;
-    edit("view: () => ({ isMended: true }),");
+    edit(&cluster, "view: () => ({ isMended: true }),");
     for guest in &mut guests {
         guest.sees(&json!({ "isMended": true })).await;
     }
