@@ -8,7 +8,11 @@ use std::{
 use serde_json::Value;
 
 use super::long_restores::{LongRestorePermit, LongRestores};
-use crate::{platform::process::thread_cpu_time, room::RoomError, util::json_nesting::depth_of};
+use crate::{
+    platform::process::thread_cpu_time,
+    room::{RESTORES_MOVED_ROOM, RoomError},
+    util::json_nesting::depth_of,
+};
 
 pub(super) const MEMORY_BYTES_MAX: usize = 32 << 20;
 /// A quarter of the stack of Tokio's threads.
@@ -23,7 +27,7 @@ pub(super) const HOOK_TIME: TimeLimit =
 pub(super) const RESTORE_TIME: TimeLimit =
     TimeLimit { cpu_time: Duration::from_secs(5), problem: "it has computed for more than 5 s" };
 const RESTORE_TIME_WITHOUT_PERMIT: TimeLimit = TimeLimit {
-    problem: "it has computed for more than 1 s, and the restores before it were stopped after 5 s",
+    problem: "it has computed for more than 1 s, and a restore before it was stopped after 5 s",
     ..HOOK_TIME
 };
 /// A hook's output waits outside the engine's memory.
@@ -110,7 +114,7 @@ impl HookUsage {
 
     fn wait_for_more_time(&mut self, long_restores: Arc<LongRestores>) -> TimeLimit {
         let used = self.cpu_time();
-        self.permit = long_restores.wait_for_permit();
+        self.permit = long_restores.wait_for_permit(RESTORES_MOVED_ROOM.try_get() == Ok(true));
         // On Windows, that clock also runs during the wait.
         self.cpu_time_at_start = thread_cpu_time().saturating_sub(used);
         if self.permit.is_some() { RESTORE_TIME } else { RESTORE_TIME_WITHOUT_PERMIT }

@@ -2,13 +2,22 @@
 //!
 //! If all computed at once, a release that loops in `onRestore` would keep each room for the longer limit times the
 //! number of rooms, and miss the time in which a moved room can go back. This way only the first ones use that limit.
+//!
+//! Moved rooms get less, because a refusal costs them little: they go back, or are parked without a failed attempt.
 
-use std::{num::NonZero, sync::Arc, thread::available_parallelism};
+use std::{
+    num::NonZero,
+    sync::Arc,
+    thread::available_parallelism,
+    time::{Duration, Instant},
+};
 
 use parking_lot::{Condvar, Mutex};
 
 /// With a single permit, one room that loops would fail all that wait behind it.
 const PERMITS_MIN: usize = 2;
+/// How long moved rooms get no permit after a restore was stopped.
+const MOVES_REFUSED_FOR: Duration = Duration::from_mins(1);
 
 #[derive(Debug)]
 pub(super) struct LongRestores {
@@ -23,11 +32,16 @@ struct Counts {
     ended: usize,
     /// Those that have ended within the limit.
     finished: usize,
+    /// Set if the latest to end was stopped.
+    stopped_at: Option<Instant>,
 }
 
 /// Dropping it without [`finish`](Self::finish) counts its restore as stopped.
 #[derive(Debug)]
-pub(super) struct LongRestorePermit(Arc<LongRestores>);
+pub(super) struct LongRestorePermit {
+    restores: Arc<LongRestores>,
+    has_finished: bool,
+}
 
 impl LongRestores {
     pub(super) fn with_a_permit_for_each_core() -> Arc<Self> {
@@ -38,29 +52,41 @@ impl LongRestores {
         Arc::new(Self { permits, counts: Mutex::default(), has_ended: Condvar::new() })
     }
 
-    /// Blocks until a permit is free. Returns `None` if it had to wait, and all that ended meanwhile were stopped.
-    pub(super) fn wait_for_permit(self: Arc<Self>) -> Option<LongRestorePermit> {
+    /// Blocks until a permit is free. Returns `None` if it had to wait, and all that ended meanwhile were stopped. A
+    /// moved room also gets none soon after a stopped restore.
+    pub(super) fn wait_for_permit(self: Arc<Self>, is_moved: bool) -> Option<LongRestorePermit> {
         let mut counts = self.counts.lock();
         let before = *counts;
+        if is_moved && before.stopped_at.is_some_and(|at| at.elapsed() < MOVES_REFUSED_FOR) {
+            return None;
+        }
         counts.arrived += 1;
-        self.has_ended.wait_while(&mut counts, |counts| counts.ended + self.permits <= before.arrived);
+        self.has_ended.wait_while(&mut counts, |counts| {
+            // On one core, two restores that loop would both miss the deadline of their moves.
+            let may_loop = counts.finished == 0 || counts.stopped_at.is_some();
+            let permits = if is_moved && may_loop { 1 } else { self.permits };
+            counts.ended + permits <= before.arrived
+        });
         let were_all_stopped = counts.ended > before.ended && counts.finished == before.finished;
         drop(counts);
-        let permit = LongRestorePermit(self);
+        let permit = LongRestorePermit { restores: self, has_finished: false };
         (!were_all_stopped).then_some(permit)
     }
 }
 
 impl LongRestorePermit {
-    pub(super) fn finish(self) {
-        self.0.counts.lock().finished += 1;
+    pub(super) fn finish(mut self) {
+        self.has_finished = true;
     }
 }
 
 impl Drop for LongRestorePermit {
     fn drop(&mut self) {
-        self.0.counts.lock().ended += 1;
-        self.0.has_ended.notify_all();
+        let mut counts = self.restores.counts.lock();
+        counts.ended += 1;
+        counts.finished += usize::from(self.has_finished);
+        counts.stopped_at = (!self.has_finished).then(Instant::now);
+        self.restores.has_ended.notify_all();
     }
 }
 
@@ -70,12 +96,16 @@ mod tests {
 
     use super::*;
 
-    /// Returns once the new restore waits, or has a permit.
     fn arrive(restores: &Arc<LongRestores>) -> JoinHandle<Option<LongRestorePermit>> {
+        arrive_as(restores, false)
+    }
+
+    /// Returns once the new restore waits, or has its answer.
+    fn arrive_as(restores: &Arc<LongRestores>, is_moved: bool) -> JoinHandle<Option<LongRestorePermit>> {
         let before = restores.counts.lock().arrived;
         let shared = Arc::clone(restores);
-        let thread = spawn(move || shared.wait_for_permit());
-        while restores.counts.lock().arrived == before {
+        let thread = spawn(move || shared.wait_for_permit(is_moved));
+        while restores.counts.lock().arrived == before && !thread.is_finished() {
             yield_now();
         }
         thread
@@ -107,5 +137,28 @@ mod tests {
         let _third = permit_of(third).unwrap();
         second.finish();
         assert!(permit_of(fourth).is_some());
+    }
+
+    #[test]
+    fn moved_rooms_have_one_permit_until_a_restore_has_finished() {
+        let restores = LongRestores::new(2);
+        let looping = permit_of(arrive_as(&restores, true)).unwrap();
+        let waiting = arrive_as(&restores, true);
+        drop(looping);
+        assert!(permit_of(waiting).is_none());
+
+        permit_of(arrive(&restores)).unwrap().finish();
+        let permits = [(); 2].map(|()| permit_of(arrive_as(&restores, true)));
+        assert!(permits.iter().all(Option::is_some));
+    }
+
+    #[test]
+    fn moved_rooms_get_no_permit_for_a_minute_after_a_stopped_restore() {
+        let restores = LongRestores::new(2);
+        drop(permit_of(arrive(&restores)));
+        assert!(permit_of(arrive_as(&restores, true)).is_none());
+
+        restores.counts.lock().stopped_at = Instant::now().checked_sub(MOVES_REFUSED_FOR);
+        assert!(permit_of(arrive_as(&restores, true)).is_some());
     }
 }

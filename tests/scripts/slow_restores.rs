@@ -8,11 +8,11 @@ use std::{
 use nix::sys::signal::Signal;
 use serde_json::json;
 use test_support::{
-    process::Cluster,
+    process::{Cluster, Node},
     wait::{DEADLINE, poll},
 };
 
-use crate::fixture::{Guest, MEMORY, in_memory, logged, new_room, nodes, script_log, write_script};
+use crate::fixture::{Guest, MEMORY, in_memory, logged, new_room, nodes, operate, owner, script_log, write_script};
 
 /// `spin` computes for this long. A gap between two readings of the clock is a wait for a core, and does not count.
 const SCRIPT: &str = "
@@ -38,8 +38,7 @@ async fn update(cluster: &mut Cluster, state_version: u32) {
 }
 
 /// Rooms have a low priority, so each second of CPU time gets the usual deadline.
-async fn logged_after_computing(cluster: &Cluster, seconds: u32, text: &str) {
-    let node = cluster.any();
+async fn logged_after_computing(node: &Node, seconds: u32, text: &str) {
     let is_logged = async || if node.log().contains(text) { Ok(()) } else { Err(node.log_tail()) };
     poll(text, seconds * DEADLINE, Duration::from_millis(100), is_logged).await;
 }
@@ -55,7 +54,7 @@ async fn slow_restore_is_named_and_its_match_goes_on() {
 
     update(&mut cluster, 3).await;
     for hook in ["upgrade", "onRestore"] {
-        logged_after_computing(&cluster, 2, &format!("{hook} has computed for")).await;
+        logged_after_computing(cluster.any(), 2, &format!("{hook} has computed for")).await;
     }
     assert_eq!(ada.run("room.state.hooks").await, json!(["upgrade", "onRestore"]));
 
@@ -76,7 +75,7 @@ async fn endless_restore_is_stopped_and_holds_up_no_other_room() {
 
     let stopped = "onRestore has failed: it has computed for more than 5 s";
     assert!(!script_log(&cluster, &bob, "ERROR").await.concat().contains(stopped));
-    logged_after_computing(&cluster, 5, stopped).await;
+    logged_after_computing(cluster.any(), 5, stopped).await;
     assert!(script_log(&cluster, &bob, "ERROR").await.concat().contains(stopped));
 }
 
@@ -92,5 +91,52 @@ async fn endless_restores_get_five_seconds_only_once_for_each_core() {
     for guest in &guests {
         guest.client.send("run", json!("throw null")).await.expect("sent");
     }
-    logged_after_computing(&cluster, 6, "more than 1 s, and the restores before it were stopped").await;
+    logged_after_computing(cluster.any(), 6, "more than 1 s, and a restore before it was stopped").await;
+}
+
+/// Starts two nodes. The first has a room for each of these times of a restore, in the order in which it drains them.
+async fn rooms_on_the_first_node(restores_ms: &[u32]) -> (Cluster, Vec<Guest>) {
+    let mut cluster = nodes(2, SCRIPT, "", &["--migration-timeout-ms", "60000"]);
+    cluster.start().await;
+    let mut guests = Vec::new();
+    for _ in restores_ms {
+        let guest = Guest::join(&cluster, "ada", new_room()).await;
+        if owner(&cluster, &guest.seat.room_id).await != 0 {
+            let moved = operate(&cluster, &["move", guest.seat.room_id.as_str(), &cluster.nodes[0].server_id]);
+            assert_eq!(moved.code, Some(0), "{}", moved.stderr);
+        }
+        guests.push(guest);
+    }
+    guests.sort_by(|a, b| a.seat.room_id.cmp(&b.seat.room_id));
+    for (guest, ms) in guests.iter().zip(restores_ms) {
+        guest.run(&format!("room.state.ms = {ms}")).await;
+    }
+    (cluster, guests)
+}
+
+#[tokio::test]
+async fn drain_offers_no_more_rooms_during_the_first_restores() {
+    let (cluster, _guests) = rooms_on_the_first_node(&[2500, 2500, 0, 0]).await;
+    assert_eq!(operate(&cluster, &["drain"]).code, Some(0));
+    logged_after_computing(&cluster.nodes[1], 5, "onRestore has computed for").await;
+    let log = cluster.nodes[1].log();
+    let (during_first, _) = log.split_once("onRestore has computed for").expect("a warning");
+    assert_eq!(during_first.matches("the restore begins").count(), 2);
+}
+
+#[tokio::test]
+async fn after_an_endless_restore_a_slow_room_goes_back_from_a_move_and_still_survives_a_drain() {
+    let (cluster, guests) = rooms_on_the_first_node(&[1_000_000_000, 1300]).await;
+    let [endless, slow] = [0, 1].map(|index| guests[index].seat.room_id.as_str());
+    let target = &cluster.nodes[1];
+    operate(&cluster, &["move", endless, &target.server_id]);
+    logged_after_computing(target, 5, "it has computed for more than 5 s").await;
+    operate(&cluster, &["dispose", endless]);
+
+    assert_eq!(operate(&cluster, &["move", slow, &target.server_id]).code, Some(1));
+    logged_after_computing(target, 2, "more than 1 s, and a restore before it was stopped").await;
+    logged(cluster.any(), &format!("a room move ordered by an operator failed room={slow}")).await;
+    assert_eq!(operate(&cluster, &["drain"]).code, Some(0));
+    logged_after_computing(target, 3, "onRestore has computed for").await;
+    assert_eq!(guests[1].run("room.state.ms").await, json!(1300));
 }

@@ -41,6 +41,12 @@ use crate::{
     model::{RoomId, RoomType, ServerId},
 };
 
+tokio::task_local! {
+    /// During a restore: whether the room's former owner has run it until now, and can take it back. A definition's
+    /// `upgrade` has no context that could say so.
+    pub(crate) static RESTORES_MOVED_ROOM: bool;
+}
+
 /// A room that has moved to another server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomMoved {

@@ -157,6 +157,8 @@ pub(crate) struct MoveProgress {
     pub(crate) awaits_work: CancellationToken,
     /// From the first to the last read that has shown the offer unclaimed. `None` once the target has claimed it.
     pub(crate) unclaimed: Mutex<Option<Range<Instant>>>,
+    /// Cancelled when a read shows that the target is restoring the room. A quick restore may end unseen.
+    pub(crate) restoring: CancellationToken,
 }
 
 /// Why a room waits for a save.

@@ -20,7 +20,7 @@ use crate::{
     model::{PlayerSnapshot, RoomState, RoomUpdate, SavedLogins},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
     room::{
-        RoomError,
+        RESTORES_MOVED_ROOM, RoomError,
         actor::{Countdown, Hook, Purpose, RoomActor, Stop, hooks::hook::BEGIN_LIMIT, is_loss},
         core::{Ended, RoomCore},
         shared::restore_queue::{RestorePermit, bytes_for},
@@ -214,7 +214,8 @@ impl RoomActor {
     /// Restores the room here, unless a server of a newer release takes it.
     async fn restore(&mut self, state: &str) -> Result<(), Ended> {
         self.context.release.may_defer = self.room.roomraft_can_defer_restore(Sealed);
-        self.run_first_hook(Hook::Restore(state)).await?;
+        let is_moved = self.transfer.former_owner.as_ref().is_some_and(|owner| owner.has_run);
+        RESTORES_MOVED_ROOM.scope(is_moved, self.run_first_hook(Hook::Restore(state))).await?;
         let Some(newer) = self.context.release.deferred.take() else { return Ok(()) };
         Box::pin(self.pass_on(&newer)).await?;
         self.context.release.may_defer = false;

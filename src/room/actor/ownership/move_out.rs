@@ -16,7 +16,7 @@ use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, retry_for},
     bounds::HOLD_MS_MAX,
     clock::millis,
-    model::{RoomClaim, RoomEpoch, RoomOffer, RoomRegistration, RoomUpdate, SeatConfirmation},
+    model::{MigrationStage, RoomClaim, RoomEpoch, RoomOffer, RoomRegistration, RoomUpdate, SeatConfirmation},
     protocol::RoomMessage,
     registry::Rejection,
     room::{
@@ -47,11 +47,14 @@ impl MoveOrder {
         self.forced_at.is_some_and(|at| at <= Instant::now())
     }
 
-    /// Records whether the target has left the offer unclaimed so far.
+    /// Records whether the target has left the offer unclaimed so far, or is restoring the room.
     fn observe(&self, offered: &RoomEpoch, record: &RoomRegistration) {
         let mut unclaimed = self.progress.unclaimed.lock();
         if record.epoch != offered.epoch {
             *unclaimed = None;
+            if record.migration.as_ref().is_some_and(|migration| migration.stage == MigrationStage::Claimed) {
+                self.progress.restoring.cancel();
+            }
         } else if record.migration.is_some() && Instant::now() < self.deadline {
             let now = Instant::now();
             unclaimed.get_or_insert(now..now).end = now;

@@ -1,5 +1,6 @@
 //! Draining: moves all rooms of this server to other servers.
 
+mod first_restores;
 mod moves;
 
 use std::{

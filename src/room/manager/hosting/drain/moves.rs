@@ -9,11 +9,14 @@ use std::{
 
 use futures_util::{StreamExt, stream};
 use tokio::{
-    sync::Semaphore,
+    sync::{Semaphore, SemaphorePermit},
     time::{Instant, timeout},
 };
 
-use super::{Drain, Pass, drained_room};
+use super::{
+    Drain, Pass, drained_room,
+    first_restores::{FirstRestores, TypeOnTarget},
+};
 use crate::{
     adapter::Consistency,
     model::{RoomId, ServerId},
@@ -44,6 +47,29 @@ struct MovePermits {
     required: Semaphore,
     /// Awaited for `TURN_MAX` at most.
     preferred: Semaphore,
+    first_restores: FirstRestores,
+}
+
+impl MovePermits {
+    fn for_rooms(count: usize) -> Self {
+        Self {
+            required: Semaphore::new(PARALLEL.1),
+            preferred: Semaphore::new((count / ROOMS_FOR_ONE_MORE).clamp(PARALLEL.0, PARALLEL.1)),
+            first_restores: FirstRestores::default(),
+        }
+    }
+
+    /// A room that waits for a first restore holds no permit, so that rooms for other targets move meanwhile.
+    async fn wait_for_turn(&self, key: &TypeOnTarget) -> [Option<SemaphorePermit<'_>>; 2] {
+        loop {
+            self.first_restores.wait_while_running(key).await;
+            let required = self.required.acquire().await.ok();
+            let preferred = timeout(TURN_MAX, self.preferred.acquire()).await.ok().and_then(Result::ok);
+            if !self.first_restores.is_running(key) {
+                return [required, preferred];
+            }
+        }
+    }
 }
 
 impl Drain {
@@ -69,8 +95,7 @@ impl Drain {
             if plan.is_empty() {
                 return;
             }
-            let parallel = (plan.len() / ROOMS_FOR_ONE_MORE).clamp(PARALLEL.0, PARALLEL.1);
-            let permits = &MovePermits { required: Semaphore::new(PARALLEL.1), preferred: Semaphore::new(parallel) };
+            let permits = &MovePermits::for_rooms(plan.len());
             let mut outcomes = stream::iter(plan)
                 .map(|(room, target)| async move {
                     let outcome = self.move_in_turn(&room, &target, permits, pass).await;
@@ -106,7 +131,8 @@ impl Drain {
         pass: &Pass<'_>,
     ) -> Result<RoomMoved, MigrationError> {
         let adapter = &self.local.shared.adapter;
-        let turn = (permits.required.acquire().await, timeout(TURN_MAX, permits.preferred.acquire()).await);
+        let key = (room.room_type().clone(), target.clone());
+        let turn = permits.wait_for_turn(&key).await;
         if pass.skips_stalled && adapter.is_stalled(room.id()).await {
             pass.skip(room);
             let reason = "its shard of Redis is stalled".to_owned();
@@ -117,7 +143,12 @@ impl Drain {
             return Err(MigrationError::NotTaken { target: target.clone(), reason });
         }
         let progress = Arc::<MoveProgress>::default();
-        let mut moving = pin!(self.hosting.order_move(room, target, Arc::clone(&progress)));
+        let mut moving = pin!(async {
+            let moving = self.hosting.order_move(room, target, Arc::clone(&progress));
+            // A restore in Rust may wait without computing, and then delays no other.
+            let is_script = self.local.shared.script_types.get(room.room_type()).is_some();
+            if is_script { permits.first_restores.follow(key, &progress.restoring, moving).await } else { moving.await }
+        });
         let mut in_turn = None;
         let moves = async { in_turn = progress.awaits_work.run_until_cancelled(&mut moving).await };
         if !pass.skips_stalled {
