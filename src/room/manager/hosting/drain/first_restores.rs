@@ -1,4 +1,4 @@
-//! Lets a drain's rooms keep running while their target is busy with its first restore of their script.
+//! Lets a drain's rooms keep running while their target is busy with its first slow restore of their script.
 //!
 //! A release that loops there computes for seconds before it gives the room back. Beside many other restores, that
 //! would outlast the move's deadline.
@@ -38,12 +38,12 @@ impl FirstRestores {
         moving: impl Future<Output = T>,
     ) -> T {
         let mut moving = pin!(moving);
-        let outcome = if let Some(outcome) = restoring.run_until_cancelled(&mut moving).await {
-            outcome
-        } else {
-            self.0.send_modify(|states| _ = states.entry(key.clone()).or_insert(State::Running));
-            moving.await
-        };
+        // A quick restore proves nothing: a release may loop in some rooms only.
+        if let Some(outcome) = restoring.run_until_cancelled(&mut moving).await {
+            return outcome;
+        }
+        self.0.send_modify(|states| _ = states.entry(key.clone()).or_insert(State::Running));
+        let outcome = moving.await;
         self.0.send_modify(|states| _ = states.insert(key, State::Ended));
         outcome
     }
@@ -57,10 +57,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_rooms_of_that_type_and_target_wait_and_only_during_the_first_restore() {
+    fn only_rooms_of_that_type_and_target_wait_and_only_during_the_first_slow_restore() {
         let key = |room_type, target| (RoomType::new(room_type).unwrap(), ServerId::new(target).unwrap());
         let restores = FirstRestores::default();
         let waits = |room_type, target| restores.wait_while_running(&key(room_type, target)).now_or_never().is_none();
+        restores.follow(key("game", "s1"), &CancellationToken::new(), async {}).now_or_never().unwrap();
         for is_first in [true, false] {
             let restoring = CancellationToken::new();
             let (end, ended) = oneshot::channel();
