@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, convert::Infallible, future::pending, time::Duration};
 
-use futures_util::FutureExt;
+use futures_util::{FutureExt, future::Fuse};
 use tokio::sync::Semaphore;
 
 use super::{
@@ -23,57 +23,56 @@ pub(super) async fn follow_scripts(server: &Server, specs: &BTreeMap<RoomType, R
     pending().await
 }
 
-/// Why the latest edit does not run.
+/// Why an edit that has loaded does not run in a room.
 struct Failure {
     message: String,
-    /// `None` if it runs in no room.
-    room: Option<RoomHandle>,
+    room: RoomHandle,
 }
 
 async fn follow(server: &Server, room_type: &RoomType, first: &RoomSpec) {
     let Some(script) = first.script() else { return };
     let Some(mut changes) = script.changes.clone() else { return };
-    changes.changed().await;
+    let health = server.manager().own_health();
+    let mut restarts = Fuse::terminated();
+    let mut load_problem = None;
     loop {
-        // An edit does not wait for the trials of the one before, which may loop in each room.
-        tokio::select! {
-            () = changes.changed() => {}
-            never = apply_edit(server, room_type, first, script.text.clone()) => match never {},
-        }
+        let next_edit = async {
+            changes.changed().await;
+            load(server, first, script.text.clone()).await
+        };
+        let loaded = tokio::select! {
+            loaded = next_edit => loaded,
+            never = async { list_as_problems(health, (&mut restarts).await).await } => match never {},
+        };
+        // Only an edit that loads ends the trials of the one before, which may loop in each room.
+        let message = match loaded {
+            Ok(spec) => {
+                restarts = restart_rooms(server, room_type, spec).boxed().fuse();
+                None
+            }
+            Err(problem) => {
+                let message = format!("the last good script keeps running: {problem}");
+                tracing::error!(%room_type, "{message}");
+                Some(message)
+            }
+        };
+        health.update(&mut load_problem, ProblemKind::FailedEdit, message);
     }
-}
-
-async fn apply_edit(server: &Server, room_type: &RoomType, first: &RoomSpec, text: String) -> Infallible {
-    let failures = match reload(server, first, text).await {
-        Ok(in_rooms) => {
-            tracing::info!(%room_type, "the script is loaded again");
-            in_rooms
-        }
-        Err(problem) => {
-            let message = format!("the last good script keeps running: {problem}");
-            tracing::error!(%room_type, "{message}");
-            vec![Failure { message, room: None }]
-        }
-    };
-    list_as_problems(server.manager().own_health(), failures).await
 }
 
 /// Lists each failure until its room ends, or this future is dropped.
 async fn list_as_problems(health: &Health, failures: Vec<Failure>) -> Infallible {
     let lists = failures.into_iter().map(|Failure { message, room }| async move {
-        let room_id = room.as_ref().map(|room| room.id().clone());
+        let room_id = Some(room.id().clone());
         let _listed = health.report(HealthProblem { kind: ProblemKind::FailedEdit, room_id, message });
-        match room {
-            Some(room) => room.wait_until_ended().await,
-            None => pending().await,
-        }
+        room.wait_until_ended().await;
     });
     join_all(lists).await;
     pending().await
 }
 
-/// Returns the failures of the rooms that keep their former script.
-async fn reload(server: &Server, first: &RoomSpec, text: String) -> Result<Vec<Failure>, String> {
+/// Loads the edit, which new rooms then run.
+async fn load(server: &Server, first: &RoomSpec, text: String) -> Result<RoomSpec, String> {
     let loaded = threads::blocking(move || config::room(&text, true)).await;
     let (room_type, spec) = loaded.map_err(|error| error.to_string())??;
     if (spec.is_named, &spec.match_size, spec.teams, spec.profile())
@@ -82,13 +81,20 @@ async fn reload(server: &Server, first: &RoomSpec, text: String) -> Result<Vec<F
         return Err("start dev again to change named, matchSize, teams or profile".to_owned());
     }
     define_type(server, &room_type, &spec).map_err(|error| error.to_string())?;
-    let Some(definition) = spec.script().map(|script| script_definition(server, &room_type, &spec, script)) else {
-        return Ok(Vec::new());
+    Ok(spec)
+}
+
+/// Returns the failures of the rooms that keep their former script.
+async fn restart_rooms(server: &Server, room_type: &RoomType, spec: RoomSpec) -> Vec<Failure> {
+    let Some(definition) = spec.script().map(|script| script_definition(server, room_type, &spec, script)) else {
+        return Vec::new();
     };
-    let rooms = server.manager().rooms_by_type(&room_type);
+    let rooms = server.manager().rooms_by_type(room_type);
     let trials = Semaphore::new(1);
     let restarts = rooms.iter().map(|room| restart(server, room, &spec, hosted_as(definition.clone()), &trials));
-    Ok(join_all(restarts).await.into_iter().flatten().collect())
+    let failures = join_all(restarts).await.into_iter().flatten().collect();
+    tracing::info!(%room_type, "the script is loaded again");
+    failures
 }
 
 async fn restart(
@@ -111,7 +117,7 @@ async fn restart(
         Err(error) => {
             let message = format!("this room keeps its former script: {error}");
             tracing::error!(room = %room.id(), "{message}");
-            return Some(Failure { message, room: Some(room.clone()) });
+            return Some(Failure { message, room: room.clone() });
         }
     }
     None

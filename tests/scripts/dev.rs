@@ -103,3 +103,17 @@ async fn edit_does_not_wait_for_the_trials_of_one_that_loops() {
     }
     assert_eq!(cluster.any().log().matches("it loops").count(), 1);
 }
+
+#[tokio::test]
+async fn edit_that_does_not_load_lets_the_one_before_reach_every_room() {
+    let cluster = dev().await;
+    let mut guests = [Guest::join(&cluster, "ada", new_room()).await, Guest::join(&cluster, "bob", new_room()).await];
+    let slow_restore = "console.log('it is tried'); for (const end = Date.now() + 900; Date.now() < end; );";
+    edit(&cluster, &format!("view: () => ({{ isEdited: true }}), onRestore() {{ {slow_restore} }},"));
+    logged(cluster.any(), "it is tried").await;
+    edit(&cluster, "view: (,");
+    shows_failed_edit(cluster.any(), Some("the last good script keeps running")).await;
+    for guest in &mut guests {
+        guest.sees(&json!({ "isEdited": true })).await;
+    }
+}
