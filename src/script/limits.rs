@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::long_restores::{LongRestorePermit, LongRestores};
 use crate::{
     platform::process::thread_cpu_time,
-    room::{RESTORES_MOVED_ROOM, RoomError},
+    room::{GIVE_BACK_BY, RoomError},
     util::json_nesting::depth_of,
 };
 
@@ -26,10 +26,9 @@ pub(super) const HOOK_TIME: TimeLimit =
 /// A restore may replay a whole match, and a room whose restore is stopped cannot run at all.
 pub(super) const RESTORE_TIME: TimeLimit =
     TimeLimit { cpu_time: Duration::from_secs(5), problem: "it has computed for more than 5 s" };
-const RESTORE_TIME_WITHOUT_PERMIT: TimeLimit = TimeLimit {
-    problem: "it has computed for more than 1 s, and a restore before it was stopped after 5 s",
-    ..HOOK_TIME
-};
+const RESTORE_TIME_WITHOUT_PERMIT: TimeLimit =
+    TimeLimit { problem: "it has computed for more than 1 s, and a restore before it was stopped", ..HOOK_TIME };
+const MOVE_HAS_NO_TIME: &str = "it has computed for more than 1 s, and its move has no more time";
 /// A hook's output waits outside the engine's memory.
 const OUTPUT_BYTES_MAX: usize = 32 << 20;
 
@@ -87,7 +86,9 @@ impl HookUsage {
     }
 
     pub(super) fn end_restore(&mut self) {
-        if let Some(permit) = self.permit.take().filter(|_| self.cpu_time() <= RESTORE_TIME.cpu_time) {
+        let permit = self.permit.take();
+        let is_in_time = |permit: &LongRestorePermit| !permit.has_expired() && self.cpu_time() <= RESTORE_TIME.cpu_time;
+        if let Some(permit) = permit.filter(is_in_time) {
             permit.finish();
         }
     }
@@ -109,12 +110,15 @@ impl HookUsage {
             }
             self.exceeded.get_or_insert(limit.problem);
         }
+        if self.permit.as_ref().is_some_and(LongRestorePermit::has_expired) {
+            self.exceeded.get_or_insert(MOVE_HAS_NO_TIME);
+        }
         self.exceeded.is_some()
     }
 
     fn wait_for_more_time(&mut self, long_restores: Arc<LongRestores>) -> TimeLimit {
         let used = self.cpu_time();
-        self.permit = long_restores.wait_for_permit(RESTORES_MOVED_ROOM.try_get() == Ok(true));
+        self.permit = long_restores.wait_for_permit(GIVE_BACK_BY.try_get().ok().flatten());
         // On Windows, that clock also runs during the wait.
         self.cpu_time_at_start = thread_cpu_time().saturating_sub(used);
         if self.permit.is_some() { RESTORE_TIME } else { RESTORE_TIME_WITHOUT_PERMIT }

@@ -36,11 +36,19 @@ struct Counts {
     stopped_at: Option<Instant>,
 }
 
+impl Counts {
+    fn may_loop(&self) -> bool {
+        self.finished == 0 || self.stopped_at.is_some()
+    }
+}
+
 /// Dropping it without [`finish`](Self::finish) counts its restore as stopped.
 #[derive(Debug)]
 pub(super) struct LongRestorePermit {
     restores: Arc<LongRestores>,
     has_finished: bool,
+    /// On a busy machine, the CPU time of a restore that loops would outlast its move.
+    expires_at: Option<Instant>,
 }
 
 impl LongRestores {
@@ -53,8 +61,9 @@ impl LongRestores {
     }
 
     /// Blocks until a permit is free. Returns `None` if it had to wait, and all that ended meanwhile were stopped. A
-    /// moved room also gets none soon after a stopped restore.
-    pub(super) fn wait_for_permit(self: Arc<Self>, is_moved: bool) -> Option<LongRestorePermit> {
+    /// moved room also gets none soon after a stopped restore. Until one has finished, its permit ends at `give_back_by`.
+    pub(super) fn wait_for_permit(self: Arc<Self>, give_back_by: Option<Instant>) -> Option<LongRestorePermit> {
+        let is_moved = give_back_by.is_some();
         let mut counts = self.counts.lock();
         let before = *counts;
         if is_moved && before.stopped_at.is_some_and(|at| at.elapsed() < MOVES_REFUSED_FOR) {
@@ -63,18 +72,22 @@ impl LongRestores {
         counts.arrived += 1;
         self.has_ended.wait_while(&mut counts, |counts| {
             // On one core, two restores that loop would both miss the deadline of their moves.
-            let may_loop = counts.finished == 0 || counts.stopped_at.is_some();
-            let permits = if is_moved && may_loop { 1 } else { self.permits };
+            let permits = if is_moved && counts.may_loop() { 1 } else { self.permits };
             counts.ended + permits <= before.arrived
         });
         let were_all_stopped = counts.ended > before.ended && counts.finished == before.finished;
+        let expires_at = give_back_by.filter(|_| counts.may_loop());
         drop(counts);
-        let permit = LongRestorePermit { restores: self, has_finished: false };
+        let permit = LongRestorePermit { restores: self, has_finished: false, expires_at };
         (!were_all_stopped).then_some(permit)
     }
 }
 
 impl LongRestorePermit {
+    pub(super) fn has_expired(&self) -> bool {
+        self.expires_at.is_some_and(|at| at <= Instant::now())
+    }
+
     pub(super) fn finish(mut self) {
         self.has_finished = true;
     }
@@ -104,7 +117,7 @@ mod tests {
     fn arrive_as(restores: &Arc<LongRestores>, is_moved: bool) -> JoinHandle<Option<LongRestorePermit>> {
         let before = restores.counts.lock().arrived;
         let shared = Arc::clone(restores);
-        let thread = spawn(move || shared.wait_for_permit(is_moved));
+        let thread = spawn(move || shared.wait_for_permit(is_moved.then(Instant::now)));
         while restores.counts.lock().arrived == before && !thread.is_finished() {
             yield_now();
         }
@@ -150,6 +163,14 @@ mod tests {
         permit_of(arrive(&restores)).unwrap().finish();
         let permits = [(); 2].map(|()| permit_of(arrive_as(&restores, true)));
         assert!(permits.iter().all(Option::is_some));
+    }
+
+    #[test]
+    fn only_a_moved_room_has_a_permit_that_expires_and_only_until_a_restore_has_finished() {
+        let expires = |restores, is_moved| permit_of(arrive_as(restores, is_moved)).unwrap().has_expired();
+        let [for_moved, for_parked, proven] = [(); 3].map(|()| LongRestores::new(2));
+        permit_of(arrive(&proven)).unwrap().finish();
+        assert!(expires(&for_moved, true) && !expires(&for_parked, false) && !expires(&proven, true));
     }
 
     #[test]

@@ -96,7 +96,7 @@ async fn endless_restores_get_five_seconds_only_once_for_each_core() {
 
 /// Starts two nodes. The first has a room for each of these times of a restore, in the order in which it drains them.
 async fn rooms_on_the_first_node(restores_ms: &[u32]) -> (Cluster, Vec<Guest>) {
-    let mut cluster = nodes(2, SCRIPT, "", &["--migration-timeout-ms", "60000"]);
+    let mut cluster = nodes(2, SCRIPT, "", &["--migration-timeout-ms", "600000"]);
     cluster.start().await;
     let mut guests = Vec::new();
     for _ in restores_ms {
@@ -122,6 +122,17 @@ async fn drain_offers_no_more_rooms_during_the_first_restores() {
     let log = cluster.nodes[1].log();
     let (during_first, _) = log.split_once("onRestore has computed for").expect("a warning");
     assert_eq!(during_first.matches("the restore begins").count(), 2);
+}
+
+#[tokio::test]
+async fn first_long_restore_of_a_moved_room_is_stopped_while_it_can_go_back() {
+    let mut cluster = nodes(2, SCRIPT, "", &["--migration-timeout-ms", "7000"]);
+    cluster.start().await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    ada.run("room.state.ms = 1e9").await;
+    let target = &cluster.nodes[1 - owner(&cluster, &ada.seat.room_id).await];
+    operate(&cluster, &["move", ada.seat.room_id.as_str(), &target.server_id]);
+    logged_after_computing(target, 2, "more than 1 s, and its move has no more time").await;
 }
 
 #[tokio::test]

@@ -231,6 +231,7 @@ impl DistributedRoomManager {
             snapshot_interval: options.snapshot_interval,
             // Leave half of the timeout for the room's final save.
             work_patience: WORK_PATIENCE.min(options.migration_timeout / 2),
+            give_back_within: options.migration_timeout / 3 * 2,
         };
         shared.values.insert(shared.caller.table.clone());
         shared.values.insert(super::services::LastLoss::default());

@@ -42,9 +42,9 @@ use crate::{
 };
 
 tokio::task_local! {
-    /// During a restore: whether the room's former owner has run it until now, and can take it back. A definition's
-    /// `upgrade` has no context that could say so.
-    pub(crate) static RESTORES_MOVED_ROOM: bool;
+    /// During a restore: until when the room's former owner, which has run it until now, can take it back. `None` if
+    /// there is no such owner. A definition's `upgrade` has no context that could say so.
+    pub(crate) static GIVE_BACK_BY: Option<std::time::Instant>;
 }
 
 /// A room that has moved to another server.

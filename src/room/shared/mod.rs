@@ -105,6 +105,8 @@ pub(crate) struct Shared {
     pub(crate) snapshot_interval: Duration,
     /// How long a room waits for its background work before it is parked, and a server before it stops.
     pub(crate) work_patience: Duration,
+    /// How long after the start of its restore a moved room can still go back, before its former owner stops waiting.
+    pub(crate) give_back_within: Duration,
 }
 
 impl Shared {

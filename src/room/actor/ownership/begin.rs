@@ -20,7 +20,7 @@ use crate::{
     model::{PlayerSnapshot, RoomState, RoomUpdate, SavedLogins},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
     room::{
-        RESTORES_MOVED_ROOM, RoomError,
+        GIVE_BACK_BY, RoomError,
         actor::{Countdown, Hook, Purpose, RoomActor, Stop, hooks::hook::BEGIN_LIMIT, is_loss},
         core::{Ended, RoomCore},
         shared::restore_queue::{RestorePermit, bytes_for},
@@ -215,7 +215,8 @@ impl RoomActor {
     async fn restore(&mut self, state: &str) -> Result<(), Ended> {
         self.context.release.may_defer = self.room.roomraft_can_defer_restore(Sealed);
         let is_moved = self.transfer.former_owner.as_ref().is_some_and(|owner| owner.has_run);
-        RESTORES_MOVED_ROOM.scope(is_moved, self.run_first_hook(Hook::Restore(state))).await?;
+        let give_back_by = is_moved.then(|| (Instant::now() + self.shared.give_back_within).into_std());
+        GIVE_BACK_BY.scope(give_back_by, self.run_first_hook(Hook::Restore(state))).await?;
         let Some(newer) = self.context.release.deferred.take() else { return Ok(()) };
         Box::pin(self.pass_on(&newer)).await?;
         self.context.release.may_defer = false;
