@@ -270,8 +270,8 @@ impl Cluster {
             if !server.manager.is_serving() {
                 return Some(format!("s{name} takes no players"));
             }
-            if self.session.is_none() && server.locked_ms() <= calm_ms {
-                return Some(format!("s{name} has got no lock"));
+            if self.session.is_none() && server.lock_answered_ms() <= calm_ms {
+                return Some(format!("s{name} has got no answer to a request for a lock"));
             }
             let registry = node.registry()?;
             if let Some(problem) = self.missing(&registry) {
@@ -280,6 +280,10 @@ impl Cluster {
         }
         if let Some(session) = &self.session {
             return session.unfinished(calm_ms);
+        }
+        // Locks have no queue, so a healthy server may find them held each time.
+        if self.nodes.iter().filter_map(Node::server).all(|server| server.locked_ms() <= calm_ms) {
+            return Some("no server has got a lock".to_owned());
         }
         let waits = self.players.iter().position(|player| player.played_ms() <= calm_ms);
         waits.map(|player| format!("p{player} is in no room"))

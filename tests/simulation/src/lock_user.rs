@@ -17,7 +17,9 @@ pub(crate) async fn run(server: Arc<Server>, mut dice: StdRng) {
         let key = KEYS[dice.random_range(0..KEYS.len())];
         let ttl_ms = dice.random_range(200..3_000);
         let asked_ms = server.world.now_ms();
-        let Ok(Some(token)) = server.adapter.acquire_lock(key, Duration::from_millis(ttl_ms)).await else { continue };
+        let Ok(answer) = server.adapter.acquire_lock(key, Duration::from_millis(ttl_ms)).await else { continue };
+        server.note_lock_answer();
+        let Some(token) = answer else { continue };
         server.note_lock();
         server.world.trace("lock", &[server.node as u64, token.0]);
         server.world.check(|rules, now| rules.locks.granted(key, token.0, server.node, asked_ms, ttl_ms, now));

@@ -73,6 +73,8 @@ pub(crate) struct Server {
     ended: Mutex<Option<String>>,
     /// Simulation time of the last lock acquisition.
     locked_ms: AtomicU64,
+    /// When a request for a lock was last granted or refused.
+    lock_answered_ms: AtomicU64,
 }
 
 impl Server {
@@ -143,6 +145,7 @@ impl Server {
                 stopping_node: Mutex::default(),
                 ended,
                 locked_ms,
+                lock_answered_ms: AtomicU64::new(0),
             }
         })
     }
@@ -208,6 +211,14 @@ impl Server {
 
     pub(crate) fn locked_ms(&self) -> u64 {
         self.locked_ms.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn lock_answered_ms(&self) -> u64 {
+        self.lock_answered_ms.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn note_lock_answer(&self) {
+        self.lock_answered_ms.store(self.world.now_ms(), Ordering::Relaxed);
     }
 
     pub(crate) fn note_lock(&self) {
