@@ -1,6 +1,7 @@
 //! `upgrade` and `onRestore` have more time than other hooks, because they may replay a whole match.
 
 use std::{
+    fs,
     thread::available_parallelism,
     time::{Duration, SystemTime},
 };
@@ -9,7 +10,7 @@ use nix::sys::signal::Signal;
 use serde_json::json;
 use test_support::{
     process::{Cluster, Node},
-    wait::{DEADLINE, poll},
+    wait::{DEADLINE, poll, until},
 };
 
 use crate::fixture::{Guest, MEMORY, in_memory, logged, new_room, nodes, operate, owner, script_log, write_script};
@@ -150,4 +151,43 @@ async fn after_an_endless_restore_a_slow_room_goes_back_from_a_move_and_still_su
     assert_eq!(operate(&cluster, &["drain"]).code, Some(0));
     logged_after_computing(target, 3, "onRestore has computed for").await;
     assert_eq!(guests[1].run("room.state.ms").await, json!(1300));
+}
+
+/// Starts nodes of which the last runs a release that loops in each restore, and gives one of them so many rooms.
+async fn with_a_bad_release(count: usize, home: usize, rooms: usize) -> (Cluster, Vec<Guest>) {
+    let mut cluster = nodes(count, SCRIPT, "", &["--migration-timeout-ms", "600000"]);
+    fs::write(cluster.folder.path().join("bad.js"), SCRIPT.replace("spin(state.ms)", "spin(1e9)")).expect("written");
+    for node in &mut cluster.nodes {
+        node.set_variable("ROOMRAFT_GAME_RELEASE", "1");
+    }
+    cluster.nodes[count - 1].set_variable("ROOMRAFT_ROOM", "game=bad.js");
+    cluster.nodes[count - 1].set_variable("ROOMRAFT_GAME_RELEASE", "2");
+    cluster.start().await;
+    let mut guests = Vec::new();
+    while guests.len() < rooms {
+        let guest = Guest::join(&cluster, "ada", new_room()).await;
+        if owner(&cluster, &guest.seat.room_id).await == home {
+            guest.run("room.state.points = 7; room.save()").await;
+            guests.push(guest);
+        }
+    }
+    (cluster, guests)
+}
+
+#[tokio::test]
+async fn drain_prefers_other_servers_to_one_whose_restores_loop() {
+    let (cluster, guests) = with_a_bad_release(3, 0, 20).await;
+    operate(&cluster, &["drain"]);
+    logged_after_computing(&cluster.nodes[2], 6, "it has computed for more than 5 s").await;
+    for guest in &guests {
+        until_runs(&cluster.nodes[1], guest).await;
+        assert_eq!(guest.run("room.state.points").await, json!(7));
+    }
+    let offered = cluster.nodes[2].log().matches("the restore begins").count();
+    assert!(offered <= 8, "{offered} rooms are more than a drain moves at once");
+}
+
+async fn until_runs(node: &Node, guest: &Guest) {
+    let runs = async || node.runs(guest.seat.room_id.as_str()).await?.then_some(()).ok_or_else(|| node.log_tail());
+    until("the room on that server", runs).await;
 }

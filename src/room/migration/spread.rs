@@ -10,6 +10,14 @@ pub(crate) struct RoomToMove {
     pub(crate) room_type: RoomType,
     /// Servers that the room must not be offered to.
     pub(crate) excluded: BTreeSet<ServerId>,
+    /// Servers that get the room only if no other can take it.
+    pub(crate) avoided: BTreeSet<ServerId>,
+}
+
+impl RoomToMove {
+    pub(crate) fn new(room_type: RoomType) -> Self {
+        Self { room_type, excluded: BTreeSet::new(), avoided: BTreeSet::new() }
+    }
 }
 
 /// Returns a target for each room, `None` if no server can take it. Each room goes to the server with the fewest rooms
@@ -23,7 +31,8 @@ pub(crate) fn spread(rooms: &[RoomToMove], servers: &[ServerRegistration], own: 
                 && server.room_types.contains_key(&room.room_type)
                 && !room.excluded.contains(&server.server_id)
         });
-        let (count, server) = able.min_by(|(a, left), (b, right)| (a, &left.server_id).cmp(&(b, &right.server_id)))?;
+        let (count, server) = able
+            .min_by_key(|&&mut (count, server)| (room.avoided.contains(&server.server_id), count, &server.server_id))?;
         *count += 1;
         Some(server.server_id.clone())
     };
@@ -57,7 +66,7 @@ mod tests {
     }
 
     fn rooms(types: &[&str]) -> Vec<RoomToMove> {
-        types.iter().map(|name| RoomToMove { room_type: room_type(name), excluded: BTreeSet::new() }).collect()
+        types.iter().map(|name| RoomToMove::new(room_type(name))).collect()
     }
 
     #[test]
@@ -80,5 +89,12 @@ mod tests {
         let mut rooms = rooms(&["x"]);
         rooms[0].excluded.insert(servers[0].server_id.clone());
         assert_eq!(targets(&rooms, &servers), ["b"]);
+    }
+
+    #[test]
+    fn avoided_server_is_chosen_once_the_others_are_full() {
+        let servers = [server("a", 0, 9, &["x"]), server("b", 7, 9, &["x"])];
+        let room = RoomToMove { avoided: [servers[0].server_id.clone()].into(), ..RoomToMove::new(room_type("x")) };
+        assert_eq!(targets(&vec![room; 4], &servers), ["b", "b", "a", "a"]);
     }
 }

@@ -1,4 +1,5 @@
-//! Finds the targets of a drain that do not answer, such as a dead server whose lease has not ended yet. Pure.
+//! Finds the targets of a drain that do not answer, such as a dead server whose lease has not ended yet, and those that
+//! fail to restore a type of room. Pure.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,18 +9,30 @@ use std::{
 
 use tokio::time::Instant;
 
-use crate::model::ServerId;
+use crate::model::{RoomType, ServerId};
 
 #[derive(Debug, Default)]
 pub(crate) struct Targets {
     last_taken: BTreeMap<ServerId, Instant>,
     silent: BTreeSet<ServerId>,
+    /// Whether any restore has succeeded, for each server that has tried the type.
+    has_restored: BTreeMap<RoomType, BTreeMap<ServerId, bool>>,
 }
 
 impl Targets {
     /// The servers that get no further offer.
     pub(crate) fn silent(&self) -> &BTreeSet<ServerId> {
         &self.silent
+    }
+
+    /// The servers on which all restores of this type have failed so far.
+    pub(crate) fn failing(&self, room_type: &RoomType) -> BTreeSet<ServerId> {
+        let servers = self.has_restored.get(room_type).into_iter().flatten();
+        servers.filter(|(_, has_restored)| !**has_restored).map(|(server, _)| server.clone()).collect()
+    }
+
+    pub(crate) fn restore_ended(&mut self, room_type: &RoomType, target: &ServerId, has_succeeded: bool) {
+        *self.has_restored.entry(room_type.clone()).or_default().entry(target.clone()).or_default() |= has_succeeded;
     }
 
     pub(crate) fn room_taken(&mut self, target: &ServerId, now: Instant) {
@@ -51,6 +64,20 @@ mod tests {
             targets.room_taken(&target, at(taken));
             targets.offer_failed(&target, at(1)..at(unclaimed_until), Duration::from_secs(10));
             assert_eq!(targets.silent().contains(&target), is_silent, "{taken}, {unclaimed_until}");
+        }
+    }
+
+    #[test]
+    fn target_fails_a_type_only_while_none_of_its_restores_has_succeeded() {
+        let target = ServerId::new("s1").unwrap();
+        let [game, chat] = ["game", "chat"].map(|name| RoomType::new(name).unwrap());
+        for (outcomes, is_failing) in [([false, false], true), ([false, true], false), ([true, false], false)] {
+            let mut targets = Targets::default();
+            for has_succeeded in outcomes {
+                targets.restore_ended(&game, &target, has_succeeded);
+            }
+            assert_eq!(targets.failing(&game).contains(&target), is_failing, "{outcomes:?}");
+            assert!(targets.failing(&chat).is_empty());
         }
     }
 }

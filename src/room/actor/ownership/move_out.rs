@@ -4,7 +4,7 @@
 //! server claims it again. Otherwise the mailbox is forwarded to the new owner, and the players are
 //! redirected there.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use tokio::{
     sync::futures::Notified,
@@ -369,7 +369,7 @@ impl RoomActor {
 /// Whether another server may still claim a room that the target has parked. None does when a whole cluster stops.
 async fn may_be_claimed(shared: &Shared, core: &RoomCore) -> bool {
     let Ok(servers) = shared.adapter.servers(Consistency::Local).await else { return true };
-    let room = RoomToMove { room_type: core.saved_type.clone(), excluded: BTreeSet::new() };
+    let room = RoomToMove::new(core.saved_type.clone());
     spread(&[room], &servers, &shared.server_id).iter().any(Option::is_some)
 }
 

@@ -1,7 +1,7 @@
 //! Offers the rooms of a drain to other servers, a few at a time.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     pin::pin,
     sync::Arc,
     time::Duration,
@@ -18,7 +18,7 @@ use super::{
     first_restores::{FirstRestores, TypeOnTarget},
 };
 use crate::{
-    adapter::Consistency,
+    adapter::{AdapterResult, Consistency},
     model::{RoomId, ServerId},
     room::{
         DrainedRoom, MigrationError, RoomFate, RoomHandle, RoomMoved,
@@ -40,7 +40,9 @@ const TURN_MAX: Duration = Duration::from_secs(1);
 /// Limit of unfinished migrations, including those that wait for background work.
 const STARTED_MAX: usize = 1_024;
 /// Maximum number of servers that a room is offered to before it is parked.
-const ROUNDS: usize = 3;
+const OFFERS_MAX: usize = 3;
+
+type Turn<'a> = [Option<SemaphorePermit<'a>>; 2];
 
 /// The permits of concurrent migrations.
 struct MovePermits {
@@ -60,7 +62,7 @@ impl MovePermits {
     }
 
     /// A room that waits for a first restore holds no permit, so that rooms for other targets move meanwhile.
-    async fn wait_for_turn(&self, key: &TypeOnTarget) -> [Option<SemaphorePermit<'_>>; 2] {
+    async fn wait_for_turn(&self, key: &TypeOnTarget) -> Turn<'_> {
         loop {
             self.first_restores.wait_while_running(key).await;
             let required = self.required.acquire().await.ok();
@@ -72,67 +74,101 @@ impl MovePermits {
     }
 }
 
+struct PlannedMove {
+    room: RoomHandle,
+    target: ServerId,
+    /// The target was known to fail this type, but no other server can take the room.
+    is_last_resort: bool,
+}
+
+/// The servers that have not taken each room.
+type Excluded = HashMap<RoomId, BTreeSet<ServerId>>;
+
 impl Drain {
     /// Moves the rooms that other servers can take.
     pub(super) async fn move_rooms(&self, pass: &Pass<'_>, drained: &mut BTreeMap<RoomId, DrainedRoom>) {
-        let mut excluded: HashMap<RoomId, BTreeSet<ServerId>> = HashMap::new();
-        for _ in 0..ROUNDS {
-            let rooms: Vec<RoomHandle> =
-                pass.rooms(&self.hosting).into_iter().filter(|room| !room.has_ended()).collect();
-            let mut servers = match self.local.adapter.servers(Consistency::Linearizable).await {
-                Ok(servers) => servers,
+        let mut excluded = Excluded::new();
+        let mut given_up = HashSet::new();
+        loop {
+            let mut rooms = pass.rooms(&self.hosting);
+            rooms.retain(|room| !room.has_ended() && !given_up.contains(room.id()));
+            let plan = match self.plan(rooms, &excluded, pass).await {
+                Ok(plan) if plan.is_empty() => return,
+                Ok(plan) => plan,
                 Err(error) => return tracing::warn!(%error, "no room was moved: the servers could not be listed"),
             };
-            servers.retain(|server| !pass.targets.lock().silent().contains(&server.server_id));
-            let to_move = |room: &RoomHandle| RoomToMove {
-                room_type: room.core().saved_type.clone(),
-                excluded: excluded.get(room.id()).cloned().unwrap_or_default(),
-            };
-            let rooms_to_move: Vec<RoomToMove> = rooms.iter().map(to_move).collect();
-            let chosen = spread(&rooms_to_move, &servers, &self.local.options.server_id);
-            let plan: Vec<(RoomHandle, ServerId)> =
-                rooms.into_iter().zip(chosen).filter_map(|(room, target)| Some((room, target?))).collect();
-            if plan.is_empty() {
-                return;
-            }
             let permits = &MovePermits::for_rooms(plan.len());
             let mut outcomes = stream::iter(plan)
-                .map(|(room, target)| async move {
-                    let outcome = self.move_in_turn(&room, &target, permits, pass).await;
-                    (room, target, outcome)
-                })
+                .map(|planned| async move { (self.move_in_turn(&planned, permits, pass).await, planned) })
                 .buffer_unordered(STARTED_MAX);
-            while let Some((room, target, outcome)) = outcomes.next().await {
+            while let Some((outcome, PlannedMove { room, target, .. })) = outcomes.next().await {
                 match outcome {
-                    Ok(moved) => {
+                    Some(Ok(moved)) => {
                         let fate = RoomFate::Moved { to: moved.to, frozen: moved.frozen };
                         let entry = DrainedRoom { players: moved.players, fate, ..drained_room(&room) };
                         drained.insert(moved.room_id, entry);
                     }
-                    Err(error) => {
+                    Some(Err(error)) => {
                         log_limited!(info, room = %room.id(), %target, %error, "a room was not moved");
                         let excluded = excluded.entry(room.id().clone()).or_default();
                         excluded.insert(target);
-                        if !may_move_elsewhere(&error) {
-                            excluded.extend(servers.iter().map(|server| server.server_id.clone()));
+                        if excluded.len() == OFFERS_MAX || !may_move_elsewhere(&error) {
+                            given_up.insert(room.id().clone());
                         }
                     }
+                    None => {}
                 }
             }
         }
     }
 
-    /// Moves a room. One that waits for its background work, or is skipped, leaves its turn to the next room.
+    async fn plan(
+        &self,
+        rooms: Vec<RoomHandle>,
+        excluded: &Excluded,
+        pass: &Pass<'_>,
+    ) -> AdapterResult<Vec<PlannedMove>> {
+        let mut servers = self.local.adapter.servers(Consistency::Linearizable).await?;
+        let targets = pass.targets.lock();
+        servers.retain(|server| !targets.silent().contains(&server.server_id));
+        let to_move = |room: &RoomHandle| RoomToMove {
+            room_type: room.core().saved_type.clone(),
+            excluded: excluded.get(room.id()).cloned().unwrap_or_default(),
+            avoided: targets.failing(room.room_type()),
+        };
+        let rooms_to_move: Vec<RoomToMove> = rooms.iter().map(to_move).collect();
+        let chosen = spread(&rooms_to_move, &servers, &self.local.options.server_id);
+        let planned = rooms.into_iter().zip(rooms_to_move).zip(chosen).filter_map(|((room, to_move), target)| {
+            target.map(|target| PlannedMove { room, is_last_resort: to_move.avoided.contains(&target), target })
+        });
+        Ok(planned.collect())
+    }
+
+    /// Moves a room. Returns `None` if it needs a new plan, because its target has begun to fail its type.
     async fn move_in_turn(
+        &self,
+        planned: &PlannedMove,
+        permits: &MovePermits,
+        pass: &Pass<'_>,
+    ) -> Option<Result<RoomMoved, MigrationError>> {
+        let PlannedMove { room, target, is_last_resort } = planned;
+        let turn = permits.wait_for_turn(&(room.room_type().clone(), target.clone())).await;
+        if !is_last_resort && pass.targets.lock().failing(room.room_type()).contains(target) {
+            return None;
+        }
+        Some(self.move_now(room, target, turn, &permits.first_restores, pass).await)
+    }
+
+    /// A room that waits for its background work, or is skipped, leaves its turn to the next room.
+    async fn move_now(
         &self,
         room: &RoomHandle,
         target: &ServerId,
-        permits: &MovePermits,
+        turn: Turn<'_>,
+        first_restores: &FirstRestores,
         pass: &Pass<'_>,
     ) -> Result<RoomMoved, MigrationError> {
         let adapter = &self.local.shared.adapter;
-        let key = (room.room_type().clone(), target.clone());
-        let turn = permits.wait_for_turn(&key).await;
         if pass.skips_stalled && adapter.is_stalled(room.id()).await {
             pass.skip(room);
             let reason = "its shard of Redis is stalled".to_owned();
@@ -146,8 +182,18 @@ impl Drain {
         let mut moving = pin!(async {
             let moving = self.hosting.order_move(room, target, Arc::clone(&progress));
             // A restore in Rust may wait without computing, and then delays no other.
-            let is_script = self.local.shared.script_types.get(room.room_type()).is_some();
-            if is_script { permits.first_restores.follow(key, &progress.restoring, moving).await } else { moving.await }
+            if self.local.shared.script_types.get(room.room_type()).is_none() {
+                return moving.await;
+            }
+            let deadline = Instant::now() + self.local.options.migration_timeout;
+            let key = (room.room_type().clone(), target.clone());
+            let outcome = first_restores.follow(key, &progress.restoring, moving).await;
+            // After its deadline, a room counts as moved although its restore has not ended.
+            let has_succeeded = outcome.is_ok() && Instant::now() < deadline;
+            if has_succeeded || progress.restoring.is_cancelled() {
+                pass.targets.lock().restore_ended(room.room_type(), target, has_succeeded);
+            }
+            outcome
         });
         let mut in_turn = None;
         let moves = async { in_turn = progress.awaits_work.run_until_cancelled(&mut moving).await };
