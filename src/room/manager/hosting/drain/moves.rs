@@ -45,19 +45,20 @@ const OFFERS_MAX: usize = 3;
 type Turn<'a> = [Option<SemaphorePermit<'a>>; 2];
 
 /// The permits of concurrent migrations.
-struct MovePermits {
+struct MovePermits<'a> {
     required: Semaphore,
     /// Awaited for `TURN_MAX` at most.
     preferred: Semaphore,
-    first_restores: FirstRestores,
+    /// Outlives a plan, since a target's later restores are short if they loop.
+    first_restores: &'a FirstRestores,
 }
 
-impl MovePermits {
-    fn for_rooms(count: usize) -> Self {
+impl<'a> MovePermits<'a> {
+    fn for_rooms(count: usize, first_restores: &'a FirstRestores) -> Self {
         Self {
             required: Semaphore::new(PARALLEL.1),
             preferred: Semaphore::new((count / ROOMS_FOR_ONE_MORE).clamp(PARALLEL.0, PARALLEL.1)),
-            first_restores: FirstRestores::default(),
+            first_restores,
         }
     }
 
@@ -89,6 +90,7 @@ impl Drain {
     pub(super) async fn move_rooms(&self, pass: &Pass<'_>, drained: &mut BTreeMap<RoomId, DrainedRoom>) {
         let mut excluded = Excluded::new();
         let mut given_up = HashSet::new();
+        let first_restores = FirstRestores::default();
         loop {
             let mut rooms = pass.rooms(&self.hosting);
             rooms.retain(|room| !room.has_ended() && !given_up.contains(room.id()));
@@ -97,7 +99,7 @@ impl Drain {
                 Ok(plan) => plan,
                 Err(error) => return tracing::warn!(%error, "no room was moved: the servers could not be listed"),
             };
-            let permits = &MovePermits::for_rooms(plan.len());
+            let permits = &MovePermits::for_rooms(plan.len(), &first_restores);
             let mut outcomes = stream::iter(plan)
                 .map(|planned| async move { (self.move_in_turn(&planned, permits, pass).await, planned) })
                 .buffer_unordered(STARTED_MAX);
@@ -148,7 +150,7 @@ impl Drain {
     async fn move_in_turn(
         &self,
         planned: &PlannedMove,
-        permits: &MovePermits,
+        permits: &MovePermits<'_>,
         pass: &Pass<'_>,
     ) -> Option<Result<RoomMoved, MigrationError>> {
         let PlannedMove { room, target, is_last_resort } = planned;
@@ -156,7 +158,7 @@ impl Drain {
         if !is_last_resort && pass.targets.lock().failing(room.room_type()).contains(target) {
             return None;
         }
-        Some(self.move_now(room, target, turn, &permits.first_restores, pass).await)
+        Some(self.move_now(room, target, turn, permits.first_restores, pass).await)
     }
 
     /// A room that waits for its background work, or is skipped, leaves its turn to the next room.
