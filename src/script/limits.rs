@@ -7,10 +7,10 @@ use std::{
 
 use serde_json::Value;
 
-use super::long_restores::{LongRestorePermit, LongRestores};
+use super::long_restores::{LongRestorePermit, LongRestores, Refusal};
 use crate::{
     platform::process::thread_cpu_time,
-    room::{GIVE_BACK_BY, RoomError},
+    room::{Fallback, RoomError},
     util::json_nesting::depth_of,
 };
 
@@ -26,9 +26,6 @@ pub(super) const HOOK_TIME: TimeLimit =
 /// A restore may replay a whole match, and a room whose restore is stopped cannot run at all.
 pub(super) const RESTORE_TIME: TimeLimit =
     TimeLimit { cpu_time: Duration::from_secs(5), problem: "it has computed for more than 5 s" };
-const RESTORE_TIME_WITHOUT_PERMIT: TimeLimit =
-    TimeLimit { problem: "it has computed for more than 1 s, and a restore before it was stopped", ..HOOK_TIME };
-const MOVE_HAS_NO_TIME: &str = "it has computed for more than 1 s, and its move has no more time";
 /// A hook's output waits outside the engine's memory.
 const OUTPUT_BYTES_MAX: usize = 32 << 20;
 
@@ -57,6 +54,13 @@ fn values_in(data: &Value) -> usize {
     }
 }
 
+fn problem_of(refusal: Refusal) -> &'static str {
+    match refusal {
+        Refusal::AnotherWasStopped => "it has computed for more than 1 s, and a restore before it was stopped",
+        Refusal::MoveHasNoTime => "it has computed for more than 1 s, and its move has no more time",
+    }
+}
+
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TimeLimit {
     /// Wall time would stop a healthy hook on a busy machine.
@@ -69,7 +73,7 @@ pub(super) struct HookUsage {
     began: Option<(Instant, TimeLimit)>,
     cpu_time_at_start: Duration,
     /// Set while a restore may still ask for more time.
-    long_restores: Option<Arc<LongRestores>>,
+    restore: Option<(Arc<LongRestores>, Arc<Fallback>)>,
     permit: Option<LongRestorePermit>,
     output_bytes: usize,
     /// Stays set, since a script may catch the exception.
@@ -82,13 +86,12 @@ impl HookUsage {
     }
 
     pub(super) fn begin_restore(long_restores: Arc<LongRestores>) -> Self {
-        Self { long_restores: Some(long_restores), ..Self::begin() }
+        Self { restore: Some((long_restores, Fallback::of_this_restore())), ..Self::begin() }
     }
 
     pub(super) fn end_restore(&mut self) {
-        let permit = self.permit.take();
-        let is_in_time = |permit: &LongRestorePermit| !permit.has_expired() && self.cpu_time() <= RESTORE_TIME.cpu_time;
-        if let Some(permit) = permit.filter(is_in_time) {
+        let is_in_time = self.cpu_time() <= RESTORE_TIME.cpu_time;
+        if let Some(permit) = self.permit.take().filter(|_| is_in_time) {
             permit.finish();
         }
     }
@@ -104,24 +107,31 @@ impl HookUsage {
             && began.elapsed() > limit.cpu_time
             && self.cpu_time() > limit.cpu_time
         {
-            if let Some(long_restores) = self.long_restores.take() {
-                self.began = Some((began, self.wait_for_more_time(long_restores)));
+            if let Some((long_restores, fallback)) = self.restore.take() {
+                self.began = Some((began, self.wait_for_more_time(long_restores, fallback)));
                 return self.must_stop();
             }
             self.exceeded.get_or_insert(limit.problem);
         }
-        if self.permit.as_ref().is_some_and(LongRestorePermit::has_expired) {
-            self.exceeded.get_or_insert(MOVE_HAS_NO_TIME);
+        if let Some(refusal) = self.permit.as_ref().and_then(LongRestorePermit::revocation) {
+            self.permit = None;
+            self.exceeded.get_or_insert(problem_of(refusal));
         }
         self.exceeded.is_some()
     }
 
-    fn wait_for_more_time(&mut self, long_restores: Arc<LongRestores>) -> TimeLimit {
+    fn wait_for_more_time(&mut self, long_restores: Arc<LongRestores>, fallback: Arc<Fallback>) -> TimeLimit {
         let used = self.cpu_time();
-        self.permit = long_restores.wait_for_permit(GIVE_BACK_BY.try_get().ok().flatten());
+        let answer = long_restores.wait_for_permit(fallback);
         // On Windows, that clock also runs during the wait.
         self.cpu_time_at_start = thread_cpu_time().saturating_sub(used);
-        if self.permit.is_some() { RESTORE_TIME } else { RESTORE_TIME_WITHOUT_PERMIT }
+        match answer {
+            Ok(permit) => {
+                self.permit = Some(permit);
+                RESTORE_TIME
+            }
+            Err(refusal) => TimeLimit { problem: problem_of(refusal), ..HOOK_TIME },
+        }
     }
 
     pub(super) fn add_output(&mut self, bytes: usize) -> Result<(), &'static str> {

@@ -30,6 +30,9 @@ const SCRIPT: &str = "
       inputs: { run: (room, player, code) => eval(code) },
     }";
 
+/// With these flags, only its CPU time ends a restore, however busy the machine is.
+const LONG_MOVES: [&str; 2] = ["--migration-timeout-ms", "600000"];
+
 async fn update(cluster: &mut Cluster, state_version: u32) {
     cluster.nodes[0].signal(Signal::SIGTERM);
     cluster.nodes[0].exit().await;
@@ -97,7 +100,7 @@ async fn endless_restores_get_five_seconds_only_once_for_each_core() {
 
 /// Starts two nodes. The first has a room for each of these times of a restore, in the order in which it drains them.
 async fn rooms_on_the_first_node(restores_ms: &[u32]) -> (Cluster, Vec<Guest>) {
-    let mut cluster = nodes(2, SCRIPT, "", &["--migration-timeout-ms", "600000"]);
+    let mut cluster = nodes(2, SCRIPT, "", &LONG_MOVES);
     cluster.start().await;
     let mut guests = Vec::new();
     for _ in restores_ms {
@@ -126,17 +129,6 @@ async fn drain_offers_no_more_rooms_during_the_first_restores() {
 }
 
 #[tokio::test]
-async fn first_long_restore_of_a_moved_room_is_stopped_while_it_can_go_back() {
-    let mut cluster = nodes(2, SCRIPT, "", &["--migration-timeout-ms", "7000"]);
-    cluster.start().await;
-    let ada = Guest::join(&cluster, "ada", new_room()).await;
-    ada.run("room.state.ms = 1e9").await;
-    let target = &cluster.nodes[1 - owner(&cluster, &ada.seat.room_id).await];
-    operate(&cluster, &["move", ada.seat.room_id.as_str(), &target.server_id]);
-    logged_after_computing(target, 2, "more than 1 s, and its move has no more time").await;
-}
-
-#[tokio::test]
 async fn after_an_endless_restore_a_slow_room_goes_back_from_a_move_and_still_survives_a_drain() {
     let (cluster, guests) = rooms_on_the_first_node(&[1_000_000_000, 1300]).await;
     let [endless, slow] = [0, 1].map(|index| guests[index].seat.room_id.as_str());
@@ -153,15 +145,15 @@ async fn after_an_endless_restore_a_slow_room_goes_back_from_a_move_and_still_su
     assert_eq!(guests[1].run("room.state.ms").await, json!(1300));
 }
 
-/// Starts nodes of which the last runs a release that loops in each restore, and gives one of them so many rooms.
-async fn with_a_bad_release(count: usize, home: usize, rooms: usize) -> (Cluster, Vec<Guest>) {
-    let mut cluster = nodes(count, SCRIPT, "", &["--migration-timeout-ms", "600000"]);
+/// Starts the nodes, the last with a release that loops in each restore, and gives the node `home` so many rooms.
+async fn with_a_bad_release(mut cluster: Cluster, home: usize, rooms: usize) -> (Cluster, Vec<Guest>) {
     fs::write(cluster.folder.path().join("bad.js"), SCRIPT.replace("spin(state.ms)", "spin(1e9)")).expect("written");
     for node in &mut cluster.nodes {
         node.set_variable("ROOMRAFT_GAME_RELEASE", "1");
     }
-    cluster.nodes[count - 1].set_variable("ROOMRAFT_ROOM", "game=bad.js");
-    cluster.nodes[count - 1].set_variable("ROOMRAFT_GAME_RELEASE", "2");
+    let last = cluster.nodes.last_mut().expect("a node");
+    last.set_variable("ROOMRAFT_ROOM", "game=bad.js");
+    last.set_variable("ROOMRAFT_GAME_RELEASE", "2");
     cluster.start().await;
     let mut guests = Vec::new();
     while guests.len() < rooms {
@@ -175,19 +167,41 @@ async fn with_a_bad_release(count: usize, home: usize, rooms: usize) -> (Cluster
 }
 
 #[tokio::test]
+async fn first_long_restore_of_a_moved_room_ends_with_the_move_and_the_room_returns() {
+    let (cluster, guests) = with_a_bad_release(nodes(2, SCRIPT, "", &["--migration-timeout-ms", "7000"]), 0, 1).await;
+    let target = &cluster.nodes[1];
+    operate(&cluster, &["move", guests[0].seat.room_id.as_str(), &target.server_id]);
+    logged_after_computing(target, 2, "more than 1 s, and its move has no more time").await;
+    until_intact_on(&cluster.nodes[0], &guests[0]).await;
+    assert!(!target.log().contains("more than 5 s"));
+}
+
+#[tokio::test]
 async fn drain_prefers_other_servers_to_one_whose_restores_loop() {
-    let (cluster, guests) = with_a_bad_release(3, 0, 20).await;
+    let (cluster, guests) = with_a_bad_release(nodes(3, SCRIPT, "", &LONG_MOVES), 0, 20).await;
     operate(&cluster, &["drain"]);
-    logged_after_computing(&cluster.nodes[2], 6, "it has computed for more than 5 s").await;
+    // Of the restores that are stopped together, any one is logged.
+    logged_after_computing(&cluster.nodes[2], 6, "onRestore has failed").await;
     for guest in &guests {
-        until_runs(&cluster.nodes[1], guest).await;
-        assert_eq!(guest.run("room.state.points").await, json!(7));
+        until_intact_on(&cluster.nodes[1], guest).await;
     }
     let offered = cluster.nodes[2].log().matches("the restore begins").count();
     assert!(offered <= 8, "{offered} rooms are more than a drain moves at once");
 }
 
-async fn until_runs(node: &Node, guest: &Guest) {
+#[tokio::test]
+async fn after_an_endless_restore_the_next_room_goes_to_another_release_after_one_second() {
+    let (cluster, guests) = with_a_bad_release(nodes(2, SCRIPT, "", &[]), 1, 2).await;
+    let problems = ["it has computed for more than 5 s", "more than 1 s, and a restore before it was stopped"];
+    for (guest, problem) in guests.iter().zip(problems) {
+        guest.client.send("run", json!("throw null")).await.expect("sent");
+        logged_after_computing(&cluster.nodes[1], 5, problem).await;
+        until_intact_on(&cluster.nodes[0], guest).await;
+    }
+}
+
+async fn until_intact_on(node: &Node, guest: &Guest) {
     let runs = async || node.runs(guest.seat.room_id.as_str()).await?.then_some(()).ok_or_else(|| node.log_tail());
     until("the room on that server", runs).await;
+    assert_eq!(guest.run("room.state.points").await, json!(7));
 }

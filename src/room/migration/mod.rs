@@ -16,9 +16,11 @@
 //! | what the source does next, by the room's record | `frozen_room` |
 //! | which server gets which room | `spread`, `targets` |
 //! | messages that arrived after the freeze | `forward` |
+//! | where a room goes if its restore loops | `fallback` |
 //! | the source's steps | `actor::ownership::move_out` |
 //! | the target's steps | `manager::hosting::migrate`, `actor::ownership::move_in` |
 
+mod fallback;
 mod forward;
 mod frozen_room;
 mod report;
@@ -29,6 +31,7 @@ mod targets;
 
 use std::time::Duration;
 
+pub(crate) use fallback::{Fallback, OtherReleases};
 pub(crate) use forward::Forwarded;
 pub(crate) use frozen_room::{FrozenRoom, NextStep};
 pub use report::{DrainReport, DrainedRoom, RoomFate};
@@ -40,12 +43,6 @@ use crate::{
     adapter::AdapterError,
     model::{RoomId, RoomType, ServerId},
 };
-
-tokio::task_local! {
-    /// During a restore: until when the room's former owner, which has run it until now, can take it back. `None` if
-    /// there is no such owner. A definition's `upgrade` has no context that could say so.
-    pub(crate) static GIVE_BACK_BY: Option<std::time::Instant>;
-}
 
 /// A room that has moved to another server.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,6 +9,7 @@ use std::{
 use bytes::Bytes;
 use serde_json::Value;
 use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::{
     lease::{wait_for, wait_for_stop},
@@ -17,15 +18,16 @@ use super::{
 use crate::{
     adapter::{RawSnapshot, Sealed, SnapshotContent, retry_for},
     health::{HealthProblem, ProblemKind},
-    model::{PlayerSnapshot, RoomState, RoomUpdate, SavedLogins},
+    model::{PlayerSnapshot, RoomFailure, RoomState, RoomUpdate, SavedLogins},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
     room::{
-        GIVE_BACK_BY, RoomError,
+        Fallback, RoomError,
         actor::{Countdown, Hook, Purpose, RoomActor, Stop, hooks::hook::BEGIN_LIMIT, is_loss},
         core::{Ended, RoomCore},
+        migration::OtherReleases,
         shared::restore_queue::{RestorePermit, bytes_for},
     },
-    util::crash_point::crash_point,
+    util::{crash_point::crash_point, task::spawn},
 };
 
 /// A start that takes longer is a health problem.
@@ -49,10 +51,8 @@ pub(crate) enum Start {
         snapshot: Option<Box<(RawSnapshot, SavedLogins)>>,
         /// The server that hands the room over; `None` unless this is a migration.
         former_owner: Option<FormerOwner>,
-        /// Whether the registry has recorded an earlier failure to restore the room.
-        has_failed: bool,
-        /// Whether this is the first claim since the room last ran.
-        is_first_attempt: bool,
+        /// The attempts to restore the room since it last ran.
+        failure: Option<Box<RoomFailure>>,
         /// Whether this claim woke the room from sleep.
         is_waking: bool,
         /// Whether no seat is taken, so that the room may wait for its first player.
@@ -83,7 +83,7 @@ impl RoomActor {
     async fn become_live(&mut self, start: Start) -> Result<(), Ended> {
         self.wait_for_lease().await?;
         self.gate.close();
-        let has_failed = matches!(start, Start::Restore { has_failed: true, .. });
+        let has_failed = matches!(&start, Start::Restore { failure: Some(failure), .. } if failure.has_reason());
         let is_waking = matches!(start, Start::Restore { is_waking: true, .. });
         let mut stop = self.receivers.stop.clone();
         // A disposal waits for the restore, because the last hooks need the saved state.
@@ -153,7 +153,7 @@ impl RoomActor {
                 self.keep_while_empty(keeps_empty);
                 self.run_first_hook(Hook::Create(options)).await
             }
-            Start::Restore { snapshot, former_owner, is_first_attempt, is_waking, keeps_empty, .. } => {
+            Start::Restore { snapshot, former_owner, failure, is_waking, keeps_empty } => {
                 self.transfer.former_owner = former_owner;
                 self.transfer.is_restoring = true;
                 let (snapshot, logins) = match snapshot {
@@ -176,6 +176,8 @@ impl RoomActor {
                 }
                 let former_owner = self.transfer.former_owner.as_ref();
                 let may_have_lost_changes = former_owner.is_none_or(|owner| !owner.has_run) && !is_waking;
+                let is_first_attempt =
+                    failure.as_ref().is_none_or(|failure| failure.attempts <= 1 && !failure.has_reason());
                 let may_use_copy = is_first_attempt && may_have_lost_changes && former_owner.is_none();
                 let copy = if may_use_copy { self.fetch_copy(&snapshot).await } else { None };
                 let _permit = self.wait_for_turn(copy.as_ref().map_or(snapshot.content.bytes(), Bytes::len)).await?;
@@ -191,7 +193,7 @@ impl RoomActor {
                 }
                 self.context.blame.history = self.shared.restarts.history(&self.core().room_id);
                 self.context.is_after_panic = self.shared.restarts.take_admission(&self.core().room_id);
-                let restored = self.restore(&content.state).await;
+                let restored = self.restore(&content.state, failure).await;
                 self.context.release.behind_copy = None;
                 if self.context.release.must_store_copy && matches!(restored, Err(Ended::Failed(_) | Ended::Parked)) {
                     Box::pin(self.store_unreadable_copy(&content.state)).await;
@@ -211,12 +213,21 @@ impl RoomActor {
         Ok(self.shared.restore_queue.turn(bytes + bytes_for(load_time), until_awaited(core)).await)
     }
 
-    /// Restores the room here, unless a server of a newer release takes it.
-    async fn restore(&mut self, state: &str) -> Result<(), Ended> {
-        self.context.release.may_defer = self.room.roomraft_can_defer_restore(Sealed);
+    async fn restore(&mut self, state: &str, failure: Option<Box<RoomFailure>>) -> Result<(), Ended> {
         let is_moved = self.transfer.former_owner.as_ref().is_some_and(|owner| owner.has_run);
-        let give_back_by = is_moved.then(|| (Instant::now() + self.shared.give_back_within).into_std());
-        GIVE_BACK_BY.scope(give_back_by, self.run_first_hook(Hook::Restore(state))).await?;
+        let fallback = Fallback::new(is_moved.then(|| (Instant::now() + self.shared.give_back_within).into_std()));
+        let _watcher = (self.script.is_some() && !is_moved).then(|| {
+            let room_type = self.core().saved_type.clone();
+            let others = OtherReleases { own: self.shared.game_release, room_type, failure };
+            AbortOnDropHandle::new(spawn(Arc::clone(&fallback).watch(Arc::clone(&self.shared.adapter), others)))
+        });
+        fallback.scope(self.restore_or_pass_on(state)).await
+    }
+
+    /// Restores the room here, unless a server of a newer release takes it.
+    async fn restore_or_pass_on(&mut self, state: &str) -> Result<(), Ended> {
+        self.context.release.may_defer = self.room.roomraft_can_defer_restore(Sealed);
+        self.run_first_hook(Hook::Restore(state)).await?;
         let Some(newer) = self.context.release.deferred.take() else { return Ok(()) };
         Box::pin(self.pass_on(&newer)).await?;
         self.context.release.may_defer = false;

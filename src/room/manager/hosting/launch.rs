@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     adapter::{RawSnapshot, retry, retry_for},
-    model::{MigrationStage, RoomFailure, RoomPhase, RoomRegistration, RoomState, SavedLogins, ServerEpoch},
+    model::{MigrationStage, RoomPhase, RoomRegistration, RoomState, SavedLogins, ServerEpoch},
     room::{
         JoinError, RoomContext, RoomHandle,
         actor::{FormerOwner, MAILBOX_CAPACITY, Mailbox, RoomActor, RoomReceivers, Start, leave_to_others, unregister},
@@ -203,13 +203,10 @@ impl Launch {
 fn how_to_start(record: &RoomRegistration, snapshot: Option<(RawSnapshot, SavedLogins)>, has_run: bool) -> Start {
     let keeps_empty = record.seat_count == 0;
     if record.state != RoomState::Creating {
-        let has_failed = record.failure.as_ref().is_some_and(RoomFailure::has_reason);
-        let is_first_attempt = !has_failed && record.failure.as_ref().is_none_or(|failure| failure.attempts <= 1);
         return Start::Restore {
             snapshot: snapshot.map(Box::new),
             former_owner: former_owner(record),
-            has_failed,
-            is_first_attempt,
+            failure: record.failure.clone().map(Box::new),
             is_waking: record.phase() == RoomPhase::Waking && !has_run,
             keeps_empty,
         };
