@@ -71,6 +71,7 @@ pub(crate) use quota::StoreLevel;
 pub use records::{LockRecord, SnapshotMeta};
 pub use rejection::Rejection;
 pub use reply::{Applied, Change, Reply};
+pub(crate) use retries::RESTORE_PAUSES_MS;
 pub(crate) use survey::{ROOMS_NAMED_MAX, RoomGroup, RoomSurvey};
 
 #[cfg(any(feature = "raft", feature = "redis"))]
@@ -93,7 +94,7 @@ pub(crate) use self::{
     index::ORPHAN_MS,
     ownership::{OWNERLESS_SEATS_MS, PASSED_OVER_MAX, SHARE_MS},
     probation::{PROBATION_MAX_MS, RUNS_KEPT},
-    retries::{GIVEN_UP_PAUSES_MS, PAUSE_GROWTH, PAUSE_RESET_MS, RESTORE_PAUSES_MS},
+    retries::{GIVEN_UP_PAUSES_MS, PAUSE_GROWTH, PAUSE_RESET_MS},
     seats::HELD_BY_ADDRESS_MAX,
     sleep_rules::EXPIRY_BATCH,
     survey::SURVEYED_MAX,

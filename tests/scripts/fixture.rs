@@ -154,8 +154,13 @@ pub(crate) struct Guest {
 
 impl Guest {
     pub(crate) async fn try_join(cluster: &Cluster, name: &str, options: JoinOptions) -> Result<Self, String> {
+        Self::join_through(cluster.gateways(), name, options).await
+    }
+
+    /// Tries the gateways in this order.
+    pub(crate) async fn join_through(gateways: Vec<String>, name: &str, options: JoinOptions) -> Result<Self, String> {
         let config = ClientConfig { call_timeout: DEADLINE, ..ClientConfig::default() };
-        let (client, events) = Client::connect(cluster.gateways(), config).await.expect("a connection");
+        let (client, events) = Client::connect(gateways, config).await.expect("a connection");
         let seat =
             client.join(options.player_data(json!({ "name": name }))).await.map_err(|error| error.to_string())?;
         Ok(Self { client, events, seat })

@@ -7,9 +7,11 @@ use std::{
 };
 
 use nix::sys::signal::Signal;
+use roomraft::client::Event;
 use serde_json::json;
 use test_support::{
     process::{Cluster, Node},
+    standby::standby_bytes,
     wait::{DEADLINE, poll, until},
 };
 
@@ -156,14 +158,20 @@ async fn with_a_bad_release(mut cluster: Cluster, home: usize, rooms: usize) -> 
     last.set_variable("ROOMRAFT_GAME_RELEASE", "2");
     cluster.start().await;
     let mut guests = Vec::new();
-    while guests.len() < rooms {
-        let guest = Guest::join(&cluster, "ada", new_room()).await;
-        if owner(&cluster, &guest.seat.room_id).await == home {
-            guest.run("room.state.points = 7; room.save()").await;
-            guests.push(guest);
-        }
+    for _ in 0..rooms {
+        guests.push(room_on(&cluster, home).await);
     }
     (cluster, guests)
+}
+
+/// A gateway prefers its own server for a new room.
+async fn room_on(cluster: &Cluster, home: usize) -> Guest {
+    let mut gateways = cluster.gateways();
+    gateways.swap(0, home);
+    let guest = Guest::join_through(gateways, "ada", new_room()).await.expect("a seat");
+    assert_eq!(owner(cluster, &guest.seat.room_id).await, home);
+    guest.run("room.state.points = 7; room.save()").await;
+    guest
 }
 
 #[tokio::test]
@@ -198,6 +206,55 @@ async fn after_an_endless_restore_the_next_room_goes_to_another_release_after_on
         logged_after_computing(&cluster.nodes[1], 5, problem).await;
         until_intact_on(&cluster.nodes[0], guest).await;
     }
+}
+
+/// Starts three nodes. The second has a good release, but has just stopped the restore of a room that loops. The third
+/// has a bad release, and takes over no rooms by itself.
+async fn with_a_wrongly_suspected_release() -> Cluster {
+    let mut cluster = nodes(3, SCRIPT, ",snapshot_interval_ms=86400000", &[]);
+    cluster.nodes[2].set_variable("ROOMRAFT_ENABLE_FAILOVER", "false");
+    let (cluster, guests) = with_a_bad_release(cluster, 1, 1).await;
+    let endless = guests[0].seat.room_id.as_str();
+    guests[0].run("room.state.ms = 1e9; room.save()").await;
+    guests[0].client.send("run", json!("throw null")).await.expect("sent");
+    logged_after_computing(&cluster.nodes[1], 5, "it has computed for more than 5 s").await;
+    let is_gone = async || {
+        operate(&cluster, &["dispose", endless]);
+        let rooms = json!(cluster.nodes[1].rooms().await?).to_string();
+        if rooms.contains(endless) { Err(rooms) } else { Ok(()) }
+    };
+    poll("the end of that room", 5 * DEADLINE, Duration::from_millis(100), is_gone).await;
+    cluster
+}
+
+#[tokio::test]
+async fn slow_room_is_restored_from_its_copy_also_after_an_endless_restore() {
+    let mut cluster = with_a_wrongly_suspected_release().await;
+    let mut ada = room_on(&cluster, 0).await;
+    ada.run("room.state.ms = 1300; room.state.text = Array.from({ length: 5000 }, Math.random).join(); 0").await;
+    // The hash of the server ids makes the third node the standby of the first.
+    until("the copy", async || {
+        let bytes = standby_bytes(&cluster.nodes[2]).await?;
+        if bytes > 40_000 { Ok(()) } else { Err(bytes.to_string()) }
+    })
+    .await;
+    cluster.nodes[0].kill();
+    ada.until(|event| *event == Event::RolledBack).await;
+    assert_eq!(ada.run("room.state.ms").await, json!(1300));
+}
+
+#[tokio::test]
+async fn slow_room_is_left_to_another_release_only_once() {
+    let cluster = with_a_wrongly_suspected_release().await;
+    let ada = room_on(&cluster, 1).await;
+    assert_eq!(operate(&cluster, &["drain"]).code, Some(0));
+    ada.run("room.state.ms = 1300; room.save()").await;
+    ada.client.send("run", json!("throw null")).await.expect("sent");
+    logged_after_computing(&cluster.nodes[1], 9, "onRestore has computed for").await;
+    until_intact_on(&cluster.nodes[1], &ada).await;
+    // One restore follows the exception, the next is a counted attempt, and the third follows the room's pause.
+    let restores = cluster.nodes[1].log().matches(&format!("the restore begins room={}", ada.seat.room_id)).count();
+    assert!(restores <= 3, "{restores}");
 }
 
 async fn until_intact_on(node: &Node, guest: &Guest) {

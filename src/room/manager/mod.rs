@@ -122,6 +122,7 @@ use super::{
     InvalidRoomType, RoomConfig, RoomHandle, RoomHooks,
     admission::ADMISSIONS_MAX,
     faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
+    migration::LeftToOthers,
     peers::Peers,
     requests::Dispatcher,
     reserved::check_message_type,
@@ -231,6 +232,7 @@ impl DistributedRoomManager {
             snapshot_interval: options.snapshot_interval,
             // Leave half of the timeout for the room's final save.
             work_patience: WORK_PATIENCE.min(options.migration_timeout / 2),
+            left_to_others: LeftToOthers::default(),
             give_back_within: options.migration_timeout / 3 * 2,
         };
         shared.values.insert(shared.caller.table.clone());

@@ -1,6 +1,7 @@
 //! Tells a restore whether its room has another server to go to, so that a script that loops need not keep it long.
 
 use std::{
+    collections::BTreeMap,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -8,16 +9,19 @@ use std::{
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use tokio::{sync::Notify, time::sleep};
 
 use crate::{
     adapter::{DistributedAdapter, Freshness},
-    model::{RoomFailure, RoomType, ServerRegistration, ServerStatus},
-    registry::may_try,
+    model::{RoomFailure, RoomId, RoomType, ServerRegistration, ServerStatus},
+    registry::{RESTORE_PAUSES_MS, may_try},
 };
 
 /// Shorter than the second after which a restore asks for more time.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Longer than any pause between two tries of a failed restore.
+const REMEMBERED_FOR: Duration = Duration::from_millis(2 * *RESTORE_PAUSES_MS.end());
 
 tokio::task_local! {
     /// A definition's `upgrade` has no context that could carry it.
@@ -42,6 +46,11 @@ pub(crate) struct OtherReleases {
     pub(crate) failure: Option<Box<RoomFailure>>,
 }
 
+/// The rooms that have failed here while another release could try them. One that returns has failed there too, and
+/// would never run if it were passed on again.
+#[derive(Debug, Default)]
+pub(crate) struct LeftToOthers(Mutex<BTreeMap<RoomId, Instant>>);
+
 impl Fallback {
     pub(crate) fn new(give_back_by: Option<Instant>) -> Arc<Self> {
         Arc::new(Self { give_back_by, ..Self::default() })
@@ -49,6 +58,10 @@ impl Fallback {
 
     pub(crate) fn scope<F: Future>(self: Arc<Self>, restore: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self, restore)
+    }
+
+    pub(crate) fn has_other_release(&self) -> bool {
+        self.has_other_release.load(Ordering::Relaxed)
     }
 
     /// Never returns, because a server may start during the restore. Spawn it, since the restore blocks the room's task.
@@ -72,7 +85,7 @@ impl Fallback {
     }
 
     pub(crate) fn exists(&self) -> bool {
-        self.give_back_by.is_some() || self.has_other_release.load(Ordering::Relaxed)
+        self.give_back_by.is_some() || self.has_other_release()
     }
 }
 
@@ -84,6 +97,18 @@ impl OtherReleases {
             && server.room_count < server.capacity
             && server.room_types.contains_key(&self.room_type)
             && self.failure.as_ref().is_none_or(|failure| may_try(failure, release, server.epoch))
+    }
+}
+
+impl LeftToOthers {
+    pub(crate) fn insert(&self, room_id: RoomId, now: Instant) {
+        let mut rooms = self.0.lock();
+        rooms.retain(|_, at| now < *at + REMEMBERED_FOR);
+        rooms.insert(room_id, now);
+    }
+
+    pub(crate) fn contains(&self, room_id: &RoomId, now: Instant) -> bool {
+        self.0.lock().get(room_id).is_some_and(|at| now < *at + REMEMBERED_FOR)
     }
 }
 
@@ -132,5 +157,18 @@ mod tests {
         assert!(!counts(&server(4), failure(1, 7)));
         assert!(!counts(&server(4), failure(ATTEMPTS_MAX, 3)));
         assert!(counts(&server(6), failure(ATTEMPTS_MAX, 3)));
+    }
+
+    #[test]
+    fn room_that_was_left_to_others_is_remembered_beyond_its_longest_pause_and_then_forgotten() {
+        let [first, second] = ["game-1", "game-2"].map(|id| RoomId::new(id).unwrap());
+        let rooms = LeftToOthers::default();
+        let start = Instant::now();
+        rooms.insert(first.clone(), start);
+        let after_pause = start + Duration::from_millis(RESTORE_PAUSES_MS.end() * 3 / 2);
+        assert!(rooms.contains(&first, after_pause) && !rooms.contains(&second, after_pause));
+        assert!(!rooms.contains(&first, start + REMEMBERED_FOR));
+        rooms.insert(second, start + REMEMBERED_FOR);
+        assert_eq!(rooms.0.lock().len(), 1);
     }
 }

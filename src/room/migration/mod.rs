@@ -31,7 +31,7 @@ mod targets;
 
 use std::time::Duration;
 
-pub(crate) use fallback::{Fallback, OtherReleases};
+pub(crate) use fallback::{Fallback, LeftToOthers, OtherReleases};
 pub(crate) use forward::Forwarded;
 pub(crate) use frozen_room::{FrozenRoom, NextStep};
 pub use report::{DrainReport, DrainedRoom, RoomFate};

@@ -47,6 +47,7 @@ use self::{
 };
 use super::{
     faults::{crash_markers::CrashMarkers, panic_reports::PanicReports, restarts::Restarts},
+    migration::LeftToOthers,
     peers::Peers,
     requests::Dispatcher,
     services::Caller,
@@ -86,6 +87,7 @@ pub(crate) struct Shared {
     pub(crate) restore_queue: RestoreQueue,
     pub(crate) script_types: script_types::ScriptTypes,
     pub(crate) restarts: Restarts,
+    pub(crate) left_to_others: LeftToOthers,
     pub(crate) lost_rooms: lost_rooms::LostRooms,
     pub(crate) panic_reports: PanicReports,
     pub(crate) disconnect_log: disconnect_log::DisconnectLog,

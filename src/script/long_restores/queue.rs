@@ -71,7 +71,9 @@ impl Queue {
         now: Instant,
     ) -> Option<Result<Grant, Refusal>> {
         let may_loop = self.counts.finished == 0 || self.stopped_at.is_some();
-        let grant = Grant { is_after_stop: ticket.is_after_stop, expires_at: ticket.give_back_by.filter(|_| may_loop) };
+        // Once a long restore has finished, a stop says more about its room than about the release.
+        let is_after_stop = ticket.is_after_stop && (ticket.give_back_by.is_some() || self.counts.finished == 0);
+        let grant = Grant { is_after_stop, expires_at: ticket.give_back_by.filter(|_| may_loop) };
         // On one core, two restores that loop would both miss the deadline of their moves.
         let permits = if grant.expires_at.is_some() { 1 } else { self.permits };
         let has_turn = self.waiting.first() == Some(&ticket.number) && self.running < permits;
@@ -209,6 +211,13 @@ mod tests {
                 assert_eq!(server.ask(&ticket, true), answer);
             }
         }
+    }
+
+    #[test]
+    fn only_a_moved_room_is_refused_after_a_stopped_restore_if_an_earlier_one_has_finished() {
+        let mut server = Server::after(&[true, false]);
+        let tickets = [true, false].map(|is_moved| server.arrive(is_moved));
+        assert_eq!(tickets.map(|ticket| server.ask(&ticket, true)), [STOPPED, GRANTED]);
     }
 
     #[test]

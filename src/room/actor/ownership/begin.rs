@@ -215,13 +215,25 @@ impl RoomActor {
 
     async fn restore(&mut self, state: &str, failure: Option<Box<RoomFailure>>) -> Result<(), Ended> {
         let is_moved = self.transfer.former_owner.as_ref().is_some_and(|owner| owner.has_run);
-        let fallback = Fallback::new(is_moved.then(|| (Instant::now() + self.shared.give_back_within).into_std()));
-        let _watcher = (self.script.is_some() && !is_moved).then(|| {
+        let began = Instant::now().into_std();
+        let fallback = Fallback::new(is_moved.then(|| began + self.shared.give_back_within));
+        let is_attempt = failure.is_some();
+        // A copy would not follow the room: the standby has deleted it.
+        let may_leave = self.script.is_some()
+            && !is_moved
+            && !self.is_from_copy()
+            && !self.shared.left_to_others.contains(&self.core().room_id, began);
+        let _watcher = may_leave.then(|| {
             let room_type = self.core().saved_type.clone();
             let others = OtherReleases { own: self.shared.game_release, room_type, failure };
             AbortOnDropHandle::new(spawn(Arc::clone(&fallback).watch(Arc::clone(&self.shared.adapter), others)))
         });
-        fallback.scope(self.restore_or_pass_on(state)).await
+        let restored = Arc::clone(&fallback).scope(self.restore_or_pass_on(state)).await;
+        // After a failure that the registry does not count, this server may claim the room again at once.
+        if restored.is_err() && is_attempt && fallback.has_other_release() {
+            self.shared.left_to_others.insert(self.core().room_id.clone(), Instant::now().into_std());
+        }
+        restored
     }
 
     /// Restores the room here, unless a server of a newer release takes it.
