@@ -64,7 +64,7 @@ impl Fallback {
         self.has_other_release.load(Ordering::Relaxed)
     }
 
-    /// Never returns, because a server may start during the restore. Spawn it, since the restore blocks the room's task.
+    /// Never returns, because a server may start during the restore. Spawn it: the restore blocks the room's task.
     pub(crate) async fn watch(self: Arc<Self>, adapter: Arc<dyn DistributedAdapter>, others: OtherReleases) {
         self.is_needed.notified().await;
         loop {
