@@ -15,7 +15,9 @@ use test_support::{
     wait::{DEADLINE, poll, until},
 };
 
-use crate::fixture::{Guest, MEMORY, in_memory, logged, new_room, nodes, operate, owner, script_log, write_script};
+use crate::fixture::{
+    Guest, MEMORY, in_memory, logged, metric, new_room, nodes, operate, owner, script_log, write_script,
+};
 
 /// `spin` computes for this long. A gap between two readings of the clock is a wait for a core, and does not count.
 const SCRIPT: &str = "
@@ -230,7 +232,9 @@ async fn with_a_wrongly_suspected_release() -> Cluster {
 #[tokio::test]
 async fn slow_room_is_restored_from_its_copy_also_after_an_endless_restore() {
     let mut cluster = with_a_wrongly_suspected_release().await;
-    let mut ada = room_on(&cluster, 0).await;
+    let mut ada = room_on(&cluster, 1).await;
+    // The move cancels the snapshot that follows a join. It would get the state that only the copy should have.
+    assert_eq!(operate(&cluster, &["move", ada.seat.room_id.as_str(), &cluster.nodes[0].server_id]).code, Some(0));
     ada.run("room.state.ms = 1300; room.state.text = Array.from({ length: 5000 }, Math.random).join(); 0").await;
     // The hash of the server ids makes the third node the standby of the first.
     until("the copy", async || {
@@ -239,8 +243,10 @@ async fn slow_room_is_restored_from_its_copy_also_after_an_endless_restore() {
     })
     .await;
     cluster.nodes[0].kill();
+    logged_after_computing(&cluster.nodes[1], 2, "onRestore has computed for").await;
     ada.until(|event| *event == Event::RolledBack).await;
     assert_eq!(ada.run("room.state.ms").await, json!(1300));
+    assert_eq!(metric(&cluster.nodes[1], "roomraft_rooms_restored_from_copy_total").await, Some(1));
 }
 
 #[tokio::test]
