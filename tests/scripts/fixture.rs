@@ -12,6 +12,7 @@ use test_support::{
     command::{Ended, ended, roomraft},
     player::Player,
     process::{Cluster, Node},
+    standby::standby_bytes,
     wait::{DEADLINE, until},
     web_backend::{BACKEND_KEY, persist},
     witnesses,
@@ -124,6 +125,14 @@ pub(crate) async fn script_log(cluster: &Cluster, guest: &Guest, level: &str) ->
 /// Returns the value of a series, which is given with its labels.
 pub(crate) async fn metric(node: &Node, series: &str) -> Option<u64> {
     witnesses::metric(node, series).await.ok()
+}
+
+pub(crate) async fn copy_bytes_above(standby: &Node, least: usize) -> usize {
+    until("the copy", async || {
+        let bytes = standby_bytes(standby).await?;
+        if bytes > least { Ok(bytes) } else { Err(bytes.to_string()) }
+    })
+    .await
 }
 
 pub(crate) async fn owner(cluster: &Cluster, room: &RoomId) -> usize {

@@ -5,17 +5,10 @@ use std::future::ready;
 use futures_util::StreamExt;
 use roomraft::client::Event;
 use serde_json::{Value, json};
-use test_support::{
-    player::Player,
-    process::Cluster,
-    releases::Release,
-    snapshots::until_saved,
-    standby::standby_bytes,
-    wait::{DEADLINE, until},
-};
+use test_support::{player::Player, releases::Release, snapshots::until_saved, wait::DEADLINE};
 use tokio::time::timeout;
 
-use crate::fixture::{Guest, MEMORY, metric, new_room, nodes, operate};
+use crate::fixture::{Guest, MEMORY, copy_bytes_above, metric, new_room, nodes, operate};
 
 const GENERATED: &str = include_str!("generated.js");
 
@@ -72,11 +65,11 @@ async fn restore_from_copy(older: Option<usize>, seed: u32) -> bool {
     until_saved(&cluster, ada.seat.room_id.as_str(), 1, |_| true).await;
     assert_eq!(operate(&cluster, &["move", ada.seat.room_id.as_str(), &cluster.nodes[OWNER].server_id]).code, Some(0));
     state_text(&mut ada).await;
-    copy_bytes_above(&cluster, 0).await;
+    copy_bytes_above(&cluster.nodes[STANDBY], 0).await;
     ada.ask("fill", json!(seed)).await.expect("an answer");
     let before = state_text(&mut ada).await;
     // The floats alone take 48,000 bytes in words, and 100,000 as JSON.
-    let is_in_words = copy_bytes_above(&cluster, 48_000).await < 100_000;
+    let is_in_words = copy_bytes_above(&cluster.nodes[STANDBY], 48_000).await < 100_000;
 
     cluster.nodes[OWNER].kill();
     ada.until(|event| *event == Event::RolledBack).await;
@@ -89,14 +82,6 @@ async fn restore_from_copy(older: Option<usize>, seed: u32) -> bool {
 async fn state_text(guest: &mut Guest) -> Value {
     guest.ask("show", Value::Null).await.expect("an answer");
     guest.heard("text").await
-}
-
-async fn copy_bytes_above(cluster: &Cluster, least: usize) -> usize {
-    until("the copy", async || {
-        let bytes = standby_bytes(&cluster.nodes[STANDBY]).await?;
-        if bytes > least { Ok(bytes) } else { Err(bytes.to_string()) }
-    })
-    .await
 }
 
 #[tokio::test]

@@ -11,12 +11,12 @@ use roomraft::client::Event;
 use serde_json::json;
 use test_support::{
     process::{Cluster, Node},
-    standby::standby_bytes,
     wait::{DEADLINE, poll, until},
 };
 
 use crate::fixture::{
-    Guest, MEMORY, in_memory, logged, metric, new_room, nodes, operate, owner, script_log, write_script,
+    Guest, MEMORY, copy_bytes_above, in_memory, logged, metric, new_room, nodes, operate, owner, script_log,
+    write_script,
 };
 
 /// `spin` computes for this long. A gap between two readings of the clock is a wait for a core, and does not count.
@@ -237,11 +237,7 @@ async fn slow_room_is_restored_from_its_copy_also_after_an_endless_restore() {
     assert_eq!(operate(&cluster, &["move", ada.seat.room_id.as_str(), &cluster.nodes[0].server_id]).code, Some(0));
     ada.run("room.state.ms = 1300; room.state.text = Array.from({ length: 5000 }, Math.random).join(); 0").await;
     // The hash of the server ids makes the third node the standby of the first.
-    until("the copy", async || {
-        let bytes = standby_bytes(&cluster.nodes[2]).await?;
-        if bytes > 40_000 { Ok(()) } else { Err(bytes.to_string()) }
-    })
-    .await;
+    copy_bytes_above(&cluster.nodes[2], 40_000).await;
     cluster.nodes[0].kill();
     logged_after_computing(&cluster.nodes[1], 2, "onRestore has computed for").await;
     ada.until(|event| *event == Event::RolledBack).await;
