@@ -334,6 +334,13 @@ impl RoomCore {
         self.state.lock().add_former(player_id, seat_id);
     }
 
+    /// Completes once somebody waits for the room.
+    pub(crate) async fn until_awaited(&self) {
+        self.awaited.notified().await;
+        // Keep the notification for the next call.
+        self.awaited.notify_one();
+    }
+
     pub(crate) fn has_applicants(&self) -> bool {
         !self.applicants.lock().is_empty()
     }

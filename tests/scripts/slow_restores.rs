@@ -6,8 +6,9 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use futures_util::{StreamExt, future::join_all, stream};
 use nix::sys::signal::Signal;
-use roomraft::client::Event;
+use roomraft::client::{Event, JoinOptions};
 use serde_json::json;
 use test_support::{
     process::{Cluster, Node},
@@ -263,4 +264,42 @@ async fn until_intact_on(node: &Node, guest: &Guest) {
     let runs = async || node.runs(guest.seat.room_id.as_str()).await?.then_some(()).ok_or_else(|| node.log_tail());
     until("the room on that server", runs).await;
     assert_eq!(guest.run("room.state.points").await, json!(7));
+}
+
+#[tokio::test]
+async fn awaited_rooms_are_restored_before_the_backlog() {
+    const ROOMS: usize = 112;
+    /// With one worker thread, so many restores run at once.
+    const ROUND: usize = 16;
+    let script = "export default {
+      settings: { autoDispose: false },
+      state: () => ({}),
+      onRestore(room) { console.log(`it begins ${room.id};`); for (const end = Date.now() + 900; Date.now() < end; ); },
+    }";
+    let mut cluster = nodes(1, script, "", &["--bootstrap-expect", "1", "--capacity", "200"]);
+    cluster.nodes[0].set_variable("TOKIO_WORKER_THREADS", "1");
+    cluster.start().await;
+    let create = async || {
+        let guest = Guest::join(&cluster, "ada", new_room()).await;
+        guest.client.leave().await.expect("it leaves");
+        guest.seat.room_id
+    };
+    let mut rooms: Vec<_> = stream::repeat_with(create).take(ROOMS).buffered(8).collect().await;
+    cluster.nodes[0].signal(Signal::SIGTERM);
+    cluster.nodes[0].exit().await;
+    cluster.start().await;
+
+    let begun = || -> Vec<_> {
+        let log = cluster.any().log();
+        log.split("it begins ").skip(1).filter_map(|rest| Some(rest.split_once(';')?.0.to_owned())).collect()
+    };
+    let before = until("the second round", async || Some(begun()).filter(|it| it.len() > ROUND).ok_or("none")).await;
+    rooms.retain(|room| !before.iter().any(|begun| begun == room.as_str()));
+    let awaited: Vec<_> = rooms.into_iter().rev().step_by(ROUND).collect();
+    join_all(awaited.iter().map(|room| Guest::join(&cluster, "bob", JoinOptions::room_id(room.clone())))).await;
+    for room in awaited {
+        let is_begun = async || begun().iter().position(|begun| begun == room.as_str()).ok_or("not yet");
+        let place = until("its line in the log", is_begun).await;
+        assert!(place < ROOMS - ROUND, "{room} was the restore number {place}");
+    }
 }

@@ -3,7 +3,7 @@
 //! | subject | files |
 //! |---|---|
 //! | whether this server may act, and how long it could not | `lease_deadline`, `outages` |
-//! | whose turn it is to tick, restore or write | `tick_slots`, `snapshot_groups`, `restore_queue`, `registry_permits`, `last_saves`, `script_types` |
+//! | whose turn it is to tick, restore or write | `tick_slots`, `snapshot_groups`, `restore_queue`, `registry_permits`, `last_saves`, `script_types`, `priority_semaphore` |
 //! | where players are, and which seats they have left | `seated`, `seat_releases` |
 //! | copies, and states that could not be stored | `standby`, `json_fallback`, `lost_rooms` |
 //! | what other servers support, and which have just left | `rollout`, `departures` |
@@ -20,6 +20,7 @@ pub(super) mod last_saves;
 pub(super) mod lease_deadline;
 pub(super) mod lost_rooms;
 mod outages;
+pub(super) mod priority_semaphore;
 pub(super) mod registry_permits;
 pub(super) mod restore_queue;
 pub(super) mod rollout;

@@ -1,25 +1,18 @@
 //! Lets a server restore a few rooms at a time, first those that somebody waits for.
 //!
 //! Thousands of restores at once would keep the server from its sockets and its running rooms for seconds.
-//!
-//! ```text
-//! other rooms ─ backlog ─┬─ running ─ restore
-//! awaited rooms ─────────┘
-//! ```
-//!
-//! Both stages admit the same amount of state, in order of arrival. An awaited room therefore never waits for more
-//! than that amount of other rooms, and these still advance.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::{
     runtime::Handle,
-    sync::{Semaphore, oneshot},
+    sync::oneshot,
     task::yield_now,
     time::{Instant, timeout, timeout_at},
 };
 
+use super::priority_semaphore::PrioritySemaphore;
 use crate::util::task::spawn;
 
 /// The state that each thread restores between two looks at its sockets, and about how long that takes.
@@ -39,8 +32,8 @@ pub(crate) fn bytes_for(work: Duration) -> usize {
 
 #[derive(Debug)]
 pub(crate) struct RestoreQueue {
-    backlog: Arc<Semaphore>,
-    running: Arc<Semaphore>,
+    /// A permit stands for a byte of state on each thread.
+    bytes: PrioritySemaphore,
     batch_end: Mutex<Option<Instant>>,
 }
 
@@ -51,8 +44,7 @@ pub(crate) struct RestorePermit {
 
 impl Default for RestoreQueue {
     fn default() -> Self {
-        let stage = || Arc::new(Semaphore::new(TURN_BYTES as usize));
-        Self { backlog: stage(), running: stage(), batch_end: Mutex::default() }
+        Self { bytes: PrioritySemaphore::new(TURN_BYTES as usize), batch_end: Mutex::default() }
     }
 }
 
@@ -62,26 +54,20 @@ impl RestoreQueue {
         let threads = Handle::current().metrics().num_workers();
         let share = bytes.clamp(ROOM_BYTES_MIN, TURN_BYTES as usize / 2).div_ceil(threads);
         let share = u32::try_from(share).unwrap_or(TURN_BYTES);
-        let backlog = tokio::select! {
-            biased;
-            () = awaited => None,
-            permit = Arc::clone(&self.backlog).acquire_many_owned(share) => permit.ok(),
-        };
-        let running = Arc::clone(&self.running).acquire_many_owned(share).await;
+        let permit = self.bytes.acquire(share, awaited).await;
         let (done, dropped) = oneshot::channel();
         // Another task holds the permits, because the game's code may block the room's task.
         spawn(async move {
             let _ = timeout(TURN_MAX, dropped).await;
             yield_now().await;
-            drop((running, backlog));
+            drop(permit);
         });
         RestorePermit { _done: done }
     }
 
     /// Lets a restored room wait for the next ones, if there is a backlog. Returns early once `awaited` completes.
     pub(crate) async fn wait_for_batch(&self, awaited: impl Future<Output = ()>) {
-        // The first waiter of a semaphore takes all of its free permits.
-        if self.backlog.available_permits() == 0 {
+        if self.bytes.has_backlog() {
             let _ = timeout_at(self.join_batch(Instant::now()), awaited).await;
         }
     }

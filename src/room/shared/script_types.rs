@@ -3,8 +3,9 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::RwLock;
-use tokio::{runtime::Handle, sync::Semaphore};
+use tokio::runtime::Handle;
 
+use super::priority_semaphore::PrioritySemaphore;
 use crate::model::RoomType;
 
 /// How many slow calls of one type may run at once, for each worker thread.
@@ -21,9 +22,9 @@ pub(crate) struct ScriptType {
     pub(crate) load_time: Duration,
     /// Each slow hook has a thread of its own, so hundreds of endless loops would take the cores from the workers. Hooks
     /// in Rust need no permit, since they may block without computing.
-    pub(crate) slow_hooks: Arc<Semaphore>,
+    pub(crate) slow_hooks: PrioritySemaphore,
     /// For a script with `upgrade` or `onRestore`, which always get a thread, and must not wait for other slow hooks.
-    pub(crate) restores: Option<Arc<Semaphore>>,
+    pub(crate) restores: Option<PrioritySemaphore>,
 }
 
 impl ScriptTypes {
@@ -31,7 +32,7 @@ impl ScriptTypes {
     #[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only a node runs scripts"))]
     pub(crate) fn insert(&self, room_type: RoomType, load_time: Duration, has_restore_hook: bool) {
         let permits = (SLOW_CALLS_PER_WORKER * Handle::current().metrics().num_workers()).min(SLOW_CALLS_MAX);
-        let semaphore = || Arc::new(Semaphore::new(permits));
+        let semaphore = || PrioritySemaphore::new(permits);
         let script = ScriptType { load_time, slow_hooks: semaphore(), restores: has_restore_hook.then(semaphore) };
         self.0.write().insert(room_type, Arc::new(script));
     }

@@ -2,12 +2,12 @@
 
 use std::sync::{Arc, Weak};
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use futures_util::{FutureExt, future::OptionFuture};
 
 use crate::room::{
     actor::{RoomActor, wait_for_abandon},
     faults::watchdog::{is_slow, mark_slow},
-    shared::script_types::ScriptType,
+    shared::{priority_semaphore::PriorityPermit, script_types::ScriptType},
 };
 
 /// The name of the hook that runs a script's `upgrade` and `onRestore`.
@@ -17,11 +17,11 @@ pub(super) const RESTORE: &str = "restore";
 pub(in crate::room::actor) struct Scripted {
     pub(in crate::room::actor) of_type: Arc<ScriptType>,
     /// A room shares one permit among nested calls. Rooms that each waited for a second one would deadlock.
-    held: Weak<OwnedSemaphorePermit>,
+    held: Weak<PriorityPermit>,
 }
 
 /// Lets a hook run. Drop it when the hook has returned.
-pub(in crate::room::actor) struct Permit(Option<Arc<OwnedSemaphorePermit>>);
+pub(in crate::room::actor) struct Permit(Option<Arc<PriorityPermit>>);
 
 impl Scripted {
     pub(in crate::room::actor) fn new(of_type: Arc<ScriptType>) -> Self {
@@ -34,20 +34,16 @@ impl RoomActor {
     /// server loses the room meanwhile; the room then ends after the current [`Item`](crate::room::actor::Item).
     pub(in crate::room::actor) async fn wait_for_permit(&mut self, hook: &str) -> Option<Permit> {
         let Some(script) = &self.script else { return Some(Permit(None)) };
-        let permits = match &script.of_type.restores {
-            Some(restores) if hook == RESTORE => {
-                // A takeover begins many restores at once, so the first slow ones would hold all workers.
-                mark_slow(self.handle.room_type(), hook);
-                restores
-            }
-            _ if is_slow(self.handle.room_type(), hook) => &script.of_type.slow_hooks,
-            _ => return Some(Permit(None)),
-        };
+        if hook == RESTORE && script.of_type.restores.is_some() {
+            // A takeover begins many restores at once, so the first slow ones would hold all workers.
+            mark_slow(self.handle.room_type(), hook);
+        } else if !is_slow(self.handle.room_type(), hook) {
+            return Some(Permit(None));
+        }
         if let Some(held) = script.held.upgrade() {
             return Some(Permit(Some(held)));
         }
-        let permits = Arc::clone(permits);
-        Box::pin(self.acquire(permits)).await
+        Box::pin(self.acquire(hook == RESTORE)).await
     }
 
     /// Like [`wait_for_permit`](Self::wait_for_permit), for a caller that has already checked the lease.
@@ -56,16 +52,21 @@ impl RoomActor {
         (permit.0.is_none() || self.is_still_owner().await).then_some(permit)
     }
 
-    async fn acquire(&mut self, permits: Arc<Semaphore>) -> Option<Permit> {
+    async fn acquire(&mut self, is_restore: bool) -> Option<Permit> {
+        let script = self.script.as_mut()?;
+        let ScriptType { restores, slow_hooks, .. } = &*script.of_type;
+        let permits = restores.as_ref().filter(|_| is_restore).unwrap_or(slow_hooks);
+        // Only the restores of rooms that nobody waits for go through the backlog.
+        let urgent = OptionFuture::from(is_restore.then(|| self.handle.core().until_awaited())).map(drop);
         let permit = tokio::select! {
             biased;
-            permit = permits.acquire_owned() => Arc::new(permit.ok()?),
+            permit = permits.acquire(1, urgent) => Arc::new(permit),
             stop = wait_for_abandon(&mut self.receivers.stop) => {
                 self.ending.set(stop.into());
                 return None;
             }
         };
-        self.script.as_mut()?.held = Arc::downgrade(&permit);
+        script.held = Arc::downgrade(&permit);
         Some(Permit(Some(permit)))
     }
 }

@@ -23,7 +23,7 @@ use crate::{
     room::{
         Fallback, RoomError,
         actor::{Countdown, Hook, Purpose, RoomActor, Stop, hooks::hook::BEGIN_LIMIT, is_loss},
-        core::{Ended, RoomCore},
+        core::Ended,
         migration::OtherReleases,
         shared::restore_queue::{RestorePermit, bytes_for},
     },
@@ -114,7 +114,7 @@ impl RoomActor {
             self.record.change(update);
         } else {
             if self.transfer.is_restoring {
-                self.shared.restore_queue.wait_for_batch(until_awaited(self.handle.core())).await;
+                self.shared.restore_queue.wait_for_batch(self.handle.core().until_awaited()).await;
             }
             tokio::try_join!(self.mark_live(update), self.save_first())?;
             self.expect_first_use();
@@ -210,7 +210,7 @@ impl RoomActor {
             core.awaited.notify_one();
         }
         let load_time = self.script.as_ref().map(|script| script.of_type.load_time).unwrap_or_default();
-        Ok(self.shared.restore_queue.turn(bytes + bytes_for(load_time), until_awaited(core)).await)
+        Ok(self.shared.restore_queue.turn(bytes + bytes_for(load_time), core.until_awaited()).await)
     }
 
     async fn restore(&mut self, state: &str, failure: Option<Box<RoomFailure>>) -> Result<(), Ended> {
@@ -341,11 +341,4 @@ impl RoomActor {
             }
         }
     }
-}
-
-/// Completes once somebody waits for the room.
-async fn until_awaited(core: &RoomCore) {
-    core.awaited.notified().await;
-    // Keep the notification for the next call.
-    core.awaited.notify_one();
 }
