@@ -55,16 +55,25 @@ pub(in crate::gateway) struct Route<'c> {
     has_room_left: bool,
     /// The offer that goes with the redirect of the last attempt.
     offer: Option<ServerEpoch>,
+    /// The address of the room's server, if the client could not connect to it and this gateway relays there.
+    tried: Option<String>,
 }
 
 impl<'c> Route<'c> {
     pub(in crate::gateway) fn new(caller: &'c mut Caller, call: Option<&'c CallId>) -> Self {
-        Self { caller, call, host: None, lost: None, has_room_left: false, offer: None }
+        Self { caller, call, host: None, lost: None, has_room_left: false, offer: None, tried: None }
     }
 
     /// Seats the player, or returns the redirect that the player must follow.
-    pub(in crate::gateway) async fn enter(mut self, request: EntryRequest) -> Result<Option<Referral>, JoinError> {
+    pub(in crate::gateway) async fn enter(mut self, mut request: EntryRequest) -> Result<Option<Referral>, JoinError> {
         let manager = self.caller.shared.manager.clone();
+        // The manager would wait for a takeover, which never comes after a brief cut. So the relay is tried first.
+        if let Some(address) = request.unreachable()
+            && let Some(room_id) = request.room_id()
+            && Box::pin(self.relays_to(&room_id, address)).await
+        {
+            self.tried = request.take_unreachable();
+        }
         let (joined, session) = match manager.enter(request, &mut self).await? {
             Entered::Seated(joined, session) => (joined, session),
             Entered::Redirected(redirect) => return Ok(Some(Referral { redirect, offer: self.offer })),
@@ -163,15 +172,28 @@ impl<'c> Route<'c> {
         Way::Relay(relay, host)
     }
 
+    /// Whether the room's server has this address, and the player would be relayed there.
+    async fn relays_to(&self, room_id: &RoomId, address: &str) -> bool {
+        let owner = self.caller.shared.manager.redirect_to_owner(room_id).await;
+        let Some(owner) = owner.filter(|owner| owner.address == address) else { return false };
+        !matches!(self.way(&owner).await, Way::Redirect { .. })
+    }
+
     /// Decides what a call gets whose room's server was not reached, if its client searches by itself.
     async fn after_failed_relay(&mut self, goal: &mut Goal, redirect: Box<Redirect>) -> Attempt {
         let shared = &self.caller.shared;
+        let was_tried = self.tried.as_ref() == Some(&redirect.address);
+        if was_tried {
+            // Nobody takes over from a living owner.
+            let lost = self.lost.clone().filter(|host| !shared.manager.is_relay_link_cut(&host.server_epoch()));
+            self.wait_for_owner(&redirect.room_id, lost).await;
+        }
         let now = shared.manager.redirect_to_owner(&redirect.room_id).await;
         self.has_room_left = now.is_none_or(|now| now.server_id != redirect.server_id);
         if self.has_room_left {
             return Err(Setback::NotReached(redirect));
         }
-        if shared.config.redirect != RedirectPolicy::Never {
+        if shared.config.redirect != RedirectPolicy::Never && !was_tried {
             return Ok(Entered::Redirected(*redirect));
         }
         // The client never learns of a seat that this call has held, which could keep its next attempt out of the room.

@@ -167,6 +167,19 @@ impl EntryRequest {
         }
     }
 
+    /// The address to which a reconnecting player could not connect.
+    #[cfg(feature = "gateway")]
+    pub(crate) fn unreachable(&self) -> Option<&str> {
+        let Goal::Reconnect { unreachable, .. } = &self.goal else { return None };
+        unreachable.as_deref()
+    }
+
+    #[cfg(feature = "gateway")]
+    pub(crate) fn take_unreachable(&mut self) -> Option<String> {
+        let Goal::Reconnect { unreachable, .. } = &mut self.goal else { return None };
+        unreachable.take()
+    }
+
     /// Sets the room of the next attempt. Does nothing for a reconnect, whose token names the room.
     pub(in crate::room) fn aim_at(&mut self, room_id: RoomId, reservation: Option<SeatId>) {
         if let Goal::Join(join) = &mut self.goal {

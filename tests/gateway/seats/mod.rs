@@ -4,6 +4,7 @@
 mod cases;
 mod failover;
 mod fixture;
+mod unreachable;
 
 use std::sync::Arc;
 
