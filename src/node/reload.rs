@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, convert::Infallible, future::pending, time::Duration};
 
 use futures_util::{FutureExt, future::Fuse};
-use tokio::sync::Semaphore;
+use tokio::sync::{RwLock, Semaphore};
 
 use super::{
     built_in::{define_type, script_definition},
@@ -33,12 +33,14 @@ async fn follow(server: &Server, room_type: &RoomType, first: &RoomSpec) {
     let Some(script) = first.script() else { return };
     let Some(mut changes) = script.changes.clone() else { return };
     let health = server.manager().own_health();
+    // A room restarts with the type's current definition, which must stay the one that the room has tried.
+    let definition_lock = RwLock::new(());
     let mut restarts = Fuse::terminated();
     let mut load_problem = None;
     loop {
         let next_edit = async {
             changes.changed().await;
-            load(server, first, script.text.clone()).await
+            load(server, first, script.text.clone(), &definition_lock).await
         };
         let loaded = tokio::select! {
             loaded = next_edit => loaded,
@@ -47,7 +49,7 @@ async fn follow(server: &Server, room_type: &RoomType, first: &RoomSpec) {
         // Only an edit that loads ends the trials of the one before, which may loop in each room.
         let message = match loaded {
             Ok(spec) => {
-                restarts = restart_rooms(server, room_type, spec).boxed().fuse();
+                restarts = restart_rooms(server, room_type, spec, &definition_lock).boxed().fuse();
                 None
             }
             Err(problem) => {
@@ -72,7 +74,12 @@ async fn list_as_problems(health: &Health, failures: Vec<Failure>) -> Infallible
 }
 
 /// Loads the edit, which new rooms then run.
-async fn load(server: &Server, first: &RoomSpec, text: String) -> Result<RoomSpec, String> {
+async fn load(
+    server: &Server,
+    first: &RoomSpec,
+    text: String,
+    definition_lock: &RwLock<()>,
+) -> Result<RoomSpec, String> {
     let loaded = threads::blocking(move || config::room(&text, true)).await;
     let (room_type, spec) = loaded.map_err(|error| error.to_string())??;
     if (spec.is_named, &spec.match_size, spec.teams, spec.profile())
@@ -80,18 +87,25 @@ async fn load(server: &Server, first: &RoomSpec, text: String) -> Result<RoomSpe
     {
         return Err("start dev again to change named, matchSize, teams or profile".to_owned());
     }
+    let _no_restarts = definition_lock.write().await;
     define_type(server, &room_type, &spec).map_err(|error| error.to_string())?;
     Ok(spec)
 }
 
 /// Returns the failures of the rooms that keep their former script.
-async fn restart_rooms(server: &Server, room_type: &RoomType, spec: RoomSpec) -> Vec<Failure> {
+async fn restart_rooms(
+    server: &Server,
+    room_type: &RoomType,
+    spec: RoomSpec,
+    definition_lock: &RwLock<()>,
+) -> Vec<Failure> {
     let Some(definition) = spec.script().map(|script| script_definition(server, room_type, &spec, script)) else {
         return Vec::new();
     };
     let rooms = server.manager().rooms_by_type(room_type);
     let trials = Semaphore::new(1);
-    let restarts = rooms.iter().map(|room| restart(server, room, &spec, hosted_as(definition.clone()), &trials));
+    let restarts =
+        rooms.iter().map(|room| restart(server, room, &spec, hosted_as(definition.clone()), &trials, definition_lock));
     let failures = join_all(restarts).await.into_iter().flatten().collect();
     tracing::info!(%room_type, "the script is loaded again");
     failures
@@ -103,6 +117,7 @@ async fn restart(
     spec: &RoomSpec,
     copy: impl RoomHooks,
     trials: &Semaphore,
+    definition_lock: &RwLock<()>,
 ) -> Option<Failure> {
     // A room that pauses after a panic has no state to try, and may be waiting for this very edit.
     let trial = if room.core().has_started() && !room.is_staying() {
@@ -112,7 +127,10 @@ async fn restart(
         try_restore(room, spec, copy).await
     };
     match trial {
-        Ok(()) => server.manager().restart(room).await,
+        Ok(()) => {
+            let _same_definition = definition_lock.read().await;
+            server.manager().restart(room).await;
+        }
         Err(RoomError::Ended) => {}
         Err(error) => {
             let message = format!("this room keeps its former script: {error}");

@@ -117,3 +117,41 @@ async fn edit_that_does_not_load_lets_the_one_before_reach_every_room() {
         guest.sees(&json!({ "isEdited": true })).await;
     }
 }
+
+#[tokio::test]
+async fn bad_edit_does_not_reach_a_room_that_restarts_for_the_one_before() {
+    let cluster = dev().await;
+    let mut ada = Guest::join(&cluster, "ada", new_room()).await;
+    let spin = "for (const end = Date.now() + 800; Date.now() < end; );";
+    let restore = format!("console.log('the trial begins'); {spin} console.log('the trial ends')");
+    edit(&cluster, &format!("view: () => ({{ isEdited: true }}), onRestore() {{ {restore} }},"));
+    logged(cluster.any(), "the trial begins").await;
+    // The room handles these before it restarts, which leaves time to load the next edit.
+    for _ in 0..4 {
+        ada.client.send("run", json!(spin)).await.expect("sent");
+    }
+    logged(cluster.any(), "the trial ends").await;
+    edit(&cluster, "view() {}, onRestore: () => missing(),");
+    ada.sees(&json!({ "isEdited": true })).await;
+    shows_failed_edit(cluster.any(), Some("former script: onRestore has failed")).await;
+    assert_eq!(ada.run("1 + 1").await, 2);
+}
+
+#[tokio::test]
+async fn edits_reach_a_room_without_players() {
+    let cluster = dev_with(&PROBE.replace("spectators: 1,", "autoDispose: false,")).await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    ada.client.leave().await.expect("it leaves");
+    for version in 1..=2 {
+        let hooks = format!(
+            "settings: {{ autoDispose: false }}, view() {{}}, onRestore: () => console.log('version {version}'),"
+        );
+        edit(&cluster, &hooks);
+        // The trial logs the first line, and the room the second.
+        until("the restart", async || match cluster.any().log().matches(&format!("version {version}")).count() {
+            2 => Ok(()),
+            _ => Err(cluster.any().log_tail()),
+        })
+        .await;
+    }
+}

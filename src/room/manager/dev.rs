@@ -22,13 +22,16 @@ impl DistributedRoomManager {
     }
 
     /// Saves a local room, and starts it again with the current definition of its type. Its players reconnect, and
-    /// its panics no longer count.
+    /// its panics no longer count. Returns once the room has taken that definition, or has stayed away for 2 s.
     #[cfg(feature = "cli")]
     pub(crate) async fn restart(&self, room: &crate::room::RoomHandle) {
+        const RETURN_MAX: std::time::Duration = std::time::Duration::from_secs(2);
         room.stop(crate::room::actor::Stop::Park);
         room.wait_until_ended().await;
         self.parts.local.shared.restarts.forget(room.id());
         self.parts.hosting.compare_now.notify_one();
+        let is_back = || async { self.room(room.id()).is_some_and(|next| next.core().ended.get().is_none()) };
+        self.parts.handovers.wait(Some(tokio::time::Instant::now() + RETURN_MAX), is_back, |is_back| *is_back).await;
     }
 
     /// Simulates a failover of a local room: a new epoch fences its task, and a new task restores the last snapshot.
