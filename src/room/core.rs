@@ -91,7 +91,7 @@ pub(crate) struct RoomCore {
     /// When the background work is given up. Set after `gone`.
     pub(crate) work_deadline: OnceLock<tokio::time::Instant>,
     pub(crate) stats: Mutex<RoomStats>,
-    /// The seats of the players and spectators whose admission check is running.
+    /// The seats of the players and spectators whose admission check or seat check is running.
     pub(crate) applicants: Mutex<BTreeMap<SeatId, Way>>,
     state: Mutex<State>,
 }

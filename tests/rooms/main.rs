@@ -42,6 +42,7 @@ mod requests;
 mod restarts;
 mod restored_state;
 mod saved_output;
+mod seat_checks;
 mod service_bursts;
 mod service_isolation;
 mod services;

@@ -16,6 +16,7 @@ mod ranked;
 mod ranked_operation;
 mod releases;
 mod requests;
+mod seats;
 mod sequences;
 mod slow_restores;
 mod transfers;

@@ -450,6 +450,7 @@ impl RoomActor {
                 }
             }
             Done::Checked(checked) => self.finish_admission(*checked).await,
+            Done::SeatsChecked(check) => self.finish_seat_check(*check).await,
             Done::Returned(returned) => self.finish_reconnect(*returned).await,
             // Check that the connection is really closed: the player may have left and rejoined on it.
             Done::Closed { player_id, connection } if connection.is_closed() => {

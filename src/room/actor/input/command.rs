@@ -1,6 +1,6 @@
 //! Inputs of a room's task: commands, results of background work and stop requests.
 
-use std::{ops::Range, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, ops::Range, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -88,6 +88,8 @@ pub(in crate::room::actor) enum Done {
     Returned(Box<Returned>),
     /// An admission check has ended.
     Checked(Box<Checked>),
+    /// The registry's list of a room's players, for a newcomer.
+    SeatsChecked(Box<SeatCheck>),
     /// A player's connection is closed, or the player has left.
     Closed { player_id: PlayerId, connection: Connection },
     /// The result of checking whether every seat is free.
@@ -113,6 +115,17 @@ pub(in crate::room::actor) struct Checked {
     pub(in crate::room::actor) epoch: Epoch,
     /// `None` if the connection closed first.
     pub(in crate::room::actor) outcome: Option<Result<Value, AdmissionError>>,
+}
+
+/// An admitted newcomer, and what the registry has said about the room's seats.
+pub(in crate::room::actor) struct SeatCheck {
+    pub(in crate::room::actor) join: PlayerJoin,
+    pub(in crate::room::actor) way: Way,
+    pub(in crate::room::actor) admission: Value,
+    /// The room's epoch when the check began.
+    pub(in crate::room::actor) epoch: Epoch,
+    /// The players who have a seat; `None` if the registry has not answered.
+    pub(in crate::room::actor) seated: Option<BTreeSet<PlayerId>>,
 }
 
 /// Whether a room's seats are free.

@@ -13,7 +13,7 @@ use crate::{
     room::{
         AdmissionError, Connection, JoinError, Player,
         actor::{
-            Leaver, PlayerJoin, RoomActor,
+            Leaver, PlayerJoin, RoomActor, SeatEntry,
             hooks::guard::{HookOf, guard_call},
             input::command::{Checked, Done},
         },
@@ -63,7 +63,6 @@ impl RoomActor {
     }
 
     pub(in crate::room::actor) async fn finish_admission(&mut self, Checked { join, way, epoch, outcome }: Checked) {
-        let seat_id = join.entry.seat_id;
         match outcome {
             // After a move that has failed, the registry may no longer list the seat as joined.
             Some(Ok(admission)) if epoch == self.core().epoch() => {
@@ -72,7 +71,6 @@ impl RoomActor {
             }
             outcome => self.reject(join, way, outcome.and_then(Result::err)),
         }
-        self.core().applicants.lock().remove(&seat_id);
     }
 
     /// Lets the reserved seats of unfinished checks expire, since their players may never try again.
@@ -115,7 +113,17 @@ impl RoomActor {
     }
 
     async fn enter(&mut self, join: PlayerJoin, way: Way, admission: Value) {
-        if way == Way::Watch { self.add_spectator(join) } else { self.join(join, admission).await }
+        let seat_id = join.entry.seat_id;
+        if way == Way::Watch {
+            self.add_spectator(join);
+        } else {
+            self.free_former_seat(&join.player_id, &join.entry.connection).await;
+            if self.needs_seat_check() {
+                return self.begin_seat_check(join, way, admission);
+            }
+            self.join(join, admission).await;
+        }
+        self.core().applicants.lock().remove(&seat_id);
     }
 
     /// Answers an applicant who does not enter. `error` is `None` if its check was cancelled.
@@ -134,12 +142,18 @@ impl RoomActor {
             None => ("cancelled", retry()),
         };
         self.count_admission(outcome);
+        self.turn_away(entry, way, answer);
+    }
+
+    /// Answers an applicant with an error. A reserved seat is kept if another attempt may succeed.
+    pub(super) fn turn_away(&mut self, entry: SeatEntry, way: Way, answer: JoinError) {
         match (way, &answer) {
             (Way::Watch, _) => {}
             (Way::Token, JoinError::Unavailable(_)) => self.keep_seat_for_retry(entry.seat_id),
             (Way::Token | Way::Join, _) => self.free(entry.seat_id),
         }
         let _ = entry.reply.send(Err(answer));
+        self.core().applicants.lock().remove(&entry.seat_id);
     }
 
     fn count_admission(&self, outcome: &'static str) {

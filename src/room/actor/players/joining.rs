@@ -24,7 +24,6 @@ impl RoomActor {
     /// Handles the join of an admitted player. The registry already lists the seat as joined.
     pub(in crate::room::actor) async fn join(&mut self, join: PlayerJoin, admission: Value) {
         let PlayerJoin { player_id, data, entry } = join;
-        self.free_former_seat(&player_id, &entry.connection).await;
         if !self.is_still_owner().await {
             return;
         }

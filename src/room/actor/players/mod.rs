@@ -3,6 +3,7 @@
 //! | file | job |
 //! |---|---|
 //! | `admitting` | the game's check before a join |
+//! | `seat_check` | removes restored players who have no seat, before a newcomer enters |
 //! | `joining` | joins and reconnects |
 //! | `leaving` | disconnects, leaves and kicks |
 //! | `spectators` | clients without a seat |
@@ -14,4 +15,5 @@ mod joining;
 mod leaving;
 pub(super) mod restored_seats;
 pub(super) mod rollback;
+mod seat_check;
 mod spectators;

@@ -1,0 +1,41 @@
+//! A script's seats after its only server was killed.
+
+use serde_json::json;
+use test_support::{redis::RedisServer, wait::until};
+
+use crate::fixture::{Guest, PROBE, new_room, nodes};
+
+async fn newcomer_replaces_the_player_who_has_left(backend: &[&str]) {
+    let mut cluster = nodes(1, PROBE, ",max_players=2,snapshot_interval_ms=0", backend);
+    cluster.start().await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    let bob = Guest::join(&cluster, "bob", ada.room()).await;
+    ada.run("state.calls = []; room.save()").await;
+    bob.client.leave().await.expect("it leaves");
+    until("a free seat", async || match cluster.any().rooms().await? {
+        rooms if rooms[0]["playerCount"] == 1 => Ok(()),
+        rooms => Err(json!(rooms).to_string()),
+    })
+    .await;
+
+    cluster.nodes[0].kill();
+    cluster.start().await;
+    let names = "room.players.map((player) => player.data.name).sort()";
+    assert_eq!(ada.run(names).await, json!(["ada", "bob"]));
+    let cy = Guest::join(&cluster, "cy", ada.room()).await;
+    let calls = cy.run("state.calls.slice(1).map(([hook, name]) => `${hook} ${name}`)").await;
+    assert_eq!(calls, json!(["onLeave bob", "checkJoin cy", "onJoin cy"]));
+    assert_eq!(cy.run(names).await, json!(["ada", "cy"]));
+}
+
+#[tokio::test]
+async fn newcomer_replaces_the_player_who_has_left_on_raft() {
+    newcomer_replaces_the_player_who_has_left(&["--bootstrap-expect", "1"]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server"]
+async fn newcomer_replaces_the_player_who_has_left_on_redis() {
+    let redis = RedisServer::start(&[]);
+    newcomer_replaces_the_player_who_has_left(&["--redis-url", &redis.url(), "--server-ttl-ms", "2000"]).await;
+}
