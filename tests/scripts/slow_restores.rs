@@ -268,15 +268,15 @@ async fn until_intact_on(node: &Node, guest: &Guest) {
 
 #[tokio::test]
 async fn awaited_rooms_are_restored_before_the_backlog() {
-    const ROOMS: usize = 112;
-    /// With one worker thread, so many restores run at once.
+    const ROOMS: usize = 96;
+    /// With one worker thread, at most so many restores run at once.
     const ROUND: usize = 16;
     let script = "export default {
       settings: { autoDispose: false },
       state: () => ({}),
       onRestore(room) { console.log(`it begins ${room.id};`); for (const end = Date.now() + 900; Date.now() < end; ); },
     }";
-    let mut cluster = nodes(1, script, "", &["--bootstrap-expect", "1", "--capacity", "200"]);
+    let mut cluster = nodes(1, script, "", &["--bootstrap-expect", "1"]);
     cluster.nodes[0].set_variable("TOKIO_WORKER_THREADS", "1");
     cluster.start().await;
     let create = async || {

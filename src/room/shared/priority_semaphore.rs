@@ -5,8 +5,8 @@
 //! urgent callers ──────────┘
 //! ```
 //!
-//! Both stages have the same number of permits, and grant them in order of arrival. An urgent caller therefore never
-//! waits for more than that number of other permits, and the other callers still advance.
+//! Both stages grant their permits in order of arrival. An urgent caller therefore never waits for more of the others
+//! than the backlog admits, and these still advance.
 
 use std::sync::Arc;
 
@@ -25,9 +25,9 @@ pub(crate) struct PriorityPermit {
 }
 
 impl PrioritySemaphore {
-    pub(crate) fn new(permits: usize) -> Self {
-        let stage = || Arc::new(Semaphore::new(permits));
-        Self { backlog: stage(), running: stage() }
+    /// Callers that are not urgent get at most `for_others` of the permits.
+    pub(crate) fn new(permits: usize, for_others: usize) -> Self {
+        Self { backlog: Arc::new(Semaphore::new(for_others)), running: Arc::new(Semaphore::new(permits)) }
     }
 
     /// Waits for so many permits. The caller skips the backlog once `urgent` completes.

@@ -44,7 +44,7 @@ pub(crate) struct RestorePermit {
 
 impl Default for RestoreQueue {
     fn default() -> Self {
-        Self { bytes: PrioritySemaphore::new(TURN_BYTES as usize), batch_end: Mutex::default() }
+        Self { bytes: PrioritySemaphore::new(TURN_BYTES as usize, TURN_BYTES as usize), batch_end: Mutex::default() }
     }
 }
 

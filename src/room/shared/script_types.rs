@@ -32,7 +32,8 @@ impl ScriptTypes {
     #[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only a node runs scripts"))]
     pub(crate) fn insert(&self, room_type: RoomType, load_time: Duration, has_restore_hook: bool) {
         let permits = (SLOW_CALLS_PER_WORKER * Handle::current().metrics().num_workers()).min(SLOW_CALLS_MAX);
-        let semaphore = || PrioritySemaphore::new(permits);
+        // The threads of empty rooms take the cores from an awaited room, and from the join that waits for it.
+        let semaphore = || PrioritySemaphore::new(permits, permits / 2);
         let script = ScriptType { load_time, slow_hooks: semaphore(), restores: has_restore_hook.then(semaphore) };
         self.0.write().insert(room_type, Arc::new(script));
     }
