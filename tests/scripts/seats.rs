@@ -1,9 +1,10 @@
-//! A script's seats after its only server was killed.
+//! A script's seats after a restore from an older state.
 
+use roomraft::client::Event;
 use serde_json::json;
 use test_support::{redis::RedisServer, wait::until};
 
-use crate::fixture::{Guest, PROBE, new_room, nodes};
+use crate::fixture::{Guest, PROBE, in_memory, new_room, nodes};
 
 async fn newcomer_replaces_the_player_who_has_left(backend: &[&str]) {
     let mut cluster = nodes(1, PROBE, ",max_players=2,snapshot_interval_ms=0", backend);
@@ -38,4 +39,17 @@ async fn newcomer_replaces_the_player_who_has_left_on_raft() {
 async fn newcomer_replaces_the_player_who_has_left_on_redis() {
     let redis = RedisServer::start(&[]);
     newcomer_replaces_the_player_who_has_left(&["--redis-url", &redis.url(), "--server-ttl-ms", "2000"]).await;
+}
+
+#[tokio::test]
+async fn newcomer_does_not_enter_a_room_that_ends_with_the_player_who_has_left() {
+    let cluster = in_memory(PROBE, ",max_players=2,snapshot_interval_ms=0").await;
+    let mut ada = Guest::join(&cluster, "ada", new_room()).await;
+    let bob = Guest::join(&cluster, "bob", ada.room()).await;
+    ada.run("state.on.onRestore = `state.on.onLeave = 'room.dispose()'`; room.save()").await;
+    bob.client.leave().await.expect("it leaves");
+    ada.client.send("run", json!("throw null")).await.expect("sent");
+    ada.until(|event| *event == Event::RolledBack).await;
+    let refusal = Guest::try_join(&cluster, "cy", ada.room()).await.err().expect("no seat");
+    assert!(refusal.contains("not found"), "{refusal}");
 }

@@ -2,7 +2,7 @@
 //!
 //! A restore brings back the players who have left since the snapshot, but not their seats, which others can take.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, future::ready, sync::Arc, time::Duration};
 
 use serde_json::Value;
 use tokio::time::timeout;
@@ -41,13 +41,17 @@ impl RoomActor {
     }
 
     pub(in crate::room::actor) async fn finish_seat_check(&mut self, check: SeatCheck) {
-        let SeatCheck { join, way, admission, epoch, seated } = check;
-        let seat_id = join.entry.seat_id;
-        if let Some(seated) = &seated {
-            for player in self.not_back_since_restore().iter().filter(|player| !seated.contains(player.id())) {
+        let mut gone = self.not_back_since_restore();
+        gone.retain(|player| check.seated.as_ref().is_some_and(|seated| !seated.contains(player.id())));
+        if !gone.is_empty() {
+            for player in gone {
                 self.remove(player.id(), "left").await;
             }
+            // The room's loop applies the effects of `on_leave` first, which may end the room.
+            return self.work.push(Box::pin(ready(Done::SeatsChecked(Box::new(check)))));
         }
+        let SeatCheck { join, way, admission, epoch, seated } = check;
+        let seat_id = join.entry.seat_id;
         self.free_former_seat(&join.player_id, &join.entry.connection).await;
         match self.refusal_after_seat_check(seated.as_ref(), epoch) {
             None => {
