@@ -69,6 +69,12 @@ release_check_features() { each check_feature "" raft redis gateway client cli c
 release_check_platforms() { tests/platforms; }
 release_check_public_api() { tests/public_api; }
 
+# It compares freezes, so nothing may run beside it.
+release_check_short_faults() {
+  with ip with nft with release cargo test --locked --workspace --all-features --test cluster machines::short_faults:: -- \
+    --ignored --nocapture --test-threads 1
+}
+
 # The next two can begin to fail without a commit.
 release_check_without_lock() { tests/without_lock; }
 release_check_advisories() {

@@ -3,8 +3,8 @@
 # `cargo test` builds these too, but the feature `internals` adds assertions to them.
 need_internals='["registry"]'
 
-# The reasons of ignored tests that check nothing by themselves.
-not_tests='^(a child process|another build|records the data of a release|needs a recorded history|needs the folder of a power cut)'
+# The reasons of ignored tests that check nothing by themselves, or that a release check runs.
+not_tests='^(a child process|another build|compares times|records the data of a release|needs a recorded history|needs the folder of a power cut)'
 
 # For each suite, the flag that selects it in Cargo, and its build: `default` is that of `cargo test`, `full` has all features.
 declare -A suite_flags=([doctests]=--doc) suite_builds=([doctests]=none)

@@ -24,6 +24,7 @@ declare -A remedies=(
   [mdbook]="cargo install --locked mdbook@$mdbook_version"
   [mono]="install mono-mcs and mono-runtime"
   [namespaces]="allow user namespaces"
+  [nft]="install nftables"
   [nginx]="install nginx"
   [node]="install Debian's nodejs and node-ws"
   [npm]="install npm, or see why npm ci has failed"
@@ -115,6 +116,8 @@ provide_ip() {
   PATH="$PATH:/usr/sbin"
   { has ip || install iproute2; } && unshare --map-root-user --net ip link add lan type bridge 2>/dev/null
 }
+
+provide_nft() { has nft || install nftables; }
 
 provide_history() { tests/last_release commit >/dev/null; }
 

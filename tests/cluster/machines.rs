@@ -2,6 +2,7 @@
 
 mod going_public;
 mod power_loss;
+mod short_faults;
 
 use std::{
     env, fs,
@@ -230,6 +231,7 @@ fn is_inside(test: &str) -> bool {
     unshare.args([&format!("machines::{test}"), "--exact", "--ignored", "--nocapture"]);
     let output = unshare.output().expect("unshare starts");
     let printed = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
-    assert!(output.status.success() && printed.contains("1 passed"), "{printed}");
+    println!("{printed}");
+    assert!(output.status.success() && printed.contains("1 passed"), "it has failed in its namespaces");
     false
 }

@@ -1,10 +1,15 @@
 //! A TCP balancer: one address for several servers.
 
+use std::time::Duration;
+
 use tokio::{
     io::copy_bidirectional,
     net::{TcpListener, TcpStream},
+    time::timeout,
 };
 use tokio_util::task::AbortOnDropHandle;
+
+const CONNECT_MAX: Duration = Duration::from_secs(1);
 
 /// A TCP load balancer that forwards connections until it is dropped.
 pub struct Balancer {
@@ -14,7 +19,7 @@ pub struct Balancer {
 }
 
 impl Balancer {
-    /// Distributes connections round-robin, skipping servers that refuse them.
+    /// Distributes connections round-robin, skipping servers that refuse them or do not answer.
     pub async fn start(servers: Vec<String>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
@@ -31,7 +36,7 @@ impl Balancer {
 
 async fn pass_on(mut player: TcpStream, servers: Vec<String>) {
     for address in servers {
-        if let Ok(mut server) = TcpStream::connect(address).await {
+        if let Ok(Ok(mut server)) = timeout(CONNECT_MAX, TcpStream::connect(address)).await {
             // Copy until the connection closes or fails.
             let _ = copy_bidirectional(&mut player, &mut server).await;
             return;

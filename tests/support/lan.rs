@@ -60,6 +60,31 @@ impl Machine {
         shell(&format!("ip link set port{} up", self.0));
     }
 
+    /// Drops all packets between the two machines. Like the next two, it needs `nft`.
+    pub fn cut_from(self, other: Self) {
+        self.drop_incoming(&format!("ip saddr {}", other.ip()));
+        other.drop_incoming(&format!("ip saddr {}", self.ip()));
+    }
+
+    /// Drops the packets that arrive at a port.
+    pub fn block_port(self, port: u16) {
+        self.drop_incoming(&format!("meta l4proto {{ tcp, udp }} th dport {port}"));
+    }
+
+    /// Lets all packets in again.
+    pub fn open_firewall(self) {
+        self.nft("flush ruleset");
+    }
+
+    fn drop_incoming(self, matching: &str) {
+        let chain = "add table ip cut; add chain ip cut arrivals { type filter hook input priority 0; }";
+        self.nft(&format!("{chain}; add rule ip cut arrivals {matching} drop"));
+    }
+
+    fn nft(self, commands: &str) {
+        shell(&format!("{} nft '{commands}'", self.enter().join(" ")));
+    }
+
     /// Removes `other` from this machine's ARP cache, as Linux does after 20 to 55 s of silence.
     pub fn forget(self, other: Self) {
         shell(&format!("ip -n {} neigh flush to {}", self.ip(), other.ip()));

@@ -113,6 +113,12 @@ impl Node {
         self.arguments.windows(2).find(|pair| pair[0] == name).map(|pair| pair[1].as_str())
     }
 
+    /// Removes a flag and its value.
+    pub fn remove_flag(&mut self, name: &str) {
+        let place = self.arguments.iter().position(|argument| argument == name).expect("that flag");
+        self.arguments.drain(place..place + 2);
+    }
+
     /// Returns the configured value of an environment variable.
     pub fn variable(&self, name: &str) -> Option<&str> {
         self.variables.iter().rfind(|(given, _)| given == name).map(|(_, value)| value.as_str())

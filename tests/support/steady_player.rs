@@ -29,14 +29,34 @@ pub struct SteadyPlayer {
 struct Record {
     /// When the player sent the move that the room's state shows.
     shown_move: Option<Instant>,
+    /// When the state last showed another move.
+    changed_at: Option<Instant>,
+    longest_freeze: Duration,
     interruptions: Vec<SeatEvent>,
+}
+
+impl Record {
+    fn show(&mut self, shown_move: Option<Instant>) {
+        if shown_move != self.shown_move {
+            self.longest_freeze = self.longest_freeze();
+            self.changed_at = Some(Instant::now());
+            self.shown_move = shown_move;
+        }
+    }
+
+    fn longest_freeze(&self) -> Duration {
+        self.longest_freeze.max(self.changed_at.map_or(Duration::ZERO, |time| time.elapsed()))
+    }
 }
 
 impl SteadyPlayer {
     /// Opens a room on the node `owner`, and seats a player through each of `gateways`. They know all addresses.
     pub async fn in_new_room<const N: usize>(cluster: &Cluster, owner: usize, gateways: [usize; N]) -> [Self; N] {
         let (mut creator, room_id) = open_room(&cluster.nodes[owner]).await;
-        let players = gateways.map(|gateway| Self::join(cluster, &cluster.nodes[gateway], &room_id));
+        let players = gateways.map(|gateway| {
+            let gateway = &cluster.nodes[gateway];
+            Self::join(&lobby_through(cluster, gateway), &gateway.server_id, &room_id)
+        });
         for player in &players {
             player.plays_after(Instant::now()).await;
         }
@@ -44,10 +64,11 @@ impl SteadyPlayer {
         players
     }
 
-    fn join(cluster: &Cluster, through: &Node, room_id: &str) -> Self {
-        let seat = lobby_through(cluster, through).join(JoinOptions::room_id(room_id.parse().expect("a room id")));
+    /// `name` must be unique in the room.
+    pub fn join(lobby: &Lobby, name: &str, room_id: &str) -> Self {
+        let seat = lobby.join(JoinOptions::room_id(room_id.parse().expect("a room id")));
         let record = Arc::default();
-        let playing = tokio::spawn(play(seat, through.server_id.clone(), Arc::clone(&record)));
+        let playing = tokio::spawn(play(seat, name.to_owned(), Arc::clone(&record)));
         Self { record, _playing: AbortOnDropHandle::new(playing) }
     }
 
@@ -58,6 +79,15 @@ impl SteadyPlayer {
             is_shown.then(|| moment.elapsed()).ok_or_else(|| self.interruptions())
         })
         .await
+    }
+
+    /// The longest time in which the state showed no other move.
+    pub fn longest_freeze(&self) -> Duration {
+        self.record.lock().longest_freeze()
+    }
+
+    pub fn forget_freezes(&self) {
+        self.record.lock().longest_freeze = Duration::ZERO;
     }
 
     /// Its reconnects, rollbacks and errors so far.
@@ -82,7 +112,7 @@ async fn play(mut seat: Seat<Value>, key: String, record: Arc<Mutex<Record>>) {
         events.retain(|event| !matches!(event, SeatEvent::Joined | SeatEvent::StateChanged | SeatEvent::Message(_)));
         let mut record = record.lock();
         record.interruptions.extend(events);
-        record.shown_move = seat.state().and_then(|state| Some(began + Duration::from_millis(state[&key].as_u64()?)));
+        record.show(seat.state().and_then(|state| Some(began + Duration::from_millis(state[&key].as_u64()?))));
         if frame == 0 && seat.status() == Status::Playing {
             // A lost seat shows as an event.
             let _ = seat.send(&json!({ "$set": { "key": key, "value": began.elapsed().as_millis() } }));
