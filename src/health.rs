@@ -20,7 +20,7 @@ pub enum ProblemKind {
     UnusableRegistry,
     /// No server has a place for another room of some type.
     ///
-    /// Add servers, or raise `--capacity`.
+    /// Add servers, or raise `--capacity`. If the message names memory, give the servers more of that.
     NoCapacity,
     /// Rooms are kept of a type that no server runs, as after a rename.
     ///
@@ -142,6 +142,11 @@ pub enum ProblemKind {
     ///
     /// Fix the script, and save it again.
     FailedEdit,
+    /// For about 10 s, a server's threads for rooms have been busy 90% of the time, or it has used that much of its
+    /// cores or its CPU quota.
+    ///
+    /// Add servers, or give it more CPU. By default, it moves rooms to servers that have time.
+    OverloadedServer,
     /// A server with a newer roomraft reports a kind that this one does not know.
     ///
     /// Follow the message.
@@ -182,6 +187,7 @@ impl ProblemKind {
         Self::FailingAdmission,
         Self::FailingView,
         Self::FailedEdit,
+        Self::OverloadedServer,
         Self::Other,
     ];
 }

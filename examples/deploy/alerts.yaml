@@ -48,7 +48,7 @@ groups:
           action: "roomraft status has the rooms and the reason. After a bad release: take it back, then roomraft retry --all"
       - alert: RoomraftDegraded
         # Every node reports the problems of the whole cluster.
-        expr: max by (kind) (roomraft_problems{kind!~"failed_room|filling_store|small_disk|faulty_storage|failing_service|failing_view|lost_data|lost_rooms|unsafe_redis|waiting_server|refused_peer|short_timeouts|no_standby|no_witnesses|expiring_certificate"}) > 0
+        expr: max by (kind) (roomraft_problems{kind!~"failed_room|filling_store|small_disk|faulty_storage|failing_service|failing_view|overloaded_server|lost_data|lost_rooms|unsafe_redis|waiting_server|refused_peer|short_timeouts|no_standby|no_witnesses|expiring_certificate"}) > 0
         for: 1m
         labels: { severity: page }
         annotations:
@@ -82,6 +82,14 @@ groups:
         annotations:
           summary: "The players of {{ $value }} rooms see a frozen game: the view has failed since a restore"
           action: "roomraft status names the rooms and the error. After a bad release: take it back"
+      - alert: RoomraftOverloadedServer
+        # Moves end an overload within a minute if other servers have time.
+        expr: max(roomraft_problems{kind="overloaded_server"}) > 0
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $value }} servers lack CPU time: their rooms answer late, and skip ticks"
+          action: "Add servers. If roomraft servers shows idle ones, see src/guide/sizing.md#overload"
       - alert: RoomraftLostData
         expr: max(roomraft_problems{kind="lost_data"}) > 0
         labels: { severity: page }

@@ -86,7 +86,7 @@ spec:
             # Players only know the one address.
             - name: ROOMRAFT_REDIRECT
               value: never
-            # So many rooms of a small script fit into the memory limit below. Change the two together.
+            # So many rooms of a small script fit into the memory limit below. A node takes fewer if they are larger.
             - name: ROOMRAFT_CAPACITY
               value: "4000"
             # Without a CPU limit, the default is one thread for each core of the machine.
@@ -96,12 +96,15 @@ spec:
             - { name: players, containerPort: 3000 }
             - { name: ops, containerPort: 9400 }
             - { name: nodes, containerPort: 7400, protocol: UDP }
+          # The answers share the rooms' threads, so they are late on an overloaded node.
           readinessProbe:
             httpGet: { path: /readyz, port: ops }
+            timeoutSeconds: 5
             periodSeconds: 2
             failureThreshold: 1
           livenessProbe:
             httpGet: { path: /healthz, port: ops }
+            timeoutSeconds: 10
             periodSeconds: 10
             failureThreshold: 6
           resources:

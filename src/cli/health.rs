@@ -15,20 +15,21 @@ pub(super) fn check(status: &Value) -> Result<(), Failure> {
         return Err(Failure::Fault("unavailable: no server takes players".to_owned()));
     }
     let members = list(status, "members").filter_map(|member| member_problem(member, status));
-    // The remedy for a failing view is a rollback, which waits for this check after each node.
-    let problems = problems_except(status, Some(ProblemKind::FailingView));
+    // The remedy for these may be a rollback or an update, which waits for this check after each node.
+    let problems = problems_except(status, &[ProblemKind::FailingView, ProblemKind::OverloadedServer]);
     let problems: Vec<_> = members.chain(problems).collect();
     if problems.is_empty() { Ok(()) } else { Err(Failure::Degraded(format!("degraded: {}", problems.join("; ")))) }
 }
 
 /// Describes the problems of rooms and servers, one line each.
 pub(super) fn problems(status: &Value) -> Vec<String> {
-    problems_except(status, None)
+    problems_except(status, &[])
 }
 
-fn problems_except(status: &Value, ignored: Option<ProblemKind>) -> Vec<String> {
+fn problems_except(status: &Value, ignored: &[ProblemKind]) -> Vec<String> {
     if status["problems"].is_array() {
-        return list(status, "problems").filter(|problem| problem["kind"] != json!(ignored)).map(describe).collect();
+        let counts = |problem: &&Value| ignored.iter().all(|kind| problem["kind"] != json!(kind));
+        return list(status, "problems").filter(counts).map(describe).collect();
     }
     let failed = status["failed_rooms"].as_u64().filter(|count| *count > 0);
     failed.map(|count| format!("{count} rooms could not be restored")).into_iter().collect()

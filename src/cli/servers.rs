@@ -1,8 +1,10 @@
 //! `roomraft servers`: lists the servers that are online.
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Failure, health, output, query::Query};
+use crate::model::{ServerLoad, encoding::server_keys::LOAD};
 
 pub(super) fn run(query: &Query) -> Result<(), Failure> {
     let status = query.status()?;
@@ -19,6 +21,15 @@ pub(super) fn run(query: &Query) -> Result<(), Failure> {
 /// Prints a table with one row per server.
 pub(super) fn table(servers: &Value) {
     let fields = ["serverId", "status", "address", "port", "roomCount", "capacity", "playerCount"];
-    let header = ["server", "status", "address", "port", "rooms", "capacity", "players"];
-    output::table(&header, output::rows(servers, &fields));
+    let header = ["server", "status", "address", "port", "rooms", "capacity", "players", "busy", "memory"];
+    let loads = servers.as_array().into_iter().flatten().map(|server| load_cells(&server["metadata"][LOAD]));
+    output::table(&header, output::rows(servers, &fields).zip(loads).map(|(row, load)| [row, load].concat()));
+}
+
+fn load_cells(load: &Value) -> Vec<String> {
+    let load = ServerLoad::deserialize(load).ok();
+    let busy = load.map(|load| format!("{:.0}%", load.utilisation * 100.0));
+    let memory =
+        load.and_then(|load| Some(format!("{}/{}MiB", load.memory_bytes? >> 20, load.memory_limit_bytes? >> 20)));
+    [busy, memory].map(|text| output::cell(&json!(text))).into()
 }

@@ -10,6 +10,7 @@ pub(crate) mod expiry;
 mod ids;
 pub(crate) mod internal_events;
 mod json_only;
+mod load;
 mod login;
 mod metadata;
 mod migration;
@@ -32,6 +33,7 @@ pub(crate) use encoding::{kind::RoomKind, match_seat::MATCH_LABEL, sleep::RoomPh
 pub use event::{DistributedEvent, EventKind, EventPayload, InvalidEvent, Revision};
 pub use ids::RoomEpoch;
 pub use ids::{Epoch, InvalidId, LockToken, NodeId, PlayerId, RoomId, RoomType, SeatId, ServerId};
+pub(crate) use load::{LoweredCapacity, ServerLoad};
 pub use login::Login;
 pub(crate) use login::{KeptLogin, SavedLogins};
 pub use metadata::Metadata;

@@ -243,6 +243,7 @@ async fn server(
         keys.report_while_missing(server.manager().own_health());
     }
     server.manager().detect_aborts();
+    server.manager().set_overload_policy(config.overload);
     if config.dev.is_some() {
         server.manager().enter_dev_mode();
     }

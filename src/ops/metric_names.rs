@@ -81,7 +81,7 @@ pub(super) const OTHER_COUNTERS: [(&str, &str); 10] = [
     ("roomraft_slow_hooks_total", "Hooks that took over 100 ms, by `room_type` and `hook`"),
 ];
 
-pub(super) const GAUGES: [(&str, &str); 28] = [
+pub(super) const GAUGES: [(&str, &str); 31] = [
     ("roomraft_gateway_connections", "Open connections"),
     ("roomraft_gateway_players", "Players in rooms, by `way`: `direct`, `relayed`"),
     ("roomraft_service_requests", "The whole cluster's backlog, by `service` and `state`: `waiting` or `failed`"),
@@ -92,6 +92,12 @@ pub(super) const GAUGES: [(&str, &str); 28] = [
     ("roomraft_sleeping_rooms", "Rooms that sleep; `roomraft_rooms` of the cluster includes them"),
     ("roomraft_players", "Players, by the same `scope`"),
     ("roomraft_witnesses", "Servers that watch this process; fast failover needs 2. Absent without that option"),
+    (
+        "roomraft_utilisation",
+        "The larger of two shares in the last 5 s: the time in which the rooms' threads had work, and the process's use of its cores or CPU quota",
+    ),
+    ("roomraft_memory_bytes", "Resident memory of the process, without the pages of files. Only on Linux"),
+    ("roomraft_memory_limit_bytes", "The limit of its cgroup, or else the machine's memory"),
     ("roomraft_quorum", "1 if the backend responds"),
     (
         "roomraft_standby_lag_seconds",

@@ -4,6 +4,7 @@
 //! whose library does not compile on Windows.
 #![cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports, reason = "each feature uses only a part"))]
 
+pub(crate) mod resources;
 #[cfg(unix)]
 mod unix;
 #[cfg(windows)]

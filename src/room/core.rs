@@ -22,6 +22,7 @@ use super::{
     saved_mark::SavedMark,
     saves::health::{SaveFailure, SaveHealth},
     shared::shared_values::SharedValues,
+    usage::RoomUsage,
 };
 use crate::{
     clock::Clock,
@@ -91,6 +92,7 @@ pub(crate) struct RoomCore {
     /// When the background work is given up. Set after `gone`.
     pub(crate) work_deadline: OnceLock<tokio::time::Instant>,
     pub(crate) stats: Mutex<RoomStats>,
+    pub(crate) usage: RoomUsage,
     /// The seats of the players and spectators whose admission check or seat check is running.
     pub(crate) applicants: Mutex<BTreeMap<SeatId, Way>>,
     state: Mutex<State>,
@@ -230,6 +232,7 @@ impl RoomCore {
             gone: CancellationToken::new(),
             work_deadline: OnceLock::new(),
             stats: Mutex::default(),
+            usage: RoomUsage::default(),
             applicants: Mutex::default(),
             state: Mutex::new(state),
         }

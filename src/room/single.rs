@@ -30,7 +30,7 @@ pub(super) async fn ensure(
     Ok((record.room_type == room_type).then_some(record))
 }
 
-/// Registers the room on the server with the fewest rooms, unless another caller registers it first.
+/// Registers the room on the least loaded server, unless another caller registers it first.
 pub(super) async fn register(
     adapter: &dyn DistributedAdapter,
     servers: &[ServerRegistration],
@@ -53,14 +53,14 @@ pub(super) async fn register(
     Err(Rejection::NoCapacity(room_type.defined()).into())
 }
 
-/// The servers that can run a room of this type, each with its settings. The one with the fewest rooms comes first.
+/// The servers that can run a room of this type, each with its settings. The least loaded comes first.
 pub(super) fn candidates<'s>(
     servers: &'s [ServerRegistration],
     room_type: &RoomType,
 ) -> Vec<(&'s ServerRegistration, &'s RoomTypeSpec)> {
     let online = servers.iter().filter(|server| server.status == ServerStatus::Online);
     let mut able: Vec<_> = online.filter_map(|server| Some((server, server.room_types.get(room_type)?))).collect();
-    able.sort_by_key(|(server, _)| server.room_count);
+    able.sort_by_key(|(server, _)| (server.busy_rank(server.room_count), server.room_count));
     able
 }
 

@@ -5,7 +5,8 @@ use std::cmp::Reverse;
 use super::{CANDIDATES_MAX, Draw, Plan, Router, Strategy, nearness};
 use crate::model::{RoutingRequest, ServerId, ServerRegistration, ServerStatus};
 
-/// Spreads rooms over servers by a [`Strategy`], with a preference for the local server while it is not busy.
+/// Spreads rooms over servers by a [`Strategy`], with a preference for the local server while it is not busy. Servers
+/// that lack CPU time come last among equally near ones.
 #[derive(Debug, Clone)]
 pub struct LoadBalancedRouter {
     strategy: Strategy,
@@ -35,8 +36,8 @@ impl LoadBalancedRouter {
         self
     }
 
-    /// The load (rooms divided by capacity) below which the local server is preferred; 0.8 by default. Clamped to
-    /// between 0 and 1.
+    /// The load below which the local server is preferred: its rooms, divided by its capacity or by the rooms that would
+    /// fill its CPU, whichever is less. 0.8 by default. Clamped to between 0 and 1.
     #[must_use]
     pub fn local_preference_threshold(mut self, threshold: f64) -> Self {
         self.local_preference_threshold = if threshold.is_nan() { 0.0 } else { threshold.clamp(0.0, 1.0) };
@@ -84,7 +85,9 @@ impl LoadBalancedRouter {
     ) -> Vec<Vec<&'s ServerRegistration>> {
         let eligible = servers.iter().filter(|server| can_take(server, request)).collect();
         let mut ordered = self.ordered(eligible, draw);
-        ordered.sort_by_key(|server| Reverse(server.server_id == *local && self.is_preferred(server)));
+        ordered.sort_by_cached_key(|server| {
+            (Reverse(server.server_id == *local && self.is_preferred(server)), server.busy_rank(server.room_count))
+        });
         let is_wanted =
             |server: &&ServerRegistration| request.preferences.preferred_server_id.as_ref() == Some(&server.server_id);
         let (wanted, others) = ordered.into_iter().partition(is_wanted);
@@ -153,7 +156,7 @@ fn can_take(server: &ServerRegistration, request: &RoutingRequest) -> bool {
 }
 
 fn load(server: &ServerRegistration) -> f64 {
-    f64::from(server.room_count) / f64::from(server.capacity.max(1))
+    (f64::from(server.room_count) / f64::from(server.capacity.max(1))).max(server.cpu_share(server.room_count))
 }
 
 fn upper_half(number: u64) -> u32 {

@@ -50,7 +50,7 @@ pub(crate) fn best_for_group(
     near.sort_by_cached_key(|server| {
         let is_busy = u64::from(server.room_count) * 100 >= u64::from(server.capacity) * BUSY_PERCENT;
         let wishes = players.iter().filter(|player| player.preferred_server_id.as_ref() == Some(&server.server_id));
-        (is_busy, Reverse(wishes.count()), server.seat_count)
+        (server.busy_rank(server.room_count), is_busy, Reverse(wishes.count()), server.seat_count)
     });
     near.into_iter().map(|server| server.server_id.clone()).collect()
 }

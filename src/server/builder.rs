@@ -15,7 +15,7 @@ use crate::{
     gateway::{Authenticator, ConnectionInfo, DuplicateJoinPolicy, Gateway, GatewayConfig, Hooks, NoLogin},
     ops::{OpsListener, install_metrics},
     relay::{Relay, RelayOptions},
-    room::{DistributedRoomManager, ManagerOptions},
+    room::{DistributedRoomManager, ManagerOptions, OverloadPolicy},
 };
 
 /// The default port for players.
@@ -246,8 +246,10 @@ impl ServerBuilder {
         if options.server_address.is_empty() {
             options.server_address = public_host(address.ip(), has_tls);
         }
+        let manager = DistributedRoomManager::new(adapter, options);
+        manager.set_overload_policy(OverloadPolicy::Move);
         Ok(Parts {
-            manager: DistributedRoomManager::new(adapter, options),
+            manager,
             tick_rate: self.tick_rate,
             address,
             authenticator: self.authenticator,

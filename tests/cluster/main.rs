@@ -25,6 +25,7 @@ mod migration;
 mod monitoring;
 mod one_address;
 mod open_files;
+mod overload;
 mod partial_backup;
 mod partition;
 mod purchase;

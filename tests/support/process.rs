@@ -148,6 +148,13 @@ impl Node {
             ["unshare", "--map-root-user", "--mount", "sh", "-c", &script, &data_dir].map(String::from).into();
     }
 
+    /// Shows the process a cgroup with this memory limit, which nothing enforces. Needs user namespaces.
+    pub fn set_memory_limit(&mut self, bytes: u64) {
+        let script = r#"mount -t tmpfs tmpfs /sys/fs/cgroup && echo "$0" > /sys/fs/cgroup/memory.max && exec "$@""#;
+        self.wrapper =
+            ["unshare", "--map-root-user", "--mount", "sh", "-c", script, &bytes.to_string()].map(String::from).into();
+    }
+
     /// Runs an ignored test of this test binary instead of `roomraft`. The test receives the arguments in
     /// [`ARGUMENTS`], one per line.
     pub fn serve_by(&mut self, test: &'static str) {

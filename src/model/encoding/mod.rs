@@ -13,7 +13,7 @@
 //! | the command to sleep | `UpdateRoom` with the sleep note in its metadata | `sleep` |
 //! | a room is waking | a sleep note, and a failure with one attempt and no reason | `sleep` |
 //! | a client presents its reservation | an odd address hash | `address_hash` |
-//! | a server's release, features and addresses | keys of its metadata | `server_keys` |
+//! | a server's release, features, load and addresses | keys of its metadata | `server_keys` |
 //! | a snapshot has timers | `readableBy` is `u32::MAX` | `game::saved` |
 //! | the logins of a snapshot | an extra field of its JSON | `adapter::decode_with_logins` |
 //! | a player is banned | a lock | `room::manager::operators` |

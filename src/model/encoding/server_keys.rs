@@ -8,6 +8,8 @@ pub(crate) const RELEASE: &str = "release";
 pub(crate) const FEATURES: &str = "$features";
 /// Marks the server's free capacity as reserved for ownerless rooms.
 pub(crate) const RESERVED: &str = "$reserved";
+/// The server's CPU and memory, as a `ServerLoad`.
+pub(crate) const LOAD: &str = "$load";
 /// The relay endpoint. Older releases do not set it.
 #[cfg(feature = "gateway")]
 pub(crate) const RELAY: &str = "relay";

@@ -326,9 +326,13 @@ pub(crate) struct NodeArguments {
     /// Create new rooms on the server that the player is connected to while its load is low [default: true]
     #[arg(long, help_heading = "Rooms and placement", env = "ROOMRAFT_PREFER_LOCAL", value_name = "BOOL")]
     pub(crate) prefer_local: Option<bool>,
-    /// Load (rooms as a percentage of --capacity) below which --prefer-local applies [default: 80]
+    /// Load (rooms as a percentage of --capacity, or of those that fill the CPU) below which --prefer-local applies [default: 80]
     #[arg(long, help_heading = "Rooms and placement", env = "ROOMRAFT_LOCAL_PREFERENCE_PERCENT", value_name = "N", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) local_preference_percent: Option<i64>,
+    /// What a server does that lacks CPU time or memory: move (rooms leave it), avoid (new rooms go elsewhere) or ignore
+    /// [default: move]
+    #[arg(long, help_heading = "Rooms and placement", env = "ROOMRAFT_OVERLOAD", value_name = "POLICY")]
+    pub(crate) overload: Option<String>,
     /// Take over rooms that have lost their server [default: true]
     #[arg(long, help_heading = "Rooms and placement", env = "ROOMRAFT_ENABLE_FAILOVER", value_name = "BOOL")]
     pub(crate) enable_failover: Option<bool>,

@@ -4,18 +4,24 @@ use std::sync::Arc;
 
 use super::{
     ConfigError, NodeArguments,
-    values::{number, parsed, time},
+    values::{choice, number, parsed, time},
 };
 use crate::{
     bounds::{HEARTBEAT_INTERVAL, MIGRATION_TIMEOUT, SNAPSHOT_INTERVAL},
     clock::millis,
     gateway::GatewayConfig,
     model::{Coordinates, Place, ServerId},
-    room::{FLUSH_INTERVAL_LIMIT, ManagerOptions, is_host},
+    room::{FLUSH_INTERVAL_LIMIT, ManagerOptions, OverloadPolicy, is_host},
     routing::LoadBalancedRouter,
 };
 
 impl NodeArguments {
+    pub(super) fn overload_policy(&self) -> Result<OverloadPolicy, ConfigError> {
+        let known =
+            [("move", OverloadPolicy::Move), ("avoid", OverloadPolicy::Avoid), ("ignore", OverloadPolicy::Ignore)];
+        choice("overload", self.overload.as_deref(), OverloadPolicy::Move, &known)
+    }
+
     /// Validates the room manager's flags and builds its options.
     pub(super) fn manager_options(
         &self,

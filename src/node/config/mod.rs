@@ -65,7 +65,7 @@ use crate::{
     redis::RedisOptions,
     registry::Format,
     relay::RelayOptions,
-    room::ManagerOptions,
+    room::{ManagerOptions, OverloadPolicy},
     util::changing_files::ChangingFiles,
 };
 
@@ -87,6 +87,7 @@ pub(crate) struct NodeConfig {
     pub(crate) states_own_address: bool,
     /// Whether witnesses watch this process, so that its rooms fail over as soon as it exits.
     pub(crate) fast_failover: bool,
+    pub(crate) overload: OverloadPolicy,
     pub(crate) ops: SocketAddr,
     /// Host names that the ops listener accepts.
     pub(crate) ops_hosts: Vec<String>,
@@ -245,6 +246,7 @@ impl NodeConfig {
             relay,
             states_own_address: given.listen.is_some() || given.advertise.is_some() || given.relay.is_some(),
             fast_failover,
+            overload: given.overload_policy()?,
             manager: given.manager_options(server_id, &gateway, script_release)?,
             gateway,
             served_folder: None,

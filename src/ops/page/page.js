@@ -184,11 +184,21 @@ function showStatus(status) {
     make("td", server.status, server.status === "online" ? "" : "warn"),
     make("td", `${server.roomCount} of ${server.capacity}`),
     make("td", server.playerCount),
+    ...loadCells(server.metadata.$load),
     make("td", `${server.address}:${server.port}`),
     make("td", server.serverId === status.server_id && token.value && !status.dev
       ? button("Drain", () => order("drain", { id: server.serverId }, `Move all rooms of ${server.serverId} to other servers? It then takes no players until it is restarted.`)) : ""),
   ]), status.registry_error ? "Unknown." : "No server is online.");
   at("room-count").textContent = `${status.rooms.total} in total`;
+}
+
+/** @param {Item} [load] */
+function loadCells(load) {
+  const mebibytes = (/** @type {number} */ bytes) => Math.round(bytes / 2 ** 20);
+  return [
+    make("td", load ? `${Math.round(load.utilisation * 100)}%` : "–", load?.isOverloaded ? "warn" : ""),
+    make("td", load?.memoryBytes ? `${mebibytes(load.memoryBytes)} of ${mebibytes(load.memoryLimitBytes)} MiB` : "–"),
+  ];
 }
 
 /** @param {Item} room */

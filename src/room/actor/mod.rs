@@ -88,7 +88,10 @@ use super::{
     requests::Receipts,
     reserved::REMOTE_REQUEST,
     saves::Reason,
-    shared::Shared,
+    shared::{
+        Shared,
+        memory::{Counted, Stage},
+    },
 };
 use crate::{
     adapter::RunOrigin,
@@ -146,6 +149,8 @@ pub(crate) struct RoomActor {
     view_problem: Option<ProblemGuard>,
     /// Whether `on_create` or `restore` has succeeded. Until then, `room` is only what its factory has returned.
     has_state: bool,
+    /// Counts the room towards the server's memory from then on.
+    in_memory: Option<Counted>,
     /// Any step may set it. The loop takes it after the current item, and returns.
     ending: PendingEnd,
 }
@@ -173,6 +178,8 @@ impl AbsentPlayers {
 struct Transfer {
     /// True until a restored room is running. No failure in this phase deletes the snapshot.
     is_restoring: bool,
+    /// Whether the room is parked before its first attempt to restore it, because the server's memory is full.
+    is_untried: bool,
     /// The server that the room is migrating from; `None` once the room is live here.
     former_owner: Option<FormerOwner>,
     /// A migration that waits for background work to finish.
@@ -230,6 +237,7 @@ impl RoomActor {
             view_health: ViewHealth::default(),
             view_problem: None,
             has_state: false,
+            in_memory: None,
             ending: PendingEnd::default(),
             saving,
             room,
@@ -243,6 +251,7 @@ impl RoomActor {
     /// Runs the room from its beginning to its end. Returns what is left to do once the room is gone.
     pub(crate) async fn run(mut self, start: Start) -> Option<Box<EndedRoom>> {
         let is_new = matches!(start, Start::Create { .. });
+        let _present = self.shared.memory.count(Stage::Present);
         // Box the start and end futures to halve a room's memory.
         let ended = match Box::pin(self.begin(start)).await {
             Ok(()) => self.serve(is_new).await.map_or_else(|ended| ended, Ended::from),
@@ -370,6 +379,7 @@ impl RoomActor {
 
     async fn tick(&mut self) {
         let tick = self.timers.ticks.begin(Instant::now());
+        self.core().usage.add_tick(tick.skipped);
         let room = self.handle.id();
         let room_type = self.handle.room_type();
         if tick.skipped > 0 {

@@ -7,10 +7,10 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{ManagerOptions, link::Link, refusal::refusal, room_types::RoomTypes};
+use super::{ManagerOptions, OverloadPolicy, link::Link, refusal::refusal, room_types::RoomTypes};
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, InternalRegistry, ServerList, retry_for},
-    model::{Metadata, NewServer, ServerEpoch, ServerStatus, ServerUpdate},
+    model::{Metadata, NewServer, ServerEpoch, ServerLoad, ServerStatus, ServerUpdate},
     registry::Rejection,
     room::{JoinError, entry::policy::SENDINGS_MAX, shared::Shared},
     util::task::spawn,
@@ -47,6 +47,9 @@ pub(crate) struct LocalServer {
     pub(super) phase: Mutex<Phase>,
     /// This server's current registration; `None` while it is not registered.
     pub(super) registered: watch::Sender<Option<ServerEpoch>>,
+    pub(super) overload_policy: Mutex<OverloadPolicy>,
+    /// The latest measure; `None` if this server takes none.
+    pub(super) load: watch::Sender<Option<ServerLoad>>,
     /// Set while the rooms are saved and pause, because another node's stop takes the majority away.
     pub(super) majority_leaves: watch::Sender<bool>,
     /// The links whose dials fail, and whether each is known to be cut.
@@ -92,6 +95,11 @@ impl LocalServer {
     /// Starts a task that is dropped when this server stops.
     pub(crate) fn spawn_until_stopped(&self, task: impl Future<Output = ()> + Send + 'static) {
         spawn(self.cancel.clone().run_until_cancelled_owned(task).map(drop));
+    }
+
+    /// How many rooms this server takes: its capacity, or fewer if its memory holds no more.
+    pub(crate) fn capacity(&self) -> u32 {
+        self.options.capacity.min(self.shared.memory.fits().unwrap_or(u32::MAX))
     }
 
     /// Builds this server's registration, including its room types.

@@ -16,6 +16,7 @@
 //! | `last_save` | has all servers save before a stop takes the majority away |
 //! | `hosting` | starts, takes over, moves and drains rooms, and compares them with the registry |
 //! | `placement` | chooses the server of a new room |
+//! | `load` | measures this server's CPU and memory, and moves rooms away from an overload |
 //! | `join` | joins, spectators and reconnects |
 //! | `groups` | seats for a group, or for the match of a queue |
 //! | `lease` | registers this server and sends its heartbeats |
@@ -51,10 +52,12 @@ mod join;
 mod last_save;
 mod lease;
 mod link;
+mod load;
 mod local_server;
 mod old_failures;
 mod operators;
 mod options;
+mod overload_policy;
 mod placement;
 mod players;
 mod public_address;
@@ -115,6 +118,7 @@ use self::{
 pub use self::{
     operators::{OrderError, RoomOrder},
     options::ManagerOptions,
+    overload_policy::OverloadPolicy,
 };
 #[cfg(feature = "cli")]
 pub(crate) use self::{public_address::is_host, weak::WeakManager};
@@ -212,6 +216,7 @@ impl DistributedRoomManager {
             waker,
             registry_permits: RegistryPermits::new(options.snapshot_interval),
             last_saves: LastSaves::new(adapter.is_remote().then(|| adapter.lease().length)),
+            memory: Arc::default(),
             restore_queue: RestoreQueue::default(),
             script_types: ScriptTypes::default(),
             restarts: Restarts::default(),
@@ -245,6 +250,8 @@ impl DistributedRoomManager {
             types: RoomTypes::default(),
             phase: Mutex::new(Phase::New),
             registered: server,
+            overload_policy: Mutex::new(OverloadPolicy::Avoid),
+            load: watch::Sender::new(None),
             majority_leaves: watch::Sender::new(false),
             failing_links: watch::Sender::default(),
             #[cfg(feature = "gateway")]

@@ -7,6 +7,7 @@ use super::{
     clock_check::ClockCheck,
     health::reports::publish_problems,
     hosting::reconcile::Reconciler,
+    load,
     local_server::{LocalServer, Phase},
     old_failures::retry_old_failures,
     sleep_rules::keep_declared,
@@ -38,7 +39,7 @@ impl DistributedRoomManager {
     /// The backend's error; `start` may then be called again. `Disconnected` if the manager was stopped.
     /// `Startup` if an option cannot work.
     pub async fn start(&self) -> AdapterResult<()> {
-        let Parts { local, hosting, lease, events, release_writer, starting, .. } = &*self.parts;
+        let Parts { local, hosting, lease, events, placement, release_writer, starting, .. } = &*self.parts;
         let _one_at_a_time = local.cancel.run_until_cancelled(starting.lock()).await;
         if !local.change_phase(Phase::New, Phase::Starting) {
             return match local.phase() {
@@ -76,6 +77,7 @@ impl DistributedRoomManager {
             spawn(writer.run());
         }
         lease.start_heartbeats(granted);
+        load::start(hosting, placement);
         log_missing_features(local.adapter.as_ref());
         for warning in local.options.warnings() {
             tracing::warn!("{warning}");

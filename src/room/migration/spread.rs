@@ -21,7 +21,7 @@ impl RoomToMove {
 }
 
 /// Returns a target for each room, `None` if no server can take it. Each room goes to the server with the fewest rooms
-/// so far, so that the servers end up with similar numbers of rooms.
+/// so far, so that the servers end up with similar numbers of rooms. Busy servers come last.
 pub(crate) fn spread(rooms: &[RoomToMove], servers: &[ServerRegistration], own: &ServerId) -> Vec<Option<ServerId>> {
     let others = servers.iter().filter(|server| server.server_id != *own && server.status == ServerStatus::Online);
     let mut room_counts: Vec<(u32, &ServerRegistration)> = others.map(|server| (server.room_count, server)).collect();
@@ -31,8 +31,9 @@ pub(crate) fn spread(rooms: &[RoomToMove], servers: &[ServerRegistration], own: 
                 && server.room_types.contains_key(&room.room_type)
                 && !room.excluded.contains(&server.server_id)
         });
-        let (count, server) = able
-            .min_by_key(|&&mut (count, server)| (room.avoided.contains(&server.server_id), count, &server.server_id))?;
+        let (count, server) = able.min_by_key(|&&mut (count, server)| {
+            (room.avoided.contains(&server.server_id), server.busy_rank(count), count, &server.server_id)
+        })?;
         *count += 1;
         Some(server.server_id.clone())
     };

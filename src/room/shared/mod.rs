@@ -4,6 +4,7 @@
 //! |---|---|
 //! | whether this server may act, and how long it could not | `lease_deadline`, `outages` |
 //! | whose turn it is to tick, restore or write | `tick_slots`, `snapshot_groups`, `restore_queue`, `registry_permits`, `last_saves`, `script_types`, `priority_semaphore` |
+//! | how many rooms fit into the memory | `memory`, `memory_estimate` |
 //! | where players are, and which seats they have left | `seated`, `seat_releases` |
 //! | copies, and states that could not be stored | `standby`, `json_fallback`, `lost_rooms` |
 //! | what other servers support, and which have just left | `rollout`, `departures` |
@@ -19,6 +20,8 @@ pub(super) mod json_fallback;
 pub(super) mod last_saves;
 pub(super) mod lease_deadline;
 pub(super) mod lost_rooms;
+pub(super) mod memory;
+mod memory_estimate;
 mod outages;
 pub(super) mod priority_semaphore;
 pub(super) mod registry_permits;
@@ -85,6 +88,7 @@ pub(crate) struct Shared {
     pub(crate) waker: Arc<Waker>,
     pub(crate) registry_permits: RegistryPermits,
     pub(crate) last_saves: LastSaves,
+    pub(crate) memory: Arc<memory::Memory>,
     pub(crate) restore_queue: RestoreQueue,
     pub(crate) script_types: script_types::ScriptTypes,
     pub(crate) restarts: Restarts,

@@ -68,7 +68,7 @@ impl Places {
         });
     }
 
-    /// Takes a place on the server with the lowest rank. `rank` gets a server and its number of rooms, and returns
+    /// Takes a place on the server with the lowest rank, busy ones last. `rank` gets a server and its number of rooms, and returns
     /// `None` if the server is not suited.
     pub(super) fn take(
         &mut self,
@@ -78,7 +78,8 @@ impl Places {
         let open = self.servers.iter().filter(|server| self.has_place(server));
         let ranked = open.filter_map(|server| {
             let added = self.taken.get(&server.server_id).map_or(0, |taken| taken.in_round);
-            Some((rank(server, server.room_count as usize + added)?, server))
+            let rooms = server.room_count as usize + added;
+            Some(((server.busy_rank(rooms.try_into().unwrap_or(u32::MAX)), rank(server, rooms)?), server))
         });
         let server = ranked.min_by_key(|(rank, _)| *rank)?.1.server_epoch();
         let none = || Taken { in_round: 0, last: now, pending: Arc::default() };

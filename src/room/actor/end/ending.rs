@@ -107,7 +107,12 @@ impl RoomActor {
         } else {
             self.core().saved_for_stop.set();
         }
-        self.release_ownership().await
+        let ended = self.release_ownership().await;
+        if self.transfer.is_untried && ended == Ended::Parked {
+            // The claim has counted as an attempt. If this fails, the room is tried again after its pause.
+            let _ = self.shared.adapter.retry_room(&self.core().room_id).await;
+        }
+        ended
     }
 
     /// Parks the room with its last snapshot. If the registry refuses, disposes of the room instead. Retries without a

@@ -7,6 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures_util::future::OptionFuture;
 use serde_json::Value;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -25,9 +26,12 @@ use crate::{
         actor::{Countdown, Hook, Purpose, RoomActor, Stop, hooks::hook::BEGIN_LIMIT, is_loss},
         core::Ended,
         migration::OtherReleases,
-        shared::restore_queue::{RestorePermit, bytes_for},
+        shared::{
+            memory::Stage,
+            restore_queue::{RestorePermit, bytes_for},
+        },
     },
-    util::{crash_point::crash_point, task::spawn},
+    util::{crash_point::crash_point, log_limit::log_limited, task::spawn},
 };
 
 /// A start that takes longer is a health problem.
@@ -96,6 +100,7 @@ impl RoomActor {
         };
         made.map_err(|ended| self.end_without_state(ended))?;
         self.has_state = true;
+        self.in_memory = Some(self.shared.memory.count(Stage::Running));
         let applied = self.apply_effects().await;
         if is_new && let Err(Ended::Disposed(reason)) = &applied {
             self.core().ended_in_create.get_or_init(|| reason.clone());
@@ -123,7 +128,9 @@ impl RoomActor {
             self.start_grace(has_failed);
             self.empty.linger(Instant::now());
         }
-        self.transfer.former_owner = None;
+        if self.transfer.former_owner.take().is_some() {
+            *self.core().usage.moved_at.lock() = Some(Instant::now());
+        }
         self.transfer.is_restoring = false;
         self.core().begun.cancel();
         self.begin_copy_trial();
@@ -181,10 +188,17 @@ impl RoomActor {
                 let may_use_copy = is_first_attempt && may_have_lost_changes && former_owner.is_none();
                 let copy = if may_use_copy { self.fetch_copy(&snapshot).await } else { None };
                 let _permit = self.wait_for_turn(copy.as_ref().map_or(snapshot.content.bytes(), Bytes::len)).await?;
+                // Moves and wakes follow the capacity, and a room that restarts after a panic has just freed its memory.
+                let is_takeover = failure.is_some() && self.transfer.former_owner.is_none() && !is_waking;
+                let admission = OptionFuture::from(is_takeover.then(|| self.shared.memory.admit_restore())).await;
                 let copy = copy.and_then(|copy| self.accept_copy(&copy));
                 self.context.release.behind_copy = copy.is_some().then(|| Arc::clone(&snapshot.content.state));
                 let (content, logins) = copy.unwrap_or((snapshot.content, logins));
                 self.expect_players(&content, &logins)?;
+                if matches!(admission, Some(None)) && Box::pin(self.prepare_to_leave(&content.state)).await {
+                    self.transfer.is_untried = is_first_attempt;
+                    return Err(Ended::Parked);
+                }
                 self.expect_view_after_restore();
                 // A locked room does not wait for a first player, since nobody could join it.
                 self.keep_while_empty(keeps_empty && !self.core().was_joined() && !self.core().is_locked());
@@ -211,6 +225,16 @@ impl RoomActor {
         }
         let load_time = self.script.as_ref().map(|script| script.of_type.load_time).unwrap_or_default();
         Ok(self.shared.restore_queue.turn(bytes + bytes_for(load_time), core.until_awaited()).await)
+    }
+
+    /// Prepares to leave a room that does not fit into the memory to other servers. Returns `false` if that would lose
+    /// its copy, which the standby has deleted.
+    async fn prepare_to_leave(&mut self, state: &str) -> bool {
+        let is_stored = !self.is_from_copy() || self.context.save_state(Some(state.to_owned())).await.is_ok();
+        if is_stored {
+            log_limited!(warn, room = %self.core().room_id, "this server's memory is full, so a room waits for another one");
+        }
+        is_stored
     }
 
     async fn restore(&mut self, state: &str, failure: Option<Box<RoomFailure>>) -> Result<(), Ended> {

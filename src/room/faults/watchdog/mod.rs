@@ -15,7 +15,12 @@ mod own_time;
 mod sampler;
 mod slow_hooks;
 
-use std::{cell::OnceCell, future::poll_fn, sync::Arc, time::Duration};
+use std::{
+    cell::OnceCell,
+    future::poll_fn,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use futures_util::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
@@ -99,7 +104,10 @@ impl WatchedRoom {
         spawn(poll_fn(move |context| {
             let _marker = room.core.crash_marker.open();
             let _poll = PollGuard::enter(&room);
-            task.poll_unpin(context)
+            let began = Instant::now();
+            let progress = task.poll_unpin(context);
+            room.core.usage.add_time(began.elapsed());
+            progress
         }))
     }
 

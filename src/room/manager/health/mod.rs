@@ -54,10 +54,12 @@ impl DistributedRoomManager {
         let servers = adapter.server_list(Freshness::Cached);
         let Some(registry) = adapter.internal() else {
             let (servers, totals) = try_join(servers, adapter.totals(&options.server_id)).await?;
-            return Ok(symptoms::of_totals(&totals).into_iter().chain(symptoms::of_servers(&servers)).collect());
+            let findings = symptoms::of_totals(&totals).into_iter().chain(symptoms::of_servers(&servers));
+            return Ok(findings.chain(symptoms::of_loads(&servers)).collect());
         };
         let (servers, surveys, backlogs) = try_join3(servers, registry.survey(), registry.backlogs()).await?;
         let of_rooms = surveys.iter().flat_map(|survey| symptoms::of_rooms(survey, &servers, options.enable_failover));
-        Ok(of_rooms.chain(symptoms::of_servers(&servers)).chain(symptoms::of_services(&backlogs)).collect())
+        let of_servers = symptoms::of_servers(&servers).into_iter().chain(symptoms::of_loads(&servers));
+        Ok(of_rooms.chain(of_servers).chain(symptoms::of_services(&backlogs)).collect())
     }
 }

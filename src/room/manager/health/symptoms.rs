@@ -21,6 +21,9 @@ const CALL_DELAY_MAX_MS: u64 = 70_000;
 const UNSERVED: &str = "no server runs this room type, so its rooms are kept but cannot be used: deploy a release that \
                         defines the type, or end them with `roomraft dispose`";
 const WAITING: &str = "rooms wait for a server: add capacity, or look for the reason in the servers' logs";
+const LACKS_MEMORY: &str = "the servers' memory is full, so add servers, or give them more memory";
+const OVERLOADED: &str = "this server lacks CPU time, so its rooms answer late and skip ticks: add servers, or give it \
+                          more CPU";
 const OVERDUE: &str = "sleeping rooms are not woken for their timers: add capacity, and check that a server of the newest \
                        release runs with failover enabled";
 
@@ -44,13 +47,18 @@ pub(super) fn of_rooms(survey: &RoomSurvey, servers: &[ServerRegistration], has_
         }
         return findings;
     }
+    let waiting = if lacks_memory(servers, &survey.room_type) {
+        &format!("rooms wait for a server: {LACKS_MEMORY}")
+    } else {
+        WAITING
+    };
     if survey.orphaned.waited_ms >= OWNER_WAIT_MAX_MS {
-        add(ProblemKind::WaitingRoom, &survey.orphaned, WAITING);
+        add(ProblemKind::WaitingRoom, &survey.orphaned, waiting);
     }
     // The waiting time restarts when an orphaned room is parked, so it alone would leave a gap.
     let is_full = !serving(servers, &survey.room_type).any(has_place);
     if is_full || (has_failover && survey.parked.waited_ms >= OWNER_WAIT_MAX_MS) {
-        add(ProblemKind::WaitingRoom, &survey.parked, WAITING);
+        add(ProblemKind::WaitingRoom, &survey.parked, waiting);
     }
     if survey.due.waited_ms >= TIMER_DELAY_MAX_MS {
         add(ProblemKind::OverdueTimer, &survey.due, OVERDUE);
@@ -74,10 +82,25 @@ pub(super) fn of_servers(servers: &[ServerRegistration]) -> Option<HealthFinding
     let is_full = |room_type: &&RoomType| {
         matches!(room_type.kind(), RoomKind::Ordinary | RoomKind::Named) && !serving(servers, room_type).any(has_place)
     };
-    let full: Vec<_> = room_types.into_iter().filter(is_full).map(|full| full.defined().to_string()).collect();
-    let message =
-        format!("no server has a place for a room of type {}: add servers, or raise --capacity", full.join(", "));
+    let full: Vec<_> = room_types.into_iter().filter(is_full).collect();
+    let is_memory = full.iter().any(|room_type| lacks_memory(servers, room_type));
+    let remedy = if is_memory { LACKS_MEMORY } else { "add servers, or raise --capacity" };
+    let names: Vec<_> = full.iter().map(|full| full.defined().to_string()).collect();
+    let message = format!("no server has a place for a room of type {}: {remedy}", names.join(", "));
     (!full.is_empty()).then(|| HealthFinding::new(ProblemKind::NoCapacity, message))
+}
+
+/// Finds the overloaded servers. They do not report this themselves, since older releases would fail their check.
+pub(super) fn of_loads(servers: &[ServerRegistration]) -> impl Iterator<Item = HealthFinding> {
+    servers.iter().filter(|server| server.load().is_some_and(|load| load.is_overloaded)).map(|server| HealthFinding {
+        servers: vec![server.server_id.clone()],
+        ..HealthFinding::new(ProblemKind::OverloadedServer, OVERLOADED.to_owned())
+    })
+}
+
+/// Whether a server of this type is full only because of its memory.
+fn lacks_memory(servers: &[ServerRegistration], room_type: &RoomType) -> bool {
+    serving(servers, room_type).any(|server| (server.capacity..server.chosen_capacity()).contains(&server.room_count))
 }
 
 /// Finds the backlogs that need an operator, also if no server runs their service.

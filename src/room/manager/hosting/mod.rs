@@ -42,7 +42,10 @@ use tokio::sync::Notify;
 
 use self::{acceptance::Acceptance, start_share::Sharing, table::RoomTable};
 use super::{last_save::LastSave, local_server::LocalServer};
-use crate::adapter::Recipient;
+use crate::{
+    adapter::{AdapterResult, Recipient},
+    model::{ServerEpoch, ServerRegistration, ServerUpdate},
+};
 
 pub(crate) struct Hosting {
     pub(super) local: Arc<LocalServer>,
@@ -57,6 +60,8 @@ pub(crate) struct Hosting {
     comparison_due: AtomicBool,
     /// Set while this server may have capacity reserved for ownerless rooms.
     reserving: AtomicBool,
+    /// Locked while the server's attributes are changed, since each write replaces all of them.
+    changing_record: tokio::sync::Mutex<()>,
     sharing: Mutex<Option<Sharing>>,
     /// The backend has only a weak reference to it.
     _acceptance: Arc<dyn Recipient>,
@@ -79,9 +84,27 @@ impl Hosting {
             claim_now: Notify::new(),
             comparison_due: AtomicBool::new(false),
             reserving: AtomicBool::new(false),
+            changing_record: tokio::sync::Mutex::default(),
             sharing: Mutex::default(),
             _acceptance: acceptance,
         }
+    }
+
+    pub(super) fn room_count(&self) -> u32 {
+        u32::try_from(self.table.len()).unwrap_or(u32::MAX)
+    }
+
+    /// Reads this server's record, and writes the update that `change` makes of it, if any. The record is unknown after
+    /// a new registration or a lost reply, and its user may have changed it.
+    pub(super) async fn change_record(
+        &self,
+        server: &ServerEpoch,
+        change: &(dyn Fn(&ServerRegistration) -> Option<ServerUpdate> + Sync),
+    ) -> AdapterResult<()> {
+        let _one_at_a_time = self.changing_record.lock().await;
+        let record = self.local.adapter.server(&server.server_id).await?;
+        let Some(update) = record.as_ref().and_then(change) else { return Ok(()) };
+        self.local.adapter.update_server(server, update).await
     }
 
     /// Schedules an early reconciliation on backends that reconcile rarely.

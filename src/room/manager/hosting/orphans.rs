@@ -53,7 +53,7 @@ impl Hosting {
     }
 
     fn free_places(&self) -> u32 {
-        self.local.options.capacity.saturating_sub(u32::try_from(self.table.len()).unwrap_or(u32::MAX))
+        self.local.capacity().saturating_sub(self.room_count())
     }
 
     fn claim_of(&self, server: &ServerEpoch, room_types: &[RoomType]) -> OrphanClaim {
@@ -147,15 +147,12 @@ impl Hosting {
         Ok(())
     }
 
-    /// Sets or clears the [`RESERVED`] attribute. Reads the server's record first, since the attribute's state is
-    /// unknown after a new registration or a lost reply.
+    /// Sets or clears the [`RESERVED`] attribute.
     async fn write_reservation(&self, server: &ServerEpoch, reserves: bool) -> AdapterResult<()> {
-        let record = self.local.adapter.server(&server.server_id).await?;
-        let Some(record) = record.filter(|record| is_reserved(record) != reserves) else { return Ok(()) };
-        let metadata = record.metadata.with(RESERVED, reserves.then(|| true.into()));
-        self.local
-            .adapter
-            .update_server(server, ServerUpdate { metadata: Some(metadata), ..ServerUpdate::default() })
-            .await
+        let change = |record: &ServerRegistration| {
+            let metadata = Some(record.metadata.with(RESERVED, reserves.then(|| true.into())));
+            (is_reserved(record) != reserves).then(|| ServerUpdate { metadata, ..ServerUpdate::default() })
+        };
+        self.change_record(server, &change).await
     }
 }

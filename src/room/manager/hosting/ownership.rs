@@ -60,7 +60,9 @@ impl Hosting {
             let failed = Rejection::RoomFailed { room_id: record.room_id.clone(), reason: failure.reason.clone() };
             return Err(refusal(AdapterError::Rejected(failed)));
         }
-        if self.local.types.definition(&record.room_type).is_some() {
+        // The registry learns of a full memory a moment later.
+        let has_memory = self.local.shared.memory.fits().is_none_or(|fits| self.room_count() < fits);
+        if has_memory && self.local.types.definition(&record.room_type).is_some() {
             match self.claim(server, record.room_epoch()).await {
                 Ok(claimed) => return Ok(Some(Owner::Here(claimed))),
                 Err(AdapterError::Rejected(Rejection::RoomOwned(_))) => return Ok(None),
@@ -162,7 +164,7 @@ impl Hosting {
     }
 }
 
-/// Returns the other server with the fewest rooms among those that can take a room of this type.
+/// Returns the least loaded other server among those that can take a room of this type.
 fn least_loaded_other<'s>(
     servers: &'s [ServerRegistration],
     own: &ServerId,
@@ -174,5 +176,5 @@ fn least_loaded_other<'s>(
             && server.room_count < server.capacity
             && server.room_types.contains_key(room_type)
     });
-    able.min_by_key(|server| server.room_count)
+    able.min_by_key(|server| (server.busy_rank(server.room_count), server.room_count))
 }

@@ -9,6 +9,7 @@ mod single_rooms;
 use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use serde_json::json;
 
 use self::forecast::{Forecast, Pending};
 use super::{
@@ -19,7 +20,10 @@ use super::{
 };
 use crate::{
     adapter::{AdapterError, AdapterResult, Freshness, ServerList},
-    model::{RoomRegistration, RoomType, RoundTrips, RoutingRequest, SeatGrant, ServerId, ServerRegistration},
+    model::{
+        RoomRegistration, RoomType, RoundTrips, RoutingRequest, SeatGrant, ServerId, ServerRegistration,
+        encoding::server_keys::LOAD,
+    },
     registry::Rejection,
     room::JoinError,
     routing::{Draw, Plan},
@@ -159,8 +163,13 @@ impl Placement {
     /// Builds this server's record from local state; `None` while it accepts no new rooms.
     fn own_record(&self) -> Option<ServerRegistration> {
         let epoch = self.local.registration().filter(|_| !self.hosting.is_reserving())?.epoch;
-        let room_count = u32::try_from(self.hosting.table.len()).unwrap_or(u32::MAX);
-        Some(ServerRegistration { room_count, ..ServerRegistration::new(&self.local.description(), epoch, 0) })
+        let mut record = ServerRegistration::new(&self.local.description(), epoch, 0);
+        record.room_count = self.hosting.room_count();
+        record.capacity = self.local.capacity();
+        if let Some(load) = self.local.load.borrow().filter(|load| load.fits.is_some()) {
+            record.metadata = record.metadata.with(LOAD, Some(json!(load)));
+        }
+        Some(record)
     }
 
     /// Returns the candidate servers for a player's room, in the router's order of preference.

@@ -10,7 +10,7 @@ use std::{
 use futures_util::{StreamExt, stream};
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
-    time::{Instant, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use super::{
@@ -18,8 +18,8 @@ use super::{
     first_restores::{FirstRestores, TypeOnTarget},
 };
 use crate::{
-    adapter::{AdapterResult, Consistency},
-    model::{RoomId, ServerId},
+    adapter::Consistency,
+    model::{RoomId, ServerId, ServerRegistration},
     room::{
         DrainedRoom, MigrationError, RoomFate, RoomHandle, RoomMoved,
         actor::MoveProgress,
@@ -41,6 +41,9 @@ const TURN_MAX: Duration = Duration::from_secs(1);
 const STARTED_MAX: usize = 1_024;
 /// Maximum number of servers that a room is offered to before it is parked.
 const OFFERS_MAX: usize = 3;
+/// How long after the last move a drain waits for places. A target whose memory limits it estimates anew after each.
+const ESTIMATE_WAIT: Duration = Duration::from_secs(1);
+const ESTIMATE_POLL: Duration = Duration::from_millis(100);
 
 type Turn<'a> = [Option<SemaphorePermit<'a>>; 2];
 
@@ -91,14 +94,23 @@ impl Drain {
         let mut excluded = Excluded::new();
         let mut given_up = HashSet::new();
         let first_restores = FirstRestores::default();
+        let mut moved_at: Option<Instant> = None;
         loop {
             let mut rooms = pass.rooms(&self.hosting);
             rooms.retain(|room| !room.has_ended() && !given_up.contains(room.id()));
-            let plan = match self.plan(rooms, &excluded, pass).await {
-                Ok(plan) if plan.is_empty() => return,
-                Ok(plan) => plan,
+            let servers = match self.local.adapter.servers(Consistency::Linearizable).await {
+                Ok(servers) => servers,
                 Err(error) => return tracing::warn!(%error, "no room was moved: the servers could not be listed"),
             };
+            let may_get_places = !rooms.is_empty()
+                && moved_at.is_some_and(|time| time.elapsed() < ESTIMATE_WAIT)
+                && servers.iter().any(|server| server.capacity < server.chosen_capacity());
+            let plan = self.plan(rooms, servers, &excluded, pass);
+            match (plan.is_empty(), may_get_places) {
+                (true, true) => sleep(ESTIMATE_POLL).await,
+                (true, false) => return,
+                (false, _) => {}
+            }
             let permits = &MovePermits::for_rooms(plan.len(), &first_restores);
             let mut outcomes = stream::iter(plan)
                 .map(|planned| async move { (self.move_in_turn(&planned, permits, pass).await, planned) })
@@ -106,6 +118,7 @@ impl Drain {
             while let Some((outcome, PlannedMove { room, target, .. })) = outcomes.next().await {
                 match outcome {
                     Some(Ok(moved)) => {
+                        moved_at = Some(Instant::now());
                         let fate = RoomFate::Moved { to: moved.to, frozen: moved.frozen };
                         let entry = DrainedRoom { players: moved.players, fate, ..drained_room(&room) };
                         drained.insert(moved.room_id, entry);
@@ -124,13 +137,13 @@ impl Drain {
         }
     }
 
-    async fn plan(
+    fn plan(
         &self,
         rooms: Vec<RoomHandle>,
+        mut servers: Vec<ServerRegistration>,
         excluded: &Excluded,
         pass: &Pass<'_>,
-    ) -> AdapterResult<Vec<PlannedMove>> {
-        let mut servers = self.local.adapter.servers(Consistency::Linearizable).await?;
+    ) -> Vec<PlannedMove> {
         let targets = pass.targets.lock();
         servers.retain(|server| !targets.silent().contains(&server.server_id));
         let to_move = |room: &RoomHandle| RoomToMove {
@@ -143,7 +156,7 @@ impl Drain {
         let planned = rooms.into_iter().zip(rooms_to_move).zip(chosen).filter_map(|((room, to_move), target)| {
             target.map(|target| PlannedMove { room, is_last_resort: to_move.avoided.contains(&target), target })
         });
-        Ok(planned.collect())
+        planned.collect()
     }
 
     /// Moves a room. Returns `None` if it needs a new plan, because its target has begun to fail its type.

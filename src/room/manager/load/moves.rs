@@ -1,0 +1,153 @@
+//! Moves rooms away from this server while it is overloaded.
+
+use std::{cell::RefCell, collections::BTreeMap, sync::Arc, time::Duration};
+
+use tokio::time::{Instant, sleep};
+
+use super::shedding::{Moves, ROUND, RoomLoad, Round, Shedder};
+use crate::{
+    adapter::{Freshness, ServerList},
+    clock::millis,
+    model::{PlayerId, RoomKind, RoomType, RoutingRequest, ServerId, ServerLoad, ServerRegistration},
+    room::{
+        MigrationError, RoomHandle,
+        manager::{hosting::Hosting, placement::Placement},
+    },
+    routing::Plan,
+    util::task::join_all,
+};
+
+/// For how long a round begins moves. In the rest of it, the targets measure what they have got.
+const MOVING_TIME: Duration = Duration::from_secs(2);
+/// How many rooms move to one target at once.
+const PARALLEL: usize = 4;
+
+struct Mover {
+    hosting: Arc<Hosting>,
+    placement: Arc<Placement>,
+    shedder: Shedder,
+}
+
+/// What one target has got in a round.
+struct Sent {
+    rooms: usize,
+    failure: Option<MigrationError>,
+}
+
+pub(super) async fn run(hosting: Arc<Hosting>, placement: Arc<Placement>) {
+    let mut mover = Mover { hosting, placement, shedder: Shedder::default() };
+    loop {
+        let now_ms = mover.hosting.local.shared.clock.wall_ms();
+        // At least half a round ahead, or the rooms' times would say too little.
+        let number = (now_ms + millis(ROUND) / 2) / millis(ROUND) + 1;
+        sleep(Duration::from_millis(number * millis(ROUND) - now_ms)).await;
+        mover.play_round(number).await;
+    }
+}
+
+impl Mover {
+    async fn play_round(&mut self, number: u64) {
+        let local = Arc::clone(&self.hosting.local);
+        let Some(load) = *local.load.borrow() else { return };
+        let rooms = self.hosting.table.rooms();
+        let loads: Vec<_> = rooms.iter().map(load_of).collect();
+        let mut servers = ServerList::default();
+        if load.is_overloaded && load.cores.is_some() && local.is_serving() {
+            servers = local.server_list(Freshness::Current).await.unwrap_or_default();
+        }
+        let moves = self.plan(number, load, &rooms, &loads, &servers);
+        let deadline = Instant::now() + MOVING_TIME;
+        let sends = moves.iter().map(|(target, indexes)| self.send(target, indexes, &rooms, deadline));
+        let mut has_moved = false;
+        let mut failed = Vec::new();
+        for (target, Sent { rooms, failure }) in moves.keys().zip(join_all(sends).await) {
+            if rooms > 0 {
+                has_moved = true;
+                tracing::info!(rooms, %target, "moved rooms away, because this server is overloaded");
+            }
+            if let Some(error) = failure {
+                failed.push(target.clone());
+                tracing::warn!(%target, %error, "a room could not be moved away from this overloaded server");
+            }
+        }
+        self.shedder.finish(has_moved, &failed, &servers, Instant::now());
+    }
+
+    fn plan(
+        &mut self,
+        number: u64,
+        load: ServerLoad,
+        rooms: &[RoomHandle],
+        loads: &[RoomLoad],
+        servers: &[ServerRegistration],
+    ) -> Moves {
+        let Self { hosting, placement, shedder } = self;
+        let verdicts = RefCell::new(BTreeMap::new());
+        let suits = |index: usize, target: &ServerRegistration| {
+            let room_type = &rooms[index].core().saved_type;
+            let mut verdicts = verdicts.borrow_mut();
+            let verdict = verdicts.entry((room_type, target.server_id.clone()));
+            *verdict.or_insert_with(|| is_suited(hosting, placement, room_type, target, servers))
+        };
+        let own = &hosting.local.options.server_id;
+        shedder.plan(&Round { number, now: Instant::now(), own, load, rooms: loads, servers, suits: &suits })
+    }
+
+    /// Moves rooms to one target, until the deadline or the first failure.
+    async fn send(&self, target: &ServerId, indexes: &[usize], rooms: &[RoomHandle], deadline: Instant) -> Sent {
+        let mut sent = Sent { rooms: 0, failure: None };
+        // The first room goes alone, so that a target which cannot restore them pauses only one.
+        for batch in indexes.get(..1).into_iter().chain(indexes.get(1..).unwrap_or_default().chunks(PARALLEL)) {
+            if Instant::now() >= deadline || sent.failure.is_some() || !self.hosting.local.is_serving() {
+                break;
+            }
+            for result in join_all(batch.iter().map(|index| self.move_room(&rooms[*index], target))).await {
+                match result {
+                    Ok(()) => sent.rooms += 1,
+                    // These say nothing about the target, and have paused the room for a save at most.
+                    Err(
+                        MigrationError::NotHere(_)
+                        | MigrationError::NothingToSave(_)
+                        | MigrationError::Save(_)
+                        | MigrationError::Refused(_),
+                    ) => {}
+                    Err(error) => sent.failure = Some(error),
+                }
+            }
+        }
+        sent
+    }
+
+    async fn move_room(&self, room: &RoomHandle, target: &ServerId) -> Result<(), MigrationError> {
+        *room.core().usage.moved_at.lock() = Some(Instant::now());
+        self.hosting.move_room(room, target).await.map(drop)
+    }
+}
+
+fn load_of(room: &RoomHandle) -> RoomLoad {
+    let core = room.core();
+    let can_move = room.is_staying() && core.saved_type.kind() != RoomKind::Queue;
+    RoomLoad { time: core.usage.take(), can_move, moved_at: *core.usage.moved_at.lock() }
+}
+
+/// Whether this server reaches the target, and its router would place such a room there as readily as here.
+fn is_suited(
+    hosting: &Hosting,
+    placement: &Placement,
+    room_type: &RoomType,
+    target: &ServerRegistration,
+    servers: &[ServerRegistration],
+) -> bool {
+    let local = &hosting.local;
+    let is_cut = local.failing_links.borrow().keys().any(|link| link.server.server_id == target.server_id);
+    let own = servers.iter().find(|server| server.server_id == local.options.server_id);
+    let Some((own, nobody)) = own.zip(PlayerId::new("overload").ok()) else { return false };
+    // With a free place, this server shows which others are as near.
+    let pair = [ServerRegistration { capacity: u32::MAX, ..own.clone() }, target.clone()];
+    let request = RoutingRequest { room_type: Some(room_type.clone()), ..RoutingRequest::new(nobody) };
+    let nearest = match placement.plan(request, &pair) {
+        Plan::Anywhere(candidates) => candidates,
+        Plan::Nearest(tiers) => tiers.into_iter().next().unwrap_or_default(),
+    };
+    !is_cut && target.room_types.contains_key(room_type) && nearest.contains(&target.server_id)
+}

@@ -1,0 +1,247 @@
+//! Nodes that lack CPU time or memory.
+
+use std::{
+    fs, thread,
+    time::{Duration, Instant},
+};
+
+use futures_util::FutureExt;
+use nix::sys::signal::Signal;
+use roomraft::{
+    client::{Client, ClientConfig, Event, Events, JoinOptions},
+    prelude::*,
+};
+use serde_json::json;
+use test_support::{
+    command::run,
+    process::{ARGUMENTS, Cluster, Node},
+    standby::standby_bytes,
+    wait::{DEADLINE, poll, until},
+    witnesses::metric,
+};
+use tokio::{task::unconstrained, time::sleep};
+
+const TICK_RATE: u32 = 10;
+const MIB: u64 = 1 << 20;
+
+/// Each tick takes a quarter of a thread. It blocks instead of computing, so other load on the machine does not count.
+#[derive(Default, Serialize, Deserialize)]
+struct Heavy {
+    ticks: u32,
+    inputs: u32,
+}
+
+impl Room for Heavy {
+    type Input = Value;
+    const CONFIG: RoomConfig = RoomConfig::new().tick_rate(TICK_RATE);
+
+    fn on_tick(&mut self, _: &mut RoomContext, _: f32) {
+        self.ticks += 1;
+        thread::sleep(Duration::from_millis(25));
+    }
+
+    fn on_input(&mut self, _: &mut RoomContext, _: &Player, _: Value) -> Result<(), RoomError> {
+        self.inputs += 1;
+        Ok(())
+    }
+}
+
+#[test]
+#[ignore = "a child process of other tests"]
+fn serve() {
+    if std::env::var_os(ARGUMENTS).is_some() {
+        Game::from_env().expect("valid settings").room::<Heavy>("heavy").run().expect("the game serves");
+    }
+}
+
+struct Guest {
+    client: Client,
+    events: Events,
+    room_id: String,
+    state: Value,
+}
+
+impl Guest {
+    async fn join(node: &Node, room_type: &str) -> Self {
+        let config = ClientConfig { call_timeout: DEADLINE, ..ClientConfig::default() };
+        let (client, events) = Client::connect([node.gateway.clone()], config).await.expect("a connection");
+        let options = JoinOptions::room_type(room_type.parse().expect("a type")).private();
+        let room_id = client.join(options).await.expect("a seat").room_id.to_string();
+        Self { client, events, room_id, state: Value::Null }
+    }
+
+    /// Returns a number of the latest state. Fails if the player has noticed more than a pause.
+    fn sees(&mut self, field: &str) -> u64 {
+        while let Some(event) = unconstrained(self.events.next()).now_or_never().flatten() {
+            match event {
+                Event::Message { message_type, data } if message_type == "$state" => self.state = data,
+                event => assert!(matches!(event, Event::Message { .. }), "{event:?}"),
+            }
+        }
+        self.state[field].as_u64().unwrap_or(0)
+    }
+}
+
+async fn problem(node: &Node, kind: &str) -> Result<Value, String> {
+    let problems = node.status().await?["problems"].take();
+    let found = problems.as_array().into_iter().flatten().find(|problem| problem["kind"] == kind).cloned();
+    found.ok_or_else(|| problems.to_string())
+}
+
+/// Starts one node with one thread for rooms, and overloads it with five rooms. The other two nodes do not run yet.
+async fn overloaded(policy: &str) -> (Cluster, Vec<Guest>) {
+    let mut cluster = Cluster::new(1, &["--redirect", "never", "--overload", policy]);
+    cluster.nodes.extend([cluster.another("s2"), cluster.another("s3")]);
+    cluster.nodes[0].set_variable("ROOMRAFT_BOOTSTRAP_EXPECT", "1");
+    for node in &mut cluster.nodes {
+        node.serve_by("overload::serve");
+        node.set_flags_as_variables();
+        node.set_variable("TOKIO_WORKER_THREADS", "1");
+    }
+    cluster.nodes[0].start();
+    cluster.nodes[0].ready().await;
+    let mut guests = Vec::new();
+    for _ in 0..5 {
+        guests.push(Guest::join(&cluster.nodes[0], "heavy").await);
+    }
+    let named = until("the overload", async || problem(&cluster.nodes[0], "overloaded_server").await).await;
+    assert_eq!(named["servers"], json!(["s1"]));
+    (cluster, guests)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn heavy_rooms_get_their_rate_back_on_added_nodes() {
+    let (mut cluster, mut guests) = overloaded("move").await;
+    let ops = cluster.nodes[0].ops.clone();
+    assert_eq!(run(&["status", "--check", "--ops", &ops]).code, Some(0));
+    cluster.nodes[0].http("/readyz").await.expect("it is ready");
+    let table = run(&["servers", "--ops", &ops]).stdout;
+    assert!(table.contains("busy") && table.contains('%'), "{table}");
+
+    cluster.start().await;
+    let mut sent = 0;
+    poll("the rate of every room", 2 * DEADLINE, Duration::ZERO, async || {
+        let before: Vec<_> = guests.iter_mut().map(|guest| guest.sees("ticks")).collect();
+        let began = Instant::now();
+        for _ in 0..30 {
+            sent += 1;
+            for guest in &guests {
+                guest.client.send("input", Value::Null).await.expect("sent");
+            }
+            sleep(Duration::from_millis(100)).await;
+        }
+        let due = began.elapsed().as_millis() * u128::from(TICK_RATE) / 1000;
+        let ticks = guests.iter_mut().zip(before).map(|(guest, before)| u128::from(guest.sees("ticks") - before));
+        let slowest = ticks.min().expect("a room");
+        if slowest * 10 >= due * 9 { Ok(()) } else { Err(format!("{slowest} of {due} ticks")) }
+    })
+    .await;
+    for guest in &mut guests {
+        until("every input", async || Some(guest.sees("inputs")).filter(|seen| *seen == sent).ok_or(sent)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_moves_only_the_policy_avoid_sends_new_rooms_elsewhere() {
+    let next_room_is_local = async |policy| {
+        let (mut cluster, guests) = overloaded(policy).await;
+        cluster.start().await;
+        let node = &cluster.nodes[0];
+        until("three servers", async || match node.status().await?["servers"].as_array().map(Vec::len) {
+            Some(3) => Ok(()),
+            count => Err(format!("{count:?}")),
+        })
+        .await;
+        let is_local = node.runs(&Guest::join(node, "heavy").await.room_id).await.expect("an answer");
+        // Longer than a round of moves.
+        sleep(Duration::from_secs(8)).await;
+        for guest in &guests {
+            assert_eq!(node.runs(&guest.room_id).await, Ok(true));
+        }
+        is_local
+    };
+    assert_eq!(tokio::join!(next_room_is_local("avoid"), next_room_is_local("ignore")), (false, true));
+}
+
+const MAPS: &str = "
+    let map
+    const build = () => void (map = new Uint8Array(8 << 20).fill(1))
+    export default {
+      settings: { reconnectGraceMs: 120000 },
+      state: () => ({ points: 0 }),
+      onCreate: build,
+      onRestore: build,
+      inputs: {
+        score: ({ state }, _, text) => (state.text = text, ++state.points),
+        points: ({ state }) => state.points,
+      },
+    }";
+const MAP_ROOMS: usize = 40;
+
+fn anonymous_bytes(node: &Node) -> u64 {
+    let status = fs::read_to_string(format!("/proc/{}/status", node.process().expect("it runs"))).expect("its status");
+    let kibibytes =
+        status.split("RssAnon:").nth(1).and_then(|rest| rest.split_whitespace().next()?.parse::<u64>().ok());
+    kibibytes.expect("a size") * 1024
+}
+
+/// The first node is killed, and starts again with too little memory for its rooms. The others lack its room type.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs user namespaces"]
+async fn restarted_node_stops_at_its_memory_limit_and_its_other_rooms_lose_nothing() {
+    let mut cluster = Cluster::new(3, &["--redirect", "never", "--snapshot-interval-ms", "86400000"]);
+    let script = cluster.folder.path().join("maps.js");
+    fs::write(&script, MAPS).expect("written");
+    cluster.nodes[0].set_variable("ROOMRAFT_ROOM", &format!("map={}", script.display()));
+    cluster.start().await;
+    let mut guests = Vec::new();
+    for _ in 0..MAP_ROOMS {
+        guests.push(Guest::join(&cluster.nodes[1], "map").await);
+    }
+    let text = "x".repeat(10_000);
+    for guest in &guests {
+        guest.client.request::<u32>("score", json!(text)).await.expect("a point");
+    }
+    until("the copies", async || {
+        let bytes = standby_bytes(&cluster.nodes[1]).await? + standby_bytes(&cluster.nodes[2]).await?;
+        if bytes > MAP_ROOMS * text.len() { Ok(()) } else { Err(bytes.to_string()) }
+    })
+    .await;
+
+    let limit = 250 * MIB;
+    cluster.nodes[0].kill();
+    cluster.nodes[0].set_memory_limit(limit);
+    cluster.start().await;
+    let node = &cluster.nodes[0];
+    for kind in ["no_capacity", "waiting_room"] {
+        until(kind, async || {
+            assert!(anonymous_bytes(node) < limit, "{}", node.log_tail());
+            let message = problem(node, kind).await?["message"].to_string();
+            if message.contains("memory") { Ok(()) } else { Err(message) }
+        })
+        .await;
+    }
+    assert!(anonymous_bytes(node) > limit * 7 / 10);
+    assert_eq!(metric(node, "roomraft_memory_limit_bytes").await, Ok(limit));
+    // A second write takes back the attempt that a claim has counted.
+    let rooms = until("no failed attempt", async || {
+        let rooms = node.rooms().await?;
+        let is_clean = rooms.iter().all(|room| room["failure"]["attempts"].as_u64() < Some(1));
+        if is_clean { Ok(rooms) } else { Err(json!(rooms).to_string()) }
+    })
+    .await;
+    assert!(rooms.iter().any(|room| room["serverId"].is_null()));
+    assert_eq!(metric(node, "roomraft_rooms_failed_total").await, Ok(0));
+    let log = node.log();
+    let claims =
+        log.split("no server any more rooms=").skip(1).filter_map(|rest| rest.lines().next()?.parse::<usize>().ok());
+    assert!(claims.sum::<usize>() < MAP_ROOMS + 5, "rooms go to and fro: {log}");
+
+    cluster.nodes[2].signal(Signal::SIGTERM);
+    cluster.nodes[2].exit().await;
+    cluster.nodes[2].set_variable("ROOMRAFT_ROOM", &format!("map={}", script.display()));
+    cluster.start().await;
+    for guest in &guests {
+        assert_eq!(guest.client.request::<u32>("points", Value::Null).await.expect("an answer"), 1);
+    }
+}
