@@ -21,10 +21,11 @@ use test_support::{
 };
 use tokio::{task::unconstrained, time::sleep};
 
-const TICK_RATE: u32 = 10;
+const TICK_RATE: u32 = 4;
 const MIB: u64 = 1 << 20;
 
-/// Each tick takes a quarter of a thread. It blocks instead of computing, so other load on the machine does not count.
+/// Takes a quarter of a thread. On a loaded machine a thread waits for a core at each tick, so its ticks are few, and
+/// block instead of computing.
 #[derive(Default, Serialize, Deserialize)]
 struct Heavy {
     ticks: u32,
@@ -37,7 +38,7 @@ impl Room for Heavy {
 
     fn on_tick(&mut self, _: &mut RoomContext, _: f32) {
         self.ticks += 1;
-        thread::sleep(Duration::from_millis(25));
+        thread::sleep(Duration::from_millis(62));
     }
 
     fn on_input(&mut self, _: &mut RoomContext, _: &Player, _: Value) -> Result<(), RoomError> {
@@ -88,15 +89,16 @@ async fn problem(node: &Node, kind: &str) -> Result<Value, String> {
     found.ok_or_else(|| problems.to_string())
 }
 
-/// Starts one node with one thread for rooms, and overloads it with five rooms. The other two nodes do not run yet.
+/// Starts one node with one thread for rooms, and overloads it with five rooms. The second node does not run yet. It has
+/// enough threads for all rooms, even while they wait for a core.
 async fn overloaded(policy: &str) -> (Cluster, Vec<Guest>) {
     let mut cluster = Cluster::new(1, &["--redirect", "never", "--overload", policy]);
-    cluster.nodes.extend([cluster.another("s2"), cluster.another("s3")]);
+    cluster.nodes.push(cluster.another("s2"));
     cluster.nodes[0].set_variable("ROOMRAFT_BOOTSTRAP_EXPECT", "1");
-    for node in &mut cluster.nodes {
+    for (node, threads) in cluster.nodes.iter_mut().zip(["1", "8"]) {
         node.serve_by("overload::serve");
         node.set_flags_as_variables();
-        node.set_variable("TOKIO_WORKER_THREADS", "1");
+        node.set_variable("TOKIO_WORKER_THREADS", threads);
     }
     cluster.nodes[0].start();
     cluster.nodes[0].ready().await;
@@ -110,7 +112,7 @@ async fn overloaded(policy: &str) -> (Cluster, Vec<Guest>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn heavy_rooms_get_their_rate_back_on_added_nodes() {
+async fn heavy_rooms_get_their_rate_back_on_an_added_node() {
     let (mut cluster, mut guests) = overloaded("move").await;
     let ops = cluster.nodes[0].ops.clone();
     assert_eq!(run(&["status", "--check", "--ops", &ops]).code, Some(0));
@@ -139,6 +141,7 @@ async fn heavy_rooms_get_their_rate_back_on_added_nodes() {
     for guest in &mut guests {
         until("every input", async || Some(guest.sees("inputs")).filter(|seen| *seen == sent).ok_or(sent)).await;
     }
+    assert!(metric(&cluster.nodes[0], "roomraft_room_move_seconds_count").await.is_ok_and(|moves| moves > 0));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -147,8 +150,8 @@ async fn without_moves_only_the_policy_avoid_sends_new_rooms_elsewhere() {
         let (mut cluster, guests) = overloaded(policy).await;
         cluster.start().await;
         let node = &cluster.nodes[0];
-        until("three servers", async || match node.status().await?["servers"].as_array().map(Vec::len) {
-            Some(3) => Ok(()),
+        until("two servers", async || match node.status().await?["servers"].as_array().map(Vec::len) {
+            Some(2) => Ok(()),
             count => Err(format!("{count:?}")),
         })
         .await;
