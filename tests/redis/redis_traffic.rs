@@ -115,7 +115,8 @@ fn assert_read_is_bounded(line: &str) {
     }
     if name == "zrange" || name == "zrangebyscore" || name == "zrangebylex" {
         let whole = words.get(3) == Some(&"-1") || words.get(3) == Some(&"+inf") && !words.contains(&"LIMIT");
-        assert!(!whole || key.contains("servers"), "{line}");
+        // A shard's `changed` has one entry for each server. A busy server reads it to find another one for a new room.
+        assert!(!whole || key.contains("servers") || key.ends_with("}:changed"), "{line}");
     }
 }
 
