@@ -77,7 +77,7 @@ async fn sweep(fault: Fault) {
     let mut worse = Vec::new();
     for front in [Front::List, Front::Proxy] {
         for seconds in SECONDS {
-            let is_worse = async |share: f64| is_worse(&machines, fault, front, seconds * share).await;
+            let is_worse = |share: f64| Box::pin(is_worse(&machines, fault, front, seconds * share));
             // A timeout can fall on either side of a repair. A regression also shows at a neighbouring duration.
             if is_worse(1.0).await && (is_worse(0.9).await || is_worse(1.1).await) {
                 worse.push((front, seconds));

@@ -202,7 +202,7 @@ fn machines(demand_max: f64) -> impl Strategy<Value = Vec<Machine>> {
                 rooms: weights.iter().map(|weight| weight * scale).collect(),
                 region,
                 delay,
-                ..self::machine(cores, 0, 0.0)
+                ..machine(cores, 0, 0.0)
             }
         },
     );
