@@ -29,7 +29,9 @@ async fn connect(transports: fn(LinkLimits) -> Transports) -> [End; 2] {
     let [gateway, host] = [1, 2].map(|port| {
         let socket = network.socket(port);
         let transports = transports(LinkLimits::default());
-        (Endpoint::build(transports, Arc::<Socket>::clone(&socket), identity(port), &SECURITY).unwrap(), socket)
+        let runtime = Arc::new(quinn::TokioRuntime);
+        let endpoint = Endpoint::build(transports, runtime, Arc::<Socket>::clone(&socket), identity(port), &SECURITY);
+        (endpoint.unwrap(), socket)
     });
     let dialling =
         gateway.0.inner.connect_with(gateway.0.certificates().client(), host.1.address, COMMON_NAME).unwrap();
