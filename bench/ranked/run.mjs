@@ -7,10 +7,10 @@
 import { spawn } from "node:child_process"
 import { once } from "node:events"
 import { mkdtempSync, rmSync } from "node:fs"
-import { createServer } from "node:net"
 import { tmpdir } from "node:os"
 import { createInterface } from "node:readline"
 import { setTimeout as sleep } from "node:timers/promises"
+import { freeAddress } from "../support/addresses.mjs"
 
 const KEY = "a-secret-of-this-benchmark-and-long-enough"
 const ROOMS = ["duel", "profile", "board"].map((type) => `${type}=examples/ranked/dist/rooms/${type}.js`).join(";")
@@ -78,12 +78,4 @@ function exported(room) {
 /** @returns {Promise<number>} */
 async function waitingRequests() {
   return (await get("/services")).services["roomraft/rooms"]?.waiting ?? 0
-}
-
-async function freeAddress() {
-  const listener = createServer().listen(0, "127.0.0.1")
-  await once(listener, "listening")
-  const { port } = /** @type {import("node:net").AddressInfo} */ (listener.address())
-  await once(listener.close(), "close")
-  return `127.0.0.1:${port}`
 }

@@ -23,7 +23,7 @@ check_types() { tsc --project "$1"; }
 quick_lint_eslint() {
   with npm eslint --config .config/eslint.config.cjs \
     src/sdk/js src/script tests/{sdk,scripts,cluster} examples/{tag,shooter,database,physics,typescript,ranked} \
-    bench/{packet_loss,ranked,rooms,state} bench/traffic/bun_relay.mjs &&
+    bench/{overload,packet_loss,ranked,rooms,state} bench/support/addresses.mjs bench/traffic/bun_relay.mjs &&
     with npm lint_page_script examples/coins.html
 }
 lint_page_script() {
