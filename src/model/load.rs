@@ -50,6 +50,11 @@ impl ServerRegistration {
         if percent < BUSY_PERCENT { 0 } else { percent }
     }
 
+    /// A sort key: servers with CPU time to spare come first, and among them the one with the fewest rooms.
+    pub(crate) fn load_rank(&self) -> (u32, u32) {
+        (self.busy_rank(self.room_count), self.room_count)
+    }
+
     /// The capacity that its user has chosen, at the start or since.
     pub(crate) fn chosen_capacity(&self) -> u32 {
         let lowered = self.load().and_then(|load| load.lowered_capacity);

@@ -60,7 +60,7 @@ pub(super) fn candidates<'s>(
 ) -> Vec<(&'s ServerRegistration, &'s RoomTypeSpec)> {
     let online = servers.iter().filter(|server| server.status == ServerStatus::Online);
     let mut able: Vec<_> = online.filter_map(|server| Some((server, server.room_types.get(room_type)?))).collect();
-    able.sort_by_key(|(server, _)| (server.busy_rank(server.room_count), server.room_count));
+    able.sort_by_key(|(server, _)| server.load_rank());
     able
 }
 

@@ -176,5 +176,5 @@ fn least_loaded_other<'s>(
             && server.room_count < server.capacity
             && server.room_types.contains_key(room_type)
     });
-    able.min_by_key(|server| (server.busy_rank(server.room_count), server.room_count))
+    able.min_by_key(|server| server.load_rank())
 }
