@@ -203,7 +203,7 @@ impl TestNode {
 
     /// Runs all that can run now, without advancing the time.
     async fn settle(&self) {
-        // The second round runs the timers that the first has set for now.
+        // The second round runs the node's own waits that are due at once. A script's timer takes at least 1 ms.
         for _ in 0..2 {
             yield_now().await;
             self.idle.notified().await;
