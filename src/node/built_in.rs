@@ -56,9 +56,9 @@ pub(super) fn define_type(server: &Server, room_type: &RoomType, spec: &RoomSpec
         (BuiltIn::Sync(_), rate) => define_sync::<SyncRoom<true>>(server, name, config.patch_rate(rate), spec),
         (BuiltIn::Script(script), _) => {
             let definition = script_definition(server, room_type, spec, script);
-            let has_restore_hook =
-                [Hook::Upgrade, Hook::OnRestore].iter().any(|hook| script.script.outline().has(*hook));
-            server.manager().set_script_type(room_type.clone(), script.script.load_time(), has_restore_hook);
+            let code = &script.script;
+            let has_restore_hook = [Hook::Upgrade, Hook::OnRestore].iter().any(|hook| code.outline().has(*hook));
+            server.manager().set_script_type(room_type.clone(), code.checksum(), code.load_time(), has_restore_hook);
             server.manager().set_beside_other_seats(room_type.clone(), script.is_beside_other_seats);
             server.check_saved_at_start(name, Arc::clone(&definition));
             define_as(server.manager(), name, room_kind(spec), config, definition)

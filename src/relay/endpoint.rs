@@ -48,6 +48,8 @@ const IDLE_CHECK: Duration = Duration::from_secs(15);
 const RETRY: Duration = Duration::from_millis(50);
 /// How long a failed dial, or a question without an answer, counts as a sign that the server is dead.
 const FAILURE_KEPT: Duration = Duration::from_secs(3);
+/// How long the manager's ping may take. An overloaded server is slow to read the answer.
+const PING_MAX: Duration = Duration::from_secs(3);
 
 /// Settings of the endpoint that accepts players relayed by other servers.
 #[derive(Debug, Clone)]
@@ -214,6 +216,8 @@ impl Relay {
         spawn(follow_deaths(Arc::downgrade(&self.inner), Arc::clone(manager.adapter()), manager.server_events()));
         let partners = Partners::start(self.inner.endpoint.clone(), manager.clone());
         let partners = partners.map(|partners| self.inner.partners.get_or_init(|| partners).clone());
+        let relay = Arc::downgrade(&self.inner);
+        manager.set_relay_ping(Box::new(move |server| Box::pin(reaches(relay.clone(), server))));
         let host = Host { manager, leaves_first, streams: self.inner.streams.clone(), partners };
         self.inner.endpoint.serve(Arc::new(host));
     }
@@ -260,14 +264,7 @@ impl Relay {
             let _ = peer.hello().now_or_never();
             return false;
         }
-        // A server ends a stream that it gets empty.
-        let ask = async {
-            peer.hello().await.ok().filter(|hello| hello.server_id == host.server_id)?;
-            let (mut send, mut receive) = peer.stream().await.ok()?;
-            send.finish().ok()?;
-            receive.read_to_end(0).await.ok()
-        };
-        let has_answered = matches!(timeout(LIMITS.silence_max, ask).await, Ok(Some(_)));
+        let has_answered = matches!(timeout(LIMITS.silence_max, ping(&peer, host)).await, Ok(Some(())));
         if !has_answered && let Some(known) = self.inner.peers.lock().get_mut(&host.server_id) {
             known.silent_at = Some(Instant::now());
         }
@@ -378,6 +375,25 @@ impl Inner {
             });
         }
     }
+}
+
+/// A server ends a stream that it gets empty.
+async fn ping(peer: &Peer, host: &RelayHost) -> Option<()> {
+    peer.hello().await.ok().filter(|hello| hello.server_id == host.server_id)?;
+    let (mut send, mut receive) = peer.stream().await.ok()?;
+    send.finish().ok()?;
+    receive.read_to_end(0).await.ok().map(drop)
+}
+
+/// Pings a server for the manager, which then watches a link that has failed.
+async fn reaches(relay: Weak<Inner>, server: ServerRegistration) -> bool {
+    let Some((relay, host)) = relay.upgrade().zip(RelayHost::of(&server)) else { return true };
+    let peer = relay.peer(&host).peer;
+    let has_answered = matches!(timeout(PING_MAX, ping(&peer, &host)).await, Ok(Some(())));
+    if let Some(partners) = relay.partners.get().filter(|_| !has_answered) {
+        partners.manager().watch_relay_link(&host.server_epoch(), &peer);
+    }
+    has_answered
 }
 
 async fn follow_deaths(

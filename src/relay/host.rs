@@ -4,7 +4,7 @@ use std::{
     collections::HashMap,
     pin::pin,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -19,7 +19,7 @@ use super::{
     gateway_queue::{GatewayQueue, PlayerQueue},
 };
 use crate::{
-    model::KeptLogin,
+    model::{KeptLogin, RoomId},
     partners::{Kind, Partners},
     protocol::CallId,
     quic::{Hello, QuicError, StreamHandler, read_message},
@@ -64,7 +64,9 @@ impl StreamHandler for Host {
                     }
                 }
             }
-            players.disconnect();
+            if let Some(room_id) = players.disconnect() {
+                self.manager.on_gateway_lost(&room_id, from.server_id);
+            }
         }
     );
 }
@@ -82,6 +84,8 @@ struct RemotePlayer {
     queue: Arc<PlayerQueue>,
     /// The player's session, set when the join completes. Holds `None` if the player was not seated.
     session: SetOnce<Option<Arc<dyn Session>>>,
+    /// Set if the player was seated.
+    room_id: OnceLock<RoomId>,
     wants_to_leave: Notify,
 }
 
@@ -149,8 +153,8 @@ impl RemotePlayers<'_> {
         if version >= 6 {
             connection.set_pinger(Arc::<PlayerQueue>::downgrade(&queue));
         }
-        let remote =
-            Arc::new(RemotePlayer { connection, queue, session: SetOnce::new(), wants_to_leave: Notify::new() });
+        let (session, room_id, wants_to_leave) = Default::default();
+        let remote = Arc::new(RemotePlayer { connection, queue, session, room_id, wants_to_leave });
         {
             let mut present = self.present.lock();
             if let Some(former) = present.insert(player, Arc::clone(&remote)) {
@@ -168,7 +172,10 @@ impl RemotePlayers<'_> {
             // Cannot fail: only this task sets the session.
             let _ = remote.session.set(session);
             let last = match entered {
-                Ok(Entered::Seated(_, session)) => remote.play(session.as_ref()).await,
+                Ok(Entered::Seated(joined, session)) => {
+                    remote.room_id.get_or_init(|| joined.room_id);
+                    remote.play(session.as_ref()).await
+                }
                 Ok(Entered::Redirected(redirect)) => ToGateway::Elsewhere { player, redirect },
                 Err(JoinError::Refused { reason, .. }) if version < 2 => {
                     ToGateway::Refused { player, error: JoinError::Invalid(reason) }
@@ -194,12 +201,14 @@ impl RemotePlayers<'_> {
         }
     }
 
-    /// Disconnects all players of a stream that has ended.
-    fn disconnect(&self) {
+    /// Disconnects all players of a stream that has ended. Returns their room, if one was seated.
+    fn disconnect(&self) -> Option<RoomId> {
         self.queue.close();
-        for remote in self.present.lock().values() {
+        let present = self.present.lock();
+        for remote in present.values() {
             remote.connection.close_for(DisconnectCause::GatewayLost);
         }
+        present.values().find_map(|remote| remote.room_id.get().cloned())
     }
 }
 

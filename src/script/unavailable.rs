@@ -45,6 +45,10 @@ impl Script {
         match *self {}
     }
 
+    pub(crate) fn checksum(&self) -> u32 {
+        match *self {}
+    }
+
     pub(crate) fn outline(&self) -> &Outline {
         match *self {}
     }

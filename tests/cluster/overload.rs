@@ -1,7 +1,10 @@
 //! Nodes that lack CPU time or memory.
 
 use std::{
-    fs, thread,
+    fs,
+    net::SocketAddr,
+    process::Command,
+    thread,
     time::{Duration, Instant},
 };
 
@@ -14,6 +17,7 @@ use roomraft::{
 use serde_json::json;
 use test_support::{
     command::run,
+    network::{FAR_HOST, Network},
     process::{ARGUMENTS, Cluster, Node},
     standby::standby_bytes,
     wait::{DEADLINE, poll, until},
@@ -101,6 +105,8 @@ async fn overloaded(policy: &str) -> (Cluster, Vec<Guest>) {
         node.serve_by("overload::serve");
         node.set_flags_as_variables();
         node.set_variable("TOKIO_WORKER_THREADS", threads);
+        // Like copies of one file, whose times differ.
+        node.set_variable("ROOMRAFT_GAME_RELEASE", threads);
     }
     cluster.nodes[0].start();
     cluster.nodes[0].ready().await;
@@ -111,6 +117,14 @@ async fn overloaded(policy: &str) -> (Cluster, Vec<Guest>) {
     let named = until("the overload", async || problem(&cluster.nodes[0], "overloaded_server").await).await;
     assert_eq!(named["servers"], json!(["s1"]));
     (cluster, guests)
+}
+
+async fn rooms_stay(node: &Node, guests: &[Guest]) {
+    // Longer than a round of moves.
+    sleep(Duration::from_secs(8)).await;
+    for guest in guests {
+        assert_eq!(node.runs(&guest.room_id).await, Ok(true));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -162,14 +176,38 @@ async fn without_moves_only_the_policy_avoid_sends_new_rooms_elsewhere() {
         })
         .await;
         let is_local = node.runs(&Guest::join(node, "heavy").await.room_id).await.expect("an answer");
-        // Longer than a round of moves.
-        sleep(Duration::from_secs(8)).await;
-        for guest in &guests {
-            assert_eq!(node.runs(&guest.room_id).await, Ok(true));
-        }
+        rooms_stay(node, &guests).await;
         is_local
     };
     assert_eq!(tokio::join!(next_room_is_local("avoid"), next_room_is_local("ignore")), (false, true));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_room_moves_to_another_executable() {
+    let (mut cluster, guests) = overloaded("move").await;
+    let program = cluster.folder.path().join("next_release");
+    // In a process of its own, or a child of another test could inherit the open file, which then cannot be run.
+    let mut copy = Command::new("sh");
+    copy.args(["-c", r#"cp "$0" "$1" && echo >> "$1""#]).arg(std::env::current_exe().expect("a path")).arg(&program);
+    assert!(copy.status().expect("a shell").success());
+    cluster.nodes[1].program = Some(program);
+    cluster.start().await;
+    let node = &cluster.nodes[0];
+    until("the reason", async || node.log().contains("another script or executable").then_some(()).ok_or("none")).await;
+    rooms_stay(node, &guests).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_room_goes_to_a_node_whose_relay_port_is_not_reached() {
+    let (mut cluster, mut guests) = overloaded("move").await;
+    let listen: SocketAddr = cluster.nodes[1].listen.parse().expect("an address");
+    let _only_for_raft = Network::slow(&[listen], Duration::ZERO).await;
+    cluster.nodes[1].set_variable("ROOMRAFT_ADVERTISE", &format!("{FAR_HOST}:{}", listen.port()));
+    cluster.start().await;
+    let node = &cluster.nodes[0];
+    until("the cut link", async || problem(node, "unreachable_server").await).await;
+    guests.push(Guest::join(node, "heavy").await);
+    rooms_stay(node, &guests).await;
 }
 
 const MAPS: &str = "

@@ -186,10 +186,10 @@ impl Node {
     pub fn start(&mut self) {
         let log = File::options().create(true).append(true).open(&self.log).expect("a log file");
         let arguments = self.flags();
-        let binary = match self.stand_in {
-            None => self.program.clone().unwrap_or_else(binary),
+        let binary = self.program.clone().unwrap_or_else(|| match self.stand_in {
+            None => binary(),
             Some(_) => std::env::current_exe().expect("this test's binary"),
-        };
+        });
         let mut command = match self.wrapper.split_first() {
             None => Command::new(binary),
             Some((program, arguments)) => {

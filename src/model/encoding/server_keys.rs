@@ -10,6 +10,8 @@ pub(crate) const FEATURES: &str = "$features";
 pub(crate) const RESERVED: &str = "$reserved";
 /// The server's CPU and memory, as a `ServerLoad`.
 pub(crate) const LOAD: &str = "$load";
+/// The checksums of its executable and its scripts, as a `GameCode`.
+pub(crate) const CODE: &str = "$code";
 /// The relay endpoint. Older releases do not set it.
 #[cfg(feature = "gateway")]
 pub(crate) const RELAY: &str = "relay";

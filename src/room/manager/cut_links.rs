@@ -1,10 +1,11 @@
 //! Tells gateways and queues which links are cut, so that they send their players to other servers.
 
-use std::{collections::BTreeMap, sync::atomic::Ordering};
+use std::sync::atomic::Ordering;
 
 use super::{
     DistributedRoomManager,
     link::{Link, Port},
+    local_server::RelayPing,
     unreached::{DialFails, watch_link},
 };
 use crate::{
@@ -14,6 +15,10 @@ use crate::{
 };
 
 impl DistributedRoomManager {
+    pub(crate) fn set_relay_ping(&self, ping: RelayPing) {
+        self.parts.local.relay_ping.get_or_init(|| ping);
+    }
+
     /// Finds out whether the link to a server's relay port is cut, after its connection was lost or a dial has failed.
     pub(crate) fn watch_relay_link(&self, server: &ServerEpoch, peer: &Peer) {
         let dialled = peer.clone();
@@ -21,18 +26,18 @@ impl DistributedRoomManager {
             let peer = dialled.clone();
             Box::pin(async move { peer.hello().await.is_err() })
         });
-        watch_link(&self.parts.local, relay_link(server), peer.address(), dial_fails);
+        watch_link(&self.parts.local, Link::relay(server), peer.address(), dial_fails);
     }
 
     /// Whether a server has a lease, and this one does not reach its relay port.
     pub(crate) fn is_relay_link_cut(&self, server: &ServerEpoch) -> bool {
-        is_cut(&self.parts.local.failing_links.borrow(), &relay_link(server))
+        Link::relay(server).is_cut(&self.parts.local.failing_links.borrow())
     }
 
     pub(crate) async fn wait_until_relay_link_is_cut(&self, server: &ServerEpoch) {
-        let link = relay_link(server);
+        let link = Link::relay(server);
         // The manager holds the sender, so this cannot fail.
-        let _ = self.parts.local.failing_links.subscribe().wait_for(|links| is_cut(links, &link)).await;
+        let _ = self.parts.local.failing_links.subscribe().wait_for(|links| link.is_cut(links)).await;
     }
 
     /// Whether this server's messages cannot reach a room, while those of other servers may.
@@ -52,12 +57,4 @@ impl DistributedRoomManager {
         let record = local.adapter.room(room_id, Consistency::Local).await.ok().flatten();
         record.and_then(|room| room.server_id).is_some_and(|owner| cut.contains(&owner))
     }
-}
-
-fn relay_link(server: &ServerEpoch) -> Link {
-    Link { server: server.clone(), port: Port::Relay }
-}
-
-fn is_cut(links: &BTreeMap<Link, bool>, link: &Link) -> bool {
-    links.get(link) == Some(&true)
 }

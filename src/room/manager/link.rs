@@ -17,6 +17,17 @@ pub(super) struct Link {
     pub(super) port: Port,
 }
 
+#[cfg(feature = "gateway")]
+impl Link {
+    pub(super) fn relay(server: &ServerEpoch) -> Self {
+        Self { server: server.clone(), port: Port::Relay }
+    }
+
+    pub(super) fn is_cut(&self, failing_links: &std::collections::BTreeMap<Self, bool>) -> bool {
+        failing_links.get(self) == Some(&true)
+    }
+}
+
 impl fmt::Display for Port {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

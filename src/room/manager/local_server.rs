@@ -1,8 +1,12 @@
 //! Server state shared by all parts of the manager: backend, lifecycle phase and registration.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
-use futures_util::FutureExt;
+use futures_util::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -10,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::{ManagerOptions, OverloadPolicy, link::Link, refusal::refusal, room_types::RoomTypes};
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, InternalRegistry, ServerList, retry_for},
-    model::{Metadata, NewServer, ServerEpoch, ServerLoad, ServerStatus, ServerUpdate},
+    model::{Metadata, NewServer, ServerEpoch, ServerLoad, ServerRegistration, ServerStatus, ServerUpdate},
     registry::Rejection,
     room::{JoinError, entry::policy::SENDINGS_MAX, shared::Shared},
     util::task::spawn,
@@ -24,6 +28,9 @@ pub(super) const NO_LEASE: &str =
 /// How long after the end of its lease a server still waits for the cluster.
 const LEASE_LOST_AFTER: Duration = Duration::from_secs(5);
 const STOP_POLL: Duration = Duration::from_millis(50);
+
+/// Completes with whether a server answers on its relay port.
+pub(crate) type RelayPing = Box<dyn Fn(ServerRegistration) -> BoxFuture<'static, bool> + Send + Sync>;
 
 /// The lifecycle state of a manager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,6 +61,8 @@ pub(crate) struct LocalServer {
     pub(super) majority_leaves: watch::Sender<bool>,
     /// The links whose dials fail, and whether each is known to be cut.
     pub(super) failing_links: watch::Sender<BTreeMap<Link, bool>>,
+    /// Unset on a server without a relay.
+    pub(super) relay_ping: OnceLock<RelayPing>,
     /// Whether a partner has just confirmed that the cluster runs without this server.
     #[cfg(feature = "gateway")]
     pub(super) is_cut_off: std::sync::atomic::AtomicBool,
@@ -100,6 +109,14 @@ impl LocalServer {
     /// How many rooms this server takes: its capacity, or fewer if its memory holds no more.
     pub(crate) fn capacity(&self) -> u32 {
         self.options.capacity.min(self.shared.memory.fits().unwrap_or(u32::MAX))
+    }
+
+    /// Asks a server over the relay, and watches that link if no answer comes. True if either one has no relay.
+    pub(super) async fn reaches_relay_of(&self, server: &ServerRegistration) -> bool {
+        match self.relay_ping.get() {
+            Some(ping) => ping(server.clone()).await,
+            None => true,
+        }
     }
 
     /// Builds this server's registration, including its room types.

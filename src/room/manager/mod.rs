@@ -10,6 +10,7 @@
 //! | part | job |
 //! |---|---|
 //! | `link`, `local_server`, `room_types` | this server's backend, phase, registration and room types |
+//! | `game_code` | tells whether another server runs the same code for a room type |
 //! | `unreached` | finds the servers that have a lease, and that this one does not reach |
 //! | `seats` | takes and frees seats in the registry |
 //! | `handovers` | waits for a room to change its owner; knows the servers that are suspected to be dead |
@@ -43,6 +44,7 @@ mod delivery;
 #[cfg(feature = "gateway")]
 mod dev;
 mod events;
+mod game_code;
 mod game_services;
 mod groups;
 mod handovers;
@@ -255,6 +257,7 @@ impl DistributedRoomManager {
             load: watch::Sender::new(None),
             majority_leaves: watch::Sender::new(false),
             failing_links: watch::Sender::default(),
+            relay_ping: OnceLock::new(),
             #[cfg(feature = "gateway")]
             is_cut_off: false.into(),
             cancel: CancellationToken::new(),

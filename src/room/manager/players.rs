@@ -44,8 +44,14 @@ impl DistributedRoomManager {
 
     /// Marks a type as one whose rooms each load a script, which takes `load_time`.
     #[cfg(feature = "cli")]
-    pub(crate) fn set_script_type(&self, room_type: RoomType, load_time: std::time::Duration, has_restore_hook: bool) {
-        self.parts.local.shared.script_types.insert(room_type, load_time, has_restore_hook);
+    pub(crate) fn set_script_type(
+        &self,
+        room_type: RoomType,
+        checksum: u32,
+        load_time: std::time::Duration,
+        has_restore_hook: bool,
+    ) {
+        self.parts.local.shared.script_types.insert(room_type, checksum, load_time, has_restore_hook);
     }
 
     /// In a new room of these types, the option `maxPlayers` lowers the number of seats.

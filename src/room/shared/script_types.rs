@@ -18,6 +18,8 @@ pub(crate) struct ScriptTypes(RwLock<BTreeMap<RoomType, Arc<ScriptType>>>);
 
 #[derive(Debug)]
 pub(crate) struct ScriptType {
+    /// Of the type's name and its script.
+    pub(crate) checksum: u32,
     /// How long each room takes to load the script.
     pub(crate) load_time: Duration,
     /// Each slow hook has a thread of its own, so hundreds of endless loops would take the cores from the workers. Hooks
@@ -30,12 +32,18 @@ pub(crate) struct ScriptType {
 impl ScriptTypes {
     /// Call this on the rooms' runtime.
     #[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only a node runs scripts"))]
-    pub(crate) fn insert(&self, room_type: RoomType, load_time: Duration, has_restore_hook: bool) {
+    pub(crate) fn insert(&self, room_type: RoomType, text_checksum: u32, load_time: Duration, has_restore_hook: bool) {
         let permits = (SLOW_CALLS_PER_WORKER * Handle::current().metrics().num_workers()).min(SLOW_CALLS_MAX);
         // The threads of empty rooms take the cores from an awaited room, and from the join that waits for it.
         let semaphore = || PrioritySemaphore::new(permits, permits / 2);
-        let script = ScriptType { load_time, slow_hooks: semaphore(), restores: has_restore_hook.then(semaphore) };
+        let checksum = crc32fast::hash(&[room_type.as_str().as_bytes(), &text_checksum.to_le_bytes()].concat());
+        let script =
+            ScriptType { checksum, load_time, slow_hooks: semaphore(), restores: has_restore_hook.then(semaphore) };
         self.0.write().insert(room_type, Arc::new(script));
+    }
+
+    pub(crate) fn checksums(&self) -> Vec<u32> {
+        self.0.read().values().map(|script| script.checksum).collect()
     }
 
     pub(crate) fn get(&self, room_type: &RoomType) -> Option<Arc<ScriptType>> {

@@ -1,6 +1,7 @@
 //! Half-broken networks: all servers run, and some of the links between them drop their packets.
 
 mod fault;
+mod one_gateway;
 mod rule;
 mod waiting;
 
@@ -29,16 +30,21 @@ async fn place_queue(cluster: &Cluster, queue: &str, owner: &Node) {
     seeker.progress(|progress| progress["resume"].is_string()).await;
     seeker.player.call("LeaveQueue", json!({})).await.expect("it leaves");
     let room_id = format!("$queue:{queue}");
-    let secret = cluster.folder.path().join("secret").display().to_string();
-    let order = ["move", &room_id, &owner.server_id, "--ops", &owner.ops, "--secret-file", &secret].map(str::to_owned);
-    // The proxies run on this runtime.
-    let moved = tokio::task::spawn_blocking(move || run(&order.each_ref().map(String::as_str)));
-    let moved = moved.await.expect("the command runs");
+    let complaint = order_move(cluster, &room_id, owner).await;
     until("the queue on its server", async || match owner.rooms().await? {
         rooms if rooms.iter().any(|room| room["roomId"] == room_id && room["serverId"] == owner.server_id) => Ok(()),
-        _ => Err(moved.stderr.clone()),
+        _ => Err(complaint.clone()),
     })
     .await;
+}
+
+/// Runs `roomraft move`, and returns its error output.
+async fn order_move(cluster: &Cluster, room_id: &str, target: &Node) -> String {
+    let secret = cluster.folder.path().join("secret").display().to_string();
+    let order = ["move", room_id, &target.server_id, "--ops", &target.ops, "--secret-file", &secret].map(str::to_owned);
+    // The proxies run on this runtime.
+    let moved = tokio::task::spawn_blocking(move || run(&order.each_ref().map(String::as_str)));
+    moved.await.expect("the command runs").stderr
 }
 
 /// The links that a node's status names as cut.

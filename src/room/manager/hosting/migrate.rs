@@ -101,10 +101,12 @@ impl Hosting {
                 crash_point("migration::claimed").await;
                 let snapshot =
                     snapshot.ok().flatten().filter(|(read, _)| Some(read.version) == claimed.snapshot_version);
-                match self.ensure_running_from(server, &claimed, snapshot) {
-                    Ok(Some(_)) => Ok(()),
-                    _ => self.start_or_clear(server, &claimed).await,
+                if !matches!(self.ensure_running_from(server, &claimed, snapshot), Ok(Some(_))) {
+                    self.start_or_clear(server, &claimed).await?;
                 }
+                #[cfg(feature = "gateway")]
+                self.watch_arrival(&record.room_id, &offer.from);
+                Ok(())
             }
             // The offer has ended meanwhile, or the list was out of date.
             Err(AdapterError::Rejected(

@@ -9,11 +9,13 @@
 //! | saving and restoring on request | `snapshots` |
 //! | joins that wait for a seat | `waitlist` |
 //! | rooms that block a thread or crash servers | `blocked_room`, `probation` |
-//! | moving one room, or all | `migrate`, `drain`, `stalled_shard` |
+//! | moving one room, or all | `migrate`, `drain`, `stalled_shard`, `cut_rooms` |
 //! | ending the rooms that are left at a stop | `stop` |
 
 mod acceptance;
 mod blocked_room;
+#[cfg(feature = "gateway")]
+mod cut_rooms;
 pub(super) mod drain;
 pub(super) mod launch;
 #[cfg(feature = "gateway")]
@@ -53,6 +55,8 @@ pub(crate) struct Hosting {
     pub(super) last_save: Arc<LastSave>,
     #[cfg(feature = "gateway")]
     pub(super) match_watchers: match_watchers::MatchWatchers,
+    #[cfg(feature = "gateway")]
+    cut_moves: tokio::sync::Semaphore,
     /// Triggers an immediate reconciliation with the registry.
     pub(super) compare_now: Notify,
     /// Triggers an immediate attempt to claim ownerless rooms.
@@ -80,6 +84,8 @@ impl Hosting {
             table,
             #[cfg(feature = "gateway")]
             match_watchers: match_watchers::MatchWatchers::default(),
+            #[cfg(feature = "gateway")]
+            cut_moves: tokio::sync::Semaphore::new(cut_rooms::PARALLEL),
             compare_now: Notify::new(),
             claim_now: Notify::new(),
             comparison_due: AtomicBool::new(false),

@@ -1,6 +1,11 @@
 //! Moves rooms away from this server while it is overloaded.
 
-use std::{cell::RefCell, collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use tokio::time::{Instant, sleep};
 
@@ -28,6 +33,8 @@ struct Mover {
     shedder: Shedder,
     /// When the rooms' times were last taken.
     measured_at: Instant,
+    /// The servers whose other code the log has named during this overload.
+    named: BTreeSet<ServerId>,
 }
 
 /// What one target has got in a round.
@@ -37,7 +44,8 @@ struct Sent {
 }
 
 pub(super) async fn run(hosting: Arc<Hosting>, placement: Arc<Placement>) {
-    let mut mover = Mover { hosting, placement, shedder: Shedder::default(), measured_at: Instant::now() };
+    let mut mover =
+        Mover { hosting, placement, shedder: Shedder::default(), measured_at: Instant::now(), named: BTreeSet::new() };
     loop {
         let now_ms = mover.hosting.local.shared.clock.wall_ms();
         // At least half a round ahead, or the rooms' times would say too little.
@@ -61,8 +69,7 @@ impl Mover {
             servers = local.server_list(Freshness::Current).await.unwrap_or_default();
         }
         let moves = self.plan(number, load, &rooms, &loads, &servers);
-        let deadline = Instant::now() + MOVING_TIME;
-        let sends = moves.iter().map(|(target, indexes)| self.send(target, indexes, &rooms, deadline));
+        let sends = moves.iter().map(|(target, indexes)| self.send(target, indexes, &rooms, &servers));
         let mut has_moved = false;
         let mut failed = Vec::new();
         for (target, Sent { rooms, failure }) in moves.keys().zip(join_all(sends).await) {
@@ -86,21 +93,49 @@ impl Mover {
         loads: &[RoomLoad],
         servers: &[ServerRegistration],
     ) -> Moves {
-        let Self { hosting, placement, shedder, .. } = self;
+        let Self { hosting, placement, shedder, named, .. } = self;
+        if !load.is_overloaded {
+            named.clear();
+        }
+        let named = RefCell::new(named);
+        let judge = |room_type: &RoomType, target: &ServerRegistration| {
+            let is_suited = is_suited(hosting, placement, room_type, target, servers);
+            let is_same = hosting.local.shares_code_with(target, room_type);
+            if is_suited && !is_same && named.borrow_mut().insert(target.server_id.clone()) {
+                tracing::warn!(
+                    target = %target.server_id, %room_type,
+                    "a server has time, but gets no rooms, because it runs another script or executable: give separate \
+                     builds of one release the same --game-release"
+                );
+            }
+            is_suited && is_same
+        };
         let verdicts = RefCell::new(BTreeMap::new());
         let suits = |index: usize, target: &ServerRegistration| {
             let room_type = &rooms[index].core().saved_type;
             let mut verdicts = verdicts.borrow_mut();
-            let verdict = verdicts.entry((room_type, target.server_id.clone()));
-            *verdict.or_insert_with(|| is_suited(hosting, placement, room_type, target, servers))
+            *verdicts.entry((room_type, target.server_id.clone())).or_insert_with(|| judge(room_type, target))
         };
         let own = &hosting.local.options.server_id;
         shedder.plan(&Round { number, now: Instant::now(), own, load, rooms: loads, servers, suits: &suits })
     }
 
-    /// Moves rooms to one target, until the deadline or the first failure.
-    async fn send(&self, target: &ServerId, indexes: &[usize], rooms: &[RoomHandle], deadline: Instant) -> Sent {
+    /// Moves rooms to one target, for a while or until the first failure.
+    async fn send(
+        &self,
+        target: &ServerId,
+        indexes: &[usize],
+        rooms: &[RoomHandle],
+        servers: &[ServerRegistration],
+    ) -> Sent {
         let mut sent = Sent { rooms: 0, failure: None };
+        // A move does not use the relay, but its players may.
+        if let Some(server) = servers.iter().find(|server| server.server_id == *target)
+            && !self.hosting.local.reaches_relay_of(server).await
+        {
+            return sent;
+        }
+        let deadline = Instant::now() + MOVING_TIME;
         // The first room goes alone, so that a target which cannot restore them pauses only one.
         for batch in indexes.get(..1).into_iter().chain(indexes.get(1..).unwrap_or_default().chunks(PARALLEL)) {
             if Instant::now() >= deadline || sent.failure.is_some() || !self.hosting.local.is_serving() {

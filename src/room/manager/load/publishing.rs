@@ -8,8 +8,11 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    model::{LoweredCapacity, ServerEpoch, ServerLoad, ServerRegistration, ServerUpdate, encoding::server_keys::LOAD},
-    room::manager::hosting::Hosting,
+    model::{
+        LoweredCapacity, ServerEpoch, ServerLoad, ServerRegistration, ServerUpdate,
+        encoding::server_keys::{CODE, LOAD},
+    },
+    room::manager::{game_code::GameCode, hosting::Hosting},
 };
 
 /// By how much the utilisation must change to be written again.
@@ -59,7 +62,8 @@ pub(super) async fn run(hosting: Arc<Hosting>) {
             continue;
         }
         let last = written.take();
-        match hosting.change_record(&server, &|record| Some(report.update_of(record))).await {
+        let code = local.game_code();
+        match hosting.change_record(&server, &|record| Some(report.update_of(record, &code))).await {
             Ok(()) => {
                 let servers = local.adapter.server_count().await.unwrap_or(0);
                 written = Some(Written { report, server, at: Instant::now(), servers });
@@ -100,14 +104,14 @@ impl Report {
             && (rooms < self.rooms_max()) == (rooms < last.rooms_max())
     }
 
-    fn update_of(&self, record: &ServerRegistration) -> ServerUpdate {
+    fn update_of(&self, record: &ServerRegistration, code: &GameCode) -> ServerUpdate {
         let chosen = record.chosen_capacity();
         let capacity = chosen.min(self.rooms_max());
         let lowered_capacity = (capacity < chosen).then_some(LoweredCapacity { from: chosen, to: capacity });
         let load = json!(ServerLoad { lowered_capacity, ..self.load });
         ServerUpdate {
             capacity: (capacity != record.capacity).then_some(capacity),
-            metadata: Some(record.metadata.with(LOAD, Some(load))),
+            metadata: Some(record.metadata.with(LOAD, Some(load)).with(CODE, self.load.cores.map(|_| json!(code)))),
             ..ServerUpdate::default()
         }
     }
@@ -170,7 +174,7 @@ mod tests {
         let mut record = ServerRegistration::new(&NewServer::new(ServerId::random(), "host", 1), Epoch(1), 0);
         let mut write = |by_user: Option<u32>, fits| {
             record.capacity = by_user.unwrap_or(record.capacity);
-            let update = report(0.0, fits).update_of(&record);
+            let update = report(0.0, fits).update_of(&record, &GameCode::default());
             record.capacity = update.capacity.unwrap_or(record.capacity);
             record.metadata = update.metadata.unwrap();
             record.capacity

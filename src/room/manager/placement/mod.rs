@@ -204,12 +204,17 @@ impl Placement {
             request.preferences.round_trips = self.own_round_trips();
         }
         let draw = Draw { turn, entropy: rand::random() };
-        if !self.handovers.has_suspects() && !servers.iter().any(is_reserved) {
+        let has_failing_link = !self.local.failing_links.borrow().is_empty();
+        if !has_failing_link && !self.handovers.has_suspects() && !servers.iter().any(is_reserved) {
             return router.plan(&request, servers, own, draw);
         }
         let is_fit =
             |server: &&ServerRegistration| !self.handovers.is_suspect(&server.server_id) && !is_reserved(server);
-        let fit: Vec<_> = servers.iter().filter(is_fit).cloned().collect();
+        let mut fit: Vec<_> = servers.iter().filter(is_fit).cloned().collect();
+        // A slow room here is better than one that its players do not reach.
+        if let Some(own) = fit.iter_mut().find(|server| has_failing_link && server.server_id == *own) {
+            own.metadata = own.metadata.with(LOAD, None);
+        }
         router.plan(&request, &fit, own, draw)
     }
 
