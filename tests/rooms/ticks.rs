@@ -165,3 +165,30 @@ async fn room_leaves_its_group_after_three_slow_views() {
     ann.enter(&manager).await;
     assert_eq!(ann.next_of("periods").await, json!([50, 50, 50, 50, 50, 55, 50, 50, 50, 50].map(f64::from)));
 }
+
+#[tokio::test]
+async fn backlog_of_slow_inputs_leaves_the_thread_to_other_tasks_in_between() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Slow;
+
+    impl Room for Slow {
+        type Input = Value;
+
+        fn on_input(&mut self, ctx: &mut RoomContext, _: &Player, _: Value) -> Result<(), RoomError> {
+            std::thread::sleep(Duration::from_millis(20));
+            ctx.shared::<UnboundedSender<()>>().send(()).map_err(|error| error.to_string().into())
+        }
+    }
+
+    let (manager, ann) = (bare(&backend(), "s1", |_| {}), Guest::new("ann"));
+    let (sender, mut handled) = unbounded_channel::<()>();
+    manager.share(sender);
+    manager.define("probe", RoomConfig::new(), hosted::<Slow>).expect("a valid type");
+    manager.start().await.expect("the backend is there");
+    ann.enter(&manager).await;
+    for _ in 0..30 {
+        say(&manager, &ann, "step", Value::Null).await;
+    }
+    let in_first_turn = handled.recv_many(&mut Vec::new(), usize::MAX).await;
+    assert!(in_first_turn < 20, "{in_first_turn}");
+}

@@ -39,11 +39,13 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     pin::{Pin, pin},
     sync::Arc,
+    time::Duration,
 };
 
 use futures_util::FutureExt;
 use tokio::{
     sync::{mpsc, watch},
+    task::yield_now,
     time::Instant,
 };
 
@@ -101,6 +103,9 @@ use crate::{
     room::effect::{Effect, Problem},
     util::{lifo_slot, log_limit::log_limited},
 };
+
+/// How long a room keeps its thread while commands wait. Tokio alone would let it handle over a hundred slow ones.
+const TURN_MAX: Duration = Duration::from_millis(250);
 
 /// The receiving ends of a room's channels.
 pub(crate) struct RoomReceivers {
@@ -268,8 +273,15 @@ impl RoomActor {
         let mut stop = self.receivers.stop.clone();
         let mut stopped = pin!(wait_for_stop(&mut stop));
         let mut activity = Activity::Play;
+        let mut backlog_since = None;
         loop {
             self.finish_hook(activity).await?;
+            if self.receivers.mailbox.is_empty() {
+                backlog_since = None;
+            } else if backlog_since.get_or_insert_with(Instant::now).elapsed() >= TURN_MAX {
+                yield_now().await;
+                backlog_since = None;
+            }
             if let Some(order) = self.due_move() {
                 self.copy_soon();
                 Box::pin(self.move_out(order)).await;
