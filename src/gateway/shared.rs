@@ -20,7 +20,7 @@ use super::{
     accept::{
         address_limit::AddressLimit, downloads::Downloads, foreign_origins::ForeignOrigins, readiness::Readiness,
     },
-    calls::{budget::CallBudget, room_quota::RoomQuota},
+    calls::{blocked_joins::BlockedJoins, budget::CallBudget, room_quota::RoomQuota},
     config::GatewayConfig,
     login::{AuthError, Authenticator, User},
     other_servers::OtherServers,
@@ -116,6 +116,7 @@ pub(super) struct Shared {
     pub(super) bound_here: TaskTracker,
     /// The relay to rooms on other servers. If `None`, players are redirected.
     pub(super) relay: Option<Relay>,
+    pub(super) blocked_joins: Mutex<BlockedJoins>,
     pub(super) other_servers: OtherServers,
     pub(super) room_lists: RoomLists,
     pub(super) queues: Queues,

@@ -16,6 +16,7 @@ use tokio::{sync::Notify, time::timeout};
 
 use super::frame::{ToGateway, append};
 use crate::{
+    model::ServerId,
     room::{Outgoing, Pinger, SharedQueue, gathering},
     util::lifo_slot,
 };
@@ -118,6 +119,7 @@ fn is_same(one: &Outgoing, other: &Outgoing) -> bool {
 #[derive(Debug)]
 pub(super) struct PlayerQueue {
     pub(super) queue: Arc<GatewayQueue>,
+    pub(super) gateway: ServerId,
     pub(super) player: u32,
     /// How many of the player's messages the room has handled.
     pub(super) handled: AtomicU64,
@@ -141,6 +143,10 @@ impl SharedQueue for PlayerQueue {
         };
         self.queue.changed.notify_one();
         sent
+    }
+
+    fn gateway(&self) -> &ServerId {
+        &self.gateway
     }
 
     fn report_handled(&self, number: u64) {

@@ -19,7 +19,7 @@ use super::{
     gateway_queue::{GatewayQueue, PlayerQueue},
 };
 use crate::{
-    model::{KeptLogin, RoomId},
+    model::{KeptLogin, RoomId, ServerId},
     partners::{Kind, Partners},
     protocol::CallId,
     quic::{Hello, QuicError, StreamHandler, read_message},
@@ -55,7 +55,12 @@ impl StreamHandler for Host {
                 return partners.serve(kind, from, send, receive).await;
             }
             let _open = self.streams.token();
-            let players = RemotePlayers { host: self, queue: Arc::default(), present: Mutex::default() };
+            let players = RemotePlayers {
+                host: self,
+                gateway: &from.server_id,
+                queue: Arc::default(),
+                present: Mutex::default(),
+            };
             tokio::select! {
                 () = players.queue.write_to(&mut send) => {}
                 ended = players.receive(version, &mut receive) => {
@@ -65,7 +70,7 @@ impl StreamHandler for Host {
                 }
             }
             if let Some(room_id) = players.disconnect() {
-                self.manager.on_gateway_lost(&room_id, from.server_id);
+                self.manager.on_gateway_lost(&room_id);
             }
         }
     );
@@ -74,6 +79,7 @@ impl StreamHandler for Host {
 /// The players that another server's gateway relays over one stream.
 struct RemotePlayers<'h> {
     host: &'h Host,
+    gateway: &'h ServerId,
     queue: Arc<GatewayQueue>,
     present: Mutex<HashMap<u32, Arc<RemotePlayer>>>,
 }
@@ -144,6 +150,7 @@ impl RemotePlayers<'_> {
     fn let_in(&self, player: u32, entry: Entry, call: Option<String>, login: KeptLogin, version: u32) {
         let queue = Arc::new(PlayerQueue {
             queue: Arc::clone(&self.queue),
+            gateway: self.gateway.clone(),
             player,
             handled: AtomicU64::new(0),
             pong: Notify::new(),

@@ -95,6 +95,9 @@ pub(crate) struct RoomCore {
     pub(crate) work_deadline: OnceLock<tokio::time::Instant>,
     pub(crate) stats: Mutex<RoomStats>,
     pub(crate) usage: RoomUsage,
+    /// The server from which the room has moved here.
+    #[cfg(feature = "gateway")]
+    pub(crate) moved_from: OnceLock<crate::model::ServerId>,
     /// The seats of the players and spectators whose admission check or seat check is running.
     pub(crate) applicants: Mutex<BTreeMap<SeatId, Way>>,
     state: Mutex<State>,
@@ -236,6 +239,8 @@ impl RoomCore {
             work_deadline: OnceLock::new(),
             stats: Mutex::default(),
             usage: RoomUsage::default(),
+            #[cfg(feature = "gateway")]
+            moved_from: OnceLock::new(),
             applicants: Mutex::default(),
             state: Mutex::new(state),
         }

@@ -22,7 +22,7 @@ use super::{
     seat_contention::Takeovers,
 };
 use crate::{
-    model::{KeptLogin, Login, PlayerId, PlayerSnapshot, RoomId, SavedLogins, SeatId},
+    model::{KeptLogin, Login, PlayerId, PlayerSnapshot, RoomId, SavedLogins, SeatId, ServerId},
     protocol::lenient,
 };
 
@@ -58,6 +58,8 @@ struct Inner {
 
 struct State {
     connection: Option<Connection>,
+    /// The server that has relayed the latest connection.
+    gateway: Option<ServerId>,
     session_token: Option<String>,
     /// Number of joins and reconnects.
     connects: u64,
@@ -103,6 +105,7 @@ impl Player {
         let unseated = left.child_token();
         let state = Mutex::new(State {
             connection: None,
+            gateway: None,
             session_token: None,
             connects: 0,
             login: KeptLogin::Unknown,
@@ -320,6 +323,7 @@ impl Player {
         let mut state = self.inner.state.lock();
         state.session_token = Some(session_token);
         state.connects += 1;
+        state.gateway = connection.gateway().cloned();
         if state.login == KeptLogin::Unknown {
             state.login = connection.login().of_player(self.id());
         }
@@ -331,6 +335,12 @@ impl Player {
             }
         }
         state.connection.replace(connection)
+    }
+
+    /// `None` unless its latest connection was relayed.
+    #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only players of gateways are relayed"))]
+    pub(crate) fn last_gateway(&self) -> Option<ServerId> {
+        self.inner.state.lock().gateway.clone()
     }
 
     pub(crate) fn disconnect(&self, cause: DisconnectCause) {

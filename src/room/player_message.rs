@@ -95,10 +95,13 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::room::{Outgoing, SharedQueue};
+    use crate::{
+        model::ServerId,
+        room::{Outgoing, SharedQueue},
+    };
 
     #[derive(Debug)]
-    struct OtherGateway;
+    struct OtherGateway(ServerId);
 
     impl SharedQueue for OtherGateway {
         fn send(&self, _: Outgoing) -> bool {
@@ -106,6 +109,10 @@ mod tests {
         }
 
         fn report_handled(&self, _: u64) {}
+
+        fn gateway(&self) -> &ServerId {
+            &self.0
+        }
     }
 
     fn give_back(unhandled: &Arc<Unhandled>) -> Option<RoomMessage> {
@@ -115,7 +122,7 @@ mod tests {
 
     #[test]
     fn room_forwards_messages_of_closed_connections() {
-        let unhandled = Unhandled::new(Connection::shared(Arc::new(OtherGateway)));
+        let unhandled = Unhandled::new(Connection::shared(Arc::new(OtherGateway(ServerId::random()))));
         assert_eq!(give_back(&unhandled), None, "its gateway has it still, and sends it again");
         unhandled.connection.close();
         assert_eq!(give_back(&unhandled).map(|message| message.message_type).as_deref(), Some("sell"));

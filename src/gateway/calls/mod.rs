@@ -2,12 +2,13 @@
 //!
 //! | subject | files |
 //! |---|---|
-//! | joins and reconnects, here or through the relay | `joining`, `route`, `fallback` |
+//! | joins and reconnects, here or through the relay | `joining`, `route`, `fallback`, `blocked_joins` |
 //! | the connection's seat, also while its room moves | `seat`, `returning` |
 //! | lists and descriptions of rooms | `listing`, `room_info` |
 //! | matchmaking | `queueing` |
 //! | limits for each address | `budget`, `room_quota` |
 
+pub(super) mod blocked_joins;
 pub(super) mod budget;
 mod fallback;
 mod joining;

@@ -172,6 +172,13 @@ impl<'c> Route<'c> {
         Way::Relay(relay, host)
     }
 
+    /// Whether a join by type should look for a room on another server than this one.
+    fn gives_up(&self, host: &RelayHost) -> bool {
+        let shared = &self.caller.shared;
+        shared.manager.is_relay_link_cut(&host.server_epoch())
+            && shared.blocked_joins.lock().add(&host.server_id, Instant::now())
+    }
+
     /// Whether the room's server has this address, and the player would be relayed there.
     async fn relays_to(&self, room_id: &RoomId, address: &str) -> bool {
         let owner = self.caller.shared.manager.redirect_to_owner(room_id).await;
@@ -219,6 +226,12 @@ impl PlayerGateway for Route<'_> {
                     let call = self.call.map(|call| json!(call).to_string());
                     let attempt = relay.enter(&host, redirect, entry, call, &self.caller.connection).await;
                     (host, attempt)
+                }
+                Way::Blocked(host) if goal.is_join_by_type() && self.gives_up(&host) => {
+                    if let Some(seat_id) = redirect.reservation {
+                        self.caller.shared.manager.free_seat_held_elsewhere(&redirect.room_id, seat_id).await;
+                    }
+                    return Err(Setback::Blocked(redirect.room_id));
                 }
                 Way::Blocked(host) => (host, Err(Setback::NotReached(redirect.into()))),
                 Way::Redirect { .. } if self.caller.shared.config.redirect == RedirectPolicy::Never => {

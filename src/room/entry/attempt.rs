@@ -122,6 +122,15 @@ impl Join {
     }
 }
 
+#[cfg(feature = "gateway")]
+impl Goal {
+    /// Whether any open room of a type will do.
+    pub(crate) fn is_join_by_type(&self) -> bool {
+        let Self::Join(join) = self else { return false };
+        !join.names_room && !join.request.watches && matches!(join.wanted.as_deref(), Some(JoinTarget::Type { .. }))
+    }
+}
+
 impl EntryRequest {
     pub(crate) fn join(mut join: Join) -> Self {
         let respond = std::mem::replace(&mut join.request.respond, Box::new(|_| None));

@@ -40,6 +40,9 @@ pub(crate) enum Setback {
     Moved(Box<Redirect>),
     /// The server of this redirect cannot be reached.
     NotReached(Box<Redirect>),
+    /// A join by type gives this room up, because the link to its server is cut.
+    #[cfg_attr(not(any(test, feature = "gateway")), expect(dead_code, reason = "only a gateway relays"))]
+    Blocked(RoomId),
     Failed(JoinError),
 }
 
@@ -104,15 +107,24 @@ impl Policy {
                     "server {server} has the room and does not answer: try again"
                 )))
             }
+            Setback::Blocked(room_id) => {
+                let error = JoinError::Unavailable(format!("the server of room {room_id} is not reached: try again"));
+                if self.may_try_other_room(room_id) { Next::OtherRoom(error) } else { Next::Fail(error) }
+            }
             Setback::RoomEnded(error) | Setback::Failed(error) => self.after_error(error),
         }
     }
 
+    /// Records a room that has failed. If a newly created one has, any other would fail too.
+    fn may_try_other_room(&mut self, failed: RoomId) -> bool {
+        let may_try = self.refused_by.len() < REFUSALS_MAX && !self.has_made_room;
+        self.refused_by.extend(may_try.then_some(failed));
+        may_try
+    }
+
     fn after_error(&mut self, error: JoinError) -> Next {
         match &error {
-            // Do not retry if a newly created room refused the player: any other room would refuse too.
-            JoinError::Refused { room_id, .. } if self.refused_by.len() < REFUSALS_MAX && !self.has_made_room => {
-                self.refused_by.push(room_id.clone());
+            JoinError::Refused { room_id, .. } if self.may_try_other_room(room_id.clone()) => {
                 self.refusal = Some(error.clone());
                 Next::OtherRoom(error)
             }
@@ -152,7 +164,8 @@ mod tests {
             1 => Setback::Moved(Redirect::to(&room, None).into()),
             2 => JoinError::Refused { room_id: room.room_id, reason: String::new() }.into(),
             3 => Setback::NotReached(Redirect::to(&room, None).into()),
-            _ => unavailable.into(),
+            4 => unavailable.into(),
+            _ => Setback::Blocked(room.room_id),
         }
     }
 
@@ -170,13 +183,13 @@ mod tests {
         #[test]
         fn retries_are_bounded_and_reconnects_wait_for_unavailable_rooms(
             kind in proptest::sample::select(&[Kind::Join, Kind::Reconnect, Kind::Return][..]),
-            setbacks in proptest::collection::vec(0_u8..5, 0..100),
+            setbacks in proptest::collection::vec(0_u8..6, 0..100),
         ) {
             let mut policy = Policy::new(kind);
             let mut repeats = 0;
             let mut follows = 0;
             let mut others = 0;
-            for number in setbacks {
+            for number in setbacks.into_iter().filter(|number| kind == Kind::Join || *number < 5) {
                 let next = policy.after(setback(number));
                 repeats = if matches!(next, Next::Repeat) { repeats + 1 } else { 0 };
                 follows += usize::from(matches!(next, Next::Follow));

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::{ManagerOptions, OverloadPolicy, link::Link, refusal::refusal, room_types::RoomTypes};
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, InternalRegistry, ServerList, retry_for},
-    model::{Metadata, NewServer, ServerEpoch, ServerLoad, ServerRegistration, ServerStatus, ServerUpdate},
+    model::{Metadata, NewServer, ServerEpoch, ServerId, ServerLoad, ServerRegistration, ServerStatus, ServerUpdate},
     registry::Rejection,
     room::{JoinError, entry::policy::SENDINGS_MAX, shared::Shared},
     util::task::spawn,
@@ -109,6 +109,11 @@ impl LocalServer {
     /// How many rooms this server takes: its capacity, or fewer if its memory holds no more.
     pub(crate) fn capacity(&self) -> u32 {
         self.options.capacity.min(self.shared.memory.fits().unwrap_or(u32::MAX))
+    }
+
+    /// Whether any link to this server is known to be cut.
+    pub(super) fn is_cut_from(&self, server_id: &ServerId) -> bool {
+        self.failing_links.borrow().iter().any(|(link, is_cut)| *is_cut && link.server.server_id == *server_id)
     }
 
     /// Asks a server over the relay, and watches that link if no answer comes. True if either one has no relay.

@@ -23,7 +23,11 @@ use tokio::sync::{
 use tokio_util::sync::CancellationToken;
 
 use super::write_batch::{self, Flush};
-use crate::{model::KeptLogin, protocol::Packet, room::DisconnectCause};
+use crate::{
+    model::{KeptLogin, ServerId},
+    protocol::Packet,
+    room::DisconnectCause,
+};
 
 /// How many bytes a send queue holds, unless configured otherwise.
 pub const SEND_QUEUE_BYTES: usize = 4 * 1024 * 1024;
@@ -104,6 +108,7 @@ pub(crate) trait SharedQueue: fmt::Debug + Send + Sync {
     fn send(&self, message: Outgoing) -> bool;
     /// Reports that the room has handled the player's messages up to this number.
     fn report_handled(&self, number: u64);
+    fn gateway(&self) -> &ServerId;
 }
 
 /// A socket that senders can write to directly, bypassing the connection's task.
@@ -263,6 +268,11 @@ impl Connection {
         if let Queue::Shared(queue) = &self.0.queue {
             queue.report_handled(number);
         }
+    }
+
+    /// The server that relays the connection.
+    pub(in crate::room) fn gateway(&self) -> Option<&ServerId> {
+        if let Queue::Shared(queue) = &self.0.queue { Some(queue.gateway()) } else { None }
     }
 
     /// Whether the connection has a dedicated queue, which means that it is not relayed.

@@ -174,7 +174,7 @@ async fn newcomers_get_seats(cluster: &Cluster) {
     }
 }
 
-async fn seated(mut seat: Seat<Value>, deadline: Instant) -> Result<Seat<Value>, String> {
+pub(super) async fn seated(mut seat: Seat<Value>, deadline: Instant) -> Result<Seat<Value>, String> {
     while seat.status() != Status::Playing {
         if seat.error().is_some() || Instant::now() > deadline {
             return Err(format!("{:?}, {:?}", seat.status(), seat.error()));

@@ -105,7 +105,7 @@ impl Hosting {
                     self.start_or_clear(server, &claimed).await?;
                 }
                 #[cfg(feature = "gateway")]
-                self.watch_arrival(&record.room_id, &offer.from);
+                self.note_arrival(&record.room_id, &offer.from);
                 Ok(())
             }
             // The offer has ended meanwhile, or the list was out of date.

@@ -55,8 +55,6 @@ pub(crate) struct Hosting {
     pub(super) last_save: Arc<LastSave>,
     #[cfg(feature = "gateway")]
     pub(super) match_watchers: match_watchers::MatchWatchers,
-    #[cfg(feature = "gateway")]
-    cut_moves: tokio::sync::Semaphore,
     /// Triggers an immediate reconciliation with the registry.
     pub(super) compare_now: Notify,
     /// Triggers an immediate attempt to claim ownerless rooms.
@@ -84,8 +82,6 @@ impl Hosting {
             table,
             #[cfg(feature = "gateway")]
             match_watchers: match_watchers::MatchWatchers::default(),
-            #[cfg(feature = "gateway")]
-            cut_moves: tokio::sync::Semaphore::new(cut_rooms::PARALLEL),
             compare_now: Notify::new(),
             claim_now: Notify::new(),
             comparison_due: AtomicBool::new(false),

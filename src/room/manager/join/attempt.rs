@@ -7,8 +7,8 @@ use crate::{
     adapter::{Consistency, Creator},
     clock::millis,
     model::{
-        Metadata, PlayerId, Preferences, RoomId, RoomQuery, RoomType, SeatId, SeatRequest, ServerEpoch,
-        encoding::address_hash,
+        Metadata, PlayerId, Preferences, RoomId, RoomQuery, RoomRegistration, RoomType, SeatId, SeatRequest,
+        ServerEpoch, encoding::address_hash,
     },
     room::{
         Connection, DistributedRoomManager, GroupRequest, JoinError, JoinOutcome, JoinRequest, JoinTarget, Redirect,
@@ -208,7 +208,11 @@ impl Joins {
     pub(super) async fn other_room(&self, join: &mut Join, policy: &mut Policy) -> Option<RoomId> {
         let Some(JoinTarget::Type { room_type, options, metadata }) = join.wanted.as_deref() else { return None };
         let wanted = GroupRequest { metadata: metadata.clone(), ..GroupRequest::new(room_type.clone(), Vec::new()) };
-        if let Some(room) = self.placement.room_for(&wanted, |room| !policy.was_refused_by(&room.room_id)).await.ok()? {
+        let is_usable = |room: &RoomRegistration| {
+            !policy.was_refused_by(&room.room_id)
+                && !room.server_id.as_ref().is_some_and(|owner| self.local.is_cut_from(owner))
+        };
+        if let Some(room) = self.placement.room_for(&wanted, is_usable).await.ok()? {
             return Some(room.room_id);
         }
         join.budget.check().ok()?;
