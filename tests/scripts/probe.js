@@ -3,7 +3,7 @@
 const evaluate = (code, room, player) => new Function("room", "player", "state", "code", "return eval(code)")(room, player, room.state, code)
 
 const listed = (name) => (room, ...values) => {
-  room.state.calls.push([name, ...values.map((value) => value?.data?.name ?? value)])
+  room.state.calls.push([name, ...values.map((value) => value?.data?.name ?? (value?.connected === undefined ? value : value.id))])
   return evaluate(room.state.on[name], room, values[0])
 }
 const HOOKS = ["checkJoin", "onJoin", "onLeave", "onTimer", "onRemoteMessage", "onRemoteRequest", "onRestore", "onDispose", "onError"]
