@@ -21,7 +21,6 @@ pub(crate) struct TimeBounds {
     least: Duration,
     most: Duration,
     /// The range of the option's flag, if it has one.
-    #[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only the binary has flags"))]
     pub(crate) flag_ms: RangeInclusive<u64>,
 }
 
@@ -32,13 +31,9 @@ pub(crate) const SEAT_HOLD: TimeBounds =
     TimeBounds { most: Duration::from_millis(HOLD_MS_MAX), ..positive("seat_hold") };
 pub(crate) const MEMORY_SERVER_TTL: TimeBounds = positive("server_ttl").flag(100..=HOUR_MS);
 pub(crate) const TTL_CHECK_INTERVAL: TimeBounds = any("ttl_check_interval").flag(10..=HOUR_MS);
-#[cfg(feature = "redis")]
 pub(crate) const REDIS_SERVER_TTL: TimeBounds = TimeBounds { least: Duration::from_millis(100), ..MEMORY_SERVER_TTL };
-#[cfg(any(feature = "raft", feature = "redis"))]
 pub(crate) const CALL_MAX: TimeBounds = positive("call_max").flag(100..=HOUR_MS);
-#[cfg(feature = "gateway")]
 pub(crate) const PING_INTERVAL: TimeBounds = positive("ping_interval").flag(100..=HOUR_MS);
-#[cfg(feature = "gateway")]
 pub(crate) const HANDSHAKE_TIMEOUT: TimeBounds = positive("handshake_timeout");
 
 const fn any(field: &'static str) -> TimeBounds {

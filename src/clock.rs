@@ -91,7 +91,6 @@ impl Clock {
     }
 
     /// Returns a clock that can be [anchored](Self::anchor), unless this is a test's clock. Its clones share the anchor.
-    #[cfg(any(feature = "raft", feature = "redis"))]
     pub(crate) fn checked(self) -> Self {
         Self { anchor: self.is_real().then(|| Arc::new(AtomicU64::new(UNSET))), ..self }
     }

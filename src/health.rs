@@ -155,7 +155,6 @@ pub enum ProblemKind {
 }
 
 impl ProblemKind {
-    #[cfg(feature = "gateway")]
     pub(crate) const ALL: &[Self] = &[
         Self::UnusableRegistry,
         Self::NoCapacity,

@@ -154,7 +154,6 @@ impl Backend {
     }
 
     /// Reads a server's addresses and attributes.
-    #[cfg(feature = "gateway")]
     pub(crate) async fn server_record(&self, server_id: &ServerId) -> AdapterResult<Option<ServerRegistration>> {
         if let Some(remote) = self.remote_registry() {
             return remote.server_record(server_id).await;

@@ -140,7 +140,6 @@ impl<'a> Carrier<'a> {
     }
 
     /// Copies idempotency keys. Their time starts again.
-    #[cfg(feature = "cli")]
     pub(crate) async fn carry_keys(&self, source: &crate::registry::Registry) -> AdapterResult<()> {
         let Some(registry) = self.to.internal() else { return Ok(()) };
         for keys in source.all_keys().chunks(CALLS_PER_WRITE) {

@@ -11,11 +11,9 @@ use crate::model::{DistributedEvent, EventKind, EventPayload, ServerEpoch, Serve
 pub(crate) const WITNESSED: &str = "two witnesses saw its process end";
 
 /// How many witnesses must report a server's exit before its registration is ended.
-#[cfg(any(feature = "quic", feature = "redis"))]
 pub(crate) const WITNESSES: usize = 2;
 
 /// How long a report stays valid while the second witness has not reported.
-#[cfg(any(feature = "quic", feature = "redis"))]
 pub(crate) const REPORT_LIFETIME: Duration = Duration::from_secs(2);
 
 /// One witness's report.

@@ -97,7 +97,6 @@ impl EventHub {
     }
 
     /// A hub on which subscriptions with `since` yield nothing before [`connected`](Self::connected).
-    #[cfg(any(feature = "raft", feature = "redis"))]
     pub(crate) fn unconnected() -> Self {
         let hub = Self::default();
         hub.ring.lock().resumable_at_connect = None;
@@ -105,7 +104,6 @@ impl EventHub {
     }
 
     /// Call once the backend takes calls, since a subscriber reads the current state after `Lagged`.
-    #[cfg(any(feature = "raft", feature = "redis"))]
     pub(crate) fn connected(&self) {
         let mut ring = self.ring.lock();
         let resumable = ring.resumable();
@@ -119,7 +117,6 @@ impl EventHub {
     }
 
     /// Lets no subscription resume from before the next event that has a revision.
-    #[cfg(feature = "redis")]
     pub(crate) fn forget_until_next(&self) {
         self.ring.lock().has_open_gap = true;
     }
@@ -214,7 +211,6 @@ impl EventHub {
         self.end.send_replace(Some(ring.end()));
     }
 
-    #[cfg(feature = "redis")]
     pub(crate) fn has_subscribers(&self) -> bool {
         self.end.receiver_count() > 0
     }

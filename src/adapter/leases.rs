@@ -28,7 +28,6 @@ impl LeaseTable {
     }
 
     /// Sets the length of all leases that are granted or renewed from now on.
-    #[cfg(feature = "raft")]
     pub(crate) fn set_length(&mut self, length: Duration) {
         self.length = length;
     }

@@ -8,7 +8,6 @@ use crate::model::{RoomRegistration, RoomSnapshot, RoomTypeSpec};
 
 /// What a server still knows of a room whose ownership it has lost.
 #[derive(Debug)]
-#[cfg_attr(not(feature = "redis"), allow(dead_code, reason = "only Redis loses data"))]
 pub struct LostRoom {
     pub(crate) server_id: ServerId,
     pub(crate) epoch: Epoch,
@@ -96,7 +95,6 @@ impl RunOrigin {
 
 /// What a backend does with a [`LostRoom`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[cfg_attr(not(feature = "redis"), allow(dead_code, reason = "only Redis loses data"))]
 pub enum Recovery {
     /// The room needs no recovery: nothing suggests that its last save is lost.
     Needless,

@@ -38,15 +38,9 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 use async_trait::async_trait;
 
 pub(crate) use backend::{Backend, Creator};
-#[cfg(feature = "cli")]
 pub(crate) use carry_over::Carrier;
 pub use carry_over::{CarriedOver, carry_over};
-pub(crate) use death_report::DeathReport;
-#[cfg(any(feature = "raft", feature = "redis"))]
-pub(crate) use death_report::WITNESSED;
-pub(crate) use death_report::witnessed_end;
-#[cfg(any(feature = "quic", feature = "redis"))]
-pub(crate) use death_report::{REPORT_LIFETIME, WITNESSES};
+pub(crate) use death_report::{DeathReport, REPORT_LIFETIME, WITNESSED, WITNESSES, witnessed_end};
 pub use error::AdapterError;
 pub use event_ring::EVENT_BYTES_KEPT;
 pub use events::{EVENTS_KEPT, EventFilter, EventHub, EventItem, EventStream};
@@ -58,24 +52,20 @@ pub use former_paths::{RaftAdapter, RaftOptions};
 #[cfg(feature = "redis")]
 #[doc(no_inline)]
 pub use former_paths::{RedisAdapter, RedisOptions, RedisTls};
-#[cfg(feature = "gateway")]
 pub(crate) use import::import_room;
 pub(crate) use internal::ClaimDetails;
 pub(crate) use internal::ClockRequest;
 pub(crate) use internal::InternalRegistry;
-#[cfg(feature = "raft")]
 pub(crate) use leases::LeaseTable;
 pub(crate) use lost_room::{LeaseGap, RunOrigin};
 pub(crate) use lost_room::{LostRoom, Recovery};
 pub use memory::{MemoryAdapter, MemoryOptions};
-pub(crate) use raw_snapshot::{RawSnapshot, SnapshotContent};
-#[cfg(feature = "redis")]
-pub(crate) use raw_snapshot::{decode_snapshot, decode_with_logins, encode_snapshot};
+pub(crate) use raw_snapshot::{RawSnapshot, SnapshotContent, decode_snapshot, decode_with_logins, encode_snapshot};
 pub(crate) use recipients::{Recipient, Recipients, owner_of};
 pub use registry_backend::{RegistryBackend, SnapshotTerms};
-#[cfg(feature = "redis")]
-pub(crate) use remote::own_events_filter;
-pub(crate) use remote::{CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, RemoteRegistry, ServerList};
+pub(crate) use remote::{
+    CLAIM_REQUEST, CLAIMED, Freshness, HEARTBEAT_REQUEST, RemoteRegistry, ServerList, own_events_filter,
+};
 pub(crate) use retry::{Pauses, Retryable, retry, retry_for};
 pub(crate) use sharded::ShardedRegistry;
 pub(crate) use store_status::StoreStatus;

@@ -17,7 +17,6 @@ const NOTICE_SECONDS_MAX: u64 = 21 * DAY_SECONDS;
 /// Monitors the expiry of the certificates loaded from one file. Stops when dropped.
 pub(crate) struct ExpiryMonitor {
     _task: Option<AbortOnDropHandle<()>>,
-    #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only partners report it"))]
     file: Option<(String, Validity)>,
 }
 

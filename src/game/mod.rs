@@ -60,7 +60,6 @@ mod key_order;
 mod other_release;
 mod room;
 pub(crate) mod saved;
-#[cfg(feature = "gateway")]
 mod saved_check;
 mod sight;
 mod stepping;
@@ -72,10 +71,8 @@ pub use exact::Exact;
 pub use history::History;
 pub(crate) use hosted::define_kind;
 pub use hosted::{define, hosted};
-#[cfg(feature = "cli")]
 pub(crate) use hosted::{define_as, hosted_as};
 pub use room::Room;
-#[cfg(feature = "gateway")]
 pub(crate) use saved_check::SavedCheck;
 pub use sight::Sight;
 pub use testing::builder::TestRoomBuilder;

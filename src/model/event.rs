@@ -79,7 +79,6 @@ impl EventKind {
     }
 }
 
-#[cfg(feature = "redis")]
 impl EventKind {
     /// Every kind except [`EventKind::Custom`].
     pub(crate) fn predefined() -> impl Iterator<Item = Self> {

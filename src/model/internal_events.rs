@@ -7,10 +7,8 @@ pub(crate) const REMOTE_REQUEST: &str = "$remoteRequest";
 /// The type of the room message that carries one `Forwarded` item to the room's new owner.
 pub(crate) const FORWARDED: &str = "$forwarded";
 /// The type of the room message that carries a gateway's batch to a queue.
-#[cfg(any(feature = "raft", feature = "gateway"))]
 pub(crate) const TICKETS: &str = "$tickets";
 
-#[cfg(feature = "raft")]
 impl super::DistributedEvent {
     pub(crate) fn is_internal(&self) -> bool {
         let is_reserved = |message_type| [ORDER, REMOTE_REQUEST, FORWARDED, TICKETS].contains(&message_type);

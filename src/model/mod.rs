@@ -19,7 +19,6 @@ mod place;
 mod public;
 mod query;
 mod room;
-#[cfg_attr(not(feature = "gateway"), allow(dead_code, reason = "only the ops listener imports rooms"))]
 mod room_file;
 mod room_key;
 mod round_trips;
@@ -44,7 +43,6 @@ pub(crate) use public::{InternalName, Names, Public};
 pub use query::RoomQuery;
 pub use room::{NewRoom, RoomFailure, RoomRegistration, RoomState, RoomUpdate};
 pub(crate) use room_file::RoomFile;
-#[cfg(feature = "gateway")]
 pub(crate) use round_trips::bare as bare_address;
 pub use round_trips::{InvalidRoundTrips, ROUND_TRIP_MS_MAX, ROUND_TRIPS_MAX, RoundTrips};
 pub use route::{Preferences, RoutingRequest, RoutingResult};

@@ -38,7 +38,6 @@ impl RoomId {
 
     /// Returns the ids that an operator's text can mean, as the likeliest one and the rest. The text is an exact id or
     /// `TYPE:KEY`, and both the type and the key may contain colons.
-    #[cfg(feature = "gateway")]
     pub(crate) fn meanings(text: &str) -> Result<(Self, Vec<Self>), InvalidId> {
         let named = text.match_indices(':').filter_map(|(at, _)| Self::named(&text[..at], &text[at + 1..]).ok());
         let mut others = named.filter(|room_id| room_id.as_str() != text);
@@ -47,7 +46,6 @@ impl RoomId {
     }
 
     /// Reads a script's text: an id, or the `TYPE:KEY` of a named room, whose id may have the key encoded.
-    #[cfg(feature = "cli")]
     pub(crate) fn addressed(text: &str) -> Result<Self, InvalidId> {
         let is_encoded = text.contains(":~") && Self::new(text).is_ok_and(|id| id.type_and_key().is_some());
         text.split_once(':')

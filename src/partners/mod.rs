@@ -122,7 +122,6 @@ impl Partners {
     }
 
     /// The open connection to the partner at this address, if there is one.
-    #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only the relay asks"))]
     pub(crate) fn connection_to(&self, address: &str) -> Option<Peer> {
         let chosen = self.inner.chosen.borrow();
         chosen.iter().map(Partner::peer).find(|peer| peer.address() == address && peer.is_connected()).cloned()

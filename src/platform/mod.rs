@@ -2,7 +2,6 @@
 //!
 //! `unix` and `windows` export the same items, so other modules need no platform `cfg`. The exception is the Raft log,
 //! whose library does not compile on Windows.
-#![cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports, reason = "each feature uses only a part"))]
 
 pub(crate) mod resources;
 #[cfg(unix)]

@@ -2,7 +2,6 @@
 
 use serde_json::{Value, json};
 
-#[cfg(any(feature = "gateway", feature = "client"))]
 use super::RefusalReason;
 use super::{ErrorCode, lenient};
 use crate::model::safe_integer;
@@ -11,7 +10,6 @@ const REQUEST: i64 = 0;
 const RESPONSE: i64 = 1;
 const ERROR: i64 = 2;
 const MESSAGE: i64 = 3;
-#[cfg(feature = "gateway")]
 const STEP: i64 = 8;
 const HEARTBEAT: i64 = 9;
 
@@ -115,25 +113,21 @@ impl Packet {
 }
 
 /// Encodes `[9, n]`, or `[9]` without a number.
-#[cfg(any(feature = "gateway", feature = "client"))]
 pub(crate) fn encode_heartbeat(number: Option<i64>) -> String {
     number.map_or_else(|| Packet::Heartbeat.encode(), |number| json!([HEARTBEAT, number]).to_string())
 }
 
 /// Extracts the integer `n` from `[9, n]`.
-#[cfg(any(feature = "gateway", feature = "client"))]
 pub(crate) fn heartbeat_number(text: &[u8]) -> Option<i64> {
     safe_integer(&second_element(text, HEARTBEAT)?)
 }
 
 /// Encodes an error packet with the refusal reason as its fifth element.
-#[cfg(feature = "gateway")]
 pub(crate) fn encode_refusal(id: &Value, code: &ErrorCode, message: &str, reason: RefusalReason) -> String {
     json!([ERROR, id, code.name(), message, { "reason": reason }]).to_string()
 }
 
 /// Extracts the refusal reason from an encoded error packet.
-#[cfg(feature = "client")]
 pub(crate) fn refusal_reason(text: &str) -> Option<RefusalReason> {
     let mut packet: Value = serde_json::from_str(text).ok()?;
     serde_json::from_value(packet.get_mut(4)?.get_mut("reason")?.take()).ok()
@@ -145,13 +139,11 @@ pub(crate) fn call_id(text: &[u8]) -> Option<Value> {
 }
 
 /// Whether `text` starts like a message packet. Does not parse the rest.
-#[cfg(feature = "gateway")]
 pub(crate) fn is_message(text: &[u8]) -> bool {
     after_kind(text, MESSAGE).is_some()
 }
 
 /// Whether `text` starts like the short form of a step. Does not parse the rest.
-#[cfg(feature = "gateway")]
 pub(crate) fn is_step(text: &[u8]) -> bool {
     after_kind(text, STEP).is_some()
 }

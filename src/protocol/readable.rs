@@ -12,14 +12,12 @@ const RESERVED_KEYS: [&str; 2] = ["\"$serde_json::private::RawValue\":", "\"$ser
 const RESERVED: &[u8] = b"serde_json::private::";
 
 /// The nesting depth and value count of JSON text, measured without parsing it.
-#[cfg(any(feature = "gateway", test))]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Shape {
     pub(crate) depth: usize,
     pub(crate) values: usize,
 }
 
-#[cfg(any(feature = "gateway", test))]
 impl Shape {
     /// Measures `text`. For invalid JSON, the result covers at least the part that a parser would read.
     pub(crate) fn of(text: &[u8]) -> Self {
@@ -70,7 +68,6 @@ pub(crate) fn check_readable(text: &[u8]) -> Result<(), String> {
 
 /// Whether untrusted text contains the prefix of [`RESERVED_KEYS`]. Also matches string values, because games may use
 /// player input as keys.
-#[cfg(feature = "gateway")]
 pub(crate) fn is_reserved(text: &[u8]) -> bool {
     if text.contains(&b'\\') { is_reserved_in(&unescaped(text)) } else { is_reserved_in(text) }
 }
@@ -81,7 +78,6 @@ fn is_reserved_in(text: &[u8]) -> bool {
 }
 
 /// Decodes `\u00XX` escapes, and removes the backslash from other escapes.
-#[cfg(feature = "gateway")]
 fn unescaped(text: &[u8]) -> Vec<u8> {
     let mut plain = Vec::with_capacity(text.len());
     let mut rest = text;

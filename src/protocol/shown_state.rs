@@ -106,7 +106,6 @@ impl ShownState {
     }
 
     /// Returns the full private state for `$own`, and the full shared state otherwise.
-    #[cfg(feature = "client")]
     pub(crate) fn whole(&self, message_type: &str) -> &Value {
         if message_type == OWN { &self.own } else { &self.state }
     }

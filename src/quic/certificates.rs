@@ -44,7 +44,6 @@ struct Present {
     server: Arc<ServerConfig>,
     authorities: Vec<CertificateDer<'static>>,
     is_flawed: bool,
-    #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only partners report it"))]
     expiry: Option<[ExpiryMonitor; 2]>,
 }
 

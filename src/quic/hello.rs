@@ -190,7 +190,6 @@ impl Identity {
     }
 
     /// Returns the latest refusal of a node of another cluster, until it is a minute old.
-    #[cfg_attr(not(feature = "raft"), allow(dead_code, reason = "only Raft nodes form clusters"))]
     pub(crate) fn recent_foreign_refusal(&self) -> Option<Refusal> {
         let (refused_at, refusal) = self.foreign_refusal.read().clone()?;
         (refused_at.elapsed() < Duration::from_mins(1)).then_some(refusal)

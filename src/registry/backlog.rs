@@ -276,7 +276,6 @@ impl Registry {
         stored.filter(move |stored| stored.call.service == *service && stored.has_failed == failed).cloned()
     }
 
-    #[cfg(feature = "cli")]
     pub(crate) fn all_calls(&self) -> Vec<StoredCall> {
         self.backlog.calls.values().map(|record| record.stored.clone()).collect()
     }

@@ -80,7 +80,6 @@ impl Registry {
         self.keys.records.get(key).map(|record| record.entry.clone())
     }
 
-    #[cfg(feature = "cli")]
     pub(crate) fn all_keys(&self) -> Vec<(Arc<str>, KeyEntry)> {
         self.keys.records.iter().map(|(key, record)| (Arc::clone(key), record.entry.clone())).collect()
     }

@@ -390,7 +390,6 @@ impl Registry {
 
 impl Registry {
     /// The ids of the private records that the last command has changed.
-    #[cfg(feature = "raft")]
     pub(crate) fn changed_private(&self) -> impl Iterator<Item = Arc<str>> {
         self.backlog.changed.iter().chain(&self.keys.changed).cloned()
     }

@@ -74,8 +74,6 @@ pub use reply::{Applied, Change, Reply};
 pub(crate) use retries::RESTORE_PAUSES_MS;
 pub(crate) use survey::{ROOMS_NAMED_MAX, RoomGroup, RoomSurvey};
 
-#[cfg(any(feature = "raft", feature = "redis"))]
-pub(crate) use self::index::OFFLINE_MS;
 use self::{
     attributes::AttributeIndex,
     backlog::Backlog,
@@ -85,12 +83,12 @@ use self::{
     records::{Due, Room, RoomNumber, RoomSizes, RoomsOfType, Server},
     sleep_rules::SleepingType,
 };
-#[cfg(feature = "redis")]
 pub(crate) use self::{
     attributes::{COMBINED_MAX, INDEXED_MAX},
     backlog::{BACKLOG_BYTES_MAX, EARLY_SCAN_MAX, FAILED_CALL_KEPT_MS},
     failures::SEATS_KEPT_MS,
     idempotency::KEY_KEPT_MS,
+    index::OFFLINE_MS,
     index::ORPHAN_MS,
     ownership::{OWNERLESS_SEATS_MS, PASSED_OVER_MAX, SHARE_MS},
     probation::{PROBATION_MAX_MS, RUNS_KEPT},

@@ -20,7 +20,6 @@ pub(super) struct Proposer {
 
 impl Registry {
     /// Returns the newest incarnation of `node` that has sent a command, or 0.
-    #[cfg(feature = "raft")]
     pub(crate) fn incarnation_of(&self, node: u64) -> u64 {
         self.proposers.get(&node).map_or(0, |proposer| proposer.incarnation)
     }

@@ -123,7 +123,6 @@ impl Registry {
     }
 
     /// Iterates over the metadata of all snapshots, oldest room first.
-    #[cfg(feature = "raft")]
     pub(crate) fn snapshots(&self) -> impl Iterator<Item = (&RoomId, &SnapshotMeta)> {
         self.rooms.values().filter_map(|room| Some((&room.registration.room_id, room.snapshot.as_ref()?)))
     }

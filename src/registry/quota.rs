@@ -97,7 +97,6 @@ impl Registry {
     }
 
     /// The quota that the log has set.
-    #[cfg(feature = "raft")]
     pub(crate) fn quota(&self) -> Option<StoreQuota> {
         self.quota
     }
@@ -105,7 +104,6 @@ impl Registry {
 
 impl StoreQuota {
     /// Whether this quota would refuse an operation. An operation with another fault gets that rejection when applied.
-    #[cfg(feature = "raft")]
     pub(crate) fn refuses(self, registry: &Registry, operation: &super::AnyOperation) -> bool {
         use super::{
             AnyOperation::{Internal, Public},

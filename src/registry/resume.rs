@@ -13,7 +13,6 @@ const PLAUSIBLE_MICROS: Range<u64> = 1 << 50..1 << 52;
 
 impl Registry {
     /// Removes a room that a partial backup lacks. The room has not ended, so no service is told.
-    #[cfg(feature = "raft")]
     pub(crate) fn forget_room(&mut self, room_id: &crate::model::RoomId) {
         let Some(number) = self.room_number(room_id) else { return };
         let end_service = self.backlog.end_service.take();

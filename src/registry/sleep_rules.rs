@@ -112,7 +112,6 @@ impl Registry {
     }
 
     /// Iterates over the types that have rooms and sleep.
-    #[cfg(feature = "cli")]
     pub(crate) fn types_that_sleep(&self) -> impl Iterator<Item = &RoomType> {
         self.types.keys().filter(|room_type| self.type_sleeps(room_type))
     }

@@ -96,7 +96,6 @@ pub(crate) struct RoomCore {
     pub(crate) stats: Mutex<RoomStats>,
     pub(crate) usage: RoomUsage,
     /// The server from which the room has moved here.
-    #[cfg(feature = "gateway")]
     pub(crate) moved_from: OnceLock<crate::model::ServerId>,
     /// The seats of the players and spectators whose admission check or seat check is running.
     pub(crate) applicants: Mutex<BTreeMap<SeatId, Way>>,
@@ -239,7 +238,6 @@ impl RoomCore {
             work_deadline: OnceLock::new(),
             stats: Mutex::default(),
             usage: RoomUsage::default(),
-            #[cfg(feature = "gateway")]
             moved_from: OnceLock::new(),
             applicants: Mutex::default(),
             state: Mutex::new(state),
@@ -356,12 +354,10 @@ impl RoomCore {
         !self.applicants.lock().is_empty()
     }
 
-    #[cfg(feature = "gateway")]
     pub(crate) fn former_players(&self) -> Vec<(PlayerId, SeatId)> {
         self.state.lock().former.iter().cloned().collect()
     }
 
-    #[cfg(feature = "gateway")]
     pub(crate) fn last_former_seat(&self) -> Option<SeatId> {
         self.state.lock().former.back().map(|(_, seat_id)| *seat_id)
     }

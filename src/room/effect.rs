@@ -47,10 +47,8 @@ pub(crate) enum Effect {
     /// Save again, because the backend has lost the last snapshot.
     SaveAgain,
     /// Copy the state, because the server now has a standby.
-    #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only partners keep copies"))]
     Copy,
     /// Reply with the current state. Unlike a command, this reaches a room that is paused for a save.
-    #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only operators read a running state"))]
     Inspect(oneshot::Sender<Result<RoomSnapshot, RoomError>>),
 }
 

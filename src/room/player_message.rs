@@ -16,7 +16,6 @@ pub(crate) struct PlayerMessage {
     pub(crate) number: u64,
     /// Counts the message against the sender's memory limit until the room has handled the message. `None` if the
     /// sender has no limit.
-    #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only players of gateways have a limit"))]
     pub(crate) memory: Option<OwnedSemaphorePermit>,
     /// Receives this message if the room does not handle it, so that the gateway can resend it. If `None`, a migrating
     /// room forwards the message itself.
@@ -90,7 +89,7 @@ impl Unhandled {
     }
 }
 
-#[cfg(all(test, feature = "gateway"))]
+#[cfg(test)]
 mod tests {
     use serde_json::Value;
 

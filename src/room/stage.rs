@@ -46,7 +46,6 @@ impl Stage {
     }
 
     /// Creates a context with the id, metadata and players of a running room.
-    #[cfg(feature = "cli")]
     pub(crate) fn like(room: &super::RoomHandle, config: RoomConfig) -> Result<Self, InvalidId> {
         let RoomCore { saved_type, room_id, clock, .. } = room.core();
         let mut stage = Self::of_room(saved_type.clone(), room_id.clone(), config, clock.clone(), Arc::default())?;

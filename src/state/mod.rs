@@ -15,7 +15,6 @@
 
 mod changes;
 mod compact;
-#[cfg(feature = "client")]
 mod compact_reader;
 mod json;
 mod key;
@@ -27,18 +26,13 @@ mod tape;
 #[allow(dead_code, reason = "only for scripts, which some builds lack")]
 pub(crate) mod tape_sink;
 mod tape_writer;
-#[cfg(feature = "client")]
 mod tree;
-#[cfg(feature = "client")]
 mod tree_reader;
 
-#[cfg(feature = "client")]
 pub(crate) use compact_reader::Compact;
 pub(crate) use json::{NullFields, Patch};
 pub(crate) use key::Key;
 pub use rounding::{hundredths, rounded, tenths};
 pub use tape::{Tape, Unwritable};
-#[cfg(feature = "client")]
 pub(crate) use tree::Tree;
-#[cfg(feature = "client")]
 pub(crate) use tree_reader::{Inexact, TreeReader};

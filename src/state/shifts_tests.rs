@@ -150,7 +150,6 @@ proptest! {
     }
 
     #[test]
-    #[cfg(feature = "client")]
     fn rust_client_applies_a_patch_with_shifts((old, new) in edited_lists()) {
         use crate::state::{Compact, Tree};
         let apply = |message: Vec<u8>, state| Compact::of(&message).unwrap().apply(state).unwrap();

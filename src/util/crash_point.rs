@@ -2,13 +2,11 @@
 //!
 //! Built on the `fail` crate. Without its `failpoints` feature, as in every release build, this module does nothing.
 
-#[cfg(feature = "cli")]
 use fail::FailScenario;
 
 use crate::util::threads;
 
 /// Activates the crash points that the variable `FAILPOINTS` lists, until the returned value is dropped.
-#[cfg(feature = "cli")]
 pub(crate) fn arm() -> Option<FailScenario<'static>> {
     fail::has_failpoints().then(FailScenario::setup)
 }

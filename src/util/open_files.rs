@@ -15,7 +15,6 @@ pub(crate) fn shortage(text: &str) -> Option<io::Error> {
 
 /// The connection limits derived from the open-file limit. The remaining descriptors are reserved for storage, peers,
 /// witnesses and the game.
-#[cfg(feature = "gateway")]
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Shares {
     /// The process's limit on open files.
@@ -28,7 +27,6 @@ pub(crate) struct Shares {
     pub(crate) operators: usize,
 }
 
-#[cfg(feature = "gateway")]
 impl Shares {
     pub(crate) fn of_this_process() -> Self {
         let limit = crate::platform::process::open_files_limit();
@@ -46,7 +44,6 @@ impl Shares {
 }
 
 /// Backs off after a failed `accept`. Logs a warning if file descriptors are exhausted.
-#[cfg(feature = "gateway")]
 pub(crate) async fn pause_after(error: &io::Error, listener: &str) {
     if shortage(&error.to_string()).is_some() {
         super::log_limit::log_limited!(warn, %error, "{listener} cannot accept connections: {ADVICE}");
@@ -56,7 +53,7 @@ pub(crate) async fn pause_after(error: &io::Error, listener: &str) {
     tokio::time::sleep(std::time::Duration::from_millis(50)).await;
 }
 
-#[cfg(all(test, feature = "gateway"))]
+#[cfg(test)]
 mod tests {
     use super::*;
 

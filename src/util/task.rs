@@ -51,7 +51,6 @@ pub(crate) fn join_all<'a, T: Send + 'static>(
 }
 
 /// Like [`join_all`], but returns at the first error.
-#[cfg(any(feature = "redis", feature = "gateway"))]
 pub(crate) fn try_join_all<'a, T: Send + 'static, E: Send + 'a>(
     futures: impl IntoIterator<Item: Future<Output = Result<T, E>> + Send + 'a>,
 ) -> BoxFuture<'a, Result<Vec<T>, E>> {

@@ -66,13 +66,11 @@ pub(crate) async fn isolated<T: Send + 'static>(name: String, task: BoxFuture<'s
 }
 
 /// Drops a large value on the blocking thread pool. Freeing a million rooms takes longer than an election timeout.
-#[cfg(feature = "raft")]
 pub(crate) async fn drop_elsewhere(value: impl Send + 'static) {
     let _ = blocking(move || drop(value)).await;
 }
 
 /// A thread with a runtime of its own.
-#[cfg_attr(not(feature = "raft"), allow(dead_code, reason = "only a Raft node waits for the end of its thread"))]
 #[derive(Debug)]
 pub(crate) enum OwnThread {
     /// A real thread, which closes this channel when it exits. Unlike `JoinHandle::join`, awaiting the channel does not
@@ -106,7 +104,6 @@ impl OwnThread {
     }
 
     /// Waits until the thread exits or panics.
-    #[cfg(feature = "raft")]
     pub(crate) async fn ended(self) {
         // The cause of the exit is reported elsewhere.
         match self {
@@ -126,7 +123,7 @@ fn end(runtime: Runtime) {
     }
 }
 
-#[cfg(all(test, feature = "raft"))]
+#[cfg(test)]
 mod tests {
     use std::sync::mpsc;
 

@@ -45,7 +45,6 @@ impl RoomKind {
 }
 
 impl RoomRegistration {
-    #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only the gateway has queues"))]
     pub(crate) fn kind(&self) -> RoomKind {
         match self.room_type.kind() {
             RoomKind::Private if self.metadata.queue().is_some() => RoomKind::Match,
@@ -56,7 +55,6 @@ impl RoomRegistration {
 
 impl RoomId {
     /// Returns the id of the room that runs the queue `name`.
-    #[cfg(feature = "gateway")]
     pub(crate) fn of_queue(name: &str) -> Result<Self, crate::model::InvalidId> {
         Self::new(format!("{QUEUE}{name}"))
     }
@@ -89,7 +87,6 @@ impl RoomType {
     }
 
     /// All types under which rooms may be registered, if the game defines them under this name.
-    #[cfg(feature = "gateway")]
     pub(crate) fn registered_forms(&self) -> impl Iterator<Item = Self> {
         ["", PRIVATE, SINGLE, NAMED].into_iter().filter_map(move |suffix| Self::new(format!("{self}{suffix}")).ok())
     }

@@ -25,7 +25,6 @@ impl Metadata {
 
 impl SeatId {
     /// Generates the id of a seat in a match. `team` must be below 256, and `party` must not be 0.
-    #[cfg(feature = "gateway")]
     pub(crate) fn in_match(team: usize, party: Option<u32>) -> Self {
         Self(u128::from(party.unwrap_or(0)) << 56 | Self::random().0 >> 72).with_team(team)
     }
@@ -40,7 +39,6 @@ impl SeatId {
         (self.0 >> 96 == MARK).then(|| usize::from(self.0.to_be_bytes()[4]))
     }
 
-    #[cfg(feature = "gateway")]
     pub(crate) fn party(self) -> Option<u32> {
         u32::try_from(self.0 >> 56 & 0xffff_ffff).ok().filter(|party| *party != 0 && self.team().is_some())
     }

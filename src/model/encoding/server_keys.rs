@@ -13,13 +13,10 @@ pub(crate) const LOAD: &str = "$load";
 /// The checksums of its executable and its scripts, as a `GameCode`.
 pub(crate) const CODE: &str = "$code";
 /// The relay endpoint. Older releases do not set it.
-#[cfg(feature = "gateway")]
 pub(crate) const RELAY: &str = "relay";
 /// The endpoint for partner streams. Older releases do not set it, so they never receive such streams.
-#[cfg(feature = "gateway")]
 pub(crate) const PARTNER: &str = "partner";
 /// Marks the server's address as public. Servers with a relay state this under [`RELAY`] instead.
-#[cfg(feature = "gateway")]
 pub(crate) const PUBLIC_ADDRESS: &str = "publicAddress";
 
 impl Metadata {

@@ -122,7 +122,6 @@ impl Join {
     }
 }
 
-#[cfg(feature = "gateway")]
 impl Goal {
     /// Whether any open room of a type will do.
     pub(crate) fn is_join_by_type(&self) -> bool {
@@ -177,13 +176,11 @@ impl EntryRequest {
     }
 
     /// The address to which a reconnecting player could not connect.
-    #[cfg(feature = "gateway")]
     pub(crate) fn unreachable(&self) -> Option<&str> {
         let Goal::Reconnect { unreachable, .. } = &self.goal else { return None };
         unreachable.as_deref()
     }
 
-    #[cfg(feature = "gateway")]
     pub(crate) fn take_unreachable(&mut self) -> Option<String> {
         let Goal::Reconnect { unreachable, .. } = &mut self.goal else { return None };
         unreachable.take()

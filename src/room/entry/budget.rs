@@ -8,7 +8,6 @@ use crate::{model::RoomId, room::JoinError};
 
 /// Whether a join may create a room.
 #[derive(Debug, Clone)]
-#[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways know addresses"))]
 pub(crate) enum RoomBudget {
     Unlimited,
     /// The join may create rooms, and records them in this list.

@@ -1,11 +1,8 @@
 //! Join requests and their outcomes.
 
-#[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways relay players"))]
 pub(super) mod attempt;
 pub(super) mod budget;
-#[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways relay players"))]
 pub(super) mod policy;
-#[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only gateways use sessions"))]
 pub(super) mod session;
 pub(super) mod token;
 

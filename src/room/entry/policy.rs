@@ -41,7 +41,6 @@ pub(crate) enum Setback {
     /// The server of this redirect cannot be reached.
     NotReached(Box<Redirect>),
     /// A join by type gives this room up, because the link to its server is cut.
-    #[cfg_attr(not(any(test, feature = "gateway")), expect(dead_code, reason = "only a gateway relays"))]
     Blocked(RoomId),
     Failed(JoinError),
 }

@@ -7,7 +7,6 @@ use crate::{model::RoomId, room::RoomError};
 
 impl DistributedRoomManager {
     /// Enables `dev` mode: saved rooms that cannot be restored are dropped, and operators need no token.
-    #[cfg(feature = "cli")]
     pub(crate) fn enter_dev_mode(&self) {
         self.parts.local.shared.dev.get_or_init(crate::room::shared::dev_mode::DevMode::default);
     }
@@ -23,7 +22,6 @@ impl DistributedRoomManager {
 
     /// Saves a local room, and starts it again with the current definition of its type. Its players reconnect, and
     /// its panics no longer count. Returns once the room has taken that definition, or has stayed away for 2 s.
-    #[cfg(feature = "cli")]
     pub(crate) async fn restart(&self, room: &crate::room::RoomHandle) {
         const RETURN_MAX: std::time::Duration = std::time::Duration::from_secs(2);
         room.core().is_reloading.store(true, std::sync::atomic::Ordering::Relaxed);

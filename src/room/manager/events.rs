@@ -191,9 +191,7 @@ impl Events {
             PeerMessage::Health(report) if *sender != self.local.options.server_id => {
                 self.health_reports.set(sender, Some(report));
             }
-            #[cfg(feature = "gateway")]
             PeerMessage::Leave(request) => super::remote_leave::carry_out(&self.local, request),
-            #[cfg(feature = "gateway")]
             PeerMessage::Export { transfer, message: crate::room::peers::ExportStep::Request(room), .. } => {
                 super::room_files::live_state::answer(Arc::clone(&self.hosting), sender.clone(), transfer, room);
             }

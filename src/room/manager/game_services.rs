@@ -23,7 +23,6 @@ impl DistributedRoomManager {
     }
 
     /// Like [`define_service`](Self::define_service), but does not replace a service of the game.
-    #[cfg(feature = "cli")]
     pub(crate) fn define_built_in_service<
         T: Serialize,
         F: Future<Output = Result<T, ServiceError>> + Send + 'static,
@@ -55,7 +54,6 @@ impl DistributedRoomManager {
     }
 
     /// Makes each room's end a request of the type `room.ended` to one service. Call it before the start.
-    #[cfg(feature = "cli")]
     pub(crate) fn report_room_ends_to(&self, service: &str) {
         if let Ok(service) = RoomId::new(service) {
             self.parts.local.shared.caller.end_service.get_or_init(|| service);

@@ -87,7 +87,6 @@ impl Handovers {
     }
 }
 
-#[cfg(feature = "gateway")]
 impl super::DistributedRoomManager {
     /// Routes players and new rooms away from a server until the guard is dropped or the server goes offline.
     pub(crate) fn suspect(&self, server_id: &ServerId) -> impl Drop + use<'_> {
@@ -102,7 +101,6 @@ impl super::DistributedRoomManager {
     }
 }
 
-#[cfg(feature = "gateway")]
 #[cfg(test)]
 mod tests {
     use std::{pin::pin, sync::Arc};

@@ -7,7 +7,6 @@ use crate::model::ServerEpoch;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Port {
     Raft,
-    #[cfg(feature = "gateway")]
     Relay,
 }
 
@@ -17,7 +16,6 @@ pub(super) struct Link {
     pub(super) port: Port,
 }
 
-#[cfg(feature = "gateway")]
 impl Link {
     pub(super) fn relay(server: &ServerEpoch) -> Self {
         Self { server: server.clone(), port: Port::Relay }
@@ -32,7 +30,6 @@ impl fmt::Display for Port {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Raft => "Raft port",
-            #[cfg(feature = "gateway")]
             Self::Relay => "relay port",
         })
     }

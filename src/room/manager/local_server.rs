@@ -64,7 +64,6 @@ pub(crate) struct LocalServer {
     /// Unset on a server without a relay.
     pub(super) relay_ping: OnceLock<RelayPing>,
     /// Whether a partner has just confirmed that the cluster runs without this server.
-    #[cfg(feature = "gateway")]
     pub(super) is_cut_off: std::sync::atomic::AtomicBool,
     pub(super) cancel: CancellationToken,
 }

@@ -32,16 +32,12 @@
 //! The remaining files group the public methods by subject: `starting`, `stopping`, `players`, `operators`, `requests`,
 //! `game_services`, `call_key`, `web_backend`, `delivery`, `cut_links`, `cut_off`, `weak`, `dev`.
 
-#[cfg(feature = "gateway")]
 mod call_key;
 mod clock_check;
 #[cfg(feature = "gateway")]
 mod cut_links;
-#[cfg(feature = "gateway")]
 mod cut_off;
-#[cfg(feature = "cli")]
 mod delivery;
-#[cfg(feature = "gateway")]
 mod dev;
 mod events;
 mod game_code;
@@ -64,25 +60,19 @@ mod placement;
 mod players;
 mod public_address;
 mod refusal;
-#[cfg(feature = "gateway")]
 mod remote_leave;
 mod requests;
-#[cfg(feature = "gateway")]
 mod room_files;
 mod room_messages;
 mod room_types;
 mod seats;
-#[cfg(feature = "gateway")]
 mod seed;
-#[cfg(feature = "gateway")]
 mod server_changes;
 mod sleep_rules;
 mod starting;
 mod stopping;
 mod unreached;
-#[cfg(feature = "cli")]
 mod weak;
-#[cfg(feature = "gateway")]
 mod web_backend;
 
 use std::{
@@ -96,15 +86,15 @@ use serde_json::Value;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-#[cfg(feature = "gateway")]
-pub(crate) use self::server_changes::{ServerChange, ServerChanges};
-#[cfg(feature = "gateway")]
 pub(crate) use self::{
     call_key::{Begun, CallKey, KeyError},
     groups::{matches::NewMatch, planned::GroupPlan},
     hosting::match_watchers::StartedMatch,
+    public_address::is_host,
     room_files::ImportOptions,
     seed::Seed,
+    server_changes::{ServerChange, ServerChanges},
+    weak::WeakManager,
 };
 use self::{
     events::Events,
@@ -122,8 +112,6 @@ pub use self::{
     options::ManagerOptions,
     overload_policy::OverloadPolicy,
 };
-#[cfg(feature = "cli")]
-pub(crate) use self::{public_address::is_host, weak::WeakManager};
 use super::{
     InvalidRoomType, RoomConfig, RoomHandle, RoomHooks,
     admission::ADMISSIONS_MAX,
@@ -171,7 +159,6 @@ pub struct DistributedRoomManager {
 
 struct Parts {
     local: Arc<LocalServer>,
-    #[cfg(feature = "gateway")]
     handovers: Arc<Handovers>,
     hosting: Arc<Hosting>,
     drain: Drain,
@@ -258,7 +245,6 @@ impl DistributedRoomManager {
             majority_leaves: watch::Sender::new(false),
             failing_links: watch::Sender::default(),
             relay_ping: OnceLock::new(),
-            #[cfg(feature = "gateway")]
             is_cut_off: false.into(),
             cancel: CancellationToken::new(),
         });
@@ -278,7 +264,6 @@ impl DistributedRoomManager {
             release_writer: Mutex::new(Some(release_writer)),
             starting: tokio::sync::Mutex::default(),
             stopping: Mutex::default(),
-            #[cfg(feature = "gateway")]
             handovers,
             local,
             hosting,
@@ -329,13 +314,11 @@ impl DistributedRoomManager {
     }
 
     /// The attributes with which this server registers.
-    #[cfg(feature = "gateway")]
     pub(crate) fn attributes(&self) -> crate::model::Metadata {
         self.parts.local.attributes.lock().clone()
     }
 
     /// Call before the start.
-    #[cfg(feature = "gateway")]
     pub(crate) fn set_attributes(&self, attributes: crate::model::Metadata) {
         *self.parts.local.attributes.lock() = attributes;
     }
@@ -356,7 +339,6 @@ impl DistributedRoomManager {
     }
 
     /// Pauses all rooms for good and ends the heartbeats, so that other servers take over as after a crash.
-    #[cfg(feature = "cli")]
     pub(crate) fn halt(&self) {
         self.hold(true);
         self.parts.local.cancel.cancel();
@@ -374,24 +356,20 @@ impl DistributedRoomManager {
     }
 
     /// Subscribes to this server's registration, which is `None` while the server is not registered.
-    #[cfg(feature = "gateway")]
     pub(crate) fn registrations(&self) -> watch::Receiver<Option<ServerEpoch>> {
         self.parts.local.registered.subscribe()
     }
 
     /// Pauses the rooms until a new heartbeat is sent and acknowledged.
-    #[cfg(feature = "gateway")]
     pub(crate) fn pause_until_confirmed(&self) {
         self.parts.local.pause_until_confirmed();
     }
 
-    #[cfg(feature = "gateway")]
     pub(crate) fn crash_markers(&self) -> &Arc<CrashMarkers> {
         &self.parts.local.shared.crash_markers
     }
 
     /// Enables standby copies for rooms that start later. Only the first call has an effect.
-    #[cfg(feature = "gateway")]
     pub(crate) fn set_standby(&self, standby: Arc<dyn super::Standby>) {
         self.parts.local.shared.standby.get_or_init(|| standby);
     }
@@ -448,7 +426,6 @@ impl DistributedRoomManager {
     }
 
     /// Like `send_to_remote_room`, but allows internal message types and room ids.
-    #[cfg(feature = "gateway")]
     pub(crate) async fn send_internal(&self, room_id: &RoomId, message_type: &str, data: Value) -> AdapterResult<()> {
         use super::waker::{IfMissing, send_internal};
         send_internal(self.parts.local.adapter.as_ref(), room_id, message_type, &data, IfMissing::Create).await

@@ -3,7 +3,6 @@
 use serde_json::Value;
 
 use super::DistributedRoomManager;
-#[cfg(feature = "gateway")]
 use crate::{
     model::RoomId,
     room::{Forwarded, entry::session::forward},
@@ -37,13 +36,11 @@ impl DistributedRoomManager {
         }
     }
 
-    #[cfg(feature = "cli")]
     pub(crate) fn defines_named(&self, room_type: &RoomType) -> bool {
         RoomType::of_named(room_type.as_str()).is_ok_and(|named| self.parts.local.types.definition(&named).is_some())
     }
 
     /// Marks a type as one whose rooms each load a script, which takes `load_time`.
-    #[cfg(feature = "cli")]
     pub(crate) fn set_script_type(
         &self,
         room_type: RoomType,
@@ -55,7 +52,6 @@ impl DistributedRoomManager {
     }
 
     /// In a new room of these types, the option `maxPlayers` lowers the number of seats.
-    #[cfg(feature = "cli")]
     pub(crate) fn let_creators_choose_seats(&self, room_types: std::collections::BTreeSet<RoomType>) {
         *self.parts.local.types.with_seat_choice.write() = room_types;
     }
@@ -75,7 +71,6 @@ impl DistributedRoomManager {
 
     /// Removes a player from its current local room before a new join on `connection`, unless that room is `except`. If
     /// a different connection had the seat, that connection is notified.
-    #[cfg(feature = "gateway")]
     pub(crate) async fn displace(&self, player_id: &PlayerId, connection: ConnectionId, except: Option<&RoomId>) {
         if let Some(room) = self.sessions().room(player_id).filter(|room| Some(room.id()) != except) {
             room.remove_player_and_wait(player_id, Leaver::Newcomer(connection), "joined another room").await;
@@ -103,7 +98,6 @@ impl DistributedRoomManager {
 
     /// Forwards a player's message or leave request to a migrated room; returns `false` on failure. The room drops the
     /// item if the player has already reconnected.
-    #[cfg(feature = "gateway")]
     pub(crate) async fn forward(&self, room_id: &RoomId, item: Forwarded) -> bool {
         forward(self.adapter().as_ref(), room_id, item).await
     }

@@ -71,7 +71,6 @@ impl Seats {
     }
 
     /// Like [`free_held_seat`](Self::free_held_seat), in a room of another server. After a failure the seat expires.
-    #[cfg(feature = "gateway")]
     pub(crate) async fn free_seat_held_elsewhere(&self, room_id: &RoomId, seat_id: SeatId) {
         let Ok(Some(room)) = self.local.adapter.room(room_id, Consistency::Local).await else { return };
         let token = SessionToken::random(seat_id).hash();

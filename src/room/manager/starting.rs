@@ -87,7 +87,6 @@ impl DistributedRoomManager {
         if local.adapter.internal().is_some_and(|registry| registry.member_count() > 0) {
             local.spawn_until_stopped(watch_members(Arc::clone(local)));
         }
-        #[cfg(feature = "gateway")]
         local.spawn_until_stopped(Arc::clone(hosting).move_cut_rooms());
         spawn(Reconciler::new(Arc::clone(hosting)).run());
         local.spawn_until_stopped(clock_check.run());

@@ -52,7 +52,6 @@ impl DistributedRoomManager {
     }
 
     /// A graceful stop that does not ask the other servers to save, for a node that leaves its cluster.
-    #[cfg(all(feature = "raft", feature = "gateway"))]
     pub(crate) async fn stop_alone(&self) -> AdapterResult<()> {
         let was_running = self.stop_once(true).await;
         *self.parts.stopping.lock() = None;

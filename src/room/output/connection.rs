@@ -98,7 +98,6 @@ enum Queue {
     /// A dedicated queue for a local socket.
     Own { messages: mpsc::Sender<Queued>, load: Arc<Load> },
     /// A queue shared by all players of a remote gateway.
-    #[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only players of gateways are relayed"))]
     Shared(Arc<dyn SharedQueue>),
 }
 
@@ -122,7 +121,6 @@ pub(crate) trait DirectSocket: fmt::Debug + Send + Sync {
 
 /// The result of buffering a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only players of gateways have sockets"))]
 pub(crate) enum Buffered {
     /// The message is the first that this thread has buffered since the last flush.
     First,
@@ -205,7 +203,6 @@ impl Connection {
     }
 
     /// Creates the connection of a relayed player.
-    #[cfg(feature = "gateway")]
     pub(crate) fn shared(queue: Arc<dyn SharedQueue>) -> Self {
         Self::on(Queue::Shared(queue))
     }
@@ -281,7 +278,6 @@ impl Connection {
     }
 
     /// Lets messages be written to this socket directly, as long as nothing is queued.
-    #[cfg(feature = "gateway")]
     pub(crate) fn set_direct(&self, socket: Weak<dyn DirectSocket>) {
         if let Some(load) = self.load() {
             // Ignore the result: a connection's socket is set only once.
@@ -295,7 +291,6 @@ impl Connection {
     }
 
     /// Sets whether the gateway reconnects this player automatically.
-    #[cfg(feature = "gateway")]
     pub(crate) fn set_gateway_reconnects(&self, gateway_reconnects: bool) {
         if let Some(load) = self.load() {
             load.gateway_reconnects.store(gateway_reconnects, Ordering::Release);
@@ -309,7 +304,6 @@ impl Connection {
     }
 
     /// Sets whether the player's client reads the compact form of a room's state.
-    #[cfg(feature = "gateway")]
     pub(crate) fn set_reads_compact(&self, reads_compact: bool) {
         self.0.reads_compact.store(reads_compact, Ordering::Release);
     }
@@ -319,7 +313,6 @@ impl Connection {
         self.0.reads_compact.load(Ordering::Acquire)
     }
 
-    #[cfg(feature = "gateway")]
     pub(crate) fn set_reads_list_shifts(&self, reads_list_shifts: bool) {
         self.0.reads_list_shifts.store(reads_list_shifts, Ordering::Release);
     }
@@ -338,7 +331,6 @@ impl Connection {
         self.0.login.lock().clone()
     }
 
-    #[cfg(feature = "gateway")]
     pub(crate) fn set_pinger(&self, pinger: Weak<dyn Pinger>) {
         self.0.pinger.get_or_init(|| pinger);
     }
@@ -408,13 +400,11 @@ impl Connection {
     }
 
     /// Keeps rooms from treating the player as disconnected before [`set_drained`](Self::set_drained).
-    #[cfg(feature = "gateway")]
     pub(crate) fn defer_disconnect(&self) {
         self.0.drained.get_or_init(CancellationToken::new);
     }
 
     /// Reports that the gateway has delivered the player's last message.
-    #[cfg(feature = "gateway")]
     pub(crate) fn set_drained(&self) {
         if let Some(drained) = self.0.drained.get() {
             drained.cancel();
@@ -500,7 +490,6 @@ impl SendQueue {
         next
     }
 
-    #[cfg(feature = "gateway")]
     pub(crate) fn is_empty(&self) -> bool {
         self.messages.is_empty()
     }

@@ -4,9 +4,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-#[cfg(feature = "gateway")]
 use crate::protocol::{CallId, JoinRoomOutput};
-#[cfg(feature = "gateway")]
 use crate::room::JoinedRoom;
 use crate::{
     model::{RoomId, RoomRegistration},
@@ -98,7 +96,6 @@ pub(crate) fn left_message(room_id: &RoomId, reason: &str, can_reconnect: bool) 
 }
 
 /// Builds the success response to `JoinRoom` or `ReconnectRoom`.
-#[cfg(feature = "gateway")]
 pub(crate) fn joined_response(call: CallId, joined: &JoinedRoom, relayed: bool) -> Outgoing {
     let JoinedRoom { room_id, player_id, session_token, shows_state: state } = joined.clone();
     let output = json!(JoinRoomOutput::Joined { room_id, player_id, session_token, relayed, state });

@@ -8,7 +8,6 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 pub(crate) use self::message::{Attempted, HealthReport, PeerMessage, RemoteAttempt, StartQuestion, Subject};
-#[cfg(feature = "gateway")]
 pub(crate) use self::message::{ExportStep, LeaveRequest};
 use super::requests::{RemoteAnswer, ReturnAddress, limit_answer};
 use crate::{

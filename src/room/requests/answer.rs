@@ -47,7 +47,6 @@ pub(crate) struct RemoteAnswer {
 pub(in crate::room) struct Asked {
     pub(in crate::room) outcome: Outcome,
     /// Whether the outcome has come from the target room.
-    #[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only scripts make durable requests"))]
     pub(in crate::room) is_answered: bool,
     /// Whether an attempt may still be in flight.
     pub(super) may_arrive_again: bool,

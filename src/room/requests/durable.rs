@@ -5,7 +5,6 @@
 //! room.request ─► backlog ─┬─ `manager::delivery` ─► the target room, under an idempotency key
 //!                          └─ `node::webhook` ─────► the game's backend
 //! ```
-#![cfg_attr(not(feature = "scripts"), allow(dead_code, reason = "a server without scripts can only retry them"))]
 
 use std::time::Duration;
 

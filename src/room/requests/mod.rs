@@ -16,7 +16,6 @@
 
 mod answer;
 mod dispatcher;
-#[cfg(feature = "gateway")]
 pub(crate) mod durable;
 mod handled;
 mod history;

@@ -24,7 +24,6 @@ pub(crate) struct Receipt {
     pub(super) has_repetitions: bool,
 }
 
-#[cfg(feature = "gateway")]
 impl Receipt {
     /// The receipt for a request with an idempotency key, which another server may still be sending.
     pub(in crate::room) fn of_keyed(client: String) -> Self {

@@ -87,7 +87,6 @@ impl Request {
     }
 
     /// Makes this the only request of the client that stands for an idempotency key.
-    #[cfg(feature = "gateway")]
     pub(in crate::room) fn keyed(self, client: String, target_created_at: Option<u64>) -> Self {
         let is_for_existing = target_created_at.is_some();
         Self { is_keyed: true, is_for_existing, target_created_at, ..self.numbered(client, 1, 1) }

@@ -34,7 +34,6 @@ impl RoomContext {
 
     /// Like [`request`](Self::request) to a service, but a loss is also reported like that of a write. `then` is not
     /// called after the room's end.
-    #[cfg(feature = "scripts")]
     pub(crate) fn request_or_report<R: 'static>(
         &self,
         service: &str,

@@ -2,7 +2,6 @@
 
 /// Why a room has stopped using words. It tries them again when it is next started or restored.
 #[derive(Debug, Clone, Copy)]
-#[cfg_attr(not(feature = "gateway"), expect(dead_code, reason = "only a server with a relay has a standby"))]
 pub(crate) enum JsonFallback {
     /// The state is so large that turning words into JSON would delay a takeover.
     LargeState,
@@ -29,7 +28,7 @@ impl JsonFallback {
     }
 
     /// Returns the labels and values that `run` adds to the metric.
-    #[cfg(all(test, feature = "gateway"))]
+    #[cfg(test)]
     pub(crate) fn counted_in(run: impl FnOnce()) -> Vec<String> {
         let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
         metrics::with_local_recorder(&recorder, run);

@@ -124,7 +124,6 @@ impl LeaseDeadline {
     }
 
     /// How long ago the lease has expired; zero while it is valid.
-    #[cfg(feature = "gateway")]
     pub(crate) fn time_since_end(&self) -> Duration {
         self.expired_at().map_or(Duration::ZERO, |end| self.clock.boot().saturating_sub(end))
     }

@@ -32,7 +32,6 @@ pub(super) mod seat_releases;
 pub(super) mod seated;
 pub(super) mod shared_values;
 pub(super) mod snapshot_groups;
-#[cfg_attr(not(feature = "gateway"), allow(dead_code, reason = "without a relay, no copy is sent"))]
 pub(super) mod standby;
 pub(super) mod tally;
 pub(super) mod tick_pacing;

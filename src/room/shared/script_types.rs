@@ -31,7 +31,6 @@ pub(crate) struct ScriptType {
 
 impl ScriptTypes {
     /// Call this on the rooms' runtime.
-    #[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only a node runs scripts"))]
     pub(crate) fn insert(&self, room_type: RoomType, text_checksum: u32, load_time: Duration, has_restore_hook: bool) {
         let permits = (SLOW_CALLS_PER_WORKER * Handle::current().metrics().num_workers()).min(SLOW_CALLS_MAX);
         // The threads of empty rooms take the cores from an awaited room, and from the join that waits for it.

@@ -18,7 +18,6 @@ pub(crate) fn of_secret_line(line: &str, is_only_word: bool) -> Option<&'static 
 }
 
 /// Detects stray text in a setting whose value is used untrimmed.
-#[cfg(feature = "cli")]
 pub(crate) fn of_setting(value: &str) -> Option<&'static str> {
     if value.contains("-----BEGIN") {
         Some("holds PEM text instead of the name of a file")
@@ -40,7 +39,6 @@ pub(crate) fn of_setting(value: &str) -> Option<&'static str> {
 }
 
 /// Detects `$NAME` or ` #comment` inside a value. Either may be intentional.
-#[cfg(feature = "cli")]
 pub(crate) fn possible_in_setting(value: &str) -> Option<&'static str> {
     let has = |mark: &str, next: fn(char) -> bool| value.split(mark).skip(1).any(|rest| rest.starts_with(next));
     if has("$", |c| c.is_ascii_uppercase() || c == '_') {

@@ -3,12 +3,10 @@
 //! PEM text is repaired (`pem`, `encoded`). Flaws in secrets and settings are only reported (`flaw`, `secret_flaw`),
 //! since a running cluster may depend on the exact value.
 
-#[cfg(feature = "gateway")]
 pub(crate) mod encoded;
 pub(crate) mod flaw;
 pub(crate) mod pem;
 pub(crate) mod secret_flaw;
-#[cfg(feature = "gateway")]
 pub(crate) mod text_file;
 
 use std::path::Path;

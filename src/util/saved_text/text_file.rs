@@ -1,7 +1,6 @@
 //! Reads text files in UTF-8, or in UTF-16 as Windows PowerShell writes them.
 
 /// Reads a text file. The error message includes the path.
-#[cfg(feature = "cli")]
 pub(crate) fn read(path: &std::path::Path) -> Result<String, String> {
     let bytes = std::fs::read(path).map_err(|error| format!("{} cannot be read ({error})", super::shown_path(path)))?;
     decode(bytes).ok_or_else(|| format!("{} is not saved as UTF-8", path.display()))

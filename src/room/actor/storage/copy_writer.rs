@@ -191,7 +191,6 @@ mod tests {
         assert_falls_back_for_good(&vec!["x".repeat(1000); JSON_BYTES_MAX / 1000 + 1]);
     }
 
-    #[cfg(feature = "gateway")]
     #[test]
     fn fallback_is_counted_once_with_its_reason() {
         fn counted(state: &impl Serialize) -> Vec<String> {

@@ -14,7 +14,6 @@
 //! | the bytes; the file and the connection | `table`; `sinks`, `partners::witness::markers` |
 //! | how the evidence reaches the registry; what it means | `reports`; `registry::probation` |
 //! | when a room gets a marker, or is parked | `manager::hosting::probation` |
-#![cfg_attr(not(feature = "gateway"), allow(dead_code, reason = "without a relay, there is no partner"))]
 
 mod budget;
 pub(crate) mod reports;

@@ -3,9 +3,7 @@
 //! A group gets all its seats or none. If another join fills the room first, the granted seats are released and a new
 //! room is created. Each player gets a session token for its seat, and enters the room with an ordinary reconnect.
 
-#[cfg(feature = "gateway")]
 pub(super) mod matches;
-#[cfg(feature = "gateway")]
 pub(super) mod planned;
 mod repeated;
 

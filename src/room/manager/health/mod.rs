@@ -43,7 +43,6 @@ impl DistributedRoomManager {
     }
 
     /// The problems that this server itself has found.
-    #[cfg(feature = "gateway")]
     pub(crate) fn own_health(&self) -> &crate::health::Health {
         &self.parts.local.shared.health
     }

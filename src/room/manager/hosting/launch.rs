@@ -76,7 +76,6 @@ impl Hosting {
             Admission::New(room, spawn) => {
                 self.table.set_task(&room, spawn());
                 self.last_save.on_launch(&room);
-                #[cfg(feature = "gateway")]
                 self.match_watchers.announce(record, &room);
                 Some(room)
             }

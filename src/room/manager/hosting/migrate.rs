@@ -104,7 +104,6 @@ impl Hosting {
                 if !matches!(self.ensure_running_from(server, &claimed, snapshot), Ok(Some(_))) {
                     self.start_or_clear(server, &claimed).await?;
                 }
-                #[cfg(feature = "gateway")]
                 self.note_arrival(&record.room_id, &offer.from);
                 Ok(())
             }

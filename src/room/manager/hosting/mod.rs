@@ -14,11 +14,9 @@
 
 mod acceptance;
 mod blocked_room;
-#[cfg(feature = "gateway")]
 mod cut_rooms;
 pub(super) mod drain;
 pub(super) mod launch;
-#[cfg(feature = "gateway")]
 pub(super) mod match_watchers;
 mod migrate;
 pub(super) mod orphans;
@@ -53,7 +51,6 @@ pub(crate) struct Hosting {
     pub(super) local: Arc<LocalServer>,
     pub(super) table: Arc<RoomTable>,
     pub(super) last_save: Arc<LastSave>,
-    #[cfg(feature = "gateway")]
     pub(super) match_watchers: match_watchers::MatchWatchers,
     /// Triggers an immediate reconciliation with the registry.
     pub(super) compare_now: Notify,
@@ -80,7 +77,6 @@ impl Hosting {
             local,
             last_save: Arc::default(),
             table,
-            #[cfg(feature = "gateway")]
             match_watchers: match_watchers::MatchWatchers::default(),
             compare_now: Notify::new(),
             claim_now: Notify::new(),

@@ -33,7 +33,6 @@ pub(in crate::room::manager) enum Milestone {
     /// `on_create` has succeeded.
     Created,
     /// Its present owner has created or restored it.
-    #[cfg(feature = "gateway")]
     Running,
     /// It runs and has a snapshot, if it saves any state.
     Saved,

@@ -42,7 +42,6 @@ impl DistributedRoomManager {
     }
 
     /// Returns a redirect to a room on another server, without reserving a seat.
-    #[cfg(feature = "gateway")]
     pub(crate) async fn redirect_to_owner(&self, room_id: &RoomId) -> Option<Redirect> {
         let record = self.adapter().room(room_id, Consistency::Local).await.ok()??;
         (*record.server_id.as_ref()? != self.options().server_id).then(|| Redirect::to(&record, None))

@@ -74,7 +74,6 @@ struct Round {
 impl DistributedRoomManager {
     /// Runs the join loop until the player is seated, redirected or refused. Cancel-safe only for reconnects and
     /// spectators.
-    #[cfg(feature = "gateway")]
     pub(crate) async fn enter(
         &self,
         request: EntryRequest,
@@ -136,25 +135,21 @@ impl DistributedRoomManager {
     }
 
     /// Whether a join would be accepted: not if this server drains or has no lease.
-    #[cfg(feature = "gateway")]
     pub(crate) async fn accepts_players(&self) -> bool {
         self.parts.local.require_accepting().await.is_ok()
     }
 
     /// Waits for a lease that has just expired, for as long as a join does.
-    #[cfg(feature = "gateway")]
     pub(crate) async fn wait_briefly_for_lease(&self) {
         let _ = self.parts.local.require_serving().await;
     }
 
     /// Frees a seat that a join has held in a room of another server, unless its player has joined.
-    #[cfg(feature = "gateway")]
     pub(crate) async fn free_seat_held_elsewhere(&self, room_id: &RoomId, seat_id: crate::model::SeatId) {
         self.parts.joins.seats.free_seat_held_elsewhere(room_id, seat_id).await;
     }
 
     /// Whether the join is for a side seat, which a player holds in addition to its other seats.
-    #[cfg(feature = "gateway")]
     pub(crate) async fn gives_side_seat(
         &self,
         room_id: Option<&RoomId>,

@@ -66,7 +66,6 @@ impl DistributedRoomManager {
     }
 
     /// Waits until the room has an owner other than `former`, is parked, or is removed.
-    #[cfg(feature = "gateway")]
     pub(crate) async fn wait_for_other_owner(&self, room_id: &RoomId, former: &ServerId) {
         let has_left = |record: &Option<crate::model::RoomRegistration>| {
             let Some(room) = record else { return true };
@@ -80,7 +79,6 @@ impl DistributedRoomManager {
     }
 
     /// Waits until this registration of a server has ended, or this server has lost its own lease.
-    #[cfg(feature = "gateway")]
     pub(crate) async fn wait_for_end_of(&self, server: &ServerEpoch) {
         let look = || async {
             let record = self.adapter().server(&server.server_id).await;

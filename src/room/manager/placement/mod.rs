@@ -29,7 +29,6 @@ use crate::{
     routing::{Draw, Plan},
 };
 
-#[cfg(feature = "gateway")]
 impl super::DistributedRoomManager {
     /// Whether any server runs rooms of this type.
     pub(crate) async fn is_served(&self, room_type: &RoomType) -> AdapterResult<bool> {

@@ -41,7 +41,6 @@ impl<'a> Wanted<'a> {
     }
 
     /// Describes a group's room, whose id follows from a random number.
-    #[cfg(feature = "gateway")]
     pub(crate) fn numbered(request: &'a GroupRequest, number: u128) -> Result<Self, JoinError> {
         let GroupRequest { room_type, options, metadata, private, .. } = request;
         let room_id = super::codes::numbered_id(room_type, *private, number);

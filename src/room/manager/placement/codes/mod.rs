@@ -1,6 +1,5 @@
 //! Generates the codes of private rooms, and finds a room by a code that a player entered.
 
-#[cfg(feature = "gateway")]
 mod lookup;
 
 use rand::Rng;
@@ -26,7 +25,6 @@ pub(super) fn private_id(room_type: &RoomType) -> Result<RoomId, InvalidId> {
 }
 
 /// Derives the id of a public or a private room from a random number.
-#[cfg(feature = "gateway")]
 pub(super) fn numbered_id(room_type: &RoomType, is_private: bool, number: u128) -> Result<RoomId, InvalidId> {
     let character = |byte: &u8| char::from(ALPHABET[usize::from(*byte) % ALPHABET.len()]);
     let mut code: String = number.to_be_bytes().iter().map(character).collect();
