@@ -23,6 +23,7 @@ let hall
 let match
 /** When the match's last state came. */
 let heardAt = 0
+let direction = { dx: 0, dy: 0 }
 
 /** @param {string} id */
 function element(id) {
@@ -108,9 +109,11 @@ async function play(joining) {
   show("match", "Run with the arrow keys or the pointer. To invite a friend, send this page's address.")
   match.onState((_, changes) => "chat" in changes && showChat())
   match.onState(() => (heardAt = performance.now()))
-  match.onRollback(steerByKeys)
+  // An outage can lose the last message.
+  match.onRollback(() => steer(direction))
   match.onMessage("won", ({ name, place }) => show("match", `${name} wins${place ? `, and is number ${place}` : ""}.`))
   match.onStatus((status, { error }) => {
+    if (status === "playing") steer(direction)
     if (status === "left") backToLobby(error)
     if (error?.reason === "unfilled") findMatch()
   })
@@ -119,6 +122,7 @@ async function play(joining) {
 /** @param {unknown} error */
 function backToLobby(error) {
   match = undefined
+  direction = { dx: 0, dy: 0 }
   drawn.clear()
   history.replaceState(null, "", location.pathname)
   show("lobby", describe(error))
@@ -126,9 +130,15 @@ function backToLobby(error) {
   if (!hall) joinHall().catch((failure) => show("lobby", describe(failure)))
 }
 
+/** @param {typeof direction} next */
+function steer(next) {
+  direction = next
+  match?.send("steer", direction)
+}
+
 function steerByKeys() {
   const [dx, dy] = [0, 1].map((axis) => [...held].reduce((sum, key) => sum + KEYS[key][axis], 0))
-  match?.send("steer", { dx, dy })
+  steer({ dx, dy })
 }
 
 /** @param {KeyboardEvent} event */
@@ -146,7 +156,7 @@ function steerByPointer({ offsetX, offsetY, buttons }) {
   if (!own || !buttons) return
   const scale = canvas.width / canvas.clientWidth
   const angle = Math.atan2(offsetY * scale - own.y, offsetX * scale - own.x)
-  match?.send("steer", { dx: Math.cos(angle), dy: Math.sin(angle) })
+  steer({ dx: Math.cos(angle), dy: Math.sin(angle) })
 }
 
 function draw() {

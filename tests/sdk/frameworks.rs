@@ -143,7 +143,7 @@ async fn play_through_a_kill(cluster: &mut Cluster, room_id: &str, ada: &mut Pag
     kill_owner(cluster, room_id).await;
     let are_back = "globalThis.restored && Object.values(restored.state.players).every(({ connected }) => connected)";
     bob.until(are_back, TEXT).await;
-    // A click that is sent to the dead server is lost.
+    // The crash can undo a click.
     for (page, clicks) in [(&mut *ada, 4), (bob, 8)] {
         let click = "document.querySelector('button').click()";
         let shown = "parseInt(document.querySelector('button').textContent)";

@@ -27,6 +27,8 @@ async fn round_in_chromium_goes_on_through_an_edit_and_a_restart() {
     shows(&mut ada, "Guess from 1 to 100").await;
     let mut bob = browser.open(&url).await;
     shows(&mut bob, "Guess from 1 to 100").await;
+    ada.run("n.value = 0.5; n.dispatchEvent(new Event('change'))").await.expect("an input");
+    shows(&mut ada, "RoomraftError: Send a whole number").await;
     assert_eq!(guess(&mut ada, 0).await, "is too low");
     shows(&mut bob, "0 is too low").await;
     assert_eq!(bob.run(VIEW).await, Ok(json!({ "news": "0 is too low" })));

@@ -9,7 +9,8 @@
 //! {"players":{"ada":"match-K7QX2M9D.…","bob":"match-K7QX2M9D.…"},"roomId":"match-K7QX2M9D"}
 //! ```
 //! Each player passes its token to `client.reconnect`, and the first to send `grab` wins. The backend then prints
-//! `match.won` and `room.ended`, and the table `results` has a row. `DATABASE` names the file, `game.sqlite` by default.
+//! `match.won`. Once the players have left, it prints `room.ended`, and the table `results` has a row. `DATABASE` names
+//! the file, `game.sqlite` by default.
 //!
 //! `mine` and `inventory` have the recipes for progress, for a profile that must be current, and for a purchase.
 
@@ -17,9 +18,14 @@ mod database;
 mod inventory;
 mod mine;
 
+use std::time::Duration;
+
 use roomraft::prelude::*;
 
 use self::{database::Database, inventory::Inventory, mine::Mine};
+
+/// How long a finished match waits for its players to leave. One who is away would miss the winner otherwise.
+const RESULT_TIME: Duration = Duration::from_secs(60);
 
 #[derive(Deserialize)]
 enum Input {
@@ -67,10 +73,20 @@ impl Room for Match {
     fn on_input(&mut self, ctx: &mut RoomContext, player: &Player, Input::Grab: Input) -> Result<(), RoomError> {
         if self.winner.is_none() {
             self.winner = Some(player.id().clone());
+            ctx.set_timer("end", RESULT_TIME, &());
             ctx.send_to_service("webhook", "match.won", self);
         }
-        ctx.dispose("won");
         Ok(())
+    }
+
+    fn on_leave(&mut self, ctx: &mut RoomContext, _: &Player, _: &str) {
+        if self.winner.is_some() && ctx.players().is_empty() {
+            ctx.dispose("won");
+        }
+    }
+
+    fn on_timer(&mut self, ctx: &mut RoomContext, _: &str, _: Value) {
+        ctx.dispose("won");
     }
 
     fn on_remote_request(&mut self, _: &mut RoomContext, request: RoomRequest) -> Result<Value, RoomError> {

@@ -129,6 +129,7 @@ async fn backend_verifies_events_with_standardwebhooks() {
         ada.call("ReconnectRoom", json!({ "sessionToken": seats["players"]["äda"] })).await.unwrap();
         assert_eq!(ada.heard("gold").await.unwrap(), 10 * round);
         ada.say("grab", Value::Null).await.unwrap();
+        ada.call("LeaveRoom", json!({})).await.unwrap();
         let both = async || {
             Some(read_to_string(&printed).unwrap()).filter(|text| text.lines().count() >= 2 * round + 2).ok_or(())
         };

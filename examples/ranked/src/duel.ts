@@ -5,8 +5,8 @@ import type { Profile } from "./profile"
 
 const ROUNDS_TO_WIN = 2
 const ROUND_MS = 20_000
-/** A finished duel stays this long for a player who is reconnecting. */
-const RESULT_MS = 10_000
+/** A finished duel stays for as long as a client tries to reconnect, or until both players have left. */
+const RESULT_MS = 60_000
 /** A timer that is later than this shows that the room was paused. */
 const LATE_MS = 1000
 const POINTS_MAX = 32
