@@ -85,6 +85,7 @@ const CSHARP_CLIENT: &str = csharp_file![
     "Internal/RoomState.cs",
     "Internal/Search.cs",
     "Internal/Seat.cs",
+    "Internal/SeenMessages.cs",
     "Internal/Tcp.cs",
     "Internal/Ticket.cs",
 ];

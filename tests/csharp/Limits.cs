@@ -33,6 +33,18 @@ static class Limits
         Contains("oldest 5 messages", network.Warnings[0]);
     }
 
+    public static void AReliableMessageDroppedBetweenTwoUpdatesIsReportedFirst()
+    {
+        var network = new Network();
+        var room = network.Join();
+        var types = new List<string>();
+        room.MessageReceived += message => types.Add(message.Type);
+        network.Last.FromRoom("won", "0", ", 'run': 'a', 'n': 1");
+        for (var tick = 0; tick < 10000; tick++) network.Last.FromRoom("tick", "0");
+        network.Advance(10);
+        Items("$missed | tick | 10001", new object[] { types[0], types[1], types.Count });
+    }
+
     public static void WithoutKeepMessagesALaterHandlerGetsNothingFromTheTimeWithoutOne()
     {
         var network = new Network();

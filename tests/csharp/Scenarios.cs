@@ -181,7 +181,7 @@ static class Scenarios
 
         void OnMessage(Message message)
         {
-            if (message.Type[0] != '$') _logs["messages"].Add(Named(message));
+            if (message.Type[0] != '$' || message.Type == "$missed") _logs["messages"].Add(Named(message));
             if (message.Type == _lastOfScene) _room.MessageReceived -= OnMessage;
         }
 

@@ -195,6 +195,7 @@ export interface Room {
 
   /**
    * Sends a message to the room. While `reconnecting`, up to 200 messages and 64 KiB are queued, and sent in order later.
+   * One that is sent just before a connection fails can be lost, so make a move that matters a {@link request}.
    * @returns `false` if the player has left, the queue is full, or the message exceeds the server's size limit. An `$error`
    * message names the limit.
    */
@@ -222,6 +223,9 @@ export interface Room {
    *
    * The type `$error`, with `{ message }`, reports a rejected message or an exceeded limit. Without a handler, it is logged
    * to the console.
+   *
+   * Messages are lost while the player is away, unless the room lists their type as reliable. Each of those arrives once and
+   * in order, or else the type `$missed` comes first.
    * @returns A function that removes the handler.
    */
   onMessage<T = any>(type: string, handler: (data: T) => void): () => void
@@ -324,6 +328,7 @@ export interface TypedRoom<Types> extends Omit<Room, "state" | "own" | "send" | 
   ): Promise<Data<Part<Types, "requests">, Name>>
   onMessage(type: "*", handler: (data: unknown, type: string) => void): () => void
   onMessage(type: "$error", handler: (data: { message: string }) => void): () => void
+  onMessage(type: "$missed", handler: (data: Record<string, never>) => void): () => void
   onMessage<Name extends Names<Part<Types, "messages">>>(
     type: Name,
     handler: (data: Data<Part<Types, "messages">, Name>) => void,

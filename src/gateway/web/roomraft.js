@@ -42,15 +42,18 @@ void 0&&this.#failedAt.delete(e),!i}};async function answersHttp(e){let t=withou
 abort(),PROBE_TIMEOUT_MS);try{return(await globalThis.fetch(t,{method:"HEAD",cache:"no-store",signal:i.signal})).ok}catch{return i.signal.aborted?void 0:!1}finally{clearTimeout(r)}}var CLOCK_PING=Symbol.
 for("roomraft.clockPing"),STEP_MS=1e3,THROTTLED_MS_MAX=12e4;function countdown(e,t,i){let r=()=>setTimeout(s,Math.min(e,STEP_MS)),a=stopwatch(),s=()=>{let n=a();!untilShown&&!i?.()&&(e-=n),e>0?$=r():t()},
 $=r();return()=>clearTimeout($)}function stopwatch(){let e=Date.now();return()=>{let t=Date.now()-e;return e+=t,globalThis.document?.hidden&&t<=THROTTLED_MS_MAX?Math.max(t,STEP_MS):STEP_MS}}function subscribe(e,t){
-return e.add(t),()=>{e.delete(t)}}function notify(e=[],...t){for(let i of Array.from(e))try{i(...t)}catch(r){defer(()=>{throw r})}}var EARLY_MAX=1e3,ANY_TYPE="*",OWN="$own",ERROR="$error",Inbox=class{#handlers=new Map;#early=[];#droppedCount=0;#keepsMessages;constructor(e){
+return e.add(t),()=>{e.delete(t)}}function notify(e=[],...t){for(let i of Array.from(e))try{i(...t)}catch(r){defer(()=>{throw r})}}var MISSED="$missed",SeenMessages=class{#highest=new Map;add({
+run:e,n:t=0}){return e===void 0?!0:t<=(this.#highest.get(e)??0)?!1:(this.#highest.set(e,t),!0)}};function recentMessages({dropped:e,messages:t}){let i={...e,type:MISSED,data:{}};return e?
+[i].concat(t):t}var EARLY_MAX=1e3,ANY_TYPE="*",OWN="$own",ERROR="$error",Inbox=class{#handlers=new Map;#early=[];#droppedCount=0;#hasDroppedReliable=!1;#keepsMessages;constructor(e){
 this.#keepsMessages=e}on(e,t){let i=this.#handlers.get(e);i||this.#handlers.set(e,i=new Set),this.#early&&defer(()=>this.#flush());let r=subscribe(i,t);return()=>{
-r(),this.#awaitsHandler&&(this.#early??=[])}}deliver(e,t){e===ERROR&&!this.#handlers.get(e)?.size&&warn(t?.message),this.#pass(e,t)}reportLimit(e){setTimeout(()=>this.deliver(
-ERROR,{message:e}))}get #awaitsHandler(){return this.#keepsMessages&&Array.from(this.#handlers).every(([e,t])=>e===ERROR||!t.size)}#pass(e,t){let i=e===ERROR&&this.#handlers.
-get(e)?.size&&this.#awaitsHandler;if(!this.#early||i)return this.#notify(e,t);e===OWN&&(this.#early=this.#early.filter(isMessage)),!(this.#early.push([e,
-t])<=EARLY_MAX||this.#early.filter(isMessage).length<=EARLY_MAX)&&(this.#early.splice(this.#early.findIndex(isMessage),1),this.#droppedCount++)}#notify(e,t){e!==
-ANY_TYPE&&notify(this.#handlers.get(e),t),typeof e=="string"&&notify(this.#handlers.get(ANY_TYPE),t,e)}#flush(){let e=this.#early;if(!e)return;let t=this.#awaitsHandler;
-this.#early=t?[]:void 0;for(let[i,r]of e)this.#pass(i,r);t||!this.#droppedCount||(this.reportLimit(`dropped the oldest ${this.#droppedCount} messages: only ${EARLY_MAX}\
- are kept until a handler is added`),this.#droppedCount=0)}};function isMessage([e]){return e!==OWN}var Heartbeat=class{tolerance=1;ping;clockPing;age=0;#pending=[];#unanswered=[];#lastNumber=0;#secondsSinceSent=0;#checkedCount=0;#echoesNumbers=!1;#hasReceived=!0;#downloadSeconds=0;get isTransferring(){
+r(),this.#awaitsHandler&&(this.#early??=[])}}deliver(e,t,i){e===ERROR&&!this.#handlers.get(e)?.size&&warn(t?.message),this.#pass(e,t,i)}reportLimit(e){setTimeout(()=>this.
+deliver(ERROR,{message:e}))}get #awaitsHandler(){return this.#keepsMessages&&Array.from(this.#handlers).every(([e,t])=>e===ERROR||!t.size)}#pass(e,t,i){let r=e===ERROR&&
+this.#handlers.get(e)?.size&&this.#awaitsHandler;if(!this.#early||r)return this.#notify(e,t);if(e===OWN&&(this.#early=this.#early.filter(isMessage)),this.
+#early.push([e,t,i])<=EARLY_MAX||this.#early.filter(isMessage).length<=EARLY_MAX)return;let[[,,a]]=this.#early.splice(this.#early.findIndex(isMessage),1);a&&(this.#hasDroppedReliable=
+!0),this.#droppedCount++}#notify(e,t){e!==ANY_TYPE&&notify(this.#handlers.get(e),t),typeof e=="string"&&notify(this.#handlers.get(ANY_TYPE),t,e)}#flush(){let e=this.
+#early;if(!e)return;let t=this.#awaitsHandler;this.#early=t?[]:void 0,this.#hasDroppedReliable&&!t&&(this.#hasDroppedReliable=!1,e.unshift([MISSED,{},!0]));for(let i of e)
+this.#pass(...i);t||!this.#droppedCount||(this.reportLimit(`dropped the oldest ${this.#droppedCount} messages: only ${EARLY_MAX} are kept until a handler is added`),this.#droppedCount=
+0)}};function isMessage([e]){return e!==OWN}var Heartbeat=class{tolerance=1;ping;clockPing;age=0;#pending=[];#unanswered=[];#lastNumber=0;#secondsSinceSent=0;#checkedCount=0;#echoesNumbers=!1;#hasReceived=!0;#downloadSeconds=0;get isTransferring(){
 return this.#downloadSeconds>0||this.#pending[0]?.uploadSeconds>this.age}tick(e,t){if(this.#downloadSeconds>0)return this.#downloadSeconds-=t,"check";this.age+=t,this.#secondsSinceSent+=
 t;let i=this.#echoesNumbers&&this.#secondsSinceSent>=4?"periodic":void 0;if(this.#pending.length){if(this.age<3*this.tolerance+this.#pending[0].uploadSeconds)return i;if(!this.
 #hasReceived)return"silent";this.#pending=[]}return!this.#hasReceived||e>this.#checkedCount||this.ping===void 0?"check":(this.#hasReceived=!1,i)}onSent(e,t,i,r){
@@ -159,7 +162,7 @@ enumerable:!0,configurable:!0}),t}function updated(e,{data:t,whole:i,patch:r=!1,
 t||Object(e)!==e)return e;for(let i of Object.keys(e))frozen(e[i],t?.[i]);return Object.freeze(e)}function merged(e,t,i){if(Object(t)!==t||Array.isArray(t))return t;let r=Object(e)!==e||Array.isArray(
 e)?{}:{...e};for(let a in t)t[a]===null?delete r[a]:r[own(r,a)]=i?merged(r[a],t[a],!0):t[a];return r}function withNull(e,[t,...i]){return{...e,[t]:i.length?withNull(e[t],i):null}}function keepWritable(e,t,i=!0){
 for(let r of t){let a=e[r];Object.defineProperty(e,r,{get:()=>a,set(s){a=s},enumerable:i})}}var RECONNECT_TIMEOUT_MS=6e4,HIDDEN_OUTAGE_MS=18e4,LEAVE_TIMEOUT_MS=3e3,LEAVE_RETRY_MS=250,SHORT_LIVED_MS=2e3,
-OWN_STATE_WAIT_MS=1e3,UNFILLED="the match has not filled",WAKE_EVENTS=["online","pageshow","visibilitychange"],Room=class{id="";playerId="";token="";state;own;#status="joining";#config;#link;#search;#connectedAt=0;#relayedPast;#shortLivedCount=0;#tolerance=1;#leaving;#onEnd;#inbox;#rollbacks=new Rollbacks;#moments=new Moments;#deadlines=new Map;#outbox=new Outbox(
+OWN_STATE_WAIT_MS=1e3,UNFILLED="the match has not filled",WAKE_EVENTS=["online","pageshow","visibilitychange"],Room=class{id="";playerId="";token="";state;own;#status="joining";#config;#link;#search;#connectedAt=0;#relayedPast;#shortLivedCount=0;#tolerance=1;#leaving;#onEnd;#inbox;#rollbacks=new Rollbacks;#moments=new Moments;#seen=new SeenMessages;#deadlines=new Map;#outbox=new Outbox(
 e=>this.#inbox.reportLimit(e));#requests=new Requests(()=>this.#link);#statusHandlers=new Set;#stateHandlers=new Set;#ownHandlers=new Set;#tickHandlers=new Set;#settleFirstState=()=>{};#firstState=new Promise(
 e=>this.#settleFirstState=e);constructor(e){this.#config=e,this.#inbox=new Inbox(e.keepMessages),keepWritable(this,["id","playerId","token"]),keepWritable(this,["state","own"],
 !e.freezeState)}static async enter(e,t,{onEnd:i,urls:r=e.addresses.ordered(),signal:a}){throwIfAborted(a);let s=new this(e);s.#onEnd=i;for(let o of WAKE_EVENTS)globalThis.addEventListener?.(o,
@@ -175,31 +178,31 @@ this.#tickHandlers,e)}onRollback(e){return subscribe(this.#rollbacks.handlers,e)
 this.#onEnd?.(this.id),this.#requests.isIdle||await this.#requests.untilIdle();for(let e=LEAVE_TIMEOUT_MS;this.#link&&e>0&&(await this.#link.request("LeaveRoom",
 {},e).catch(t=>t))?.code==="RATE_LIMITED";e-=LEAVE_RETRY_MS)await new Promise(t=>setTimeout(t,LEAVE_RETRY_MS));this.#finish()}async #awaitFirstState(){let e=()=>this.#finish(new RoomraftError(
 "TIMEOUT","the room did not send its state")),t=countdown(this.#config.timeoutMs,e,()=>this.#link?.heartbeat.isTransferring),i=await this.#firstState;if(t(),i)throw i}#receive(e,t){
-if(this.#rollbacks.observe(e,t),this.#moments.observe(e),e===BINARY)this.#receiveBinary(t);else if(e==="RoomMessage")this.#receiveMessage(t);else if(e==="$redirect"){let i=new RoomraftError(
-"UNAVAILABLE","the room has moved to another server");this.#reconnect(i,this.#config.addresses.redirectTarget(t.address,this.address))}else if(e==="$timers")this.#deadlines=new Map(
-Object.entries(t).map(([i,r])=>[i,Date.now()+r]));else if(e==="$tick")notify(this.#tickHandlers,...t);else if(e==="$restored")this.#requests.repeatAll();else if(e==="$uncertain"){let i=withoutRequests(
-t.messages),r=new RoomraftError("UNAVAILABLE","the room's server was lost");i.length&&notify(this.#statusHandlers,this.#status,{error:r,uncertain:i,unsent:[]})}}#receiveBinary(e){
-let t=new Reader(e,this.#config);if(!t.isState)return this.#inbox.deliver(BINARY,e);this.#moments.receive(t.isOwn,()=>{if(t.isOwn)return this.#setOwn(t.read(this.own).value);
-let{value:i,changes:r}=t.read(this.state);return this.#setState(i,r,i===r)})}#receiveMessage(e){let{type:t,data:i}=e;if(t==="$response")return this.#requests.receive(i);if(t===
-"$own")return this.#moments.receive(!0,()=>this.#setOwn(updated(this.own,e,this.#config)));if(t==="$state")return this.#moments.receive(!1,()=>this.#setJsonState(
-e));if(this.#inbox.deliver(t,i),t!=="$left")return;let r=new RoomraftError("REMOVED",i.reason,i.reason===UNFILLED?"unfilled":void 0);i.canReconnect?this.#reconnect(r):this.#finish(
-r)}#setJsonState(e){let t=this.#setState(updated(this.state,e,this.#config),e.data,e.whole);return()=>{t(),this.#inbox.deliver("$state",e.data)}}#setState(e,t,i){
-return this.state=e,i&&this.own!==void 0&&(this.own=void 0,setTimeout(()=>this.own===void 0&&this.#setOwn(void 0)(),OWN_STATE_WAIT_MS)),this.#settleFirstState(),()=>notify(this.#stateHandlers,
-e,t)}#setOwn(e){return this.own=e,()=>{notify(this.#ownHandlers,e),this.#inbox.deliver("$own",e)}}async #takeSeat(e,t,i,r,a){this.#search=e;let{link:s,response:$,
-relayedPast:n}=await e.run(t,i,r,a);return this.#relayedPast=n,this.#search=void 0,this.#status==="left"?(giveUpSeat(s),s.close()):(this.#link=s,s.heartbeat.tolerance=this.
-#tolerance,this.#connectedAt=Date.now(),this.id=$.roomId,this.playerId=$.playerId,this.token=$.sessionToken,this.#outbox.flush(s),this.#requests.repeatAll(),this.#setStatus(
-"playing"),s.listen((o,v)=>{this.#link===s&&(this.ping!==void 0&&(this.#tolerance=s.heartbeat.tolerance=1),this.#receive(o,v))},o=>this.#link===s&&this.#reconnect(
-o)),$)}async #reconnect(e,t){if(this.#leaving&&this.#requests.isIdle)return this.#finish();if(!this.#link)return;let{url:i,isSilent:r,error:a}=this.#link;
-r&&(this.#tolerance=Math.min(this.#tolerance*2,4));let{addresses:s,capabilities:$}=this.#config;a&&s.onFailed(i);let n=Array.from(new Set([t??[],a?[]:i,s.ordered(),i].flat())),
-o=!t&&Date.now()-this.#connectedAt<SHORT_LIVED_MS;if(this.#shortLivedCount=o?this.#shortLivedCount+1:0,this.#setStatus("reconnecting",e,this.#disconnect()),this.
-status!=="reconnecting")return;let v=this.#search=new Search(this.#config,r?[i]:[],this.#relayedPast),p=this.token?{name:"ReconnectRoom",input:{sessionToken:this.token,...$}}:{
-name:"JoinRoom",input:{roomId:this.id,watch:!0,...$}},h=Date.now(),l=()=>globalThis.document?.hidden&&Date.now()-h<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>1&&await v.backOff(this.#shortLivedCount*
-1e3),await this.#takeSeat(v,p,n,RECONNECT_TIMEOUT_MS,l)}catch(c){this.#finish(c)}}#finish(e){if(this.#status!=="left"){for(let t of WAKE_EVENTS)globalThis.removeEventListener?.(
-t,this.#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.id,e),this.#settleFirstState(e),this.#requests.giveUpAll(e?.message??"the player has left the roo\
-m"),this.#setStatus("left",e,this.#disconnect(),this.#outbox.drain())}}#disconnect(){let e=this.#link;return this.#link=void 0,this.#moments.reset(),
-e?.close(),e?.unconfirmed??[]}#setStatus(e,t,i=[],r=[]){this.#status=e,notify(this.#statusHandlers,e,{error:t,uncertain:withoutRequests(toMessages(i)),unsent:toMessages(r)})}#abandon(){
-this.#search?.abandon(),this.#search=void 0,this.#link&&giveUpSeat(this.#link),this.#finish()}#wake=()=>{this.#search?.wake(),this.#link?.
-check()}};function giveUpSeat(e){e.request("LeaveRoom",{}).catch(()=>{})}var RoomList=class{#config;#call;#handler;#rooms=new Map;#search;#link;#isStopped=!1;constructor(e,t,i){
+if(this.#rollbacks.observe(e,t),this.#moments.observe(e),e===BINARY)this.#receiveBinary(t);else if(e==="RoomMessage")this.#receiveMessage(t);else if(e==="$recent")for(let i of recentMessages(
+t))this.#receive("RoomMessage",i);else if(e==="$redirect"){let i=new RoomraftError("UNAVAILABLE","the room has moved to another server");this.#reconnect(i,this.#config.addresses.
+redirectTarget(t.address,this.address))}else if(e==="$timers")this.#deadlines=new Map(Object.entries(t).map(([i,r])=>[i,Date.now()+r]));else if(e==="$tick")notify(this.#tickHandlers,...t);else if(e===
+"$restored")this.#requests.repeatAll();else if(e==="$uncertain"){let i=withoutRequests(t.messages),r=new RoomraftError("UNAVAILABLE","the room's server was lost");i.length&&notify(this.#statusHandlers,
+this.#status,{error:r,uncertain:i,unsent:[]})}}#receiveBinary(e){let t=new Reader(e,this.#config);if(!t.isState)return this.#inbox.deliver(BINARY,e);this.#moments.
+receive(t.isOwn,()=>{if(t.isOwn)return this.#setOwn(t.read(this.own).value);let{value:i,changes:r}=t.read(this.state);return this.#setState(i,r,i===r)})}#receiveMessage(e){let{
+type:t,data:i}=e;if(!this.#seen.add(e))return;if(t==="$response")return this.#requests.receive(i);if(t==="$own")return this.#moments.receive(!0,()=>this.#setOwn(updated(
+this.own,e,this.#config)));if(t==="$state")return this.#moments.receive(!1,()=>this.#setJsonState(e));if(this.#inbox.deliver(t,i,e.run!==void 0),t!=="$left")return;let r=new RoomraftError(
+"REMOVED",i.reason,i.reason===UNFILLED?"unfilled":void 0);i.canReconnect?this.#reconnect(r):this.#finish(r)}#setJsonState(e){let t=this.#setState(updated(this.state,e,this.
+#config),e.data,e.whole);return()=>{t(),this.#inbox.deliver("$state",e.data)}}#setState(e,t,i){return this.state=e,i&&this.own!==void 0&&(this.own=void 0,setTimeout(()=>this.own===
+void 0&&this.#setOwn(void 0)(),OWN_STATE_WAIT_MS)),this.#settleFirstState(),()=>notify(this.#stateHandlers,e,t)}#setOwn(e){return this.own=e,()=>{notify(this.#ownHandlers,
+e),this.#inbox.deliver("$own",e)}}async #takeSeat(e,t,i,r,a){this.#search=e;let{link:s,response:$,relayedPast:n}=await e.run(t,i,r,a);return this.#relayedPast=n,this.#search=
+void 0,this.#status==="left"?(giveUpSeat(s),s.close()):(this.#link=s,s.heartbeat.tolerance=this.#tolerance,this.#connectedAt=Date.now(),this.id=$.roomId,this.playerId=$.
+playerId,this.token=$.sessionToken,this.#outbox.flush(s),this.#requests.repeatAll(),this.#setStatus("playing"),s.listen((o,v)=>{this.#link===s&&(this.ping!==void 0&&(this.
+#tolerance=s.heartbeat.tolerance=1),this.#receive(o,v))},o=>this.#link===s&&this.#reconnect(o)),$)}async #reconnect(e,t){if(this.#leaving&&this.#requests.
+isIdle)return this.#finish();if(!this.#link)return;let{url:i,isSilent:r,error:a}=this.#link;r&&(this.#tolerance=Math.min(this.#tolerance*2,4));let{addresses:s,capabilities:$}=this.
+#config;a&&s.onFailed(i);let n=Array.from(new Set([t??[],a?[]:i,s.ordered(),i].flat())),o=!t&&Date.now()-this.#connectedAt<SHORT_LIVED_MS;if(this.#shortLivedCount=o?this.#shortLivedCount+
+1:0,this.#setStatus("reconnecting",e,this.#disconnect()),this.status!=="reconnecting")return;let v=this.#search=new Search(this.#config,r?[i]:[],this.#relayedPast),
+p=this.token?{name:"ReconnectRoom",input:{sessionToken:this.token,...$}}:{name:"JoinRoom",input:{roomId:this.id,watch:!0,...$}},h=Date.now(),l=()=>globalThis.document?.hidden&&Date.now()-h<HIDDEN_OUTAGE_MS;
+try{this.#shortLivedCount>1&&await v.backOff(this.#shortLivedCount*1e3),await this.#takeSeat(v,p,n,RECONNECT_TIMEOUT_MS,l)}catch(c){this.#finish(c)}}#finish(e){
+if(this.#status!=="left"){for(let t of WAKE_EVENTS)globalThis.removeEventListener?.(t,this.#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.id,e),this.#settleFirstState(
+e),this.#requests.giveUpAll(e?.message??"the player has left the room"),this.#setStatus("left",e,this.#disconnect(),this.#outbox.drain())}}#disconnect(){let e=this.
+#link;return this.#link=void 0,this.#moments.reset(),e?.close(),e?.unconfirmed??[]}#setStatus(e,t,i=[],r=[]){this.#status=e,notify(this.#statusHandlers,
+e,{error:t,uncertain:withoutRequests(toMessages(i)),unsent:toMessages(r)})}#abandon(){this.#search?.abandon(),this.#search=void 0,this.#link&&giveUpSeat(this.#link),
+this.#finish()}#wake=()=>{this.#search?.wake(),this.#link?.check()}};function giveUpSeat(e){e.request("LeaveRoom",{}).catch(()=>{})}var RoomList=class{#config;#call;#handler;#rooms=new Map;#search;#link;#isStopped=!1;constructor(e,t,i){
 this.#config=e,this.#call={name:"WatchRooms",input:{...t,addresses:!0}},this.#handler=i}async start(){return await this.#connect(),new Promise((e,t)=>{let{timeoutMs:i}=this.
 #config,r=countdown(i,()=>{this.#stop(),t(new RoomraftError("TIMEOUT",`no server sent the list within ${i/1e3} s`))},()=>!this.#link?.error&&this.#link?.heartbeat.isTransferring);
 this.#follow(()=>{r(),e(()=>this.#stop())})})}#stop(){this.#isStopped=!0,this.#search?.stop()}async #connect(){let{addresses:e,timeoutMs:t}=this.#config;

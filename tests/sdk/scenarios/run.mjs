@@ -115,7 +115,7 @@ class Run {
     const { seen } = this
     const removers = [
       room.onMessage("*", (data, name) => {
-        if (name[0] !== "$") seen.messages.push({ name, data })
+        if (name[0] !== "$" || name === "$missed") seen.messages.push({ name, data })
         if (name === this.lastOfScene) for (const remove of removers) remove()
       }),
       room.onMessage("$error", ({ message }) => seen.errors.push(message)),

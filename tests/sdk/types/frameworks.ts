@@ -53,6 +53,7 @@ useStatus(cards).length
 useTimeLeft(room, "turn")?.toFixed()
 useMessage(room, "won", ({ by }) => by.length)
 useMessage(room, "$error", ({ message }) => message.length)
+useMessage(room, "$missed", () => {})
 useMessage(room, "*", (_, type) => type.length)
 // @ts-expect-error
 useRoomState(room).deck

@@ -182,7 +182,9 @@ namespace Roomraft
 
         /// <summary>
         /// Calls the handler with the data of each message of this type, or of every message for <c>"*"</c>;
-        /// <see cref="MessageReceived"/> also gives the type. Dispose of the result to stop that.
+        /// <see cref="MessageReceived"/> also gives the type. Dispose of the result to stop that. Messages are lost while
+        /// the player is away, unless the room lists their type as reliable. Each of those arrives once and in order, or
+        /// else the type <c>"$missed"</c> comes first.
         /// </summary>
         public IDisposable OnMessage<T>(string type, Action<T> handler)
         {

@@ -40,10 +40,17 @@ namespace Roomraft
     /// <summary>A message to or from a room.</summary>
     public sealed class Message
     {
+        const string MissedType = "$missed";
+        internal static readonly Message Missed = new Message(ToJson(MissedType, JsonValue.EmptyObject));
+
+        /// <summary>Whether the game must learn of its loss.</summary>
+        internal readonly bool IsReliable;
+
         internal Message(JsonValue json)
         {
             Type = json["type"].StringOrNull ?? "";
             Data = json["data"];
+            IsReliable = json.ContainsKey("run") || Type == MissedType;
         }
 
         /// <summary>Its name.</summary>

@@ -1,5 +1,8 @@
 import { notify, subscribe } from "./handlers.js"
+import { MISSED } from "./reliable.js"
 import { defer, warn } from "./runtime.js"
+
+/** @typedef {[type: string | symbol, data: any, isReliable?: boolean]} Waiting */
 
 /** How many messages are kept until the first handler is added. */
 const EARLY_MAX = 1_000
@@ -11,9 +14,10 @@ const ERROR = "$error"
 export class Inbox {
   /** @type {Map<string | symbol, Set<Function>>} */
   #handlers = new Map()
-  /** @type {[string | symbol, any][] | undefined} Messages that wait for a handler. */
+  /** @type {Waiting[] | undefined} Messages that wait for a handler. */
   #early = []
   #droppedCount = 0
+  #hasDroppedReliable = false
   #keepsMessages
 
   /** @param {boolean} [keepsMessages] Whether messages wait again once the last handler is removed. */
@@ -34,10 +38,10 @@ export class Inbox {
     }
   }
 
-  /** @param {string | symbol} type @param {any} data */
-  deliver(type, data) {
+  /** @param {string | symbol} type @param {any} data @param {boolean} [isReliable] */
+  deliver(type, data, isReliable) {
     if (type === ERROR && !this.#handlers.get(type)?.size) warn(data?.message)
-    this.#pass(type, data)
+    this.#pass(type, data, isReliable)
   }
 
   /**
@@ -53,14 +57,15 @@ export class Inbox {
     return this.#keepsMessages && Array.from(this.#handlers).every(([type, handlers]) => type === ERROR || !handlers.size)
   }
 
-  /** @param {string | symbol} type @param {any} data */
-  #pass(type, data) {
+  /** @param {string | symbol} type @param {any} data @param {boolean} [isReliable] */
+  #pass(type, data, isReliable) {
     const skipsWait = type === ERROR && this.#handlers.get(type)?.size && this.#awaitsHandler
     if (!this.#early || skipsWait) return this.#notify(type, data)
     // Only the latest own state waits, and it takes no message's place.
     if (type === OWN) this.#early = this.#early.filter(isMessage)
-    if (this.#early.push([type, data]) <= EARLY_MAX || this.#early.filter(isMessage).length <= EARLY_MAX) return
-    this.#early.splice(this.#early.findIndex(isMessage), 1)
+    if (this.#early.push([type, data, isReliable]) <= EARLY_MAX || this.#early.filter(isMessage).length <= EARLY_MAX) return
+    const [[, , wasReliable]] = this.#early.splice(this.#early.findIndex(isMessage), 1)
+    if (wasReliable) this.#hasDroppedReliable = true
     this.#droppedCount++
   }
 
@@ -75,15 +80,19 @@ export class Inbox {
     if (!early) return
     const keepsWaiting = this.#awaitsHandler
     this.#early = keepsWaiting ? [] : undefined
+    if (this.#hasDroppedReliable && !keepsWaiting) {
+      this.#hasDroppedReliable = false
+      early.unshift([MISSED, {}, true])
+    }
     // A handler may remove the last one.
-    for (const [type, data] of early) this.#pass(type, data)
+    for (const waiting of early) this.#pass(...waiting)
     if (keepsWaiting || !this.#droppedCount) return
     this.reportLimit(`dropped the oldest ${this.#droppedCount} messages: only ${EARLY_MAX} are kept until a handler is added`)
     this.#droppedCount = 0
   }
 }
 
-/** @param {[string | symbol, any]} waiting */
+/** @param {Waiting} waiting */
 function isMessage([type]) {
   return type !== OWN
 }

@@ -35,12 +35,13 @@ namespace Roomraft.Internal
             }
         }
 
-        public void Add(Lane lane, Action deliver, long bytes = 0)
+        public void Add(Lane lane, Action deliver, long bytes = 0, bool isReliable = false)
         {
             lock (_entries)
             {
                 if (_isMuted) return;
-                lane.Entries.Enqueue(_entries.AddLast(new Entry { Lane = lane, Deliver = deliver, Bytes = bytes }));
+                var entry = new Entry { Lane = lane, Deliver = deliver, Bytes = bytes, IsReliable = isReliable };
+                lane.Entries.Enqueue(_entries.AddLast(entry));
                 lane.Bytes += bytes;
                 while (lane.Entries.Count > 1 && (lane.Entries.Count > lane.CountMax || lane.Bytes > lane.BytesMax))
                     DropOldest(lane);
@@ -105,7 +106,7 @@ namespace Roomraft.Internal
                 _entries.Remove(oldest);
                 return;
             }
-            Remove(lane);
+            if (Remove(lane).IsReliable) Interlocked.Increment(ref lane.DroppedReliableCount);
             Interlocked.Increment(ref lane.DroppedCount);
         }
 
@@ -122,6 +123,7 @@ namespace Roomraft.Internal
             public Lane Lane;
             public Action Deliver;
             public long Bytes;
+            public bool IsReliable;
         }
 
         public sealed class Lane
@@ -133,6 +135,7 @@ namespace Roomraft.Internal
             public bool IsVersions;
             public long Bytes;
             public int DroppedCount;
+            public int DroppedReliableCount;
 
             /// <summary>At most 32 versions wait for Update. Beyond that, the oldest are skipped.</summary>
             public static Lane OfVersions() => new Lane { CountMax = 32, IsVersions = true };

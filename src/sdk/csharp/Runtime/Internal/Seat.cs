@@ -31,6 +31,7 @@ namespace Roomraft.Internal
         readonly Line _line;
         readonly Outbox _outbox;
         readonly Rollbacks _rollbacks = new Rollbacks();
+        readonly SeenMessages _seen = new SeenMessages();
         readonly Promise<bool> _firstState;
         /// <summary>The milliseconds that the room's shown timers had left, and when.</summary>
         JsonValue _timers = JsonValue.EmptyObject;
@@ -156,7 +157,8 @@ namespace Roomraft.Internal
                 if (State.HasArrived && !State.IsHandedOut) _firstState.Resolve(true);
             }
             else if (message.Bytes != null) Inbox.Receive(message.Bytes, message.Size);
-            else if (message.Name == "RoomMessage") ReceiveFromRoom(new Message(data), message.Size);
+            else if (message.Name == "RoomMessage") ReceiveFromRoom(data, message.Size);
+            else if (message.Name == "$recent") ReceiveRecent(data, message.Size);
             else if (message.Name == "$restored")
             {
                 State.ForgetPair();
@@ -176,8 +178,18 @@ namespace Roomraft.Internal
             }
         }
 
-        void ReceiveFromRoom(Message message, int size)
+        void ReceiveRecent(JsonValue recent, int size)
         {
+            if (!recent["dropped"].IsNull && _seen.Add(recent["dropped"])) Inbox.Receive(Message.Missed, 0);
+            var messages = recent["messages"];
+            foreach (var message in messages.Values)
+                Receive(new Incoming { Name = "RoomMessage", Data = message, Size = size / messages.Count });
+        }
+
+        void ReceiveFromRoom(JsonValue fields, int size)
+        {
+            if (!_seen.Add(fields)) return;
+            var message = new Message(fields);
             var data = message.Data;
             switch (message.Type)
             {

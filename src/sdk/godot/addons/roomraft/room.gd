@@ -15,7 +15,9 @@ signal own_changed(own: Variant)
 ## The room has sent a message. Up to 1,000 wait while neither this nor [signal binary_received] is
 ## connected, as between two scenes. They also wait while all listeners are in a scene that
 ## [method SceneTree.change_scene_to_file] has removed, or are queued for deletion. The wait ends
-## with the seat.
+## with the seat.[br]
+## Messages are lost while the player is away, unless the room lists their type as reliable. Each of
+## those arrives once and in order, or else the type [code]$missed[/code] comes first.
 signal message_received(type: String, data: Variant)
 ## The room has sent a binary message.
 signal binary_received(bytes: PackedByteArray)

@@ -18,6 +18,7 @@ const _Link := preload("link.gd")
 const _Outbox := preload("outbox.gd")
 const _Requests := preload("requests.gd")
 const _Search := preload("search.gd")
+const _SeenMessages := preload("seen_messages.gd")
 const _Task := preload("task.gd")
 const _Timeline := preload("steps/timeline.gd")
 const _Views := preload("views.gd")
@@ -46,6 +47,7 @@ var timeline: _Timeline
 var _context: _Context
 var _outbox: _Outbox
 var _requests: _Requests
+var _seen := _SeenMessages.new()
 # Runs while there is no connection.
 var _search: _Search
 var _first_state: _Countdown
@@ -200,6 +202,8 @@ func _receive(message_name: String, data: Variant) -> void:
 			inbox.deliver([data])
 		"RoomMessage":
 			_receive_message(data)
+		"$recent":
+			_receive_recent(data)
 		"$tick":
 			timeline.on_tick(data)
 		"$restored":
@@ -211,7 +215,18 @@ func _receive(message_name: String, data: Variant) -> void:
 			_tell_uncertain(_Outbox.without_repeated(data.messages))
 
 
+func _receive_recent(recent: Dictionary) -> void:
+	if "dropped" in recent and _seen.add(recent.dropped):
+		inbox.deliver([_Inbox.MISSED, {}], true)
+	for message: Dictionary in recent.messages:
+		# The game may have left.
+		if link:
+			_receive("RoomMessage", message)
+
+
 func _receive_message(message: Dictionary) -> void:
+	if not _seen.add(message):
+		return
 	match message.type:
 		"$response":
 			_requests.receive(message.data)
@@ -226,7 +241,7 @@ func _receive_message(message: Dictionary) -> void:
 			else:
 				finish(RoomraftError.new("REMOVED", notice.reason, reason))
 		_:
-			inbox.deliver([message.type, message.get("data")])
+			inbox.deliver([message.type, message.get("data")], "run" in message)
 
 
 func _reconnect(cause: RoomraftError, target := "") -> void:
