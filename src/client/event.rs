@@ -20,7 +20,7 @@ use crate::protocol::{ShownState, Taken};
 pub enum Event {
     /// A message from the room. `$state` carries the shared state and `$own` the player's private state. Both are
     /// always complete, even if the room sent a patch. To read a consistent pair, see [`Events::own`]. `$error` also
-    /// reports messages lost because a limit was exceeded.
+    /// reports messages lost because a limit was exceeded. `$missed` says that reliable messages are lost.
     Message {
         /// The message type.
         message_type: String,
@@ -98,7 +98,7 @@ impl Events {
             Queued::Notice(name) => self.shown.observe(&name),
             Queued::Seated => self.shown = ShownState::default(),
             Queued::Room(from_room) => {
-                let FromRoom { message, update } = *from_room;
+                let FromRoom { message, update, .. } = *from_room;
                 match self.shown.take_in(&message.name, message.value(), update) {
                     Taken::Other(data) => return Some(Event::Message { message_type: message.name, data }),
                     Taken::Applied(types) => self.changed = types.into_iter(),

@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, value::RawValue};
+use serde_json::{Value, json, value::RawValue};
 use serde_path_to_error::Segment;
 
 use super::ClientError;
-use crate::protocol::{lenient, message::ROOM_MESSAGE};
+use crate::protocol::{
+    lenient,
+    message::{MISSED, ROOM_MESSAGE},
+};
 
 /// A message from the room, or one that the player has sent. [`Seat::send`](super::Seat::send) takes it too.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -17,6 +20,9 @@ pub struct Message {
     /// Kept as text, which takes a tenth of the memory of a `Value`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) data: Option<Box<RawValue>>,
+    /// Whether the game must get `$missed` if this one is dropped.
+    #[serde(skip)]
+    pub(super) is_reliable: bool,
 }
 
 impl Message {
@@ -35,7 +41,11 @@ impl Message {
     }
 
     pub(super) fn new(name: impl Into<String>, data: &impl Serialize) -> Self {
-        Self { name: name.into(), data: serde_json::value::to_raw_value(data).ok() }
+        Self { name: name.into(), data: serde_json::value::to_raw_value(data).ok(), is_reliable: false }
+    }
+
+    pub(super) fn missed() -> Self {
+        Self { is_reliable: true, ..Self::new(MISSED, &json!({})) }
     }
 
     /// Makes a message of a room's `Input`: the variant is its type. Also takes what serializes as `{type, data}`.
@@ -47,7 +57,7 @@ impl Message {
 
     fn of_json(text: &str, is_variant: impl FnOnce() -> bool) -> Option<Self> {
         if let Ok(name) = serde_json::from_str(text) {
-            return Some(Self { name, data: None });
+            return Some(Self { name, data: None, is_reliable: false });
         }
         let mut fields: BTreeMap<String, Box<RawValue>> = serde_json::from_str(text).ok()?;
         let (name, data) = if fields.contains_key("type") && (fields.len() > 1 || !is_variant()) {
@@ -55,7 +65,7 @@ impl Message {
         } else {
             fields.pop_first().map(|(name, data)| (name, Some(data)))?
         };
-        fields.is_empty().then_some(Self { name, data })
+        fields.is_empty().then_some(Self { name, data, is_reliable: false })
     }
 
     pub(super) fn value(&self) -> Value {

@@ -317,6 +317,9 @@ impl RoomCore {
     }
 
     pub(crate) fn insert(&self, player: Player) {
+        if let Some(mut log) = self.outbox.recent.lock() {
+            log.add_seat(player.id().clone(), player.seat_id());
+        }
         self.state.lock().players.insert(player.id().clone(), player);
     }
 
@@ -334,6 +337,9 @@ impl RoomCore {
         let removed = state.players.remove(player_id)?;
         state.add_former(player_id, removed.seat_id());
         drop(state);
+        if let Some(mut log) = self.outbox.recent.lock() {
+            log.remove_seat(player_id);
+        }
         removed.set_left();
         Some(removed)
     }
@@ -435,6 +441,20 @@ impl RoomCore {
 
     pub(crate) fn set_metadata(&self, metadata: Metadata) {
         self.state.lock().metadata = metadata;
+    }
+
+    /// Drops the messages that wait for a refused save. A client that then lacks a reliable one reports `$missed`.
+    pub(crate) fn drop_unsaved_messages(&self) {
+        let log = self.outbox.recent.lock();
+        let players = self.players();
+        self.outbox.drop_unsaved();
+        players.iter().for_each(Player::forget_waiting);
+        if let Some(mut log) = log {
+            log.shrink_to(0);
+            for player in &players {
+                player.send_recent(&log);
+            }
+        }
     }
 
     /// Sends one message to every connected player except `exclude`, and to all spectators.

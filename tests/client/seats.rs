@@ -193,6 +193,21 @@ fn seat_without_frames_stays_and_keeps_only_the_latest() {
 }
 
 #[test]
+fn seat_without_frames_reports_a_dropped_reliable_message() {
+    let world = World::default();
+    let mut seat: Seat<Value> = world.join();
+    for n in 1..=9 {
+        let drawing = json!({ "n": n, "run": "a", "type": "drawing", "data": "<1000000 x>" });
+        world.receive(&json!([[3, "RoomMessage", drawing]]), None);
+    }
+    let types = seat.update().into_iter().filter_map(|event| match event {
+        SeatEvent::Message(message) => Some(message.message_type().to_owned()),
+        _ => None,
+    });
+    assert_eq!(types.collect::<Vec<_>>(), [["$missed"].as_slice(), &["drawing"; 8]].concat());
+}
+
+#[test]
 fn send_fails_once_the_network_is_far_behind() {
     let world = World::default();
     let (seat, drawing): (Seat<Value>, _) = (world.join(), Input::Say("x".repeat(1 << 20)));

@@ -37,6 +37,7 @@ mod redirects;
 mod refusals;
 mod refused_saves;
 mod relay;
+mod reliable;
 mod request_load;
 mod requests;
 mod restarts;

@@ -12,7 +12,7 @@ use crate::{
         ClientError, address,
         context::{Handle, Turn},
         message::Message,
-        net::{Arrival, Closure, FromRoom, Wire, WireOptions},
+        net::{Arrival, Closure, FromRoom, Recent, Wire, WireOptions},
     },
     protocol::{Packet, encode_heartbeat, message},
 };
@@ -30,6 +30,7 @@ pub(in crate::client) enum Heard {
     /// An [`Answer`] is ready. It must be read before the messages that follow it.
     Answer,
     Room(Box<FromRoom>),
+    Recent(Box<Recent>),
     Binary(Bytes),
     /// Another message of the server: its name and data.
     Notice(String, Value),
@@ -226,6 +227,7 @@ impl Link {
                 Some(Heard::Opened)
             }
             Arrival::Room(message) => Some(Heard::Room(message)),
+            Arrival::Recent(recent) => Some(Heard::Recent(recent)),
             Arrival::Binary(data) => Some(Heard::Binary(data)),
             Arrival::Closed(closure) => Some(Heard::Closed(closure)),
             Arrival::Unreadable(problem) => {

@@ -36,6 +36,7 @@ pub(super) struct Mailbox {
     events: VecDeque<SeatEvent>,
     event_bytes: usize,
     dropped: usize,
+    has_dropped_reliable: bool,
     ticks: VecDeque<(Tick, States)>,
 }
 
@@ -54,7 +55,9 @@ impl Mailbox {
             else {
                 return;
             };
-            self.event_bytes -= self.events.remove(oldest).map_or(0, |dropped| bytes(&dropped));
+            let Some(dropped) = self.events.remove(oldest) else { return };
+            self.event_bytes -= bytes(&dropped);
+            self.has_dropped_reliable |= matches!(dropped, SeatEvent::Message(message) if message.is_reliable);
             self.dropped += 1;
         }
     }
@@ -68,6 +71,9 @@ impl Mailbox {
 
     pub(super) fn take(&mut self) -> (Facts, VecDeque<SeatEvent>, VecDeque<(Tick, States)>) {
         self.event_bytes = 0;
+        if mem::take(&mut self.has_dropped_reliable) {
+            self.events.push_front(SeatEvent::Message(Message::missed()));
+        }
         if let count @ 1.. = mem::take(&mut self.dropped) {
             let limit = format!("only {EVENTS_MAX} or {EVENT_MIB_MAX} MiB are kept between two calls of `update`");
             self.events.push_front(SeatEvent::Error(format!("dropped the oldest {count} messages: {limit}")));

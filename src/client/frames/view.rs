@@ -82,7 +82,7 @@ impl Change {
 
     /// Returns the new state, and whether the message has replaced it.
     fn apply(self, mut state: Tree) -> Option<(Tree, bool)> {
-        let FromRoom { message, update } = match self {
+        let FromRoom { message, update, .. } = match self {
             Self::Json(from_room) => *from_room,
             Self::Compact(bytes) => {
                 return Compact::of(&bytes).and_then(|compact| Some((compact.apply(state)?, compact.is_whole)));

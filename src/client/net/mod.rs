@@ -13,7 +13,11 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::value::RawValue;
 
 use super::{ClientConfig, error::refusal_text, exceeded::Exceeded, message::Message};
-use crate::protocol::{Packet, StateUpdate, heartbeat_number, message::ROOM_MESSAGE, refusal_reason};
+use crate::protocol::{
+    MessageId, Packet, StateUpdate, heartbeat_number,
+    message::{RECENT, ROOM_MESSAGE},
+    refusal_reason,
+};
 
 /// A state machine. A call advances it, and returns the time of the next call, or `None` if it has ended. The waker
 /// asks for an earlier call.
@@ -57,6 +61,7 @@ pub struct WireEvent(pub(super) Arrival);
 pub(super) enum Arrival {
     Opened,
     Room(Box<FromRoom>),
+    Recent(Box<Recent>),
     Packet(Packet),
     /// A heartbeat's echo, with its number if it has one.
     Echo(Option<i64>),
@@ -77,11 +82,22 @@ pub(crate) struct Closure {
 }
 
 /// A room's message.
-#[derive(Debug)]
+#[derive(Debug, Deserialize)]
+#[serde(from = "RoomContent")]
 pub(super) struct FromRoom {
     pub(super) message: Message,
     /// How to apply it, if it has a state.
     pub(super) update: StateUpdate,
+    /// Only a reliable message has one.
+    pub(super) id: Option<MessageId>,
+}
+
+/// The reliable messages that the room still has for the player.
+#[derive(Debug, Deserialize)]
+pub(super) struct Recent {
+    /// The last one that it no longer has.
+    pub(super) dropped: Option<MessageId>,
+    pub(super) messages: Vec<FromRoom>,
 }
 
 #[derive(Deserialize)]
@@ -95,6 +111,8 @@ struct RoomContent {
     patch: bool,
     #[serde(default)]
     nulls: Vec<Vec<String>>,
+    n: Option<u64>,
+    run: Option<Arc<str>>,
 }
 
 impl WireEvent {
@@ -106,12 +124,15 @@ impl WireEvent {
     /// A text message has arrived. Returns `None` for a packet of an unknown kind.
     pub fn text(text: &str) -> Option<Self> {
         // Most packets are messages of the room, whose data need not be parsed yet.
-        if let Ok((3, ROOM_MESSAGE, content)) = serde_json::from_str::<(u8, &str, RoomContent)>(text) {
-            return Some(content.into());
+        if let Ok((3, ROOM_MESSAGE, message)) = serde_json::from_str::<(u8, &str, _)>(text) {
+            return Some(Self(Arrival::Room(message)));
+        }
+        if let Ok((3, RECENT, recent)) = serde_json::from_str::<(u8, &str, _)>(text) {
+            return Some(Self(Arrival::Recent(recent)));
         }
         match Packet::decode(text.as_bytes()) {
             Ok(Packet::Message { name, data }) if name == ROOM_MESSAGE => {
-                serde_json::from_str::<RoomContent>(&data.to_string()).ok().map(Self::from)
+                serde_json::from_str(&data.to_string()).ok().map(|message| Self(Arrival::Room(message)))
             }
             Ok(Packet::Error { id, code, message }) => {
                 let message = refusal_text(&message, refusal_reason(text));
@@ -141,14 +162,15 @@ impl WireEvent {
     }
 }
 
-impl From<RoomContent> for WireEvent {
-    fn from(RoomContent { name, data, whole, patch, nulls }: RoomContent) -> Self {
+impl From<RoomContent> for FromRoom {
+    fn from(RoomContent { name, data, whole, patch, nulls, n, run }: RoomContent) -> Self {
         let update = match (whole, patch) {
             (true, _) => StateUpdate::Whole,
             (_, true) => StateUpdate::Patch { nulls },
             _ => StateUpdate::Fields,
         };
-        Self(Arrival::Room(Box::new(FromRoom { message: Message { name, data }, update })))
+        let id = n.zip(run).map(|(n, run)| MessageId { n, run });
+        Self { message: Message { name, data, is_reliable: id.is_some() }, update, id }
     }
 }
 

@@ -23,9 +23,11 @@ use super::{
     error::bad_answer,
     exceeded::Exceeded,
     message::Message,
-    net::{Closure, FromRoom},
+    net::{Closure, FromRoom, Recent},
 };
-use crate::protocol::{JoinRoomOutput, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call, message};
+use crate::protocol::{
+    JoinRoomOutput, ReceivedIds, StateUpdate, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call, message,
+};
 
 /// Limit on consecutive short-lived connections that fail because of an oversize message. At the limit, the client
 /// stops reconnecting. The likely cause is an oversize room state, which the server resends on every reconnect.
@@ -96,6 +98,7 @@ pub(super) struct Session {
     /// Spectators can be told of one restore several times.
     restored_epoch: Option<u64>,
     relayed_past: Option<Offered>,
+    received: ReceivedIds,
 }
 
 impl Session {
@@ -113,6 +116,7 @@ impl Session {
             has_unsaved: false,
             restored_epoch: None,
             relayed_past: None,
+            received: ReceivedIds::default(),
         }
     }
 
@@ -255,6 +259,7 @@ impl Session {
         if self.seat.is_none() {
             self.has_unsaved = false;
             self.restored_epoch = None;
+            self.received = ReceivedIds::default();
         }
         self.seat = Some(Joined { room_id, player_id, session_token });
         Ok(state)
@@ -265,6 +270,7 @@ impl Session {
             Heard::Opened => {}
             Heard::Answer => self.reports.push_back(Report::Answer),
             Heard::Room(message) => self.on_message(message, turn),
+            Heard::Recent(recent) => self.on_recent(*recent, turn),
             Heard::Binary(data) => {
                 self.has_unsaved = true;
                 self.reports.push_back(Report::Binary(data));
@@ -274,7 +280,18 @@ impl Session {
         }
     }
 
-    fn on_message(&mut self, from_room: Box<FromRoom>, turn: &Turn<'_>) {
+    fn on_recent(&mut self, Recent { dropped, messages }: Recent, turn: &Turn<'_>) {
+        let missed =
+            dropped.map(|id| FromRoom { message: Message::missed(), update: StateUpdate::Fields, id: Some(id) });
+        for from_room in missed.into_iter().chain(messages) {
+            self.on_message(Box::new(from_room), turn);
+        }
+    }
+
+    fn on_message(&mut self, mut from_room: Box<FromRoom>, turn: &Turn<'_>) {
+        if from_room.id.take().is_some_and(|id| !self.received.insert(id)) {
+            return;
+        }
         let name = from_room.message.message_type();
         self.has_unsaved |= name != message::LEFT;
         if name == message::RESPONSE {

@@ -211,8 +211,7 @@ impl TestPlayer {
                         Ok(JoinOutcome::Joined(joined)) => {
                             self.server = place;
                             self.connection = connection;
-                            let heard = std::mem::take(&mut self.seen.heard);
-                            self.seen = Seen { heard, ..Seen::new(queue) };
+                            self.seen.reconnect(queue);
                             self.joined = joined;
                             return;
                         }

@@ -17,9 +17,10 @@ use crate::{
     clock::Clock,
     game::{Room, definition::Settings, hosted::Hosted, saved},
     model::{KeptLogin, Login, Metadata, PlayerId, PlayerSnapshot, SavedLogins},
+    protocol::message::MISSED,
     room::{
-        DisconnectCause, Effect, Player, Problem, RoomContext, RoomError, RoomHooks, SharedValues, Stage, connect,
-        left_message,
+        DisconnectCause, Effect, Player, Problem, RoomContext, RoomError, RoomHooks, SendQueue, SharedValues, Stage,
+        connect, left_message,
     },
 };
 
@@ -266,8 +267,19 @@ impl<R: Room> TestRoom<R> {
     pub fn reconnect(&mut self, id: &PlayerId) {
         let player = self.player(id);
         let queue = connect(&player);
-        self.players.insert(id.clone(), Seen::new(queue));
+        self.set_queue(id, queue);
         self.report(|hosted, ctx| now(hosted.on_player_reconnected(ctx, &player)));
+    }
+
+    /// Of the messages that the test has not asked for yet, only reliable ones outlast a connection.
+    fn set_queue(&mut self, id: &PlayerId, queue: SendQueue) {
+        let Some(seen) = self.players.get_mut(id) else {
+            self.players.insert(id.clone(), Seen::new(queue));
+            return;
+        };
+        seen.read();
+        seen.heard.retain(|(heard, _)| heard == MISSED || R::RELIABLE_MESSAGES.contains(&heard.as_str()));
+        seen.reconnect(queue);
     }
 
     /// Advances the clock, running all ticks, timers and retries of services that become due.
@@ -329,6 +341,7 @@ impl<R: Room> TestRoom<R> {
         }
         next.logins = std::mem::take(&mut self.logins);
         let players = self.stage.context.players();
+        next.players.extend(players.iter().filter_map(|player| self.players.remove_entry(player.id())));
         next.restore(&saved, players.iter().map(Player::snapshot).collect(), &Player::logins(&players));
         let Self { hosted, stage, work, predecessors, .. } = std::mem::replace(self, next);
         self.predecessors = predecessors;
@@ -340,7 +353,7 @@ impl<R: Room> TestRoom<R> {
     pub(in crate::game) fn restore(&mut self, saved: &str, players: Vec<PlayerSnapshot>, logins: &SavedLogins) {
         for PlayerSnapshot { id, seat_id, data } in players {
             let (player, queue) = self.stage.enter(id.clone(), data, seat_id.team());
-            self.players.insert(id, Seen::new(queue));
+            self.set_queue(&id, queue);
             player.set_login(logins.on_seat(seat_id));
             player.disconnect(DisconnectCause::RoomRestored);
             player.await_return();

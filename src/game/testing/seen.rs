@@ -1,11 +1,12 @@
 //! Records the state and messages that a test player receives.
 
-use serde_json::Value;
+use serde::Deserialize;
+use serde_json::{Value, json};
 
 use crate::{
     protocol::{
-        Packet, ShownState, StateUpdate, Taken,
-        message::{BOTH, REDIRECT, TICK, TIMERS},
+        MessageId, Packet, ReceivedIds, ShownState, StateUpdate, Taken,
+        message::{BOTH, MISSED, RECENT, REDIRECT, TICK, TIMERS},
     },
     room::{LEFT_MESSAGE, Outgoing, SendQueue},
 };
@@ -18,13 +19,21 @@ pub(in crate::game) struct Seen {
     pub(in crate::game) shown: ShownState,
     /// Whether the player was told to reconnect.
     pub(super) has_moved: bool,
+    received: ReceivedIds,
 }
 
 impl Seen {
     pub(in crate::game) fn new(queue: SendQueue) -> Self {
         let heard = Vec::new();
         let binary = Vec::new();
-        Self { queue, heard, binary, shown: ShownState::default(), has_moved: false }
+        Self { queue, heard, binary, shown: ShownState::default(), has_moved: false, received: ReceivedIds::default() }
+    }
+
+    /// Continues on a new connection. Keeps the received messages.
+    pub(super) fn reconnect(&mut self, queue: SendQueue) {
+        let Self { heard, received, .. } = std::mem::replace(self, Self::new(queue));
+        self.heard = heard;
+        self.received = received;
     }
 
     /// Processes all queued messages.
@@ -50,6 +59,21 @@ impl Seen {
         if name == BOTH || name == TIMERS || name == TICK {
             return;
         }
+        if name != RECENT {
+            return self.take_message(&name, &mut packet);
+        }
+        if MessageId::deserialize(&packet["dropped"]).is_ok_and(|id| self.received.insert(id)) {
+            self.heard.push((MISSED.to_owned(), json!({})));
+        }
+        for message in packet["messages"].as_array_mut().into_iter().flatten() {
+            self.take_message(&name, message);
+        }
+    }
+
+    fn take_message(&mut self, name: &str, packet: &mut Value) {
+        if MessageId::deserialize(&*packet).is_ok_and(|id| !self.received.insert(id)) {
+            return;
+        }
         let message_type = packet["type"].as_str().unwrap_or_default().to_owned();
         let data = packet["data"].take();
         let is_left = message_type == LEFT_MESSAGE && data["canReconnect"] == true;
@@ -57,7 +81,7 @@ impl Seen {
             self.has_moved = true;
             return;
         }
-        if let Taken::Other(data) = self.shown.take_in(&message_type, data, StateUpdate::of(&packet)) {
+        if let Taken::Other(data) = self.shown.take_in(&message_type, data, StateUpdate::of(packet)) {
             self.heard.push((message_type, data));
         }
     }

@@ -48,6 +48,15 @@ impl Setting<'_> {
         self.value.split_terminator('+').map(str::to_owned).collect()
     }
 
+    /// Reads `chat+won`.
+    pub(super) fn message_types(&self) -> Result<Vec<String>, Flaw> {
+        let types = self.names();
+        if types.iter().any(|name| name.is_empty() || name.starts_with('$') || name.trim() != name) {
+            return Err(self.refuse("give types that do not begin with $, and have no spaces around them".to_owned()));
+        }
+        Ok(types)
+    }
+
     pub(super) fn room_type(&self) -> Result<RoomType, Flaw> {
         RoomType::new(self.value).map_err(|_| self.refuse("give the name of a room type".to_owned()))
     }

@@ -61,6 +61,13 @@ const add = checked(schema<number>(), (room: RoomContext<{ count: number }>, _, 
 defineRoom({ state, inputs: { add, parse: () => JSON.parse("1"), never: (room) => room.refuse("no") } })
 defineRoom({ state, onStep: checked(schema<number>(), (room, _, more) => (room.state.count += more)) })
 
+// Reliable types are checked if the messages are declared.
+const types = {} as { messages: { chat: string; won: null } }
+defineRoom({ settings: { reliableMessages: ["anything"] } })
+defineRoom({ types, settings: { reliableMessages: ["chat", "won"] }, onJoin: (room) => room.broadcast("won") })
+// @ts-expect-error
+defineRoom({ types, settings: { reliableMessages: ["chta"] } })
+
 // What a client chooses is unknown.
 defineRoom({
   onCreate: (_, options) => typeOf(options.map).is<unknown>(),
