@@ -64,6 +64,24 @@ impl Room for Race {
     }
 }
 
+#[derive(Deserialize)]
+enum Line {
+    Say(String),
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Chat {}
+
+impl Room for Chat {
+    type Input = Line;
+    const RELIABLE_MESSAGES: &[&str] = &["said"];
+
+    fn on_input(&mut self, ctx: &mut RoomContext, _: &Player, Line::Say(text): Line) -> Result<(), RoomError> {
+        ctx.broadcast("said", &text, None);
+        Ok(())
+    }
+}
+
 #[tokio::test]
 async fn documented_exchanges_match_the_server() {
     let (a, b) = pair().await;
@@ -80,7 +98,8 @@ async fn documented_exchanges_match_the_rooms_of_a_game() {
     with_shops(&server).await;
     server.room::<Duel>("duel").expect("a valid type");
     server.room::<Race>("race").expect("a valid type");
-    for room_type in ["duel", "race"] {
+    server.room::<Chat>("chat").expect("a valid type");
+    for room_type in ["duel", "race", "chat"] {
         announced(&server, room_type).await;
     }
     let lines = page::play(&[address(&server)], "json").await.unwrap_or_else(|problem| panic!("{problem}"));

@@ -15,6 +15,7 @@ mod profiles;
 mod ranked;
 mod ranked_operation;
 mod releases;
+mod reliable;
 mod requests;
 mod seats;
 mod sequences;

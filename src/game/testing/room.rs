@@ -263,7 +263,7 @@ impl<R: Room> TestRoom<R> {
         self.report(|hosted, ctx| now(hosted.on_player_disconnected(ctx, &player)));
     }
 
-    /// Reconnects a player.
+    /// Reconnects a player. It then [hears](Self::heard) the [reliable messages](Room::RELIABLE_MESSAGES) that it has missed.
     pub fn reconnect(&mut self, id: &PlayerId) {
         let player = self.player(id);
         let queue = connect(&player);

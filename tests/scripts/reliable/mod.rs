@@ -1,0 +1,118 @@
+//! Reliable messages on real nodes. Single rules are in `tests/rooms/reliable.rs`.
+
+mod phone;
+mod sequences;
+
+use nix::sys::signal::Signal;
+use roomraft::model::RoomId;
+use serde_json::{Value, json};
+use test_support::{player::Player, process::Cluster, releases::Release, wait::until};
+
+use self::phone::{Line, Phone};
+use crate::fixture::{Guest, MEMORY, new_room, nodes, operate};
+
+/// Gateways relay, so that a player stays on its own line.
+fn post_nodes(count: usize, arguments: &[&str]) -> Cluster {
+    let arguments = [&["--redirect", "never"], arguments].concat();
+    nodes(count, include_str!("post.js"), ",reliable_messages=post", &arguments)
+}
+
+async fn move_room(cluster: &Cluster, room: &RoomId, to: usize) {
+    let node = &cluster.nodes[to];
+    until("the move", async || {
+        if node.runs(room.as_str()).await? {
+            return Ok(());
+        }
+        Err(operate(cluster, &["move", room.as_str(), &node.server_id]).stderr)
+    })
+    .await;
+}
+
+/// Returns two players who have read all their messages, in a room that is saved on the first node.
+async fn pair(cluster: &Cluster, gateway: usize) -> [Phone; 2] {
+    let join = || Phone::join(vec![cluster.nodes[gateway].gateway.clone()], "table");
+    let mut phones = [join().await, join().await];
+    move_room(cluster, &phones[0].guest.seat.room_id, 0).await;
+    let due = phones[0].ask("finish", Value::Null).await;
+    for phone in &mut phones {
+        let last = due[phone.id()].as_array().and_then(|ids| ids.last()?.as_str()).expect("an id");
+        phone.hears_until(last).await;
+    }
+    phones
+}
+
+#[tokio::test]
+#[ignore = "needs faketime"]
+async fn server_whose_clock_is_behind_takes_over_without_a_loss() {
+    let mut cluster = post_nodes(3, &[]);
+    for node in &mut cluster.nodes {
+        node.set_variable("ROOMRAFT_ROOM", "game=game.js,reliable_messages=post,copy_rate=0");
+    }
+    cluster.nodes[0].set_clock_ahead(10);
+    cluster.start().await;
+    let [ada, mut bob] = pair(&cluster, 1).await;
+    for _ in 0..5 {
+        bob.hears_until(&ada.post().await).await;
+    }
+    bob.set_line(Line::Broken);
+    cluster.nodes[0].kill();
+    let posted = [ada.post().await, ada.post().await];
+    bob.set_line(Line::Up);
+    assert_eq!(bob.hears_until(&posted[1]).await[1..], posted, "after the message of `onRestore`");
+}
+
+#[tokio::test]
+#[ignore = "needs the program of the last release"]
+async fn last_release_relays_them_and_restores_their_room() {
+    let mut cluster = post_nodes(3, &[]);
+    cluster.nodes[2].set_variable("ROOMRAFT_ROOM", "relay=relay");
+    cluster.nodes[1].set_variable("ROOMRAFT_ROOM", "game=game.js");
+    cluster.nodes[1].program = Some(Release::Last.program());
+    // With different releases of the game, the room would avoid the older one.
+    for node in &mut cluster.nodes {
+        node.set_variable("ROOMRAFT_GAME_RELEASE", "1");
+    }
+    cluster.start().await;
+    let [ada, mut bob] = pair(&cluster, 1).await;
+    let room = ada.guest.seat.room_id.clone();
+    let misses_nothing = async |bob: &mut Phone| {
+        bob.set_line(Line::Silent);
+        let posted = [ada.post().await, ada.post().await];
+        bob.set_line(Line::Up);
+        let heard = bob.hears_until(&posted[1]).await;
+        assert!(heard.ends_with(&posted) && !heard.iter().any(|id| id == "$missed"), "{heard:?}");
+    };
+    misses_nothing(&mut bob).await;
+
+    cluster.nodes[0].signal(Signal::SIGTERM);
+    cluster.nodes[0].exit().await;
+    bob.ask("seated", Value::Null).await;
+    bob.hears_until(&ada.post().await).await;
+
+    cluster.start().await;
+    move_room(&cluster, &room, 0).await;
+    misses_nothing(&mut bob).await;
+}
+
+#[tokio::test]
+async fn script_and_sync_list_their_types() {
+    let script = r#"export default {
+        settings: { reliableMessages: ["chat"] },
+        inputs: { emit: (room, player, { type }) => room.broadcast(type) },
+    }"#;
+    for rooms in ["game=game.js", "game=sync,reliable_messages=move+chat"] {
+        let mut cluster = nodes(1, script, "", &MEMORY);
+        cluster.nodes[0].set_variable("ROOMRAFT_ROOM", rooms);
+        cluster.start().await;
+        let ada = Guest::join(&cluster, "ada", new_room()).await;
+        for message_type in ["shot", "chat"] {
+            ada.ask("emit", json!({ "type": message_type, "to": "all" })).await.expect("an answer");
+        }
+        let mut reloaded = Player::connect(&cluster.any().gateway).await.expect("a connection");
+        reloaded.call("ReconnectRoom", json!({ "sessionToken": ada.seat.session_token })).await.expect("the seat");
+        reloaded.heard("$state").await.expect("the state comes first");
+        let recent = reloaded.message("$recent").await.expect("the kept messages");
+        let kept = recent["messages"].as_array().expect("a list");
+        assert_eq!(kept.iter().map(|message| &message["type"]).collect::<Vec<_>>(), ["chat"], "{rooms}");
+    }
+}
