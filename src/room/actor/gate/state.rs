@@ -42,6 +42,14 @@ impl RoomActor {
             self.gate.has_had_player = true;
             self.gate.schedule.end_pause(now);
         }
+        if let Some(until) = self.gate.schedule.inputs_until(now)
+            && !self.receivers.mailbox.is_empty()
+            && !self.is_urgent()
+        {
+            self.timers.patch = Some(until);
+            self.gate.outbox.set_awaiting_state(true);
+            return false;
+        }
         let is_due = self.gate.schedule.is_due(now, &mut self.timers.patch);
         if is_due {
             self.show_now().await;
@@ -113,8 +121,10 @@ impl RoomActor {
     async fn show_now(&mut self) {
         let Some(_permit) = self.wait_for_permit_and_lease("view").await else { return };
         let anew = std::mem::take(&mut self.gate.needs_full_state);
+        let began = Instant::now();
         let shown =
             guard_call(HookOf(self.handle.room_type(), "view"), || self.room.show_state(&mut self.context, anew));
+        self.gate.schedule.shown(began, Instant::now());
         if let Ok(shown) = &shown {
             self.note_view(shown);
         }
