@@ -89,10 +89,10 @@ pub struct GatewayConfig {
     /// The largest `playerData` of a join, in bytes of JSON. A room's snapshot holds the data of all its players, so
     /// this limit times `max_players` must stay well below the snapshot size limit. Default 16 KiB.
     pub player_data_bytes_max: usize,
-    /// The maximum number of messages in a player's send queue; one more closes the connection. Default 1,024.
+    /// The maximum number of messages in a player's send queue; one more closes the connection. Default 65,536.
     pub send_queue: usize,
     /// The maximum size of a player's send queue, in bytes; a message that does not fit closes the connection, unless
-    /// it is the only one. Default 4 MiB.
+    /// it is the only one. Each waiting message counts 80 bytes more than its size. Default 4 MiB.
     pub send_queue_bytes: usize,
     /// Packets per second that a player may send on average. Default 200. A player's bandwidth is limited to the same
     /// number of KiB per second, with bursts of up to half of [`send_queue_bytes`](Self::send_queue_bytes).
@@ -142,7 +142,7 @@ impl Default for GatewayConfig {
             tls: None,
             message_bytes_max: MESSAGE_BYTES_MAX,
             player_data_bytes_max: 16 * 1024,
-            send_queue: 1024,
+            send_queue: 65_536,
             send_queue_bytes: SEND_QUEUE_BYTES,
             packets_per_second: 200,
             packets_burst: 400,

@@ -31,7 +31,7 @@ pub(crate) struct InProcess {
 
 pub(super) fn connect(shared: &Arc<Shared>, player_id: PlayerId, user: Option<User>) -> InProcess {
     let (packets, sent) = mpsc::unbounded_channel();
-    let (connection, received) = Connection::with_bytes(shared.config.send_queue, shared.config.send_queue_bytes);
+    let (connection, received) = Connection::with_memory(shared.config.send_queue, shared.config.send_queue_bytes);
     let remote = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let visitor = Visitor { remote, client_hash: 0, address_hash: 0, token_refusal: None };
     spawn(

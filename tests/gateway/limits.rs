@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures_util::SinkExt;
 use roomraft::gateway::GatewayConfig;
+use roomraft::server::Server;
 use serde_json::json;
 use test_support::{player::Player, wait::until};
 use tokio_tungstenite::tungstenite::Message;
@@ -121,6 +122,35 @@ async fn send_queue_overflow_drops_only_the_slow_player() {
     )
     .await;
     good.assert_alive().await;
+}
+
+/// Returns a player who reads nothing, and whose socket is full. The filler is too large to count against its queue.
+async fn stalled_player() -> (Server, Raw) {
+    let server = limited(GatewayConfig::default()).await;
+    let mut raw = Raw::to(&server).await;
+    raw.assert_alive().await;
+    assert_eq!(server.broadcast("filler", json!("x".repeat(15 << 20))), 1);
+    (server, raw)
+}
+
+#[tokio::test]
+async fn history_of_small_messages_waits_for_its_reader() {
+    let (server, mut raw) = stalled_player().await;
+    for number in 0..10_000 {
+        assert_eq!(server.broadcast("stroke", json!(number)), 1, "message {number}");
+    }
+    assert_eq!(raw.packet().await[1], "filler");
+    for number in 0..10_000 {
+        assert_eq!(raw.packet().await, json!([3, "stroke", number]));
+    }
+}
+
+#[tokio::test]
+async fn overhead_of_small_messages_counts_against_the_send_queue() {
+    let (server, _raw) = stalled_player().await;
+    let queued = (0..100_000).take_while(|_| server.broadcast("stroke", json!(0)) == 1).count();
+    let fitting = GatewayConfig::default().send_queue_bytes / (r#"[3,"stroke",0]"#.len() + 80);
+    assert!(queued.abs_diff(fitting) <= 2, "{queued} instead of {fitting}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

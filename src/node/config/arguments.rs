@@ -249,7 +249,7 @@ pub(crate) struct NodeArguments {
     /// Maximum packets from one player in a burst [default: 400]
     #[arg(long, help_heading = "Players", env = "ROOMRAFT_PACKETS_BURST", value_name = "N", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) packets_burst: Option<i64>,
-    /// Maximum messages queued for a slow player before it is disconnected [default: 1024]
+    /// Maximum messages queued for a slow player before it is disconnected [default: 65536]
     #[arg(long, help_heading = "Players", env = "ROOMRAFT_SEND_QUEUE", value_name = "N", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) send_queue: Option<i64>,
     /// Maximum bytes queued for a slow player before it is disconnected [default: 4194304]

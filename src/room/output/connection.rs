@@ -31,6 +31,8 @@ use crate::{
 
 /// How many bytes a send queue holds, unless configured otherwise.
 pub const SEND_QUEUE_BYTES: usize = 4 * 1024 * 1024;
+/// The memory that a queued message takes beside its content: its place in the channel, and its allocation's header.
+const MESSAGE_OVERHEAD_BYTES: usize = 80;
 
 /// A message to a player.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -158,6 +160,8 @@ struct Load {
     /// Bytes that are queued or being written; each message counts as one byte at least.
     bytes: AtomicUsize,
     bytes_max: usize,
+    /// What each waiting message counts against `bytes_max` beside its size.
+    overhead_bytes: usize,
     /// Size in bytes of the oversized message in the queue, or 0 if there is none. The queue may hold one message
     /// larger than `bytes_max`, and that message does not count against `bytes_max`.
     oversized: AtomicUsize,
@@ -187,11 +191,21 @@ impl Connection {
     /// Creates a connection whose queue holds up to `capacity` messages and up to `bytes_max` bytes. One message larger
     /// than `bytes_max` may be queued in addition.
     pub fn with_bytes(capacity: usize, bytes_max: usize) -> (Self, SendQueue) {
+        Self::with_overhead(capacity, bytes_max, 0)
+    }
+
+    /// Like [`with_bytes`](Self::with_bytes), but `bytes_max` limits the queue's memory, even with many small messages.
+    pub(crate) fn with_memory(capacity: usize, bytes_max: usize) -> (Self, SendQueue) {
+        Self::with_overhead(capacity, bytes_max, MESSAGE_OVERHEAD_BYTES)
+    }
+
+    fn with_overhead(capacity: usize, bytes_max: usize, overhead_bytes: usize) -> (Self, SendQueue) {
         let (queue, messages) = mpsc::channel(capacity.clamp(1, tokio::sync::Semaphore::MAX_PERMITS));
         let load = Arc::new(Load {
             direct: OnceLock::new(),
             bytes: AtomicUsize::new(0),
             bytes_max,
+            overhead_bytes,
             oversized: AtomicUsize::new(0),
             written: Notify::new(),
             overrun: AtomicBool::new(false),
@@ -447,7 +461,8 @@ impl Load {
         let fits = if bytes > self.bytes_max {
             self.oversized.compare_exchange(0, bytes, Ordering::AcqRel, Ordering::Acquire).is_ok()
         } else {
-            before.saturating_sub(oversized).saturating_add(bytes) <= self.bytes_max
+            let overhead = (queue.max_capacity() - queue.capacity()) * self.overhead_bytes;
+            before.saturating_sub(oversized).saturating_add(bytes + overhead) <= self.bytes_max
         };
         let full = if fits {
             match queue.try_send(queued) {
