@@ -42,7 +42,7 @@ fn applies(flag: &str, backend: &str, has_relay: bool) -> bool {
     match flag {
         "ttl-check-interval-ms" => backend == "memory",
         "server-ttl-ms" => backend != "raft",
-        "data-dir" | "secret-file" | "room-snapshot-bytes-max" => backend != "memory",
+        "data-dir" | "secret-file" => backend != "memory",
         _ if RAFT.contains(&flag) => backend == "raft",
         _ if REDIS.contains(&flag) || flag.starts_with("redis-") => backend == "redis",
         _ => has_relay || !RELAY.contains(&flag),
