@@ -24,7 +24,7 @@ use crate::{
     util::{log_limit::log_limited, threads},
 };
 
-const SERVICE: &str = "webhook";
+pub(super) const SERVICE: &str = "webhook";
 /// Shorter than the limit of a service's call, which cannot cancel a blocked thread.
 const POST_MAX: Duration = Duration::from_secs(15);
 /// The largest answer. Any response is read up to this size, so that its connection can be used again.
@@ -70,29 +70,14 @@ impl Webhook {
     fn ask(&self, request: &ServiceRequest) -> Result<Response, ServiceError> {
         let Envelope { data, .. } = Envelope::deserialize(request.data()).map_err(ServiceError::permanent)?;
         let Some(body) = self.post(request, &data)?.transpose()? else { return Ok(Response::Refusal(GONE.to_owned())) };
-        let answer = (body.len() <= RESPONSE_BYTES_MAX).then(|| lenient::parse(&body).ok()).flatten();
-        if answer.is_none() && !body.is_empty() {
-            let request_type = request.request_type();
-            log_limited!(
-                warn,
-                request_type,
-                "a script gets null: the webhook's response is not JSON of at most 64 KiB"
-            );
-        }
-        Ok(Response::Answer(answer.unwrap_or_default().to_string()))
+        Ok(answer(request, &body))
     }
 
     /// Returns the start of a successful response's body; `None` after status 410.
     fn post(&self, request: &ServiceRequest, data: &Value) -> Result<Option<io::Result<Vec<u8>>>, ServiceError> {
-        let body = json!({
-            "type": request.request_type(),
-            "timestamp": iso_8601(request.created_ms()),
-            "roomId": request.sender(),
-            "data": data,
-        });
         let id = request.id();
         let seconds = self.clock.wall_ms() / 1000;
-        let body = body.to_string();
+        let body = event(request, data).to_string();
         let signed = format!("{id}.{seconds}.{body}");
         let sign = |key| format!("v1,{}", STANDARD.encode(hmac::sign(key, signed.as_bytes())));
         let mut post = self.agent.post(&self.config.url);
@@ -113,6 +98,26 @@ impl Webhook {
             status => Err(format!("the webhook responded with {status}").into()),
         }
     }
+}
+
+/// Builds the body of a post.
+pub(super) fn event(request: &ServiceRequest, data: &Value) -> Value {
+    json!({
+        "type": request.request_type(),
+        "timestamp": iso_8601(request.created_ms()),
+        "roomId": request.sender(),
+        "data": data,
+    })
+}
+
+/// Reads the body of a successful response as the answer to a script.
+pub(super) fn answer(request: &ServiceRequest, body: &[u8]) -> Response {
+    let answer = (body.len() <= RESPONSE_BYTES_MAX).then(|| lenient::parse(body).ok()).flatten();
+    if answer.is_none() && !body.is_empty() {
+        let request_type = request.request_type();
+        log_limited!(warn, request_type, "a script gets null: the webhook's response is not JSON of at most 64 KiB");
+    }
+    Response::Answer(answer.unwrap_or_default().to_string())
 }
 
 fn iso_8601(wall_ms: u64) -> String {

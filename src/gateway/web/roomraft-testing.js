@@ -197,12 +197,12 @@ var WAIT_STEP_MS = { min: 10, max: 50 }, WAIT_MAX_MS = 6e4, WEBHOOK_MAX_MS = 15e
   /** @type {string[]} The lines that fail the running order. */
   #failures = [];
   #isClosed = !1;
-  /** @param {number} now @param {number} seed @param {(event: any) => unknown} webhook */
+  /** @param {number} now @param {number} seed @param {(event: any, id: string) => unknown} webhook */
   static async spawn(now, seed, webhook) {
     let node = new this(await startProgram(), webhook), isRecording = isDebugging(), host = await node.order({ now, seed, isRecording });
     return isRecording && (node.#replay = new Replay(host)), node;
   }
-  /** @param {Program} child @param {(event: any) => unknown} webhook */
+  /** @param {Program} child @param {(event: any, id: string) => unknown} webhook */
   constructor(child, webhook) {
     this.#child = child, this.#lines = linesOf(child.stdout.setEncoding("utf8")), this.#webhook = webhook;
   }
@@ -258,7 +258,7 @@ var WAIT_STEP_MS = { min: 10, max: 50 }, WAIT_MAX_MS = 6e4, WEBHOOK_MAX_MS = 15e
   async #take(line) {
     if (!Array.isArray(line)) return this.#log(line);
     let [kind, ...parts] = line;
-    kind === "call" ? await this.#replay?.call(parts[0], parts[1], parts[2], parts[3]) : kind === "webhook" ? this.#child.stdin.write(`${await this.#post(parts[0])}
+    kind === "call" ? await this.#replay?.call(parts[0], parts[1], parts[2], parts[3]) : kind === "webhook" ? this.#child.stdin.write(`${await this.#post(parts[0], parts[1])}
 `) : this.connections.get(parts[0])?.(parts[1], parts[2]);
   }
   /** @param {{ level: string, target: string, fields: Record<string, string> }} line */
@@ -272,9 +272,9 @@ var WAIT_STEP_MS = { min: 10, max: 50 }, WAIT_MAX_MS = 6e4, WEBHOOK_MAX_MS = 15e
   }
   /**
    * Returns the line with the outcome.
-   * @param {unknown} event
+   * @param {unknown} event @param {string} id
    */
-  async #post(event) {
+  async #post(event, id) {
     let call = { isRunning: !0 }, timer, tooLate = new Promise((_, reject) => {
       let problem = `the test's webhook has not answered within ${WEBHOOK_MAX_MS / 1e3} s`, fail = () => {
         this.#failures.push(problem), reject(new Error(problem));
@@ -282,7 +282,8 @@ var WAIT_STEP_MS = { min: 10, max: 50 }, WAIT_MAX_MS = 6e4, WEBHOOK_MAX_MS = 15e
       this.#replay || (timer = setTimeout2(fail, WEBHOOK_MAX_MS));
     });
     try {
-      return JSON.stringify({ Ok: await Promise.race([this.#webhookCall.run(call, () => this.#webhook(event)), tooLate]) ?? null });
+      let answer = this.#webhookCall.run(call, () => this.#webhook(event, id));
+      return JSON.stringify({ Ok: await Promise.race([answer, tooLate]) ?? null });
     } catch (error) {
       return error instanceof Error && (error.name === "AssertionError" || "matcherResult" in error) ? this.#failures.push(`an assertion in the test's webhook has failed: ${error.message}`) : console.log(`the test's webhook has thrown, and will be called again: ${error}`), JSON.stringify({ Err: String(error) });
     } finally {

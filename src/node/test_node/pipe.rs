@@ -14,8 +14,14 @@ use tracing::{Level, Metadata};
 use tracing_subscriber::{filter::filter_fn, fmt, prelude::*};
 
 /// These warn of a script's mistakes. Other modules warn of a slow machine, or of the crash that a test has ordered.
-const WARN_OF_SCRIPTS: [&str; 5] =
-    [SCRIPT, "roomraft::game", "roomraft::room::context", "roomraft::room::requests", "roomraft::room::actor::gate"];
+const WARN_OF_SCRIPTS: [&str; 6] = [
+    SCRIPT,
+    "roomraft::game",
+    "roomraft::node::webhook",
+    "roomraft::room::context",
+    "roomraft::room::requests",
+    "roomraft::room::actor::gate",
+];
 const SCRIPT: &str = "roomraft::script";
 
 pub(super) struct Input(Mutex<mpsc::Receiver<String>>);

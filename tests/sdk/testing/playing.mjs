@@ -149,12 +149,30 @@ test("ticks apply steps", async (context) => {
 
 test("the webhook answers a room, and is called again after it has thrown", async (context) => {
   const ids = []
-  const webhook = async ({ id, data }) => (ids.push(id) < 2 ? Promise.reject(new Error("down")) : data * 2)
+  const webhook = async ({ data }, id) => (ids.push(id) < 2 ? Promise.reject(new Error("down")) : data * 2)
   const { game, ada } = await started(context, `
     onJoin: (room) => room.request("webhook", "double", 21),
     onAnswer: (room, { answer }) => (room.state.answer = answer)`, { webhook })
   await game.advance(60_000)
   assert.deepEqual([ada.state, ids], [{ answer: 42 }, [ids[0], ids[0]]])
+})
+
+test("the webhook gets a server's body, and has a server's limit, whatever --webhook says", async (context) => {
+  const posts = []
+  const flags = flagsOf(`export default {
+    inputs: { ask: (room, player, length) => room.request("webhook", "text", length) },
+    onAnswer: (room, { answer }) => (room.state.length = answer?.length ?? answer),
+  }`)
+  const webhook = (event, id) => (posts.push([event, typeof id]), "x".repeat(event.data))
+  const game = await testGame([...flags, "--webhook", "https://example.invalid"], { webhook })
+  context.after(() => game.close())
+  const ada = await game.client("ada").joinOrCreate("game")
+  await ada.request("ask", 60_000)
+  await game.advance(1000)
+  const [[{ timestamp, ...body }, idType]] = posts
+  assert.deepEqual([body, idType, ada.state.length], [{ type: "text", roomId: ada.id, data: 60_000 }, "string", 60_000])
+  assert.match(timestamp, /^2030-01-01T00:00:\d\d\.\d{3}Z$/)
+  await assert.rejects(ada.request("ask", 70_000).then(() => game.advance(1000)), /a script gets null/)
 })
 
 test("a player has the login that the test gives it", async (context) => {

@@ -6,7 +6,7 @@ const START = Date.UTC(2030, 0, 1)
 /** A running node sends heartbeats, so its time costs CPU. */
 const ADVANCE_MAX_MS = 24 * 3600_000
 
-/** @param {string[]} flags @param {{ seed?: number, now?: number, webhook?: (event: any) => unknown }} options */
+/** @param {string[]} flags @param {{ seed?: number, now?: number, webhook?: (event: any, id: string) => unknown }} options */
 export async function testGame(flags, { seed = 1, now = START, webhook = () => null } = {}) {
   checkFlags(flags)
   if (!Number.isSafeInteger(seed)) throw new TypeError(`seed must be a whole number, not ${seed}`)

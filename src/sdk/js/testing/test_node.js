@@ -34,7 +34,7 @@ export class TestNode {
   #failures = []
   #isClosed = false
 
-  /** @param {number} now @param {number} seed @param {(event: any) => unknown} webhook */
+  /** @param {number} now @param {number} seed @param {(event: any, id: string) => unknown} webhook */
   static async spawn(now, seed, webhook) {
     const node = new this(await startProgram(), webhook)
     const isRecording = isDebugging()
@@ -43,7 +43,7 @@ export class TestNode {
     return node
   }
 
-  /** @param {Program} child @param {(event: any) => unknown} webhook */
+  /** @param {Program} child @param {(event: any, id: string) => unknown} webhook */
   constructor(child, webhook) {
     this.#child = child
     this.#lines = linesOf(child.stdout.setEncoding("utf8"))
@@ -113,7 +113,7 @@ export class TestNode {
     if (!Array.isArray(line)) return this.#log(line)
     const [kind, ...parts] = line
     if (kind === "call") await this.#replay?.call(parts[0], parts[1], parts[2], parts[3])
-    else if (kind === "webhook") this.#child.stdin.write(`${await this.#post(parts[0])}\n`)
+    else if (kind === "webhook") this.#child.stdin.write(`${await this.#post(parts[0], parts[1])}\n`)
     else this.connections.get(parts[0])?.(parts[1], parts[2])
   }
 
@@ -135,9 +135,9 @@ export class TestNode {
 
   /**
    * Returns the line with the outcome.
-   * @param {unknown} event
+   * @param {unknown} event @param {string} id
    */
-  async #post(event) {
+  async #post(event, id) {
     const call = { isRunning: true }
     let timer
     const tooLate = new Promise((_, reject) => {
@@ -149,7 +149,8 @@ export class TestNode {
       if (!this.#replay) timer = setTimeout(fail, WEBHOOK_MAX_MS)
     })
     try {
-      return JSON.stringify({ Ok: (await Promise.race([this.#webhookCall.run(call, () => this.#webhook(event)), tooLate])) ?? null })
+      const answer = this.#webhookCall.run(call, () => this.#webhook(event, id))
+      return JSON.stringify({ Ok: (await Promise.race([answer, tooLate])) ?? null })
     } catch (error) {
       const isAssertion = error instanceof Error && (error.name === "AssertionError" || "matcherResult" in error)
       if (isAssertion) this.#failures.push(`an assertion in the test's webhook has failed: ${error.message}`)
