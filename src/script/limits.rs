@@ -46,6 +46,20 @@ pub(super) fn from_player(name: &str, data: &Value) -> Result<String, RoomError>
     Ok(json)
 }
 
+/// Returns the data of an input as JSON. The setting `maxInputBytes` replaces the limits of bytes and values.
+pub(super) fn input(data: &Value, max_input_bytes: Option<usize>) -> Result<String, RoomError> {
+    let Some(bytes_max) = max_input_bytes else {
+        let advice = "the setting maxInputBytes allows more bytes and values";
+        return from_player("data", data).map_err(|error| format!("{error}; {advice}").into());
+    };
+    let json = data.to_string();
+    if json.len() > bytes_max || depth_of(json.as_bytes()) > INPUT_DEPTH_MAX {
+        let limits = format!("{bytes_max} bytes (maxInputBytes) and {INPUT_DEPTH_MAX} levels");
+        return Err(format!("data is too large for this script: it may have {limits}").into());
+    }
+    Ok(json)
+}
+
 fn values_in(data: &Value) -> usize {
     match data {
         Value::Array(items) => items.iter().map(|item| 1 + values_in(item)).sum(),

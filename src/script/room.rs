@@ -14,7 +14,7 @@ use super::{
     entry::Entry,
     fault::{Fault, FaultKind},
     hook::Hook,
-    limits::{DEPTH_MAX, from_player},
+    limits::{self, DEPTH_MAX, from_player},
     request,
     rules::Rules,
     type_metrics::MemoryShare,
@@ -115,12 +115,12 @@ impl Room for ScriptRoom {
     }
 
     fn on_input(&mut self, ctx: &mut RoomContext, player: &Player, input: Input) -> Result<(), RoomError> {
-        let arguments = [id(player), Text(&input.name), Json(&from_player("data", &input.data)?)];
+        let arguments = [id(player), Text(&input.name), Json(&self.input_json(&input)?)];
         self.run(ctx, Entry::Input(&input.name), |engine| engine.run("input", &arguments))
     }
 
     fn on_request(&mut self, ctx: &mut RoomContext, player: &Player, input: Input) -> Result<Value, RoomError> {
-        let arguments = [id(player), Text(&input.name), Json(&from_player("data", &input.data)?)];
+        let arguments = [id(player), Text(&input.name), Json(&self.input_json(&input)?)];
         self.run(ctx, Entry::Input(&input.name), |engine| engine.answer("input", &arguments, "answer"))
     }
 
@@ -211,6 +211,10 @@ impl ScriptRoom {
         self.hook(ctx, Hook::OnAnswer, &[Json(outcome)]);
         // Also without the hook, because a restore repeats each request that the snapshot lists.
         ctx.save();
+    }
+
+    fn input_json(&self, input: &Input) -> Result<String, RoomError> {
+        limits::input(&input.data, self.rules.as_ref().and_then(|rules| rules.max_input_bytes))
     }
 
     fn has(&self, hook: Hook) -> bool {

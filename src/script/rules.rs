@@ -28,18 +28,25 @@ pub(super) struct Rules {
     /// The top-level names of what `state()` returns.
     pub(super) fields: BTreeSet<String>,
     pub(super) decimals: Option<u8>,
+    pub(super) max_input_bytes: Option<usize>,
     pub(super) metrics: TypeMetrics,
     has_had_unsavable: AtomicBool,
 }
 
 impl Rules {
-    pub(super) fn new(room_type: RoomType, program: Arc<Program>, outline: &Outline, decimals: Option<u8>) -> Self {
+    pub(super) fn new(
+        room_type: RoomType,
+        program: Arc<Program>,
+        outline: &Outline,
+        decimals: Option<u8>,
+        max_input_bytes: Option<usize>,
+    ) -> Self {
         let hooks: BTreeSet<_> = Hook::ALL.into_iter().filter(|hook| outline.has(*hook)).collect();
         // What `state` throws is an error of `onCreate` or `onRestore`.
         let entries = hooks.iter().filter(|hook| **hook != Hook::State).map(|hook| Entry::Hook(*hook));
         let metrics = TypeMetrics::new(room_type, entries.chain([Entry::Input("")]));
         let fields = outline.fields.clone();
-        Self { program, hooks, fields, decimals, metrics, has_had_unsavable: AtomicBool::new(false) }
+        Self { program, hooks, fields, decimals, max_input_bytes, metrics, has_had_unsavable: AtomicBool::new(false) }
     }
 
     pub(super) fn has(&self, hook: Hook) -> bool {

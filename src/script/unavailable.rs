@@ -62,6 +62,7 @@ impl Script {
         _: RoomType,
         _: Settings,
         _: Option<u8>,
+        _: Option<usize>,
         _: Option<Arc<dyn Admit>>,
     ) -> Arc<dyn Definition<ScriptRoom>> {
         match *self {}

@@ -18,13 +18,24 @@ const PATH_STEPS_MAX: usize = 12;
 
 /// Writes `value`, which errors call `name`. After an error, the sink has only a part of it.
 pub(super) fn write(value: &Value<'_>, name: &str, names: &Names, sink: &mut impl Sink) -> Result<(), Fault> {
+    write_and_count(value, name, names, sink).map(drop)
+}
+
+/// Like [`write`], and returns the number of values.
+pub(super) fn write_and_count(
+    value: &Value<'_>,
+    name: &str,
+    names: &Names,
+    sink: &mut impl Sink,
+) -> Result<usize, Fault> {
     let js = value.ctx();
     let mut walk = Walk {
         output: Output { js, sink, values: 0, text_bytes: 0 },
         keys: Keys::new(names),
         object_prototype: Object::new(js.clone()).or_fault(js)?.get_prototype(),
     };
-    walk.value(value, 0).map_err(|failure| failure.into_fault(name))
+    walk.value(value, 0).map_err(|failure| failure.into_fault(name))?;
+    Ok(walk.output.values)
 }
 
 /// Returns `value` as JSON text, with its keys in their order.

@@ -7,6 +7,7 @@ mod fixture;
 mod generated;
 mod guests;
 mod hooks;
+mod large_games;
 mod loading;
 mod loops;
 mod memory;

@@ -29,6 +29,7 @@ pub(crate) struct ScriptSpec {
     pub(crate) shown_timers: Vec<String>,
     pub(crate) is_beside_other_seats: bool,
     pub(crate) decimals: Option<u8>,
+    pub(crate) max_input_bytes: Option<usize>,
     /// The type of the players' named rooms.
     pub(super) profile: Option<RoomType>,
 }
@@ -54,6 +55,7 @@ impl ScriptSpec {
             shown_timers: Vec::new(),
             is_beside_other_seats: false,
             decimals: None,
+            max_input_bytes: None,
             profile: None,
         })
     }

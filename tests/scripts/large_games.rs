@@ -1,0 +1,118 @@
+//! What a quiz, a drawing game and a whiteboard need.
+
+use std::time::Duration;
+
+use futures_util::{StreamExt, future::join_all, stream};
+use roomraft::client::{Client, ClientConfig, JoinOptions};
+use serde_json::{Value, json};
+use test_support::{balancer::Balancer, ports::raise_open_file_limit};
+use tokio::time::sleep;
+
+use crate::fixture::{Guest, MEMORY, PROBE, game, in_memory, logged, new_room, nodes, owner, script_log};
+
+/// Its view outlasts the 50 ms between patches. An input takes as many milliseconds as its data says.
+const SLOW_VIEW: &str = "const spin = (ms) => { for (const end = Date.now() + ms; Date.now() < end; ); }
+export default {
+  state: () => ({ answers: 0 }),
+  view: (state) => (spin(60), state),
+  inputs: { answer: ({ state }, player, ms) => void (spin(ms), state.answers++) },
+}";
+
+const QUIZ: &str = "export default {
+  settings: { maxPlayers: 1000, named: true },
+  state: () => ({ scores: {} }),
+  view: () => ({}),
+  viewFor({ scores }, id) {
+    let rank = 1
+    for (const other in scores) if (scores[other] > scores[id]) rank++
+    return { rank }
+  },
+  onJoin: ({ state }, { id }) => void (state.scores[id] = 0),
+  inputs: { answer: ({ state }, { id }, points) => (state.scores[id] += points, true) },
+}";
+
+/// Returns how many patches show 200 inputs that are sent at once.
+async fn patches_of_a_burst(input_ms: u32) -> usize {
+    let cluster = in_memory(SLOW_VIEW, "").await;
+    let mut ada = Guest::join(&cluster, "ada", new_room()).await;
+    ada.sees(&json!({ "answers": 0 })).await;
+    for _ in 0..200 {
+        ada.client.send("answer", json!(input_ms)).await.expect("sent");
+    }
+    let mut patches = 1;
+    while ada.heard("$state").await["answers"] != 200 {
+        patches += 1;
+    }
+    patches
+}
+
+#[tokio::test]
+async fn inputs_share_a_slow_patch() {
+    let patches = patches_of_a_burst(0).await;
+    assert!(patches <= 40, "{patches}");
+}
+
+#[tokio::test]
+async fn slow_patches_continue_under_a_flood_of_inputs() {
+    let patches = patches_of_a_burst(10).await;
+    assert!(patches >= 5, "{patches}");
+}
+
+#[tokio::test]
+async fn only_the_setting_lets_an_input_be_large() {
+    let script = |settings| {
+        format!("export default {{ settings: {settings}, inputs: {{ upload: (room, player, data) => data.length }} }}")
+    };
+    let drawing: Value = (0..1800).map(|at| json!({ "x": at, "y": at })).collect();
+    let (plain, generous) = (script("{}"), script("{ maxInputBytes: 100000 }"));
+    let (plain, generous) = tokio::join!(in_memory(&plain, ""), in_memory(&generous, ""));
+    let refusal = Guest::join(&plain, "ada", new_room()).await.ask("upload", drawing.clone()).await;
+    assert!(refusal.as_ref().is_err_and(|text| text.contains("maxInputBytes")), "{refusal:?}");
+
+    let ada = Guest::join(&generous, "ada", new_room()).await;
+    assert_eq!(ada.ask("upload", drawing).await, Ok(json!(1800)));
+    assert_eq!(ada.ask("upload", json!("x".repeat(99_998))).await, Ok(json!(99_998)));
+    for beyond in [json!("x".repeat(99_999)), (0..33).fold(Value::Null, |inner, _| json!([inner]))] {
+        let refusal = ada.ask("upload", beyond).await.expect_err("a refusal");
+        assert!(refusal.contains("100000 bytes (maxInputBytes) and 32 levels"), "{refusal}");
+    }
+}
+
+#[tokio::test]
+async fn board_outgrows_the_default_snapshot_in_memory_and_is_warned_of_its_values() {
+    let mut cluster = nodes(1, PROBE, "", &[MEMORY.as_slice(), &["--room-snapshot-bytes-max", "4194304"]].concat());
+    cluster.start().await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    assert_eq!(ada.run("state.board = Array(370_000).fill(1000); room.save(); 'saved'").await, "saved");
+    assert!(script_log(&cluster, &ada, "WARN").await.is_empty());
+    ada.run("state.board.push(...Array(10_000).fill(0)); room.save()").await;
+    logged(cluster.any(), "close to the limit of values").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs both cores for half a minute"]
+async fn thousand_players_behind_one_address_answer_within_a_second() {
+    raise_open_file_limit();
+    let mut cluster = nodes(3, QUIZ, "", &["--redirect", "never", "--trusted-proxies", "127.0.0.1"]);
+    cluster.start().await;
+    let school = Balancer::with_header(cluster.gateways(), "PROXY TCP4 203.0.113.7 127.0.0.1 4711 3000\r\n").await;
+    let joins = stream::iter(0..1000).map(async |_| {
+        let (client, _) =
+            Client::connect([school.address.clone()], ClientConfig::default()).await.expect("a connection");
+        let seat = client.join(JoinOptions::named(game(), "quiz")).await.expect("a seat");
+        (client, seat.room_id)
+    });
+    let players: Vec<_> = joins.buffer_unordered(100).collect().await;
+    let all_answer = async |when: &str| {
+        let answers = (0..).zip(&players).map(async |(place, (client, _))| {
+            sleep(Duration::from_millis(place)).await;
+            client.request::<bool>("answer", json!(place)).await
+        });
+        let failures: Vec<_> = join_all(answers).await.into_iter().filter_map(Result::err).collect();
+        assert!(failures.is_empty(), "{when}, {} answers have failed: {}", failures.len(), failures[0]);
+    };
+    all_answer("before the kill").await;
+    let owner = owner(&cluster, &players[0].1).await;
+    cluster.nodes[owner].kill();
+    all_answer("after the kill").await;
+}
