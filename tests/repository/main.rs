@@ -4,6 +4,7 @@
 
 mod check;
 mod code_map;
+mod dependencies;
 mod left_out;
 mod manual;
 mod packaging;
