@@ -1,4 +1,4 @@
-//! Copies parked rooms from one backend to another, such as from Raft to Redis.
+//! Copies saved rooms from one backend to another, such as from Raft to Redis.
 //!
 //! This is not a migration: it copies only rooms that no server runs, and no players. Session tokens
 //! of the old backend are not valid on the new one; players join their rooms again, by id.
@@ -35,9 +35,9 @@ pub struct CarriedOver {
     pub present: Vec<RoomId>,
 }
 
-/// Copies every parked room with its last snapshot from one backend to another. The copy stays parked until a server of
-/// its type claims it; a sleeping room stays asleep. Rooms keep their ids, metadata and number of seats. The old
-/// backend is not changed. Unfinished requests to services are copied too.
+/// Copies every room that has a snapshot from one backend to another. The copy stays parked until a server of its type
+/// claims it; a sleeping room stays asleep. Rooms keep their ids, metadata and number of seats. The old backend is not
+/// changed. Unfinished requests to services are copied too.
 ///
 /// Drain every server of the old backend first, and stop them for good afterwards: otherwise a room
 /// could run on both backends at once. A call that failed may be repeated.
@@ -45,15 +45,23 @@ pub struct CarriedOver {
 /// From Raft to Redis, `roomraft move-to-redis` does this without a program of your own.
 ///
 /// # Errors
+/// [`AdapterError::Unavailable`] while a room of the old backend has an owner; nothing is copied then. A server that
+/// has crashed, or has stopped without its backend, owns its rooms until its lease has ended.
+///
 /// Any error of either backend. Rooms that were copied before the error stay copied.
 pub async fn carry_over(from: &dyn DistributedAdapter, to: &dyn DistributedAdapter) -> AdapterResult<CarriedOver> {
-    let rooms = from.rooms(&RoomQuery::default(), Consistency::Linearizable).await?;
-    let is_parked = |room: &RoomRegistration| room.state == RoomState::Parked && room.snapshot_version.is_some();
-    let parked: Vec<RoomRegistration> = rooms.into_iter().filter(is_parked).collect();
+    let SourceRooms { owners, saved, .. } =
+        SourceRooms::new(from.rooms(&RoomQuery::default(), Consistency::Linearizable).await?);
+    if !owners.is_empty() {
+        let names = owners.iter().map(ServerId::as_str).collect::<Vec<_>>().join(", ");
+        return Err(AdapterError::Unavailable(format!(
+            "rooms of the old backend are still owned by {names}: drain those servers, or wait until their leases end"
+        )));
+    }
     let carrier = Carrier::register(to, &format!("carrier-{:016x}", rand::random::<u64>()), []).await?;
     let mut done = CarriedOver::default();
     let copying = async {
-        let room_types: BTreeSet<&RoomType> = parked.iter().map(|room| &room.room_type).gather();
+        let room_types: BTreeSet<&RoomType> = saved.iter().map(|room| &room.room_type).gather();
         for room_type in room_types {
             if let Some(source) = from.internal()
                 && source.needs_sleep_rule(room_type, Consistency::Linearizable).await?
@@ -61,7 +69,7 @@ pub async fn carry_over(from: &dyn DistributedAdapter, to: &dyn DistributedAdapt
                 carrier.declare_sleeping(room_type).await?;
             }
         }
-        for room in &parked {
+        for room in &saved {
             let snapshot = from.load_snapshot(&room.room_id).await?;
             let snapshot = snapshot.ok_or_else(|| Rejection::SnapshotMissing(room.room_id.clone()))?;
             let details = from.room_details(&room.room_id, Consistency::Local).await?;
@@ -82,6 +90,22 @@ pub async fn carry_over(from: &dyn DistributedAdapter, to: &dyn DistributedAdapt
     }?;
     carrier.unregister().await?;
     Ok(done)
+}
+
+/// The rooms of the old backend. None may be copied while one has an owner, which could change or run it afterwards.
+pub(crate) struct SourceRooms {
+    pub(crate) owners: BTreeSet<ServerId>,
+    /// The rooms to copy, whether they were parked or have lost their owner.
+    pub(crate) saved: Vec<RoomRegistration>,
+    pub(crate) unsaved: Vec<RoomRegistration>,
+}
+
+impl SourceRooms {
+    pub(crate) fn new(rooms: Vec<RoomRegistration>) -> Self {
+        let owners = rooms.iter().filter_map(|room| room.server_id.clone()).gather();
+        let (saved, unsaved) = rooms.into_iter().partition(|room| room.snapshot_version.is_some());
+        Self { owners, saved, unsaved }
+    }
 }
 
 /// A temporary server in the target backend. It runs no rooms, but owns each room while that room is being copied.

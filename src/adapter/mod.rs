@@ -38,8 +38,8 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 use async_trait::async_trait;
 
 pub(crate) use backend::{Backend, Creator};
-pub(crate) use carry_over::Carrier;
 pub use carry_over::{CarriedOver, carry_over};
+pub(crate) use carry_over::{Carrier, SourceRooms};
 pub(crate) use death_report::{DeathReport, REPORT_LIFETIME, WITNESSED, WITNESSES, witnessed_end};
 pub use error::AdapterError;
 pub use event_ring::EVENT_BYTES_KEPT;

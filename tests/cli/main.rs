@@ -4,6 +4,7 @@
 mod application;
 mod backlog;
 mod backup;
+mod carry_over;
 mod conditions;
 mod configuration;
 mod demo;

@@ -22,7 +22,7 @@ use super::{
     query::ChangeRequest,
 };
 use crate::{
-    adapter::{AdapterError, Carrier, Consistency, DistributedAdapter, MemoryAdapter},
+    adapter::{AdapterError, Carrier, Consistency, DistributedAdapter, MemoryAdapter, SourceRooms},
     model::{NodeId, RoomQuery, RoomRegistration, ServerId, ServerStatus},
     node::config::RedisArguments,
     raft::{send_backup_snapshots, verify_open_backup},
@@ -92,7 +92,7 @@ fn open_backup(arguments: &Arguments) -> Result<File, Failure> {
 /// then run on both backends.
 fn require_drained(source: &Registry) -> Result<(), Failure> {
     let online = source.servers().filter(|server| server.status == ServerStatus::Online);
-    let owners = source.rooms(&RoomQuery::default()).into_iter().filter_map(|room| room.server_id);
+    let owners = SourceRooms::new(source.rooms(&RoomQuery::default())).owners;
     let active: BTreeSet<_> = online.map(|server| server.server_id.clone()).chain(owners).gather();
     if active.is_empty() {
         return Ok(());
@@ -108,8 +108,8 @@ async fn copy(backup: File, source: &Registry, options: &RedisOptions, dry_run: 
     let rooms = source.rooms(&RoomQuery::default());
     warn_of_unserved_types(&*target, &rooms, options).await.map_err(redis_failure)?;
     let mut report = Report::new(rooms.len(), dry_run);
-    for room in rooms.iter().filter(|room| source.snapshot_meta(&room.room_id).is_none()) {
-        report.add(room.room_id.clone(), Fate::Unsaved);
+    for room in SourceRooms::new(rooms).unsaved {
+        report.add(room.room_id, Fate::Unsaved);
     }
     let transfer = Transfer { source, target: &*target, carrier: None, bytes_max: options.snapshots.bytes_max };
     if dry_run {
