@@ -4,7 +4,14 @@ use std::{net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
 use roomraft::{
     adapter::MemoryAdapter,
-    axum::{Router, extract::ConnectInfo, response::Html, routing::get},
+    axum::{
+        Router,
+        extract::ConnectInfo,
+        http::StatusCode,
+        middleware::map_response,
+        response::{Html, Response},
+        routing::get,
+    },
     gateway::GatewayConfig,
     server::Server,
 };
@@ -66,13 +73,15 @@ async fn route_gets_its_peers_address_or_the_one_that_a_trusted_proxy_names() {
 }
 
 #[tokio::test]
-async fn route_replaces_readyz_and_a_fallback_page_does_not() {
+async fn route_replaces_readyz_and_a_fallback_or_a_middleware_does_not() {
+    let refuse_all = map_response(async |_: Response| StatusCode::UNAUTHORIZED);
     let page = || get(async || Html("a page"));
     for (routes, body) in [
         (Router::new(), r#"{"ready":true}"#),
         (Router::new().route("/", page()).fallback_service(page()), r#"{"ready":true}"#),
         (Router::new().route("/readyz", page()), "a page"),
-        (Router::new().fallback(async || "its own check"), "its own check"),
+        (Router::new().fallback(async || "plain text"), r#"{"ready":true}"#),
+        (Router::new().route("/", page()).layer(refuse_all), r#"{"ready":true}"#),
     ] {
         let server = built(builder(MemoryAdapter::default(), "shop")).await;
         server.routes(routes);

@@ -36,9 +36,7 @@ pub(super) fn marked(routes: Router) -> Router {
     }
 }
 
-/// Whether the game has meant this response for [`PATH`]. A fallback that sends a page does so for any path.
+/// Whether the game has meant this response for [`PATH`]. A fallback or a middleware answers any path.
 pub(super) fn is_games_own(response: &Response) -> bool {
-    let kind = response.headers().get(header::CONTENT_TYPE);
-    let is_page = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"));
-    response.status() != StatusCode::NOT_FOUND && (!is_page || response.extensions().get::<Routed>().is_some())
+    response.status() != StatusCode::NOT_FOUND && response.extensions().get::<Routed>().is_some()
 }
