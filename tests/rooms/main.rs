@@ -18,6 +18,7 @@ mod failing_views;
 mod faults;
 mod first_day;
 mod fixtures;
+mod full_servers;
 mod health;
 mod heartbeats;
 mod joining;

@@ -3,6 +3,7 @@
 //! The status, the operators' page and the metrics all show this one result. It has two sources: `symptoms` reads the
 //! registry when somebody asks, and `reports` collects the problems that only one server can see.
 
+pub(super) mod capacity_warning;
 pub(super) mod reports;
 mod symptoms;
 

@@ -22,8 +22,8 @@ use tokio::{
 
 use self::{pending_rooms::PendingRooms, shortcut::ShortcutPause};
 use super::{
-    DistributedRoomManager, handovers::Handovers, hosting::Hosting, local_server::LocalServer, placement::Placement,
-    refusal::refusal, seats::Seats,
+    DistributedRoomManager, handovers::Handovers, health::capacity_warning::CapacityWarning, hosting::Hosting,
+    local_server::LocalServer, placement::Placement, refusal::refusal, seats::Seats,
 };
 use crate::{
     adapter::Consistency,
@@ -56,6 +56,7 @@ pub(super) struct Joins {
     handovers: Arc<Handovers>,
     shortcut_pause: ShortcutPause,
     pending_rooms: PendingRooms,
+    capacity_warning: CapacityWarning,
 }
 
 /// State shared by a player's consecutive join attempts on this server. Only the first attempt checks that the server
@@ -171,6 +172,7 @@ impl Joins {
             handovers,
             shortcut_pause: ShortcutPause::default(),
             pending_rooms: PendingRooms::default(),
+            capacity_warning: CapacityWarning::default(),
         }
     }
 
@@ -187,6 +189,12 @@ impl Joins {
                 request.aim_at(redirect.room_id.clone(), redirect.reservation);
             }
             let next = policy.after(setback);
+            if let Next::Wait(error) | Next::WaitIfOrphaned(error) | Next::Fail(error) = &next
+                && matches!(error, JoinError::Unavailable(_))
+                && request.is_join_call()
+            {
+                self.capacity_warning.check(&self.local);
+            }
             let room_id = request.room_id();
             if let Some(round) = round.take_if(|_| !matches!(next, Next::Repeat)) {
                 self.end_round(round, false).await;
