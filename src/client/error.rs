@@ -20,7 +20,7 @@ pub enum ClientError {
     #[error("no server address was given: pass at least one, as `host:port`, `ws://…` or `wss://…`")]
     NoAddresses,
     /// An address is not valid.
-    #[error("`{address}` is no server address ({problem}): use `host:port`, `ws://…` or `wss://…`")]
+    #[error("`{address}` is not a server address ({problem}): use `host:port`, `ws://…` or `wss://…`")]
     InvalidAddress {
         /// The invalid address.
         address: String,

@@ -21,7 +21,9 @@ pub struct Coordinates {
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum InvalidPlace {
     /// Coordinates out of range.
-    #[error("{latitude}, {longitude} is no place: give a latitude of -90 to 90 and a longitude of -180 to 180 degrees")]
+    #[error(
+        "{latitude}, {longitude} is not a place: give a latitude of -90 to 90 and a longitude of -180 to 180 degrees"
+    )]
     Coordinates {
         /// Degrees north.
         latitude: f64,

@@ -178,7 +178,7 @@ fn queue_puts_two_players_into_one_room() {
 #[test]
 fn wrong_address_is_named() {
     let error = Lobby::new(["game:port"]).expect_err("no port");
-    assert!(error.to_string().contains("`game:port` is no server address (its port is not a number"), "{error}");
+    assert!(error.to_string().contains("`game:port` is not a server address (its port is not a number"), "{error}");
     // It takes connections, and never answers.
     let deaf = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = deaf.local_addr().expect("an address");
