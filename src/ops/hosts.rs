@@ -23,8 +23,10 @@ pub(super) async fn check(State(state): State<Arc<OpsState>>, request: Request, 
         Some(host) => {
             ::metrics::counter!("roomraft_ops_refused_total").increment(1);
             let host: String = host.chars().take(64).collect();
-            let problem =
-                format!("{host:?} is not a known name of this node: use its address, or add the name to --ops-hosts");
+            let problem = format!(
+                "{host:?} is not a known name of this node: use its address, or add the name to --ops-hosts \
+                    (embedded: `OpsOptions::hosts`)"
+            );
             failure(StatusCode::MISDIRECTED_REQUEST, problem)
         }
     }

@@ -27,7 +27,7 @@ pub struct Partner {
 
 impl Partner {
     pub(super) fn new(endpoint: &Endpoint, member: Member, dismissed: CancellationToken) -> Self {
-        let label = format!("the --relay port of server {}", member.server.server_id);
+        let label = format!("the relay port of server {}", member.server.server_id);
         let peer = Peer::labelled(endpoint.clone(), &member.attribute.address, label);
         Self { member: Arc::new(member), peer, dismissed }
     }

@@ -158,7 +158,10 @@ impl RaftAdapter {
     pub(crate) fn awaited(&self) -> String {
         if self.status().is_some_and(|status| status.awaits_only_the_leader()) {
             let address = self.options.node.own_address();
-            format!("the leader: a majority runs, so check that the others reach this node at {address} (--advertise)")
+            format!(
+                "the leader: a majority runs, so check that the others reach this node at {address} \
+                 (--advertise; embedded: `RaftConfig::advertise`)"
+            )
         } else {
             "a majority of the cluster's members".to_owned()
         }

@@ -113,7 +113,8 @@ impl RedisOptions {
             format!(
                 "Redis database {database} is used with the default prefix, but all databases share their channels, so \
                  deployments in other databases can kick players here: give a new deployment its own --redis-prefix, \
-                 or stop all servers of one that has data and give it its own --redis-channel"
+                 or stop all servers of one that has data and give it its own --redis-channel \
+                 (embedded: `RedisOptions::prefix` and `channel`)"
             )
         })
     }

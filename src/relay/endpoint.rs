@@ -87,7 +87,8 @@ impl fmt::Display for RelayError {
             EndpointError::Bind(error) => {
                 write!(
                     f,
-                    "cannot take players of other servers on {}: {error}: give --relay another address",
+                    "cannot take players of other servers on {}: {error}: give --relay another address \
+                     (embedded: `RelayOptions::listen`)",
                     self.listen
                 )
             }
@@ -336,7 +337,7 @@ impl Inner {
         let address = &host.attribute.address;
         let known = peers.remove(&host.server_id).filter(|known| known.peer.address() == address);
         let mut known = known.unwrap_or_else(|| {
-            let label = format!("the --relay port of server {}", host.server_id);
+            let label = format!("the relay port of server {}", host.server_id);
             let peer = Arc::new(Peer::labelled(self.endpoint.clone(), address, label));
             KnownPeer { peer, was_used: true, silent_at: None }
         });

@@ -142,7 +142,7 @@ impl Router for LoadBalancedRouter {
 
     fn warning(&self) -> Option<String> {
         const TEXT: &str = "--strategy applies only once this server is busy: for every room, set --prefer-local false, \
-                            or `prefer_local(false)` on your `LoadBalancedRouter`";
+                            or call `LoadBalancedRouter::prefer_local(false)`";
         let is_overridden = self.prefer_local && self.local_preference_threshold > 0.0;
         // The other strategies choose by distance first.
         (self.is_chosen && is_overridden && !self.strategy.counts_nearness()).then(|| TEXT.to_owned())

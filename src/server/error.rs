@@ -13,7 +13,10 @@ pub enum ServerError {
     #[error(transparent)]
     Relay(#[from] RelayError),
     /// The ops listener's address cannot be used.
-    #[error("--ops: cannot listen on {address} ({source}): stop what uses it, or give another address")]
+    #[error(
+        "--ops: cannot listen on {address} ({source}): stop what uses it, or give another address \
+        (embedded: `OpsOptions::new`)"
+    )]
     Ops {
         /// The address that could not be bound.
         address: std::net::SocketAddr,

@@ -22,12 +22,16 @@ pub(super) fn public_host(listen: IpAddr, has_tls: bool) -> String {
 fn own_address(listen: IpAddr) -> IpAddr {
     let fits = |far: &&SocketAddr| far.is_ipv4() || listen.is_ipv6();
     if let Some(address) = FAR_AWAY.iter().filter(fits).find_map(|far| address_towards(*far)) {
-        tracing::info!(%address, "players on other servers are redirected here by this address: if they cannot reach it, set --public-address");
+        tracing::info!(
+            %address,
+            "players on other servers are redirected here by this address: \
+             if they cannot reach it, set --public-address (embedded: `ManagerOptions::server_address`)"
+        );
         return address;
     }
     tracing::warn!(
         "this machine has no network: players on other servers are redirected here by 127.0.0.1, which only works on this \
-         machine: set --public-address"
+         machine: set --public-address (embedded: `ManagerOptions::server_address`)"
     );
     IpAddr::V4(Ipv4Addr::LOCALHOST)
 }

@@ -78,7 +78,7 @@ async fn member_that_the_others_cannot_reach_names_its_advertised_address() {
     moved.start();
     until("the address in its log", async || {
         let log = moved.log();
-        if log.contains(&format!("reach this node at {stale} (--advertise)")) { Ok(()) } else { Err(log) }
+        if log.contains(&format!("reach this node at {stale} (--advertise")) { Ok(()) } else { Err(log) }
     })
     .await;
 }

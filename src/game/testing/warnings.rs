@@ -60,7 +60,10 @@ fn exceeded_limit(state: &Value) -> Option<String> {
     let bytes = text.len();
     let limit = SnapshotTerms::default().bytes_max;
     if bytes > limit {
-        return Some(format!("the state has {bytes} bytes: above {limit}, saving needs `--room-snapshot-bytes-max`"));
+        return Some(format!(
+            "the state has {bytes} bytes: above {limit}, saving needs `--room-snapshot-bytes-max` \
+            (embedded: `RaftConfig::snapshots` or `RedisOptions::snapshots`)"
+        ));
     }
     check_readable(text.as_bytes()).err().map(|problem| format!("the state cannot be saved: {problem}"))
 }

@@ -20,7 +20,8 @@ impl ForeignOrigins {
         if !is_local(&origin) && warned.len() < ORIGINS_MAX && warned.insert(origin.clone()) {
             tracing::warn!(
                 origin,
-                "a web page that this machine does not serve has connected: to refuse such pages, list yours in --origins"
+                "a web page that this machine does not serve has connected: to refuse such pages, \
+                 list yours in --origins (embedded: `GatewayConfig::origins`)"
             );
         }
     }

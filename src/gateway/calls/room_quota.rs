@@ -166,7 +166,8 @@ impl RoomQuota {
         }
         log_limited!(
             warn, address = %customer_address(address), limit = self.limit,
-            "an address has reached --rooms-per-address. If it is a proxy, list it in --trusted-proxies"
+            "an address has reached --rooms-per-address. If it is a proxy, list it in --trusted-proxies \
+             (embedded: `ServerBuilder::rooms_per_address`, `GatewayConfig::trusted_proxies`)"
         );
         None
     }

@@ -76,8 +76,8 @@ impl SignedTokens {
 
     /// Returns warnings about possible misconfiguration. A node logs them at startup.
     pub fn warnings(&self) -> impl Iterator<Item = &str> {
-        let unchecked =
-            "tokens for any audience are accepted: set --jwt-audience if the key signs for other applications";
+        let unchecked = "tokens for any audience are accepted: set --jwt-audience if the key signs for other \
+                         applications (embedded: `SignedTokens::for_audiences`)";
         self.key_warning.as_deref().into_iter().chain(self.audiences.is_empty().then_some(unchecked))
     }
 

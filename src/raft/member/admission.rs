@@ -102,7 +102,10 @@ impl Admission {
         let cause = gate.rejected().await;
         let message = self.save(cause.clone()).await.unwrap_or_else(|error| {
             let path = self.storage.data_dir().display();
-            format!("{path} cannot be used ({cause}) or written ({error}): start this node with an empty --data-dir")
+            format!(
+                "{path} cannot be used ({cause}) or written ({error}): start this node with an empty --data-dir \
+                (embedded: `RaftConfig::data_dir`)"
+            )
         });
         error!("{message}");
         fatal.send_replace(Some(message));

@@ -73,7 +73,11 @@ impl Acknowledged {
 
 fn lost_entries(address: &str) -> RPCError<TypeConfig> {
     let problem = format!("the node at {address} has lost log entries that it had acknowledged");
-    log_limited!(warn, "{problem}: unless it rejoins as a new member by itself, restart it with an empty --data-dir");
+    log_limited!(
+        warn,
+        "{problem}: unless it rejoins as a new member by itself, restart it with an empty --data-dir \
+        (embedded: `RaftConfig::data_dir`)"
+    );
     RPCError::Unreachable(Unreachable::from_string(problem))
 }
 

@@ -24,7 +24,9 @@ pub(in crate::redis) const APPEND_ONLY: Setting = Setting {
     section: "persistence",
     field: "aof_enabled:",
     safe: "1",
-    problem: "rooms sleep on a Redis without an append-only file, so its crash loses their changes since its last dump: set appendonly yes, or accept that with --redis-accept-no-aof",
+    problem: "rooms sleep on a Redis without an append-only file, so its crash loses their changes since \
+              its last dump: set appendonly yes, or accept that with --redis-accept-no-aof \
+              (embedded: `RedisAdapter::accept_no_aof`)",
 };
 
 impl Setting {

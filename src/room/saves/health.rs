@@ -16,7 +16,10 @@ const WARNING_PAUSE: Duration = Duration::from_hours(1);
 /// Why a save failed. Unlike the error's text, this contains nothing of the room's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum SaveFailure {
-    #[error("its snapshot has {bytes} bytes, and --room-snapshot-bytes-max allows {limit}")]
+    #[error(
+        "its snapshot has {bytes} bytes, and --room-snapshot-bytes-max allows {limit} \
+        (embedded: `RaftConfig::snapshots` or `RedisOptions::snapshots`)"
+    )]
     TooLarge { bytes: usize, limit: usize },
     #[error("its state cannot be written as JSON and read again (the log names the field)")]
     State,
@@ -98,7 +101,11 @@ impl SaveHealth {
         metrics::counter!("roomraft_large_snapshots_total").increment(1);
         let warnings = self.size_warnings.get_or_insert_with(|| Box::new(LineLimit::every(WARNING_PAUSE)));
         if warnings.admit(Instant::now()).is_some() {
-            tracing::warn!(room = %room_id, bytes, limit, "a room's snapshot is close to the limit: raise --room-snapshot-bytes-max");
+            tracing::warn!(
+                room = %room_id, bytes, limit,
+                "a room's snapshot is close to the limit: \
+                 raise --room-snapshot-bytes-max (embedded: `RaftConfig::snapshots` or `RedisOptions::snapshots`)"
+            );
         }
     }
 
