@@ -10,6 +10,7 @@ mod configuration;
 mod demo;
 mod dev;
 mod embedding;
+mod example_process;
 mod expiry;
 mod extreme_options;
 mod former_paths;
