@@ -24,6 +24,7 @@ mod memory_node;
 mod move_to_redis;
 mod operators;
 mod outcomes;
+mod own_protocol;
 mod own_sockets;
 mod pem_files;
 mod raft_node;
