@@ -2,8 +2,8 @@
 //! line is saved, and all who have that pad open get it with its number.
 //!
 //! A socket stays open while its pad's server is stopped with Ctrl-C or killed, unless it is connected to that server.
-//! It may then get the whole pad again. On Raft, each server needs the file `secret` of `roomraft cert secret`, and so
-//! it does on Redis.
+//! It may then get the whole pad again. On Raft and Redis, each server needs the file `secret` of
+//! `roomraft cert secret`.
 //!
 //! ```text
 //! $ all=127.0.0.1:4001,127.0.0.1:4002,127.0.0.1:4003

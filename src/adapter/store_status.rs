@@ -40,8 +40,7 @@ impl StoreStatus {
             StoreLevel::Full => ("full", "refuses new rooms that can sleep, and saves beyond the quota"),
         };
         let remedy = if self.quota_is_stated {
-            "raise --store-quota-bytes \
-            (embedded: `RaftAdapter::with_store_quota`)"
+            "raise --store-quota-bytes (embedded: `RaftAdapter::with_store_quota`)"
         } else {
             "give the nodes more disk space"
         };

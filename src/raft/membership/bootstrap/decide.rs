@@ -188,8 +188,7 @@ pub(in crate::raft) fn answer_pledge(
     }
     if member.server_id == own.member.server_id {
         return refused(format!(
-            "both nodes have the server id {}: give each its own --server-id \
-            (embedded: `RaftConfig::server_id`)",
+            "both nodes have the server id {}: give each its own --server-id (embedded: `RaftConfig::server_id`)",
             member.server_id
         ));
     }

@@ -87,8 +87,7 @@ pub(super) fn of_servers(servers: &[ServerRegistration]) -> Option<HealthFinding
     let remedy = if is_memory {
         LACKS_MEMORY
     } else {
-        "add servers, or raise --capacity \
-        (embedded: `ManagerOptions::capacity`)"
+        "add servers, or raise --capacity (embedded: `ManagerOptions::capacity`)"
     };
     let names: Vec<_> = full.iter().map(|full| full.defined().to_string()).collect();
     let message = format!("no server has capacity for a room of type {}: {remedy}", names.join(", "));
