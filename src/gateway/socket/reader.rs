@@ -198,8 +198,8 @@ impl Reader {
         }
     }
 
-    /// Sends the message size limit, so that the client can avoid being disconnected for an oversized message. Clients
-    /// that use no protocol extensions are skipped, because they would mistake this packet for the join response.
+    /// Sends the limits of message size and packet rate, so that the client can stay within them. Clients that use no
+    /// protocol extensions are skipped, because they would mistake this packet for the join response.
     fn announce_limits(&self, call: &Call) {
         let (id, compact_state, reservations) = match call {
             Call::Join { id, input, .. } => (id, input.compact_state, input.reservations),
@@ -209,7 +209,9 @@ impl Reader {
         // Rust's `Client` asks for reasons, and its own limit may be above the default.
         let may_not_know = id.wants_reason || self.shared.config.message_bytes_max != MESSAGE_BYTES_MAX;
         if compact_state || (reservations && may_not_know) {
-            let data = json!({ "messageBytes": self.shared.config.message_bytes_max, "steps": true });
+            let config = &self.shared.config;
+            let rate = config.packets_per_second.max(1);
+            let data = json!({ "messageBytes": config.message_bytes_max, "packetsPerSecond": rate, "steps": true });
             self.connection.send(Outgoing::message(message::LIMITS, data));
         }
     }
