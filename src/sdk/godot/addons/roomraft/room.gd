@@ -41,6 +41,7 @@ enum Status {
 	LEFT,  ## The join has failed, or the seat has ended. This is final.
 }
 
+const _Link := preload("internal/link.gd")
 const _Seat := preload("internal/seat.gd")
 
 ## Why the join has failed, or why the status is no longer [constant PLAYING]. It is
@@ -133,6 +134,19 @@ func round_trip() -> float:
 func server_tick() -> float:
 	var tick := _seat.timeline.server_tick()
 	return -1.0 if is_nan(tick) else tick
+
+
+## How many packets a second the server accepts from this player. Each message, request and
+## heartbeat is one. Until a server has announced its limit, this is the default of 200.
+func packet_rate() -> int:
+	return _seat.link.packet_rate if _seat.link else _Link.DEFAULT_PACKET_RATE
+
+
+## Reads from the network now, and emits the signals for what has arrived. The client does this at
+## each [signal SceneTree.process_frame], so only code that runs before that gains from it. It does
+## nothing while the room is already reading.
+func poll() -> void:
+	_seat.poll()
 
 
 func _take_status() -> void:

@@ -24,6 +24,7 @@ const CLOSE_BY_GODOT := "1009 Message too big"
 # With the server's reason: a proxy sends the same code for other causes.
 const CLOSE_TAKEN_OVER := "1000 closed"
 const TICK_MS := 1_000.0
+const DEFAULT_PACKET_RATE := 200
 # Older servers add this to each refusal. It is not the game's mistake.
 const UNKNOWN_CAPABILITIES := "; unknown fields: ((addresses|listShifts|reasons)(, |$))+$"
 
@@ -38,6 +39,7 @@ var final_error: RoomraftError
 var unconfirmed: Array[String] = []
 # Older servers do not announce their limit.
 var upload_bytes_max := 1 << 62
+var packet_rate := DEFAULT_PACKET_RATE
 
 var _context: _Context
 var _socket: _Socket
@@ -208,6 +210,7 @@ func _handle_notice(message_name: String, data: Variant) -> bool:
 		_context.book.learn(notice.addresses, url)
 	elif message_name == "$limits":
 		upload_bytes_max = notice.messageBytes
+		packet_rate = notice.get("packetsPerSecond", DEFAULT_PACKET_RATE)
 		_reads_steps = notice.get("steps", false)
 	elif notice.get("bytes", 0) >= _download_bytes_max:
 		# In a browser, Godot would drop it without closing.

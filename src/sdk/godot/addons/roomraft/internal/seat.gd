@@ -53,6 +53,7 @@ var _search: _Search
 var _first_state: _Countdown
 var _farewell: _Farewell
 var _is_leaving := false
+var _is_polling := false
 var _connected_at := 0.0
 # How many connections in a row were short-lived.
 var _short_lived_count := 0
@@ -74,6 +75,14 @@ func _init(context: _Context, call_name := "", input := {}) -> void:
 
 
 func poll() -> void:
+	# A signal's handler may poll, and its other listeners would then get messages out of order.
+	if not _is_polling and not is_finished:
+		_is_polling = true
+		_poll()
+		_is_polling = false
+
+
+func _poll() -> void:
 	if link:
 		_poll_link(link)
 	if _search:
