@@ -3,6 +3,7 @@
 mod coins;
 mod game;
 mod host_names;
+mod peer;
 mod project;
 
 use std::{fs, path::PathBuf};
@@ -176,14 +177,18 @@ async fn run(project: &Project, arguments: &[&str]) {
     }
 }
 
-/// Runs scripts that kill and drain servers. Each order finds all servers running.
 async fn play(project: &Project, tests: &str, cluster: &mut Cluster) {
+    play_with(1, project, tests, cluster).await;
+}
+
+/// Runs scripts that kill and drain the servers of rooms with so many players. Each order finds all servers running.
+async fn play_with(players: usize, project: &Project, tests: &str, cluster: &mut Cluster) {
     let gateway = cluster.any().gateway.clone();
     let obey = async |action: &str, target: &str| {
         let (gateway, room_id) = target.split_once(' ').expect("a gateway and a room");
         let place = cluster.nodes.iter().position(|node| node.gateway == gateway).expect("one of the nodes");
         cluster.start().await;
-        until_saved(cluster, room_id, 1, |_| true).await;
+        until_saved(cluster, room_id, players, |_| true).await;
         if action == "kill" {
             cluster.nodes[place].kill();
         } else {
