@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::{StreamExt, future::join_all, stream};
 use roomraft::client::{Client, ClientConfig, JoinOptions};
 use serde_json::{Value, json};
-use test_support::{balancer::Balancer, ports::raise_open_file_limit};
+use test_support::{balancer::Balancer, ports::raise_open_file_limit, snapshots::until_saved};
 use tokio::time::sleep;
 
 use crate::fixture::{Guest, MEMORY, PROBE, game, in_memory, logged, new_room, nodes, owner, script_log};
@@ -36,8 +36,10 @@ async fn patches_of_a_burst(input_ms: u32) -> usize {
     let cluster = in_memory(SLOW_VIEW, "").await;
     let mut ada = Guest::join(&cluster, "ada", new_room()).await;
     ada.sees(&json!({ "answers": 0 })).await;
-    for _ in 0..200 {
-        ada.client.send("answer", json!(input_ms)).await.expect("sent");
+    // Neither the save after a join nor the pause after a patch may let the inputs through.
+    until_saved(&cluster, ada.seat.room_id.as_str(), 1, |_| true).await;
+    for ms in [60].into_iter().chain([input_ms; 199]) {
+        ada.client.send("answer", json!(ms)).await.expect("sent");
     }
     let mut patches = 1;
     while ada.heard("$state").await["answers"] != 200 {

@@ -95,6 +95,21 @@ async fn last_release_relays_them_and_restores_their_room() {
 }
 
 #[tokio::test]
+async fn exported_room_is_imported_without_its_messages() {
+    let mut cluster = post_nodes(1, &MEMORY);
+    cluster.start().await;
+    let [ada, _bob] = pair(&cluster, 0).await;
+    let posted = ada.ask("post", json!({ "padding": 30 })).await;
+    let has_text = || operate(&cluster, &["export", "game:table"]).stdout.contains(&"x".repeat(30));
+    assert!(has_text(), "{posted} is not exported");
+    for words in [["export", "game:table", "--output", "room.json"].as_slice(), &["import", "room.json", "--replace"]] {
+        let ended = operate(&cluster, words);
+        assert_eq!(ended.code, Some(0), "{}", ended.stderr);
+    }
+    assert!(!has_text());
+}
+
+#[tokio::test]
 async fn script_and_sync_list_their_types() {
     let script = r#"export default {
         settings: { reliableMessages: ["chat"] },

@@ -19,7 +19,8 @@ export default {
       room.refuse("no")
     }
     room.state.due[id] = []
-    post(room, {})
+    // A client that has no message yet would accept any earlier one.
+    post(room, { except: id })
   },
   onLeave(room, { id }) {
     delete room.state.due[id]

@@ -90,7 +90,10 @@ impl Play<'_> {
         let host = &self.phones[0];
         let room = host.guest.seat.room_id.clone();
         match fault {
-            Fault::Join => self.join().await,
+            Fault::Join => {
+                self.join().await;
+                self.phones.last().expect("the newcomer").set_line(Line::Broken);
+            }
             Fault::RefusedJoin => assert!(Guest::try_join(self.cluster, "refused", host.guest.room()).await.is_err()),
             Fault::Leave => leave(self.phones.pop().expect("a player")).await,
             Fault::Move => {
