@@ -31,13 +31,13 @@ impl DistributedRoomManager {
 
     /// Whether a server has a lease, and this one does not reach its relay port.
     pub(crate) fn is_relay_link_cut(&self, server: &ServerEpoch) -> bool {
-        Link::relay(server).is_cut(&self.parts.local.failing_links.borrow())
+        self.parts.local.failing_links.borrow().is_cut(&Link::relay(server))
     }
 
     pub(crate) async fn wait_until_relay_link_is_cut(&self, server: &ServerEpoch) {
         let link = Link::relay(server);
         // The manager holds the sender, so this cannot fail.
-        let _ = self.parts.local.failing_links.subscribe().wait_for(|links| link.is_cut(links)).await;
+        let _ = self.parts.local.failing_links.subscribe().wait_for(|links| links.is_cut(&link)).await;
     }
 
     /// Whether this server's messages cannot reach a room, while those of other servers may.
@@ -48,8 +48,8 @@ impl DistributedRoomManager {
         }
         let cut: Vec<_> = {
             let links = local.failing_links.borrow();
-            let cut = links.iter().filter(|(link, is_cut)| **is_cut && link.port == Port::Raft);
-            cut.map(|(link, _)| link.server.server_id.clone()).collect()
+            let cut = links.cut().filter(|link| link.port == Port::Raft);
+            cut.map(|link| link.server.server_id.clone()).collect()
         };
         if cut.is_empty() {
             return false;

@@ -1,7 +1,6 @@
 //! Server state shared by all parts of the manager: backend, lifecycle phase and registration.
 
 use std::{
-    collections::BTreeMap,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -11,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{ManagerOptions, OverloadPolicy, link::Link, refusal::refusal, room_types::RoomTypes};
+use super::{ManagerOptions, OverloadPolicy, link::FailingLinks, refusal::refusal, room_types::RoomTypes};
 use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter, Freshness, InternalRegistry, ServerList, retry_for},
     model::{Metadata, NewServer, ServerEpoch, ServerId, ServerLoad, ServerRegistration, ServerStatus, ServerUpdate},
@@ -59,8 +58,7 @@ pub(crate) struct LocalServer {
     pub(super) load: watch::Sender<Option<ServerLoad>>,
     /// Set while the rooms are saved and pause, because another node's stop takes the majority away.
     pub(super) majority_leaves: watch::Sender<bool>,
-    /// The links whose dials fail, and whether each is known to be cut.
-    pub(super) failing_links: watch::Sender<BTreeMap<Link, bool>>,
+    pub(super) failing_links: watch::Sender<FailingLinks>,
     /// Unset on a server without a relay.
     pub(super) relay_ping: OnceLock<RelayPing>,
     /// Whether a partner has just confirmed that the cluster runs without this server.
@@ -112,7 +110,7 @@ impl LocalServer {
 
     /// Whether any link to this server is known to be cut.
     pub(super) fn is_cut_from(&self, server_id: &ServerId) -> bool {
-        self.failing_links.borrow().iter().any(|(link, is_cut)| *is_cut && link.server.server_id == *server_id)
+        self.failing_links.borrow().cut().any(|link| link.server.server_id == *server_id)
     }
 
     /// Asks a server over the relay, and watches that link if no answer comes. True if either one has no relay.

@@ -30,8 +30,7 @@ pub(super) type DialFails = Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sy
 pub(super) fn watch_link(local: &Arc<LocalServer>, link: Link, address: &str, dial_fails: DialFails) {
     let mut is_new = false;
     local.failing_links.send_if_modified(|links| {
-        is_new = !links.contains_key(&link);
-        links.entry(link.clone()).or_default();
+        is_new = links.add(&link);
         false
     });
     if is_new {
@@ -77,7 +76,7 @@ impl Watcher {
             if !(self.dial_fails)().await {
                 return None;
             }
-            self.local.failing_links.send_if_modified(|links| links.insert(self.link.clone(), true) != Some(true));
+            self.local.failing_links.send_if_modified(|links| links.mark_as_cut(&self.link));
             if listed.is_none() && began.elapsed() >= REPORT_AFTER {
                 listed = Some(self.local.shared.health.report(self.problem()));
             }
@@ -102,6 +101,6 @@ impl Watcher {
 
 impl Drop for Watcher {
     fn drop(&mut self) {
-        self.local.failing_links.send_modify(|links| _ = links.remove(&self.link));
+        self.local.failing_links.send_modify(|links| links.remove(&self.link));
     }
 }

@@ -17,7 +17,7 @@ use crate::{
     model::{RoomId, ServerEpoch, ServerId, ServerRegistration, ServerStatus},
     room::{
         DisconnectCause, DistributedRoomManager, MigrationError, OverloadPolicy, Player, RoomHandle,
-        manager::link::{Link, Port},
+        manager::link::Link,
     },
     util::log_limit::log_limited,
 };
@@ -71,12 +71,12 @@ impl Hosting {
     /// while its players return.
     pub(in crate::room::manager) async fn move_cut_rooms(self: Arc<Self>) {
         let mut links = self.local.failing_links.subscribe();
-        while links.wait_for(|links| !cut_servers(links).is_empty()).await.is_ok() {
+        while links.wait_for(|links| !links.cut_relays().is_empty()).await.is_ok() {
             let mut given_up = BTreeSet::new();
-            while !cut_servers(&links.borrow()).is_empty() {
+            while !links.borrow().cut_relays().is_empty() {
                 let mut waiting = self.rooms_by_gateway(&given_up);
                 sleep(SEARCH_TIME).await;
-                let gateways = cut_servers(&links.borrow());
+                let gateways = links.borrow().cut_relays();
                 for gateway in gateways.iter().filter(|_| self.may_move()) {
                     if let Some(rooms) = waiting.remove(&gateway.server_id) {
                         given_up.extend(self.move_to_gateway(rooms, gateway).await);
@@ -122,7 +122,7 @@ impl Hosting {
     /// Returns the room's id if it must not try again.
     async fn move_cut_room(&self, room: RoomHandle, server: &ServerRegistration) -> Option<RoomId> {
         let gateway = &server.server_id;
-        let is_cut = Link::relay(&server.server_epoch()).is_cut(&self.local.failing_links.borrow());
+        let is_cut = self.local.failing_links.borrow().is_cut(&Link::relay(&server.server_epoch()));
         (is_cut && only_gateway(&room)? == *gateway).then_some(())?;
         let why = if self.local.shares_code_with(server, &room.core().saved_type) {
             match self.move_room(&room, gateway).await {
@@ -139,11 +139,6 @@ impl Hosting {
         log_limited!(warn, room = %room.id(), %gateway, why, "a room stays behind a link that is cut");
         Some(room.id().clone())
     }
-}
-
-fn cut_servers(failing_links: &BTreeMap<Link, bool>) -> Vec<ServerEpoch> {
-    let cut = failing_links.iter().filter(|(link, is_cut)| **is_cut && link.port == Port::Relay);
-    cut.map(|(link, _)| link.server.clone()).collect()
 }
 
 /// The other server through which all players of a room came last, if nobody is connected.

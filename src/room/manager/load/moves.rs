@@ -179,7 +179,7 @@ fn is_suited(
     servers: &[ServerRegistration],
 ) -> bool {
     let local = &hosting.local;
-    let is_cut = local.failing_links.borrow().keys().any(|link| link.server.server_id == target.server_id);
+    let is_failing = local.failing_links.borrow().is_failing(&target.server_id);
     let own = servers.iter().find(|server| server.server_id == local.options.server_id);
     let Some((own, nobody)) = own.zip(PlayerId::new("overload").ok()) else { return false };
     // With a free place, this server shows which others are as near.
@@ -189,5 +189,5 @@ fn is_suited(
         Plan::Anywhere(candidates) => candidates,
         Plan::Nearest(tiers) => tiers.into_iter().next().unwrap_or_default(),
     };
-    !is_cut && target.room_types.contains_key(room_type) && nearest.contains(&target.server_id)
+    !is_failing && target.room_types.contains_key(room_type) && nearest.contains(&target.server_id)
 }
