@@ -164,9 +164,9 @@ impl Fleet {
         let Server { shedder, record, measures, .. } = &mut self.servers[from];
         let number = second / ROUND.as_secs();
         let own = &record.server_id;
-        let round = Round { number, now, own, load: measures[0], rooms: &rooms, servers: records, suits: &|_, _| true };
+        let round = Round { number, now, own, load: measures[0], rooms: &rooms, servers: records };
         let mut moves = Vec::new();
-        for (target, indexes) in shedder.plan(&round) {
+        for (target, indexes) in shedder.plan(&round, |_, _| true) {
             let to = records.iter().position(|record| record.server_id == target).unwrap();
             moves.extend(indexes.into_iter().map(|index| (index, to)));
         }

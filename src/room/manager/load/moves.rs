@@ -1,7 +1,6 @@
 //! Moves rooms away from this server while it is overloaded.
 
 use std::{
-    cell::RefCell,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
@@ -97,27 +96,25 @@ impl Mover {
         if !load.is_overloaded {
             named.clear();
         }
-        let named = RefCell::new(named);
-        let judge = |room_type: &RoomType, target: &ServerRegistration| {
+        let mut judge = |room_type: &RoomType, target: &ServerRegistration| {
             let is_suited = is_suited(hosting, placement, room_type, target, servers);
             let is_same = hosting.local.shares_code_with(target, room_type);
-            if is_suited && !is_same && named.borrow_mut().insert(target.server_id.clone()) {
+            if is_suited && !is_same && named.insert(target.server_id.clone()) {
                 tracing::warn!(
                     target = %target.server_id, %room_type,
-                    "a server has time, but gets no rooms, because it runs another script or executable: give separate \
-                     builds of one release the same --game-release (embedded: `ManagerOptions::release`)"
+                    "a server has spare CPU, but gets no rooms, because it runs another script or executable: give \
+                     separate builds of one release the same --game-release (embedded: `ManagerOptions::release`)"
                 );
             }
             is_suited && is_same
         };
-        let verdicts = RefCell::new(BTreeMap::new());
+        let mut verdicts = BTreeMap::new();
         let suits = |index: usize, target: &ServerRegistration| {
             let room_type = &rooms[index].core().saved_type;
-            let mut verdicts = verdicts.borrow_mut();
             *verdicts.entry((room_type, target.server_id.clone())).or_insert_with(|| judge(room_type, target))
         };
         let own = &hosting.local.options.server_id;
-        shedder.plan(&Round { number, now: Instant::now(), own, load, rooms: loads, servers, suits: &suits })
+        shedder.plan(&Round { number, now: Instant::now(), own, load, rooms: loads, servers }, suits)
     }
 
     /// Moves rooms to one target, for a while or until the first failure.

@@ -49,8 +49,6 @@ pub(super) struct Round<'a> {
     pub(super) rooms: &'a [RoomLoad],
     /// All online servers.
     pub(super) servers: &'a [ServerRegistration],
-    /// Whether a server may run the room with this index.
-    pub(super) suits: &'a dyn Fn(usize, &ServerRegistration) -> bool,
 }
 
 /// The indexes of the rooms for each target, heavy ones first.
@@ -86,8 +84,8 @@ struct Target<'a> {
 }
 
 impl Shedder {
-    /// Call this in each round, also without an overload.
-    pub(super) fn plan(&mut self, round: &Round<'_>) -> Moves {
+    /// Call this in each round, also without an overload. `suits` says whether a server may run the room with an index.
+    pub(super) fn plan(&mut self, round: &Round<'_>, suits: impl FnMut(usize, &ServerRegistration) -> bool) -> Moves {
         self.expected.retain(|_, (_, since)| round.now < *since + MEASURE_DELAY);
         self.avoided.retain(|_, end| round.now < *end);
         let Some(cores) = round.load.cores.filter(|_| round.load.is_overloaded) else {
@@ -100,7 +98,7 @@ impl Shedder {
             return Moves::new();
         }
         let mut targets = self.targets(round);
-        let (moves, relief) = assign(round, &weights, cores, &mut targets);
+        let (moves, relief) = assign(round, &weights, cores, &mut targets, suits);
         for target in targets.iter().filter(|target| target.given_rooms > 0) {
             let expected = target.utilisation + target.given_cores / target.cores;
             self.expected.insert(target.server.server_id.clone(), (expected, round.now));
@@ -141,7 +139,7 @@ impl Shedder {
         self.rests_until.is_some_and(|end| now < end)
     }
 
-    /// The servers of this region that have time, and for which it is this server's turn.
+    /// The servers of this region that move rooms and are not overloaded, and for which it is this server's turn.
     fn targets<'a>(&self, round: &Round<'a>) -> Vec<Target<'a>> {
         let Some(own) = round.servers.iter().find(|server| server.server_id == *round.own) else { return Vec::new() };
         let region = Place::of(&own.metadata).region;
@@ -183,7 +181,13 @@ fn weights(round: &Round<'_>) -> Vec<f64> {
 
 /// Returns the moves, and the load that they take away.
 #[expect(clippy::cast_precision_loss, reason = "there are far fewer than 2^53 rooms")]
-fn assign(round: &Round<'_>, weights: &[f64], cores: f64, targets: &mut [Target<'_>]) -> (Moves, f64) {
+fn assign(
+    round: &Round<'_>,
+    weights: &[f64],
+    cores: f64,
+    targets: &mut [Target<'_>],
+    mut suits: impl FnMut(usize, &ServerRegistration) -> bool,
+) -> (Moves, f64) {
     let demand: f64 = weights.iter().sum();
     let mean = demand / weights.len() as f64;
     let budget = (demand - GOAL).min(ROUND_SHARE * demand);
@@ -198,8 +202,7 @@ fn assign(round: &Round<'_>, weights: &[f64], cores: f64, targets: &mut [Target<
             break;
         }
         let needed = weights[index] * cores;
-        let able =
-            targets.iter_mut().filter(|target| target.has_space_for(needed) && (round.suits)(index, target.server));
+        let able = targets.iter_mut().filter(|target| target.has_space_for(needed) && suits(index, target.server));
         let left = |target: &Target<'_>| target.spare_cores() - target.given_cores;
         if let Some(target) = able.max_by(|a, b| left(a).total_cmp(&left(b))) {
             target.given_cores += needed;
