@@ -145,7 +145,7 @@ pub enum ProblemKind {
     /// For about 10 s, a server's threads for rooms have been busy 90% of the time, or it has used that much of its
     /// cores or its CPU quota.
     ///
-    /// Add servers, or give it more CPU. By default, it moves rooms to servers that have time.
+    /// Add servers, or give it more CPU. By default, it moves rooms to servers that have spare CPU.
     OverloadedServer,
     /// A server with a newer roomraft reports a kind that this one does not know.
     ///
@@ -189,6 +189,12 @@ impl ProblemKind {
         Self::OverloadedServer,
         Self::Other,
     ];
+
+    /// Whether `status --check` fails. It must pass if the remedy may be a rollback or an update, which waits for that
+    /// check after each node.
+    pub(crate) fn fails_check(self) -> bool {
+        !matches!(self, Self::FailingView | Self::OverloadedServer)
+    }
 }
 
 impl fmt::Display for ProblemKind {

@@ -83,7 +83,7 @@ groups:
           summary: "The players of {{ $value }} rooms see a frozen game: the view has failed since a restore"
           action: "roomraft status names the rooms and the error. After a bad release: take it back"
       - alert: RoomraftOverloadedServer
-        # Moves end an overload within a minute if other servers have time.
+        # Moves end an overload within a minute if other servers have spare CPU.
         expr: max(roomraft_problems{kind="overloaded_server"}) > 0
         for: 2m
         labels: { severity: page }

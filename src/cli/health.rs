@@ -1,6 +1,7 @@
 //! Derives the cluster's health from one node's `/status`. Compatible with the responses of older releases.
 
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::Value;
 
 use super::{Failure, output};
 use crate::{health::ProblemKind, util::printable};
@@ -15,21 +16,24 @@ pub(super) fn check(status: &Value) -> Result<(), Failure> {
         return Err(Failure::Fault("unavailable: no server takes players".to_owned()));
     }
     let members = list(status, "members").filter_map(|member| member_problem(member, status));
-    // The remedy for these may be a rollback or an update, which waits for this check after each node.
-    let problems = problems_except(status, &[ProblemKind::FailingView, ProblemKind::OverloadedServer]);
-    let problems: Vec<_> = members.chain(problems).collect();
+    let problems: Vec<_> = members.chain(described(status, fails_check)).collect();
     if problems.is_empty() { Ok(()) } else { Err(Failure::Degraded(format!("degraded: {}", problems.join("; ")))) }
 }
 
 /// Describes the problems of rooms and servers, one line each.
 pub(super) fn problems(status: &Value) -> Vec<String> {
-    problems_except(status, &[])
+    described(status, |_| true)
 }
 
-fn problems_except(status: &Value, ignored: &[ProblemKind]) -> Vec<String> {
+/// The node decides, since it may be newer than this command. Nodes up to 0.1.10 do not say.
+fn fails_check(problem: &Value) -> bool {
+    let by_kind = || ProblemKind::deserialize(&problem["kind"]).map_or(true, ProblemKind::fails_check);
+    problem["failsCheck"].as_bool().unwrap_or_else(by_kind)
+}
+
+fn described(status: &Value, counts: fn(&Value) -> bool) -> Vec<String> {
     if status["problems"].is_array() {
-        let counts = |problem: &&Value| ignored.iter().all(|kind| problem["kind"] != json!(kind));
-        return list(status, "problems").filter(counts).map(describe).collect();
+        return list(status, "problems").filter(|problem| counts(problem)).map(describe).collect();
     }
     let failed = status["failed_rooms"].as_u64().filter(|count| *count > 0);
     failed.map(|count| format!("{count} rooms could not be restored")).into_iter().collect()
@@ -92,11 +96,13 @@ fn list<'a>(status: &'a Value, field: &str) -> impl Iterator<Item = &'a Value> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn with(pointer: &str, value: Value) -> Result<(), Failure> {
         let mut status = json!({
-            "quorum": true, "failed_rooms": 0, "registry_error": null,
+            "quorum": true, "failed_rooms": 0, "registry_error": null, "problems": null,
             "members": [{ "server_id": "s1", "reachable": true }],
             "servers": [{ "serverId": "s1", "status": "online" }],
         });
@@ -113,5 +119,14 @@ mod tests {
         assert!(matches!(with("/quorum", json!(false)), Err(Failure::Fault(_))));
         assert!(matches!(with("/registry_error", json!("timeout")), Err(Failure::Fault(_))));
         assert!(matches!(with("/servers/0/status", json!("draining")), Err(Failure::Fault(_))));
+    }
+
+    #[test]
+    fn node_decides_which_problems_fail_the_check() {
+        let passes = |problem| with("/problems", json!([problem])).is_ok();
+        assert!(passes(json!({ "kind": "of_a_later_release", "failsCheck": false })));
+        assert!(!passes(json!({ "kind": "overloaded_server", "failsCheck": true })));
+        assert!(passes(json!({ "kind": "overloaded_server" })));
+        assert!(!passes(json!({ "kind": "failed_room" })));
     }
 }

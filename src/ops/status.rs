@@ -119,7 +119,7 @@ struct Status {
     /// Number of rooms whose last restore failed.
     failed_rooms: u64,
     /// The health problems of all servers.
-    problems: Vec<HealthFinding>,
+    problems: Vec<Problem>,
     players: Players,
     /// Set on the Raft backend.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -127,6 +127,15 @@ struct Status {
     /// Set if the registry could not be read. The server list and the counts are then empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     registry_error: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct Problem {
+    #[serde(flatten)]
+    finding: HealthFinding,
+    /// For commands that do not know the kind.
+    #[serde(rename = "failsCheck")]
+    fails_check: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -164,7 +173,10 @@ pub(super) async fn status(State(state): State<OpsState>, headers: HeaderMap) ->
         servers,
         rooms: Count { total: totals.rooms, local: totals.own_rooms },
         failed_rooms: failed_rooms(&totals, &problems),
-        problems,
+        problems: problems
+            .into_iter()
+            .map(|finding| Problem { fails_check: finding.kind.fails_check(), finding })
+            .collect(),
         players: Players { count: players, relayed: state.node.relayed_players() },
         store: state.manager.adapter().store_status(),
         registry_error,
@@ -173,7 +185,7 @@ pub(super) async fn status(State(state): State<OpsState>, headers: HeaderMap) ->
 }
 
 /// The `status --check` of 0.1.9 and earlier fails on a problem that it does not know, and an update waits for it. Those
-/// commands send the name of their HTTP library.
+/// commands send the name of their HTTP library. Delete this once updates from 0.1.9 are no longer tested.
 fn is_from_earlier_command(headers: &HeaderMap) -> bool {
     headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"ureq/"))
 }

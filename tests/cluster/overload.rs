@@ -115,7 +115,7 @@ async fn overloaded(policy: &str) -> (Cluster, Vec<Guest>) {
         guests.push(Guest::join(&cluster.nodes[0], "heavy").await);
     }
     let named = until("the overload", async || problem(&cluster.nodes[0], "overloaded_server").await).await;
-    assert_eq!(named["servers"], json!(["s1"]));
+    assert_eq!([&named["servers"], &named["failsCheck"]], [&json!(["s1"]), &json!(false)]);
     (cluster, guests)
 }
 
