@@ -1,8 +1,13 @@
 //! The CPU and memory that this process may use. Linux has limits for control groups, in two versions.
 
-use std::{fs::read_to_string, path::Path, thread::available_parallelism};
+use std::{
+    fs::read_to_string,
+    path::{Path, PathBuf},
+    thread::available_parallelism,
+};
 
 const GROUPS_ROOT: &str = "/sys/fs/cgroup";
+const FIRST_VERSION_LIMIT: &str = "memory.limit_in_bytes";
 
 /// How many cores this process may keep busy. A quota can be a fraction.
 pub(crate) fn cores() -> Option<f64> {
@@ -54,20 +59,22 @@ impl ControlGroups<'_> {
             let mut numbers = text.split_whitespace().map(|word| word.parse::<u32>().ok().map(f64::from));
             Some(numbers.next()?? / numbers.next()??)
         };
-        self.limits("cpu", quota).into_iter().reduce(f64::min)
+        self.folders("cpu").iter().filter_map(|folder| quota(folder)).reduce(f64::min)
     }
 
     fn memory_limit(&self) -> Option<u64> {
-        let limit = |folder: &Path| {
-            let read = |name| read_to_string(folder.join(name)).ok();
-            read("memory.max").or_else(|| read("memory.limit_in_bytes"))?.trim().parse().ok()
-        };
-        self.limits("memory", limit).into_iter().min()
+        let folders = self.folders("memory");
+        // Above `memory.high`, the kernel throttles the process.
+        let files = folders
+            .iter()
+            .flat_map(|folder| ["memory.max", "memory.high", FIRST_VERSION_LIMIT].map(|name| folder.join(name)));
+        let limits = files.filter_map(|file| read_to_string(file).ok()?.trim().parse().ok());
+        limits.chain(inherited_memory_limit(&folders)).min()
     }
 
-    /// Reads the limits of this process's group and its ancestors. A container may see its own group as the root.
-    fn limits<T>(&self, controller: &str, read: impl Fn(&Path) -> Option<T>) -> Vec<T> {
-        let mut limits = Vec::new();
+    /// The folders of this process's group and then its ancestors. A container may see its own group as the root.
+    fn folders(&self, controller: &str) -> Vec<PathBuf> {
+        let mut folders = Vec::new();
         for (controllers, group) in self.memberships.lines().filter_map(|line| line.split_once(':')?.1.split_once(":/"))
         {
             let mount = match controllers {
@@ -75,10 +82,18 @@ impl ControlGroups<'_> {
                 _ if controllers.split(',').any(|name| name == controller) => self.root.join(controller),
                 _ => continue,
             };
-            limits.extend(Path::new(group).ancestors().filter_map(|group| read(&mount.join(group))));
+            folders.extend(Path::new(group).ancestors().map(|group| mount.join(group)));
         }
-        limits
+        folders
     }
+}
+
+/// Version 1 also names the limit of ancestors that a container does not see. This reads only the innermost group, since
+/// the kernel sums the statistics of all groups below.
+fn inherited_memory_limit(folders: &[PathBuf]) -> Option<u64> {
+    let own = folders.iter().find(|folder| folder.join(FIRST_VERSION_LIMIT).exists())?;
+    let statistics = read_to_string(own.join("memory.stat")).ok()?;
+    statistics.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit "))?.parse().ok()
 }
 
 #[cfg(test)]
@@ -122,6 +137,21 @@ mod tests {
             ("memory/b/memory.limit_in_bytes", "400"),
         ];
         assert_eq!(limits("4:memory:/b\n3:cpuset:/c\n2:cpu,cpuacct:/a\n0::/\n", &files), (Some(0.25), Some(400)));
+    }
+
+    #[test]
+    fn throttling_limit_counts_if_it_is_lower() {
+        let limit = |max, high| limits("0::/game\n", &[("game/memory.max", max), ("game/memory.high", high)]).1;
+        assert_eq!([limit("max", "400"), limit("400", "max"), limit("400", "900")], [Some(400); 3]);
+    }
+
+    #[test]
+    fn limit_of_a_hidden_ancestor_counts_in_version_1() {
+        let files = [
+            ("memory/memory.limit_in_bytes", "9223372036854771712"),
+            ("memory/memory.stat", "cache 1\nhierarchical_memory_limit 400\nhierarchical_memsw_limit 900"),
+        ];
+        assert_eq!(limits("4:memory:/ecs/task/1f\n", &files).1, Some(400));
     }
 
     #[test]
