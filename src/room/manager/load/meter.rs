@@ -14,9 +14,6 @@ pub(super) const RELIEVED: f64 = 0.8;
 const MEASURABLE: f64 = 0.4;
 /// How long a server must be full to be overloaded. Longer than the window, which a single stall can fill.
 const PATIENCE: Duration = Duration::from_secs(6);
-/// How long the estimate from an overload stays an upper limit. A server that competes for its cores looks idle once
-/// its rooms have left.
-const ESTIMATE_KEPT: Duration = Duration::from_mins(5);
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Sample {
@@ -30,8 +27,6 @@ pub(super) struct Sample {
 pub(super) struct Meter {
     samples: VecDeque<Sample>,
     full_since: Option<Instant>,
-    /// The last moment of an overload, and the estimate then.
-    kept: Option<(Instant, f64)>,
     pub(super) utilisation: f64,
     pub(super) is_overloaded: bool,
     /// How many rooms like the present ones fill this server; `None` while it is far from full.
@@ -55,12 +50,7 @@ impl Meter {
         self.is_overloaded = self.full_since.is_some_and(|since| now >= since + PATIENCE);
         // A full server does not know by how much, so rooms that have left prove nothing.
         let rooms = if is_full { rooms.min(sample.rooms) } else { rooms };
-        let estimate = (self.utilisation >= MEASURABLE).then(|| rooms.max(0.1) * FULL / self.utilisation);
-        if self.is_overloaded {
-            self.kept = estimate.map(|estimate| (now, estimate));
-        }
-        let limit = self.kept.filter(|(at, _)| now < *at + ESTIMATE_KEPT).map(|(_, limit)| limit);
-        self.fits = estimate.into_iter().chain(limit).reduce(f64::min);
+        self.fits = (self.utilisation >= MEASURABLE).then(|| rooms.max(0.1) * FULL / self.utilisation);
     }
 }
 
@@ -93,9 +83,9 @@ mod tests {
     }
 
     #[test]
-    fn estimate_of_an_overload_is_kept_for_five_minutes() {
+    fn estimate_follows_the_last_five_seconds() {
         assert_eq!(after(&[(0.45, 10)]).0.fits.map(f64::round), Some(20.0));
-        assert!(after(&[(1.0, 20), (0.1, 290)]).0.fits.is_some_and(|fits| fits < 12.0));
-        assert_eq!(after(&[(1.0, 20), (0.1, 310)]).0.fits, None);
+        assert_eq!(after(&[(1.0, 20)]).0.fits.map(f64::round), Some(9.0));
+        assert_eq!(after(&[(1.0, 20), (0.1, 5)]).0.fits, None);
     }
 }
