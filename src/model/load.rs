@@ -36,6 +36,10 @@ impl ServerRegistration {
         ServerLoad::deserialize(self.metadata.value(LOAD)?).ok()
     }
 
+    pub(crate) fn is_overloaded(&self) -> bool {
+        self.metadata.value(LOAD).is_some_and(|load| load["isOverloaded"] == true)
+    }
+
     /// So many rooms, as a share of those that fill this server's CPU; 0 while it is far from full.
     pub(crate) fn cpu_share(&self, rooms: u32) -> f64 {
         // Each placement asks this of every server, so it reads only the one field.
@@ -53,6 +57,11 @@ impl ServerRegistration {
     /// A sort key: servers with CPU time to spare come first, and among them the one with the fewest rooms.
     pub(crate) fn load_rank(&self) -> (u32, u32) {
         (self.busy_rank(self.room_count), self.room_count)
+    }
+
+    /// Whether it is full only because of its memory.
+    pub(crate) fn lacks_memory(&self) -> bool {
+        (self.capacity..self.chosen_capacity()).contains(&self.room_count)
     }
 
     /// The capacity that its user has chosen, at the start or since.

@@ -1,8 +1,6 @@
 //! The built-in router.
 
-use std::cmp::Reverse;
-
-use super::{CANDIDATES_MAX, Draw, Plan, Router, Strategy, nearness};
+use super::{CANDIDATES_MAX, Draw, Plan, Router, Strategy, busy::sort_by_cpu, nearness};
 use crate::model::{RoutingRequest, ServerId, ServerRegistration, ServerStatus};
 
 /// Spreads rooms over servers by a [`Strategy`], with a preference for the local server while it is not busy. Servers
@@ -37,7 +35,8 @@ impl LoadBalancedRouter {
     }
 
     /// The load below which the local server is preferred: its rooms, divided by its capacity or by the rooms that would
-    /// fill its CPU, whichever is less. 0.8 by default. Clamped to between 0 and 1.
+    /// fill its CPU, whichever is less. 0.8 by default. Clamped to between 0 and 1. If only its CPU is above that, just the
+    /// servers whose load is 0.2 lower come before it.
     #[must_use]
     pub fn local_preference_threshold(mut self, threshold: f64) -> Self {
         self.local_preference_threshold = if threshold.is_nan() { 0.0 } else { threshold.clamp(0.0, 1.0) };
@@ -85,16 +84,14 @@ impl LoadBalancedRouter {
     ) -> Vec<Vec<&'s ServerRegistration>> {
         let eligible = servers.iter().filter(|server| can_take(server, request)).collect();
         let mut ordered = self.ordered(eligible, draw);
-        ordered.sort_by_cached_key(|server| {
-            (Reverse(server.server_id == *local && self.is_preferred(server)), server.busy_rank(server.room_count))
-        });
+        let own = servers.iter().find(|server| server.server_id == *local);
+        let home = own.filter(|own| self.prefer_local && capacity_share(own) < self.local_preference_threshold);
+        sort_by_cpu(&mut ordered, home, self.local_preference_threshold);
         let is_wanted =
             |server: &&ServerRegistration| request.preferences.preferred_server_id.as_ref() == Some(&server.server_id);
         let (wanted, others) = ordered.into_iter().partition(is_wanted);
         let tiers = match self.strategy {
-            Strategy::Geo => {
-                nearness::by_place(others, request, servers.iter().find(|server| server.server_id == *local))
-            }
+            Strategy::Geo => nearness::by_place(others, request, own),
             Strategy::Latency => nearness::by_round_trip(others, request),
             _ => vec![others],
         };
@@ -156,7 +153,11 @@ fn can_take(server: &ServerRegistration, request: &RoutingRequest) -> bool {
 }
 
 fn load(server: &ServerRegistration) -> f64 {
-    (f64::from(server.room_count) / f64::from(server.capacity.max(1))).max(server.cpu_share(server.room_count))
+    capacity_share(server).max(server.cpu_share(server.room_count))
+}
+
+fn capacity_share(server: &ServerRegistration) -> f64 {
+    f64::from(server.room_count) / f64::from(server.capacity.max(1))
 }
 
 fn upper_half(number: u64) -> u32 {

@@ -2,11 +2,14 @@
 
 use std::cmp::Reverse;
 
-use super::nearness::{NEARBY_KM, alike_ms, tiers};
+use super::{
+    busy::sort_by_cpu,
+    nearness::{NEARBY_KM, alike_ms, tiers},
+};
 use crate::model::{Place, Preferences, RoomType, ServerId, ServerRegistration, ServerStatus};
 
-/// Load, in percent of capacity, at which a server counts as busy. Busy servers rank last among equally near ones.
-const BUSY_PERCENT: u64 = 80;
+/// The share of its capacity, or of the rooms that fill its CPU, from which a server counts as busy.
+const BUSY: f64 = 0.8;
 
 /// Returns the servers nearest to a group, best first. Empty if no player has a preference.
 ///
@@ -47,10 +50,14 @@ pub(crate) fn best_for_group(
     let near = best(tiers(servers.iter().filter(can_take).collect(), longest_round_trip, alike_ms));
     let near = best(tiers(near, from_other_regions, |_| 0.0));
     let mut near = best(tiers(near, longest_distance, |_| NEARBY_KM));
+    let wishes = |server: &ServerRegistration| {
+        players.iter().filter(|player| player.preferred_server_id.as_ref() == Some(&server.server_id)).count()
+    };
     near.sort_by_cached_key(|server| {
-        let is_busy = u64::from(server.room_count) * 100 >= u64::from(server.capacity) * BUSY_PERCENT;
-        let wishes = players.iter().filter(|player| player.preferred_server_id.as_ref() == Some(&server.server_id));
-        (server.busy_rank(server.room_count), is_busy, Reverse(wishes.count()), server.seat_count)
+        let is_busy = f64::from(server.room_count) / f64::from(server.capacity) >= BUSY;
+        (is_busy, Reverse(wishes(server)), server.seat_count)
     });
+    let home = near.first().copied().filter(|first| wishes(first) > 0);
+    sort_by_cpu(&mut near, home, BUSY);
     near.into_iter().map(|server| server.server_id.clone()).collect()
 }

@@ -56,6 +56,7 @@
 #![deny(clippy::disallowed_types, clippy::disallowed_methods)]
 
 mod balanced;
+mod busy;
 mod group;
 mod nearness;
 mod strategy;

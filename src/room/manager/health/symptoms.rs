@@ -96,7 +96,7 @@ pub(super) fn of_servers(servers: &[ServerRegistration]) -> Option<HealthFinding
 
 /// Finds the overloaded servers. They do not report this themselves, since older releases would fail their check.
 pub(super) fn of_loads(servers: &[ServerRegistration]) -> impl Iterator<Item = HealthFinding> {
-    servers.iter().filter(|server| server.load().is_some_and(|load| load.is_overloaded)).map(|server| HealthFinding {
+    servers.iter().filter(|server| server.is_overloaded()).map(|server| HealthFinding {
         servers: vec![server.server_id.clone()],
         ..HealthFinding::new(ProblemKind::OverloadedServer, OVERLOADED.to_owned())
     })
@@ -104,7 +104,7 @@ pub(super) fn of_loads(servers: &[ServerRegistration]) -> impl Iterator<Item = H
 
 /// Whether a server of this type is full only because of its memory.
 fn lacks_memory(servers: &[ServerRegistration], room_type: &RoomType) -> bool {
-    serving(servers, room_type).any(|server| (server.capacity..server.chosen_capacity()).contains(&server.room_count))
+    serving(servers, room_type).any(ServerRegistration::lacks_memory)
 }
 
 /// Finds the backlogs that need an operator, also if no server runs their service.
