@@ -3,6 +3,7 @@
 //! `unix` and `windows` export the same items, so other modules need no platform `cfg`. The exception is the Raft log,
 //! whose library does not compile on Windows.
 
+pub(crate) mod allocator;
 pub(crate) mod resources;
 #[cfg(unix)]
 mod unix;

@@ -195,14 +195,15 @@ fn files_have_no_import_cycles() {
 
 /// `deny` can be overridden by an attribute, unlike `forbid`.
 #[test]
-fn only_the_allocator_of_scripts_may_be_unsafe() {
+fn only_the_two_allocators_may_be_unsafe() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     assert!(include_str!("../../Cargo.toml").contains("\nunsafe_code = \"deny\"\n"));
     let files = ["src", "examples", "bench", "tests"].into_iter().flat_map(|folder| source_files(&root.join(folder)));
     let names_lint = |file: &PathBuf| fs::read_to_string(file).expect("readable").contains("unsafe_code");
     let is_checked = |file: &PathBuf| !file.ends_with(file!()) && !file.starts_with(root.join("tests/simulation"));
-    let exceptions: Vec<_> = files.filter(is_checked).filter(names_lint).collect();
-    assert_eq!(exceptions, [root.join("src/script/memory.rs")]);
+    let mut exceptions: Vec<_> = files.filter(is_checked).filter(names_lint).collect();
+    exceptions.sort();
+    assert_eq!(exceptions, [root.join("src/platform/allocator.rs"), root.join("src/script/memory.rs")]);
 }
 
 /// Any other caller could give a real node's scripts predictable random numbers.

@@ -52,8 +52,14 @@ impl MemoryEstimate {
     pub(super) fn observe(&mut self, MemoryUse { used, limit }: MemoryUse, running: u32, present: u32) {
         self.base = self.base.min(used);
         if (used - self.level).abs() > NOISE * limit {
-            let kept = if used < self.level { (used - self.base) / (self.level - self.base) } else { 0.0 };
-            self.held = (self.held * kept).floor();
+            if used < self.level {
+                self.held = (self.held * (used - self.base) / (self.level - self.base)).floor();
+            } else if present > 0 {
+                self.held = 0.0;
+            } else {
+                // Only the rise is not the rooms': the pages that they have freed wait for the next ones.
+                self.base = used.min(self.base + used - self.level);
+            }
             self.level = used;
         }
         self.held = self.held.max(running.into());
@@ -170,6 +176,12 @@ mod tests {
 
     #[test]
     fn empty_server_takes_rooms_after_a_leak() {
-        assert_eq!(fits([(0, 0), (900, 1), (900, 0), (950, 0)]), [None, Some(1), Some(1), None]);
+        assert_eq!(fits([(0, 0), (900, 1), (900, 0), (950, 0)]), [None, Some(1), Some(1), Some(1)]);
+    }
+
+    #[test]
+    fn rise_on_an_empty_server_keeps_the_reserve() {
+        let readings = [(0, 0), (860, 86), (860, 0), (880, 0), (880, 86)];
+        assert_eq!(fits(readings), [None, Some(86), Some(86), Some(86), Some(86)]);
     }
 }

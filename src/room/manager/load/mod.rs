@@ -7,6 +7,7 @@
 //! | `publishing` | writes the load and the lowered capacity to the server's record |
 //! | `shedding` | PURE: decides which rooms go where |
 //! | `moves` | carries those moves out |
+//! | `trimming` | PURE: decides when the allocator must release freed memory |
 //!
 //! The rooms consult `shared::memory` themselves. Routers read the record through `model::ServerLoad`.
 
@@ -17,6 +18,7 @@ mod meter;
 mod moves;
 mod publishing;
 mod shedding;
+mod trimming;
 
 use std::{sync::Arc, time::Duration};
 
@@ -26,11 +28,15 @@ use tokio::{
     time::{Instant, sleep, timeout_at},
 };
 
-use self::{clocks::Clocks, meter::Meter};
+use self::{clocks::Clocks, meter::Meter, trimming::Trimmer};
 use super::{DistributedRoomManager, OverloadPolicy, hosting::Hosting, placement::Placement};
 use crate::{
     model::ServerLoad,
-    platform::resources::{memory_limit, own_memory},
+    platform::{
+        allocator,
+        resources::{memory_limit, own_memory},
+    },
+    util::threads,
 };
 
 const PERIOD: Duration = Duration::from_secs(1);
@@ -57,7 +63,13 @@ pub(super) fn start(hosting: &Arc<Hosting>, placement: &Arc<Placement>) {
         clocks: Clocks::read(),
         meter: Meter::default(),
         memory_limit: memory_limit(),
+        trimmer: Trimmer::new(Instant::now()),
     };
+    if cfg!(target_os = "linux") && own_memory().is_none() {
+        tracing::warn!(
+            "this server finds no measure of its memory (RssAnon in /proc/self/status), so only its capacity limits its rooms"
+        );
+    }
     // Before the first room starts.
     watcher.report();
     local.spawn_until_stopped(publishing::run(Arc::clone(hosting)));
@@ -70,6 +82,7 @@ struct Watcher {
     clocks: Clocks,
     meter: Meter,
     memory_limit: Option<u64>,
+    trimmer: Trimmer,
 }
 
 impl Watcher {
@@ -78,12 +91,30 @@ impl Watcher {
         loop {
             let sample_at = Instant::now() + PERIOD;
             while Instant::now() < sample_at && timeout_at(sample_at, memory.room_started.notified()).await.is_ok() {
+                self.trimmer.count(self.hosting.room_count());
                 self.report();
                 sleep(MEMORY_PAUSE).await;
             }
             self.sample();
             self.report();
+            self.trim_if_due().await;
         }
+    }
+
+    async fn trim_if_due(&mut self) {
+        let rooms = self.hosting.room_count();
+        self.trimmer.count(rooms);
+        if !self.trimmer.is_due(rooms, self.hosting.local.shared.memory.fits(), Instant::now()) {
+            return;
+        }
+        let began = Instant::now();
+        let before = own_memory().unwrap_or(0);
+        // It fails only if the runtime ends.
+        let _ = threads::blocking(allocator::trim).await;
+        let released = before.saturating_sub(own_memory().unwrap_or(before));
+        tracing::debug!(released, took = ?began.elapsed(), "the allocator has released freed memory");
+        self.trimmer.finish(rooms, released, self.memory_limit.unwrap_or(0), Instant::now());
+        self.report();
     }
 
     fn sample(&mut self) {

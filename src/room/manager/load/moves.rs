@@ -8,7 +8,7 @@ use std::{
 
 use tokio::time::{Instant, sleep};
 
-use super::shedding::{Moves, ROUND, RoomLoad, Round, Shedder};
+use super::shedding::{Move, Moves, ROUND, RoomLoad, Round, Shedder};
 use crate::{
     adapter::{Freshness, ServerList},
     clock::millis,
@@ -38,7 +38,7 @@ struct Mover {
 
 /// What one target has got in a round.
 struct Sent {
-    rooms: usize,
+    moves: Vec<Move>,
     failure: Option<MigrationError>,
 }
 
@@ -67,21 +67,21 @@ impl Mover {
         if load.is_overloaded && load.cores.is_some() && local.is_serving() {
             servers = local.server_list(Freshness::Current).await.unwrap_or_default();
         }
-        let moves = self.plan(number, load, &rooms, &loads, &servers);
-        let sends = moves.iter().map(|(target, indexes)| self.send(target, indexes, &rooms, &servers));
-        let mut has_moved = false;
+        let planned = self.plan(number, load, &rooms, &loads, &servers);
+        let sends = planned.iter().map(|(target, moves)| self.send(target, moves, &rooms, &servers));
+        let mut moved = Moves::new();
         let mut failed = Vec::new();
-        for (target, Sent { rooms, failure }) in moves.keys().zip(join_all(sends).await) {
-            if rooms > 0 {
-                has_moved = true;
-                tracing::info!(rooms, %target, "moved rooms away, because this server is overloaded");
+        for (target, Sent { moves, failure }) in planned.keys().zip(join_all(sends).await) {
+            if !moves.is_empty() {
+                tracing::info!(rooms = moves.len(), %target, "moved rooms away, because this server is overloaded");
+                moved.insert(target.clone(), moves);
             }
             if let Some(error) = failure {
                 failed.push(target.clone());
                 tracing::warn!(%target, %error, "a room could not be moved away from this overloaded server");
             }
         }
-        self.shedder.finish(has_moved, &failed, &servers, Instant::now());
+        self.shedder.finish(&moved, &failed, &servers, Instant::now());
     }
 
     fn plan(
@@ -121,11 +121,11 @@ impl Mover {
     async fn send(
         &self,
         target: &ServerId,
-        indexes: &[usize],
+        moves: &[Move],
         rooms: &[RoomHandle],
         servers: &[ServerRegistration],
     ) -> Sent {
-        let mut sent = Sent { rooms: 0, failure: None };
+        let mut sent = Sent { moves: Vec::new(), failure: None };
         // A move does not use the relay, but its players may.
         if let Some(server) = servers.iter().find(|server| server.server_id == *target)
             && !self.hosting.local.reaches_relay_of(server).await
@@ -134,13 +134,14 @@ impl Mover {
         }
         let deadline = Instant::now() + MOVING_TIME;
         // The first room goes alone, so that a target which cannot restore them pauses only one.
-        for batch in indexes.get(..1).into_iter().chain(indexes.get(1..).unwrap_or_default().chunks(PARALLEL)) {
+        for batch in moves.get(..1).into_iter().chain(moves.get(1..).unwrap_or_default().chunks(PARALLEL)) {
             if Instant::now() >= deadline || sent.failure.is_some() || !self.hosting.local.is_serving() {
                 break;
             }
-            for result in join_all(batch.iter().map(|index| self.move_room(&rooms[*index], target))).await {
+            let results = join_all(batch.iter().map(|planned| self.move_room(&rooms[planned.room], target))).await;
+            for (planned, result) in batch.iter().zip(results) {
                 match result {
-                    Ok(()) => sent.rooms += 1,
+                    Ok(()) => sent.moves.push(*planned),
                     // These say nothing about the target, and have paused the room for a save at most.
                     Err(
                         MigrationError::NotHere(_)

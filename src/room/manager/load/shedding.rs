@@ -51,8 +51,18 @@ pub(super) struct Round<'a> {
     pub(super) servers: &'a [ServerRegistration],
 }
 
-/// The indexes of the rooms for each target, heavy ones first.
-pub(super) type Moves = BTreeMap<ServerId, Vec<usize>>;
+/// The moves to each target, heavy rooms first.
+pub(super) type Moves = BTreeMap<ServerId, Vec<Move>>;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Move {
+    /// The room's index.
+    pub(super) room: usize,
+    /// The share of this server's demand that leaves.
+    share: f64,
+    /// What it adds to the target's utilisation.
+    added: f64,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Shedder {
@@ -98,29 +108,22 @@ impl Shedder {
             return Moves::new();
         }
         let mut targets = self.targets(round);
-        let (moves, relief) = assign(round, &weights, cores, &mut targets, suits);
+        let moves = assign(round, &weights, cores, &mut targets, suits);
         for target in targets.iter().filter(|target| target.given_rooms > 0) {
-            let expected = target.utilisation + target.given_cores / target.cores;
-            self.expected.insert(target.server.server_id.clone(), (expected, round.now));
+            self.expected.insert(target.server.server_id.clone(), (target.utilisation, round.now));
         }
         if !moves.is_empty() {
-            let progress = self.progress.get_or_insert(Progress { demand, rounds: 0, share: 0.0 });
-            progress.rounds += 1;
-            progress.share += relief / demand;
+            self.progress.get_or_insert(Progress { demand, rounds: 0, share: 0.0 });
         }
         moves
     }
 
-    /// Records how the moves of a round have ended.
-    pub(super) fn finish(
-        &mut self,
-        has_moved: bool,
-        failed: &[ServerId],
-        servers: &[ServerRegistration],
-        now: Instant,
-    ) {
+    /// Records how the moves of a round have ended. It may have had time for only some of them.
+    pub(super) fn finish(&mut self, moved: &Moves, failed: &[ServerId], servers: &[ServerRegistration], now: Instant) {
+        let has_moved = !moved.is_empty();
         if has_moved {
             self.failed_rounds = 0;
+            self.count(moved);
         }
         if failed.is_empty() {
             return;
@@ -129,6 +132,18 @@ impl Shedder {
         let resting = servers.iter().filter(|server| self.failed_rounds > 0 || failed.contains(&server.server_id));
         self.avoided.extend(resting.map(|server| (server.server_epoch(), end)));
         self.failed_rounds += usize::from(!has_moved);
+    }
+
+    fn count(&mut self, moved: &Moves) {
+        for (target, moves) in moved {
+            if let Some((utilisation, _)) = self.expected.get_mut(target) {
+                *utilisation += moves.iter().map(|made| made.added).sum::<f64>();
+            }
+        }
+        if let Some(progress) = &mut self.progress {
+            progress.rounds += 1;
+            progress.share += moved.values().flatten().map(|made| made.share).sum::<f64>();
+        }
     }
 
     fn must_rest(&mut self, demand: f64, now: Instant) -> bool {
@@ -179,7 +194,6 @@ fn weights(round: &Round<'_>) -> Vec<f64> {
     round.rooms.iter().map(|room| round.load.utilisation * room.time.needed / used).collect()
 }
 
-/// Returns the moves, and the load that they take away.
 #[expect(clippy::cast_precision_loss, reason = "there are far fewer than 2^53 rooms")]
 fn assign(
     round: &Round<'_>,
@@ -187,7 +201,7 @@ fn assign(
     cores: f64,
     targets: &mut [Target<'_>],
     mut suits: impl FnMut(usize, &ServerRegistration) -> bool,
-) -> (Moves, f64) {
+) -> Moves {
     let demand: f64 = weights.iter().sum();
     let mean = demand / weights.len() as f64;
     let budget = (demand - GOAL).min(ROUND_SHARE * demand);
@@ -207,11 +221,13 @@ fn assign(
         if let Some(target) = able.max_by(|a, b| left(a).total_cmp(&left(b))) {
             target.given_cores += needed;
             target.given_rooms += 1;
-            moves.entry(target.server.server_id.clone()).or_default().push(index);
-            relief += weights[index].max(mean);
+            let leaves = weights[index].max(mean);
+            let planned = Move { room: index, share: leaves / demand, added: needed / target.cores };
+            moves.entry(target.server.server_id.clone()).or_default().push(planned);
+            relief += leaves;
         }
     }
-    (moves, relief)
+    moves
 }
 
 impl RoomLoad {
