@@ -15,7 +15,7 @@ pub enum Rejection {
     #[error("server {0} is not registered: register it again")]
     ServerUnknown(ServerId),
     /// The server already has as many rooms as its capacity allows.
-    #[error("server {0} has no capacity left: raise it or add a server")]
+    #[error("server {0} has no capacity left: add a server")]
     ServerFull(ServerId),
     /// The server does not serve the room's type.
     #[error("server {server_id} does not serve room type {room_type}: choose another one")]
@@ -29,7 +29,7 @@ pub enum Rejection {
     #[error("server {0} is draining: register the room on another server")]
     ServerDraining(ServerId),
     /// None of the candidate servers can run the room: each is not online, is full, or does not serve the room type.
-    #[error("no server has capacity left for a room of type {0}: add a server or raise the capacity")]
+    #[error("no server has capacity left for a room of type {0}: add a server")]
     NoCapacity(RoomType),
     /// No such room.
     #[error("room {0} does not exist")]

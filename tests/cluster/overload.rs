@@ -18,6 +18,7 @@ use serde_json::json;
 use test_support::{
     command::run,
     network::{FAR_HOST, Network},
+    player,
     process::{ARGUMENTS, Cluster, Node},
     standby::standby_bytes,
     wait::{DEADLINE, poll, until},
@@ -53,11 +54,29 @@ impl Room for Heavy {
     }
 }
 
+/// Has 2 MiB in small blocks, which the system's allocator keeps once they are freed.
+#[derive(Default, Serialize, Deserialize)]
+struct Map {
+    #[serde(skip)]
+    rows: Vec<Vec<u8>>,
+}
+
+impl Room for Map {
+    type Input = Value;
+    const CONFIG: RoomConfig = RoomConfig::new().max_players(1).reconnect_grace(Duration::ZERO);
+
+    fn on_create(&mut self, _: &mut RoomContext, _: Value) -> Result<(), RoomError> {
+        self.rows = vec![vec![1; 4096]; 512];
+        Ok(())
+    }
+}
+
 #[test]
 #[ignore = "a child process of other tests"]
 fn serve() {
     if std::env::var_os(ARGUMENTS).is_some() {
-        Game::from_env().expect("valid settings").room::<Heavy>("heavy").run().expect("the game serves");
+        let game = Game::from_env().expect("valid settings");
+        game.room::<Heavy>("heavy").room::<Map>("map").run().expect("the game serves");
     }
 }
 
@@ -95,19 +114,30 @@ async fn problem(node: &Node, kind: &str) -> Result<Value, String> {
     found.ok_or_else(|| problems.to_string())
 }
 
+async fn until_servers(node: &Node, count: usize) {
+    until("the servers", async || match node.status().await?["servers"].as_array().map(Vec::len) {
+        Some(listed) if listed == count => Ok(()),
+        listed => Err(format!("{listed:?}")),
+    })
+    .await;
+}
+
+/// Lets a node run this file's game, with so many threads for rooms.
+fn playing(mut node: Node, threads: &str) -> Node {
+    node.serve_by("overload::serve");
+    node.set_flags_as_variables();
+    node.set_variable("TOKIO_WORKER_THREADS", threads);
+    // Like copies of one file, whose times differ.
+    node.set_variable("ROOMRAFT_GAME_RELEASE", threads);
+    node
+}
+
 /// Starts one node with one thread for rooms, and overloads it with five rooms. The second node does not run yet. It has
 /// enough threads for all rooms, even while they wait for a core.
 async fn overloaded(policy: &str) -> (Cluster, Vec<Guest>) {
     let mut cluster = Cluster::new(1, &["--redirect", "never", "--overload", policy]);
-    cluster.nodes.push(cluster.another("s2"));
+    cluster.nodes = vec![playing(cluster.nodes.remove(0), "1"), playing(cluster.another("s2"), "8")];
     cluster.nodes[0].set_variable("ROOMRAFT_BOOTSTRAP_EXPECT", "1");
-    for (node, threads) in cluster.nodes.iter_mut().zip(["1", "8"]) {
-        node.serve_by("overload::serve");
-        node.set_flags_as_variables();
-        node.set_variable("TOKIO_WORKER_THREADS", threads);
-        // Like copies of one file, whose times differ.
-        node.set_variable("ROOMRAFT_GAME_RELEASE", threads);
-    }
     cluster.nodes[0].start();
     cluster.nodes[0].ready().await;
     let mut guests = Vec::new();
@@ -170,11 +200,7 @@ async fn without_moves_only_the_policy_avoid_sends_new_rooms_elsewhere() {
         let (mut cluster, guests) = overloaded(policy).await;
         cluster.start().await;
         let node = &cluster.nodes[0];
-        until("two servers", async || match node.status().await?["servers"].as_array().map(Vec::len) {
-            Some(2) => Ok(()),
-            count => Err(format!("{count:?}")),
-        })
-        .await;
+        until_servers(node, 2).await;
         let is_local = node.runs(&Guest::join(node, "heavy").await.room_id).await.expect("an answer");
         rooms_stay(node, &guests).await;
         is_local
@@ -198,7 +224,7 @@ async fn no_room_moves_to_another_executable() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_room_goes_to_a_node_whose_relay_port_is_not_reached() {
+async fn rooms_go_past_a_node_whose_relay_port_is_not_reached() {
     let (mut cluster, mut guests) = overloaded("move").await;
     let listen: SocketAddr = cluster.nodes[1].listen.parse().expect("an address");
     let _only_for_raft = Network::slow(&[listen], Duration::ZERO).await;
@@ -208,6 +234,27 @@ async fn no_room_goes_to_a_node_whose_relay_port_is_not_reached() {
     until("the cut link", async || problem(node, "unreachable_server").await).await;
     guests.push(Guest::join(node, "heavy").await);
     rooms_stay(node, &guests).await;
+
+    // It takes no moved rooms, so the first node stays overloaded.
+    let mut third = playing(cluster.another("s3"), "8");
+    third.set_variable("ROOMRAFT_OVERLOAD", "avoid");
+    third.start();
+    third.ready().await;
+    until_servers(node, 3).await;
+    assert_eq!(third.runs(&Guest::join(node, "heavy").await.room_id).await, Ok(true));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_node_still_redirects_to_one_whose_relay_port_is_not_reached() {
+    let mut cluster = Cluster::new(2, &["--capacity", "1", "--public-address", "127.0.0.1"]);
+    let listen: SocketAddr = cluster.nodes[1].listen.parse().expect("an address");
+    let _only_for_raft = Network::slow(&[listen], Duration::ZERO).await;
+    cluster.nodes[1].set_variable("ROOMRAFT_ADVERTISE", &format!("{FAR_HOST}:{}", listen.port()));
+    cluster.start().await;
+    let node = &cluster.nodes[0];
+    let _first = Guest::join(node, "relay").await;
+    until("the cut link", async || problem(node, "unreachable_server").await).await;
+    assert_eq!(cluster.nodes[1].runs(&Guest::join(node, "relay").await.room_id).await, Ok(true));
 }
 
 const MAPS: &str = "
@@ -230,6 +277,61 @@ fn anonymous_bytes(node: &Node) -> u64 {
     let kibibytes =
         status.split("RssAnon:").nth(1).and_then(|rest| rest.split_whitespace().next()?.parse::<u64>().ok());
     kibibytes.expect("a size") * 1024
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs user namespaces"]
+async fn game_whose_memory_was_full_takes_as_many_rooms_on_the_next_days() {
+    let limit = 200 * MIB;
+    let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1", "--capacity", "1000"]);
+    cluster.nodes = vec![playing(cluster.nodes.remove(0), "2")];
+    cluster.nodes[0].set_memory_limit(limit);
+    cluster.start().await;
+    let node = &cluster.nodes[0];
+    let mut players = Vec::new();
+    let mut counts = Vec::new();
+    for _ in 0..3 {
+        let refusal = until("a full node", async || {
+            loop {
+                match player::Player::join(&node.gateway, "map").await {
+                    Ok((player, _)) => players.push(tokio::spawn(player.undisturbed())),
+                    Err(refusal) if anonymous_bytes(node) > limit * 85 / 100 => return Ok(format!("{refusal:?}")),
+                    Err(refusal) => return Err(refusal),
+                }
+            }
+        })
+        .await;
+        assert!(refusal.contains("memory") && !refusal.contains("raise"), "{refusal}");
+        assert!(anonymous_bytes(node) < limit);
+        counts.push(players.len());
+        // The newest room lasts, so the allocator cannot simply shorten its heap.
+        players.drain(..players.len() - 1).for_each(|player| player.abort());
+        until("the whole capacity", async || {
+            let capacity = node.status().await?["servers"][0]["capacity"].take();
+            if capacity == 1000 { Ok(()) } else { Err(capacity.to_string()) }
+        })
+        .await;
+    }
+    assert!(counts.iter().all(|count| count * 10 > counts[0] * 8), "{counts:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs user namespaces"]
+async fn node_without_a_measure_of_its_memory_says_so_once() {
+    let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1"]);
+    cluster.nodes[0].hide_process_status();
+    cluster.start().await;
+    let node = &cluster.nodes[0];
+    // Each new room lets it read the memory.
+    for _ in 0..3 {
+        Guest::join(node, "relay").await;
+    }
+    until("a measure of the CPU", async || {
+        let load = node.status().await?["servers"][0]["metadata"]["$load"].take();
+        load["cores"].as_f64().ok_or_else(|| load.to_string())
+    })
+    .await;
+    assert_eq!(node.log().matches("finds no measure of its memory").count(), 1, "{}", node.log_tail());
 }
 
 /// The first node is killed, and starts again with too little memory for its rooms. The others lack its room type.

@@ -155,6 +155,12 @@ impl Node {
             ["unshare", "--map-root-user", "--mount", "sh", "-c", script, &bytes.to_string()].map(String::from).into();
     }
 
+    /// Empties the process's `/proc/self/status`, which some sandboxes show only in part. Needs user namespaces.
+    pub fn hide_process_status(&mut self) {
+        let script = r#"mount --bind /dev/null "/proc/$$/status" && exec "$@""#;
+        self.wrapper = ["unshare", "--map-root-user", "--mount", "sh", "-c", script, "sh"].map(String::from).into();
+    }
+
     /// Runs an ignored test of this test binary instead of `roomraft`. The test receives the arguments in
     /// [`ARGUMENTS`], one per line.
     pub fn serve_by(&mut self, test: &'static str) {

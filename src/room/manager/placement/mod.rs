@@ -145,10 +145,14 @@ impl Placement {
 
     /// The error for a failed placement: no server has a place now, or none serves the type.
     fn no_server(&self, request: &RoutingRequest, room_type: RoomType, servers: &[ServerRegistration]) -> JoinError {
-        if self.is_defined(request.room_type.as_ref().unwrap_or(&room_type), servers) {
-            return refusal(Rejection::NoCapacity(room_type).into());
+        let registered = request.room_type.as_ref().unwrap_or(&room_type);
+        if !self.is_defined(registered, servers) {
+            return JoinError::NotFound(format!("room type {room_type} is not served by any server"));
         }
-        JoinError::NotFound(format!("room type {room_type} is not served by any server"))
+        let lacks_memory =
+            servers.iter().any(|server| server.room_types.contains_key(registered) && server.lacks_memory());
+        let remedy = if lacks_memory { "give the servers more memory" } else { "raise the capacity" };
+        JoinError::Unavailable(format!("{} or {remedy}", Rejection::NoCapacity(room_type)))
     }
 
     /// Whether one of `servers`, or this server, defines the type.
@@ -188,11 +192,8 @@ impl Placement {
         let seats = spec.map_or(1, |spec| spec.max_players);
         let mut forecast = self.forecast.lock();
         let plan = self.call_router(request.clone(), &forecast.expected(servers, seats), forecast.turn());
-        let first = match &plan {
-            Plan::Anywhere(candidates) => candidates.first(),
-            Plan::Nearest(tiers) => tiers.iter().flatten().next(),
-        };
-        let pending = first.map(|server_id| forecast.begin(server_id, if fills_open_rooms { seats } else { 1 }));
+        let pending =
+            first_of(&plan).map(|server_id| forecast.begin(server_id, if fills_open_rooms { seats } else { 1 }));
         (plan, pending.map(|pending| PendingGuard { forecast: &self.forecast, pending, owner: None }))
     }
 
@@ -209,12 +210,17 @@ impl Placement {
         }
         let is_fit =
             |server: &&ServerRegistration| !self.handovers.is_suspect(&server.server_id) && !is_reserved(server);
-        let mut fit: Vec<_> = servers.iter().filter(is_fit).cloned().collect();
-        // A slow room here is better than one that its players do not reach.
-        if let Some(own) = fit.iter_mut().find(|server| has_failing_link && server.server_id == *own) {
-            own.metadata = own.metadata.with(LOAD, None);
+        // A slow room is better than one that its players may not reach. Those who prefer a server may be connected to it.
+        let is_reached = |server: &ServerRegistration| {
+            !self.local.failing_links.borrow().is_failing(&server.server_id)
+                || request.preferences.preferred_server_id.as_ref() == Some(&server.server_id)
+        };
+        let (reached, unreached): (Vec<_>, Vec<_>) = servers.iter().filter(is_fit).cloned().partition(is_reached);
+        let plan = router.plan(&request, &reached, own, draw);
+        if first_of(&plan).is_some() || unreached.is_empty() {
+            return plan;
         }
-        router.plan(&request, &fit, own, draw)
+        router.plan(&request, &[reached, unreached].concat(), own, draw)
     }
 
     /// Returns this server's round-trip times to all servers. If a player sends no measurements, the router uses these
@@ -222,5 +228,12 @@ impl Placement {
     fn own_round_trips(&self) -> RoundTrips {
         let own = (self.local.options.server_id.as_str().to_owned(), Duration::ZERO);
         self.local.adapter.round_trips().into_iter().chain([own]).collect()
+    }
+}
+
+fn first_of(plan: &Plan) -> Option<&ServerId> {
+    match plan {
+        Plan::Anywhere(candidates) => candidates.first(),
+        Plan::Nearest(tiers) => tiers.iter().flatten().next(),
     }
 }
