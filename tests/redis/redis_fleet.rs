@@ -1,6 +1,6 @@
 //! Large fleets on one registry: join cost, event delivery and room takeover.
 
-use std::{ops::Range, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, hint::black_box, ops::Range, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
@@ -13,7 +13,7 @@ use roomraft::{
     room::{DistributedRoomManager, ManagerOptions},
     routing::{Draw, LoadBalancedRouter, Router},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use test_support::{
     managers::{join, saved_room, start_manager},
     redis::{RedisCluster, RedisServer},
@@ -79,6 +79,42 @@ async fn join_cost_grows_little_with_fleet_size() {
         println!("bytes and commands: {few:?} with 3 servers, {many:?} with 60");
         assert!(many[0] < few[0] * factor && many[1] < few[1] * factor);
     }
+}
+
+/// Whether the second of two published loads could have waited.
+fn differs_little(old: &Value, new: &Value) -> bool {
+    let change = |field: &str| Some((new[field].as_f64()? - old[field].as_f64()?).abs());
+    old != new
+        && old["isOverloaded"] == new["isOverloaded"]
+        && change("utilisation").is_some_and(|share| share < 0.1)
+        && change("memoryBytes").is_some_and(|bytes| bytes < 40e6)
+}
+
+/// Every server reads each record that has changed, so these writes would raise the cost of a join.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server"]
+async fn large_fleet_rarely_writes_small_changes_of_its_load() {
+    let redis = RedisServer::start(&[]);
+    let fleet = fleet(60, &[redis.url()], DEADLINE, &ManagerOptions::default()).await;
+    let mut memory = Vec::new();
+    let mut loads = BTreeMap::new();
+    let mut writes = 0;
+    let mut looks = tokio::time::interval(Duration::from_millis(250));
+    for look in 0..24 {
+        looks.tick().await;
+        if look % 4 == 0 {
+            memory.push(black_box(vec![1_u8; 20 << 20]));
+        }
+        for server in fleet[0].servers().await.unwrap() {
+            let load = json!(server.metadata)["$load"].take();
+            let before = loads.insert(server.server_id, load.clone());
+            writes += usize::from(before.is_some_and(|before| differs_little(&before, &load)));
+        }
+    }
+    assert!(loads.values().all(|load| load["memoryBytes"].is_u64()), "{loads:?}");
+    // A server may have written its first load before the others had registered.
+    assert!(writes <= fleet.len(), "{writes} small changes were written");
+    join_all(fleet.iter().map(|manager| manager.stop(false))).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
