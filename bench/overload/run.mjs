@@ -5,6 +5,8 @@
 // From the repository, with `taskset`:
 //
 //   node bench/overload/run.mjs BINARY [ROOMS=102] [CORES_FOR_RULES=1.1]
+//
+// It fails if a player loses an input, reconnects or exceeds the longest pause, or if the relief is late.
 import { execFileSync, spawn } from "node:child_process"
 import { once } from "node:events"
 import { mkdtempSync, rmSync } from "node:fs"
@@ -17,6 +19,8 @@ import { freeAddress } from "../support/addresses.mjs"
 const WebSocket = createRequire(import.meta.url)("/usr/share/nodejs/ws")
 const RATE = 20
 const SEATS = 3
+const PAUSE_MAX_MS = 750
+const RELIEF_MAX_SECONDS = 20
 const [binary, roomCount = "102", coresForRules = "1.1"] = process.argv.slice(2)
 const folder = mkdtempSync(`${tmpdir()}/overload-`)
 const [peers, gateways, ops] = await Promise.all([0, 1, 2].map(() => Promise.all([0, 1].map(freeAddress))))
@@ -54,7 +58,8 @@ const reconnects = players.reduce((sum, player) => sum + player.reconnects, 0)
 const { servers } = await (await fetch(`http://${ops[0]}/status`)).json()
 const loads = servers.map((/** @type {any} */ server) => `${server.roomCount} rooms, ${server.metadata.$load?.utilisation}`)
 console.log({ light, overloaded, relief, relieved, loads, lostInputs, reconnects })
-process.exit()
+const longestPauseMs = Math.max(...[overloaded, relief, relieved].map((phase) => phase.longestPauseMs))
+process.exit(lostInputs || reconnects || longestPauseMs > PAUSE_MAX_MS || relief.seconds > RELIEF_MAX_SECONDS ? 1 : 0)
 
 /** @param {number} index Also the node's core. */
 async function startNode(index) {

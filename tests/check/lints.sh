@@ -75,6 +75,11 @@ release_check_short_faults() {
     --ignored --nocapture --test-threads 1
 }
 
+# Only an optimised build has so many rooms that their ticks are paced. Nothing may run beside it.
+release_check_overload() {
+  cargo build --locked --release && with node node bench/overload/run.mjs "$target/release/roomraft"
+}
+
 # The next two can begin to fail without a commit.
 release_check_without_lock() { tests/without_lock; }
 release_check_advisories() {
