@@ -26,6 +26,8 @@ x-settings: &settings
   # All players keep the address by which they came.
   ROOMRAFT_REDIRECT: never
   ROOMRAFT_CAPACITY: 10000
+  # The nodes share their cores, so moving rooms among them gains nothing.
+  ROOMRAFT_OVERLOAD: avoid
   # Read the guide's page on fast failover first.
   # ROOMRAFT_FAST_FAILOVER: "true"
 

@@ -330,8 +330,8 @@ pub(crate) struct NodeArguments {
     /// Load (rooms as a percentage of --capacity, or of those that fill the CPU) below which --prefer-local applies [default: 80]
     #[arg(long, help_heading = "Rooms and placement", env = "ROOMRAFT_LOCAL_PREFERENCE_PERCENT", value_name = "N", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) local_preference_percent: Option<i64>,
-    /// What a server does that lacks CPU time or memory: move (rooms leave it), avoid (new rooms go elsewhere) or ignore
-    /// [default: move]
+    /// What a server does that lacks CPU time or memory: avoid (new rooms go elsewhere), move (running rooms also leave
+    /// it, for CPU time or after a cut link) or ignore [default: move]
     #[arg(long, help_heading = "Rooms and placement", env = "ROOMRAFT_OVERLOAD", value_name = "POLICY")]
     pub(crate) overload: Option<String>,
     /// Take over rooms that have lost their server [default: true]

@@ -5,7 +5,8 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OverloadPolicy {
-    /// As `Avoid`. While it is overloaded, it also moves rooms to servers that have time and this policy.
+    /// As `Avoid`. While it is overloaded, it also moves rooms to servers that have spare CPU and this policy. Only
+    /// this policy moves rooms from behind a [cut link](crate::guide::failures#half-broken-networks).
     Move,
     /// New rooms go to other servers while it is busy, and it takes no more rooms than fit into its memory.
     Avoid,
