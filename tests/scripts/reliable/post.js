@@ -2,7 +2,7 @@
 // shares the fate of the hooks.
 function post(room, { to, except, padding = 0, isRefused }) {
   const receivers = isRefused ? [] : to ? [to] : room.players.map(({ id }) => id).filter((id) => id !== except)
-  const data = { id: crypto.randomUUID(), receivers, padding: "x".repeat(padding) }
+  const data = { id: globalThis.crypto.randomUUID(), receivers, padding: "x".repeat(padding) }
   for (const id of receivers) room.state.due[id]?.push(data.id)
   if (to) room.send(to, "post", data)
   else room.broadcast("post", data, { except })
