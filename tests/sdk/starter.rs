@@ -34,7 +34,8 @@ async fn starter_plays_in_chromium_through_a_kill_and_an_update() {
     let game = install(folder.path());
     shell(&game, &snippet(TUTORIAL, "Test and build", "sh"));
     fs::write(game.join("manual.test.mjs"), snippet(TESTING, "Test a script", "js")).expect("written");
-    shell(&game, "node --test manual.test.mjs");
+    // The test must build the rules itself.
+    shell(&game, "rm dist/rooms/cards.js; node --test manual.test.mjs");
     // No turn must run out on a slow machine.
     insert(&game.join("src/rules.ts"), "const TURN_MS = ", "100 * ");
     shell(&game, "node bundle.mjs");

@@ -7,6 +7,7 @@
 //! Time stands still unless an order waits. The lines are not a public interface: the kit checks the version.
 
 mod pipe;
+mod saved_seat;
 mod webhook;
 
 use std::{collections::BTreeMap, error::Error, sync::Arc, time::Duration};
@@ -67,6 +68,8 @@ enum Order {
     Request(String, String, Value),
     Export(String),
     Import(String),
+    /// Answers with the session token of a player of an imported room, or with null.
+    SavedSeat(RoomId, PlayerId),
 }
 
 #[derive(Parser)]
@@ -135,9 +138,14 @@ impl TestNode {
             }
             Order::Export(id) => return Ok(json!(self.manager()?.export_room(&RoomId::addressed(&id)?, false).await?)),
             Order::Import(file) => {
+                let file = RoomFile::parse(&file)?;
+                file.players.iter().for_each(|player| test_mode::avoid_id(player.seat_id.0));
                 let options =
                     ImportOptions { room: None, room_type: None, may_replace: true, allows_unknown_fields: true };
-                return Ok(json!(self.manager()?.import_room(RoomFile::parse(&file)?, &options).await?));
+                return Ok(json!(self.manager()?.import_room(file, &options).await?));
+            }
+            Order::SavedSeat(room_id, player_id) => {
+                return Ok(json!(saved_seat::register(self.manager()?, &room_id, player_id).await?));
             }
         }
         Ok(Value::Null)

@@ -1,5 +1,6 @@
 //! Tests the server program and the web page from the manual's first-game tutorial.
 
+use nix::sys::signal::Signal;
 use test_support::{manual::snippet, process::ARGUMENTS, snapshots::until_saved};
 
 use crate::{chromium::Browser, csharp::game};
@@ -45,6 +46,9 @@ async fn game_in_chromium_continues_after_a_server_is_killed() {
     let rooms = cluster.nodes[0].rooms().await.expect("a list");
     until_saved(&cluster, rooms[0]["roomId"].as_str().expect("an id"), 1, |_| true).await;
 
+    // The server never reads this key, so the page must repeat it.
+    cluster.nodes[0].signal(Signal::SIGSTOP);
+    page.run("onkeydown({ key: 'ArrowLeft' })").await.expect("it steers");
     cluster.nodes[0].kill();
-    page.until(&steers("ArrowLeft", -1), "text.textContent").await;
+    page.until("text.textContent.includes('\"dx\": -1')", "text.textContent").await;
 }

@@ -10,50 +10,67 @@ import { testGame } from "../../../src/gateway/web/roomraft-testing.js"
 import { eventually, folder, realNode, WebSocket } from "./fixture.mjs"
 
 const PLAYS = Number(process.env.PLAYS ?? 10)
-const STEPS = 25
-const RESTART_AT = 15
+const SIGNALS = { restart: "SIGTERM", crash: "SIGKILL" }
 /** A timer fires within its own step or never, so the machine's speed decides nothing. */
 const TIMERS_MS = [30, 3_600_000]
 const STEP_MS = 200
 const KEY = "the key of this test, which has more than 32 bytes"
 writeFileSync(`${folder}/key`, KEY)
-const FLAGS = ["--room", `probe=${fileURLToPath(new URL("probe.js", import.meta.url))}`, "--jwt-key", `${folder}/key`]
+/** The exported room of each table. */
+const files = new WeakMap()
 
-test("generated plays go the same way in the kit and on a real node", async (context) => {
-  const plays = []
-  for (let seed = 1; seed <= PLAYS; seed++) plays.push(await playInKit(context, seed))
+test("generated plays that a crash ends go the same way in the kit and on a real node", async (context) => {
+  const withoutSaves = (steps) => JSON.parse(JSON.stringify(steps).replaceAll('"save"', '"count"'))
+  const plays = await compare(context, (seed) => withoutSaves(generated(seed, 12, { 7: "crash" })), ",snapshot_interval_ms=0")
+  const isPlayed = (at) => plays.some((play) => Object.values(play[at].seen.players).some(({ status }) => status === "playing"))
+  assert.deepEqual([isPlayed(6), isPlayed(7)], [true, false])
+})
+
+test("generated plays with a restart and a restore go the same way in the kit and on a real node", async (context) => {
+  const plays = await compare(context, (seed) => generated(seed, 30, { 8: "export", 15: "restart", 22: "restore" }))
   assert.ok(plays.flat().flatMap(({ seen }) => seen.hooks).length > 10 * PLAYS, "the plays do too little")
+})
+
+async function compare(context, stepsOf, settings = "") {
+  const flags = ["--room", `probe=${fileURLToPath(new URL("probe.js", import.meta.url))}${settings}`, "--jwt-key", `${folder}/key`]
+  const plays = []
+  for (let seed = 1; seed <= PLAYS; seed++) plays.push(await playInKit(context, flags, stepsOf(seed)))
 
   const hooks = new Map()
   const hooksOf = (room) => hooks.get(room) ?? hooks.set(room, []).get(room)
-  const start = () => realNode(context, FLAGS, ({ fields }) => hooksOf(fields.room).push(fields.message))
+  const start = () => realNode(context, flags, ({ fields }) => hooksOf(fields.room).push(fields.message))
   let node = await start()
   const tables = plays.map(() => new Map())
   context.after(() => Promise.all(tables.flatMap((players) => [...players.values()].map((player) => player.disconnect?.()))))
-  const game = { client: (id) => new RealPlayer(id, () => node.address) }
-  for (let at = 0; at < STEPS; at++) {
+  const game = {
+    client: (id) => new RealPlayer(id, () => node.address),
+    saved: (id) => node.operate("export", id, "--output", `${folder}/${id}.json`).then(() => `${folder}/${id}.json`),
+    restore: (file) => node.operate("import", file, "--replace"),
+  }
+  for (const [at, { step: [kind] }] of plays[0].entries()) {
     const returning = tables.map((players) => [...players.values()].filter(({ status }) => status === "playing"))
-    if (at === RESTART_AT) node = await node.stop("SIGTERM").then(start)
+    if (kind in SIGNALS) node = await node.stop(SIGNALS[kind]).then(start)
     await Promise.all(plays.map(async (play, index) => {
       const { step, seen } = play[at]
       const players = tables[index]
-      if (at === RESTART_AT) for (const player of returning[index]) await player.reconnect()
-      else await perform(game, players, step, play.at(-1).seen.players)
+      const isReplaced = kind in SIGNALS || (await perform(game, players, step, play.at(-1).seen.players))
+      if (isReplaced) for (const player of returning[index]) await player.reconnect()
       const message = `seed ${index + 1}, step ${at}: ${JSON.stringify(step)}`
       await eventually(() => assert.deepEqual({ message, ...observe(players, hooksOf(players.get("p0").id)) }, { message, ...seen }))
     }))
   }
-})
+  return plays
+}
 
 /** Returns each step, with all that could be seen until its end. */
-async function playInKit(context, seed) {
+async function playInKit(context, flags, steps) {
   const hooks = []
   const log = context.mock.method(console, "log", (line) => hooks.push(line))
-  const game = await testGame(FLAGS)
+  const game = await testGame(flags)
   const players = new Map()
   const play = []
-  for (const [at, step] of generated(seed).entries()) {
-    await (at === RESTART_AT ? game.restart() : perform(game, players, step))
+  for (const step of steps) {
+    await (step[0] in SIGNALS ? game.restart({ crash: step[0] === "crash" }) : perform(game, players, step))
     await game.advance(STEP_MS)
     play.push({ step, seen: structuredClone(observe(players, hooks)) })
   }
@@ -62,7 +79,8 @@ async function playInKit(context, seed) {
   return play
 }
 
-function generated(seed) {
+/** `fixed` has the kinds of some steps, by their numbers. */
+function generated(seed, length, fixed) {
   let state = seed
   const pick = (items) => items[Math.floor(((state = (state * 48_271) % 0x7fffffff) / 0x7fffffff) * items.length)]
   const player = () => pick(["p0", "p1", "p2", "p3"])
@@ -70,15 +88,19 @@ function generated(seed) {
   const rare = () => pick([["kick", player()], ["lock"], ["unlock"], ["unlock"], pick([["dispose"], ["count"], ["count"]])])
   const action = () => pick([["count"], ["count"], ["save"], ["broadcast"], ["broadcast"], timer(), timer(), ["cancel", pick("ab")], rare()])
   const actions = () => Array.from({ length: pick([1, 2, 3]) }, action)
-  const plan = () => [pick(["onJoin", "onLeave", "onDisconnect", "onReconnect", "onTimer", "onRestore"]), actions()]
+  const plan = (hook = pick(["onJoin", "onLeave", "onDisconnect", "onReconnect", "onTimer", "onRestore"])) => {
+    // Such a timer would race with the players who return one by one.
+    const races = ([name, , ms]) => name === "timer" && ms < STEP_MS && ["onReconnect", "onRestore"].includes(hook)
+    return [hook, actions().filter((action) => !races(action))]
+  }
   const kinds = ["join", "leave", "disconnect", "reconnect", "reconnect", "act", "act", "act", "act", "plan", "plan"]
-  return Array.from({ length: STEPS }, (_, at) => {
-    const kind = at < 3 ? "join" : pick(kinds)
+  return Array.from({ length }, (_, at) => {
+    const kind = fixed[at] ?? (at < 3 ? "join" : pick(kinds))
     return [kind, player(), kind === "plan" ? plan() : actions()]
   })
 }
 
-/** A step that is impossible now does nothing. `expected` has the players of the kit's play. */
+/** A step that is impossible now does nothing. `expected` has the players of the kit's play. Returns whether it has replaced the room. */
 async function perform(game, players, [kind, id, data], expected) {
   const player = players.get(id)
   if (kind === "join") {
@@ -88,9 +110,13 @@ async function perform(game, players, [kind, id, data], expected) {
     // No step shows when the registry has learned of a free seat or an unlock.
     const joined = expected && expected[newId].status !== "refused" ? eventually(join) : join()
     players.set(newId, Object.assign(await joined.catch(refusal), { messages: [] }))
-  } else if (player?.status !== (kind === "reconnect" ? "reconnecting" : "playing")) return
+  } else if (kind === "export") {
+    if ([...players.values()].some(({ status }) => status === "playing")) files.set(players, await game.saved(players.get("p0").id))
+  } else if (kind === "restore") return files.has(players) && game.restore(files.get(players)).then(() => true)
+  else if (player?.status !== (kind === "reconnect" ? "reconnecting" : "playing")) return false
   else if (kind === "act" || kind === "plan") await player.request(kind, data).catch(refusal)
   else await player[kind]()
+  return false
 }
 
 function refusal(error) {

@@ -28,6 +28,8 @@ export default {
 const source = `${folder}/rules.ts`
 const outfile = `${folder}/game.js`
 writeFileSync(source, RULES)
+// As `npm init -y` writes it.
+writeFileSync(`${folder}/package.json`, '{ "type": "commonjs" }')
 buildSync({ entryPoints: [source], outfile, bundle: true, format: "esm", sourcemap: true })
 
 inspector.open(0, "127.0.0.1")

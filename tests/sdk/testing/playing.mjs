@@ -107,6 +107,121 @@ test("a restart keeps the state, and a crash only what is saved", async (context
   assert.deepEqual([ada.status, ada.state], ["playing", { count: 2 }])
 })
 
+test("a player whose room a crash has lost has no state, unlike one whose grace has ended", async (context) => {
+  const { game, ada } = await started(context, `${COUNTER}, view: (state) => state, viewFor: (state) => state,
+    settings: { reconnectGraceMs: 100, snapshotIntervalMs: 0 }`)
+  const [bob, cy] = [await game.client("bob").join(ada.id), await game.client("cy").join(ada.id)]
+  await cy.disconnect()
+  await game.advance(2000)
+  await cy.reconnect()
+  await bob.disconnect()
+  await game.restart({ crash: true })
+  await bob.reconnect()
+  for (const { status, state, own } of [ada, bob]) assert.deepEqual([status, state, own], ["left", undefined, undefined])
+  assert.deepEqual([cy.status, cy.state], ["left", { count: 0 }])
+})
+
+test("players play on in a restored position, except one whom the test has disconnected", async (context) => {
+  const { game, ada } = await started(context, COUNTER)
+  const bob = await game.client("bob").join(ada.id)
+  await bob.disconnect()
+  for (const count of [8, 3]) {
+    const file = await game.saved(ada.id)
+    file.saved.state.json = JSON.stringify({ count })
+    await game.restore(file)
+    assert.deepEqual([ada.state, await ada.request("add"), bob.status], [{ count }, count + 1, "reconnecting"])
+  }
+})
+
+test("players and spectators are back after each hook that has exceeded a limit", async (context) => {
+  const { game, ada } = await started(context, `
+    settings: { spectators: 1 },
+    state: () => ({ count: 0 }),
+    onJoin: (room) => room.save(),
+    inputs: { add: (room) => ++room.state.count, hog: () => new ArrayBuffer(1e9) }`)
+  const watcher = await game.client("cy").watch(ada.id)
+  for (let time = 0; time < 2; time++) {
+    assert.equal(await ada.request("add"), 1)
+    await assert.rejects(ada.send("hog"), /used up its memory/)
+    assert.deepEqual([ada.status, watcher.status, watcher.state], ["playing", "playing", { count: 0 }])
+  }
+})
+
+test("a call that ends during a restart reconnects nobody too early", async (context) => {
+  const { game, ada } = await started(context, COUNTER)
+  const [count] = await Promise.all([ada.request("add"), game.restart(), game.advance(0)])
+  assert.deepEqual([count, await ada.request("add")], [1, 2])
+})
+
+test("the players of a saved match return to their seats in the next release", async (context) => {
+  const rules = (viewFor) => `
+    state: () => ({ log: [] }),
+    onJoin: (room, { id }) => (room.state.log.push("join " + id), room.players.length === 2 && room.lock()),
+    onLeave: (room, { id }) => room.state.log.push("leave " + id),
+    inputs: { move: (room, { id, data }) => room.state.log.push([id, data.name].join(" ")) },
+    view: (state) => state,
+    viewFor: ${viewFor}`
+  const { game, ada } = await started(context, rules("() => ({})"))
+  await game.client("bob").join(ada.id, { playerData: { name: "Bob" } })
+  const file = await game.saved(ada.id)
+  const restored = async (viewFor) => {
+    const next = await testGame(flagsOf(`export default { ${rules(viewFor)} }`))
+    context.after(() => next.close())
+    await next.restore(file)
+    return next
+  }
+  await assert.rejects((await restored("({ hints }) => hints.length")).client("ada").join(ada.id), /viewFor has failed/)
+
+  const next = await restored("(_, id) => ({ id })")
+  const [, bob] = [await next.client("ada").join(ada.id), await next.client("bob").join(ada.id)]
+  await assert.rejects(next.client("cy").join(ada.id), /locked/)
+  await next.restart()
+  await bob.request("move")
+  assert.deepEqual([bob.own, bob.state.log], [{ id: "bob" }, ["join ada", "join bob", "bob Bob"]])
+})
+
+test("a player of a queue's saved match returns to its seat and its team", async (context) => {
+  const flags = flagsOf("export default { settings: { matchSize: 2, teams: 2 }, inputs: { team: (room, { team }) => team } }")
+  const [game, next] = [await testGame(flags), await testGame(flags)]
+  context.after(() => [game, next].forEach((each) => each.close()))
+  const players = await Promise.all(["ada", "bob"].map((id) => game.client(id).findMatch("game")))
+  const roomId = await next.restore(await game.saved(players[0].id))
+  for (const { playerId, team } of players) assert.equal(await (await next.client(playerId).join(roomId)).request("team"), team)
+})
+
+test("frames of a fraction of a millisecond add up", async (context) => {
+  const { game, ada } = await started(context, `
+    settings: { tickRate: 30 },
+    state: () => ({ ticks: 0 }),
+    onTick: ({ state }) => state.ticks++,
+    inputs: { now: () => Date.now() }`)
+  const began = await ada.request("now")
+  for (let frame = 1; frame <= 120; frame++) {
+    await game.advance(1000 / 60)
+    assert.equal(ada.state.ticks, Math.floor(frame / 2))
+  }
+  assert.equal(await ada.request("now"), began + 2000)
+})
+
+test("a bot hears messages from its join on, answers them, and knows its team", async (context) => {
+  const game = await testGame(flagsOf(`export default {
+    settings: { matchSize: 2, teams: 2 },
+    state: () => ({ teams: [] }),
+    onJoin: (room, { id }) => room.send(id, "ask"),
+    inputs: { tell: (room, player, team) => room.state.teams.push(team === player.team && team) },
+  }`))
+  context.after(() => game.close())
+  const bots = await Promise.all(["ada", "bob"].map((id) => game.client(id).findMatch("game")))
+  await Promise.all(bots.map((bot) => new Promise((resolve) => bot.onMessage("ask", () => resolve(bot.request("tell", bot.team))))))
+  assert.deepEqual([bots[0].state.teams.toSorted(), bots[0].heard()], [[0, 1], [["ask", null]]])
+})
+
+test("a misspelled send prints a warning", async (context) => {
+  const warn = context.mock.method(console, "warn", () => {})
+  await (await started(context, COUNTER)).ada.send("ad")
+  assert.match(warn.mock.calls[0].arguments[0], /"ad"|`ad`/)
+})
+
 test("a second release upgrades a running room and a saved one", async (context) => {
   const { game, ada } = await started(context, COUNTER)
   await ada.request("add")
@@ -123,6 +238,14 @@ test("players return after a release that does not start was rolled back", async
   const { game, ada } = await started(context, COUNTER)
   await assert.rejects(game.restart({ flags: flagsOf("export default {") }), /SyntaxError/)
   await game.restart()
+  assert.equal(await ada.request("add"), 1)
+})
+
+test("players return after a release that cannot restore their room was rolled back", async (context) => {
+  const { game, ada } = await started(context, COUNTER)
+  await assert.rejects(game.restart({ flags: flagsOf("export default { onRestore() { throw new Error('the bug') } }") }), /the bug/)
+  await game.advance(1000)
+  await game.restart({ flags: flagsOf(`export default { ${COUNTER} }`) })
   assert.equal(await ada.request("add"), 1)
 })
 

@@ -16,4 +16,17 @@ export async function play() {
   // @ts-expect-error There is no such type.
   await game.client("bob").joinOrCreate("cards")
   await game.restart({ crash: true })
+  const file = await game.saved(ada.id)
+  file.saved.state.json = JSON.stringify({ count })
+  await game.restore(file as { roomId: string })
+}
+
+export async function listen() {
+  const game = await testGame<{ duel: { messages: { won: { by: string } } } }>(["--room", "duel=duel.js"])
+  const ada = await game.client("ada").findMatch<"duel">("duel")
+  ada.onMessage("won", ({ by }) => by.length + ada.team)
+  // @ts-expect-error There is no such message.
+  ada.onMessage("lost", () => {})
+  // A test may cheat.
+  await ada.send("anything", 8)
 }

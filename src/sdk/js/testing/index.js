@@ -1,10 +1,13 @@
 // `roomraft/testing`: the game's scripts on a real node, without sockets or waiting.
+import { Returns } from "./returns.js"
 import { TestNode } from "./test_node.js"
 import { TestPlayer } from "./test_player.js"
 
 const START = Date.UTC(2030, 0, 1)
 /** A running node sends heartbeats, so its time costs CPU. */
 const ADVANCE_MAX_MS = 24 * 3600_000
+/** Covers the rounding error of a sum such as 3 * (1000 / 30). */
+const TOLERANCE_MS = 1e-6
 
 /** @param {string[]} flags @param {{ seed?: number, now?: number, webhook?: (event: any, id: string) => unknown }} options */
 export async function testGame(flags, { seed = 1, now = START, webhook = () => null } = {}) {
@@ -25,8 +28,11 @@ class TestGame {
   #flags
   /** @type {TestPlayer[]} */
   #players = []
-  /** @type {Set<TestPlayer>} Those whom a restart has disconnected. They also wait through a restart that fails. */
-  #returning = new Set()
+  #returns = new Returns()
+  /** @type {Set<string>} */
+  #restoredRooms = new Set()
+  /** The node counts whole milliseconds, so it may be ahead of the sum of the advances by this fraction. */
+  #aheadMs = 0
 
   /** @param {TestNode} node @param {string[]} flags */
   constructor(node, flags) {
@@ -38,14 +44,14 @@ class TestGame {
   client(playerId, login) {
     if (typeof playerId !== "string" || !playerId) throw new TypeError(`a player's id must be a text, not ${JSON.stringify(playerId)}`)
     const newPlayer = () => {
-      const player = new TestPlayer(this.#node, playerId, login)
+      const player = new TestPlayer(this.#node, this.#returns, playerId, login)
       this.#players.push(player)
       return player
     }
     /** @type {Record<string, (...values: any[]) => Promise<TestPlayer>>} */
     const calls = {
       joinOrCreate: (roomType, options) => newPlayer().join({ roomType, ...options }),
-      join: (roomId, options) => newPlayer().join({ roomId, ...options }),
+      join: (roomId, options) => newPlayer().join({ roomId, ...options }, this.#restoredRooms.has(roomId)),
       joinNamed: (roomType, roomKey, options) => newPlayer().join({ roomType, roomKey, ...options }),
       watch: (roomId) => newPlayer().join({ roomId, watch: true }),
       findMatch: (queue, options) => newPlayer().findMatch({ queue, ...options }),
@@ -56,22 +62,24 @@ class TestGame {
   /** @param {number} ms */
   async advance(ms) {
     if (ms > ADVANCE_MAX_MS) throw new RangeError("advance takes at most a day: skip more with restart({ downMs })")
-    await this.#node.order({ advance: milliseconds("the time of advance", ms) })
+    milliseconds("the time of advance", ms)
+    // Rounded up, as the times of ticks are.
+    const advance = Math.max(Math.ceil(ms - this.#aheadMs - TOLERANCE_MS), 0)
+    this.#aheadMs += advance - ms
+    await this.#returns.after(() => this.#node.order({ advance }))
   }
 
   /** @param {{ flags?: string[], crash?: boolean, downMs?: number }} options */
   async restart({ flags = this.#flags, crash = false, downMs = 0 } = {}) {
     checkFlags(flags)
     const advance = milliseconds("downMs", downMs)
-    for (const player of this.#players) if (player.status === "playing") this.#returning.add(player)
-    await this.#node.order(crash ? "kill" : "stop")
-    await this.#node.order({ advance })
-    await this.#node.order({ start: flags })
-    this.#flags = flags
-    for (const player of this.#returning) {
-      await player.reconnect()
-      this.#returning.delete(player)
-    }
+    for (const player of this.#players) player.expectRestart()
+    await this.#returns.afterReplacing(async () => {
+      await this.#node.order(crash ? "kill" : "stop")
+      await this.#node.order({ advance })
+      await this.#node.order({ start: flags })
+      this.#flags = flags
+    })
   }
 
   /** @param {string} roomId */
@@ -87,15 +95,18 @@ class TestGame {
   }
 
   /** @param {object} saved */
-  async restore(saved) {
-    const { roomId, notRunning } = await this.#node.order({ import: JSON.stringify(saved) })
-    if (notRunning) throw new Error(notRunning)
-    return roomId
+  restore(saved) {
+    return this.#returns.afterReplacing(async () => {
+      const { roomId, notRunning } = await this.#node.order({ import: JSON.stringify(saved) })
+      if (notRunning) throw new Error(notRunning)
+      this.#restoredRooms.add(roomId)
+      return roomId
+    })
   }
 
   /** @param {string} roomId @param {string} type @param {unknown} data */
   async remoteRequest(roomId, type, data = null) {
-    const { Ok, Err } = await this.#node.order({ request: [roomId, type, data] })
+    const { Ok, Err } = await this.#returns.after(() => this.#node.order({ request: [roomId, type, data] }))
     if (Err) throw Object.assign(new Error(Err.message), Err)
     return Ok
   }

@@ -1,6 +1,8 @@
 // One seat in a test. It speaks the plain protocol, and has no timers.
 import { RoomraftError } from "../src/error.js"
+import { Inbox } from "../src/inbox.js"
 import { PACKET } from "../src/link.js"
+import { recentMessages, SeenMessages } from "../src/reliable.js"
 import { updated } from "../src/state.js"
 
 const TEMPORARY = ["UNAVAILABLE", "TIMEOUT"]
@@ -17,7 +19,10 @@ export class TestPlayer {
   status = "reconnecting"
   /** @type {string | undefined} */
   reason
+  /** @type {number | undefined} */
+  team
   #node
+  #returns
   #login
   /** Tells this player's requests from those that the same id has made in an earlier seat. */
   #client = `test${++lastNumber}`
@@ -32,58 +37,59 @@ export class TestPlayer {
   #answers = new Map()
   /** @type {[string, unknown][]} */
   #heard = []
+  #inbox = new Inbox(true)
+  #seen = new SeenMessages()
+  /** Whether the node may have lost the room since this player has taken its seat. */
+  #mayBeLost = false
   /** @type {Map<string, number>} */
   #deadlines = new Map()
 
-  /** @param {import("./test_node.js").TestNode} node @param {string} playerId @param {object | undefined} login */
-  constructor(node, playerId, login) {
+  /**
+   * @param {import("./test_node.js").TestNode} node @param {import("./returns.js").Returns} returns
+   * @param {string} playerId @param {object | undefined} login
+   */
+  constructor(node, returns, playerId, login) {
     this.#node = node
+    this.#returns = returns
     this.playerId = playerId
     this.#login = login
   }
 
-  /** @param {object} input */
-  async join(input) {
-    await this.#connect()
-    return this.#enter(input)
+  /** @param {Record<string, unknown>} input @param {boolean} [isRestored] Whether the room may have this player from a file. */
+  join(input, isRestored) {
+    return this.#returns.after(async () => {
+      await this.#connect()
+      const sessionToken = isRestored && (await this.#node.order({ savedSeat: [input.roomId, this.playerId] }))
+      return sessionToken ? this.#enter("ReconnectRoom", { sessionToken }) : this.#enter("JoinRoom", input)
+    })
   }
 
   /** @param {{ playerData?: unknown }} input */
-  async findMatch({ playerData, ...search }) {
-    await this.#connect()
-    try {
-      await this.#call("FindMatch", search)
-      const { roomId, reservation, code, message } = await this.#answer("a match")
-      if (code) throw new RoomraftError(code, message)
-      return await this.#enter({ roomId, reservation, playerData })
-    } catch (error) {
-      // Or its ticket would be matched with the test's next player.
-      if (!this.id) await this.disconnect()
-      throw error
-    }
+  findMatch({ playerData, ...search }) {
+    return this.#returns.after(async () => {
+      await this.#connect()
+      try {
+        await this.#call("FindMatch", search)
+        const { roomId, reservation, team, code, message } = await this.#answer("a match")
+        if (code) throw new RoomraftError(code, message)
+        this.team = team
+        return await this.#enter("JoinRoom", { roomId, reservation, playerData })
+      } catch (error) {
+        // Or its ticket would be matched with the test's next player.
+        if (!this.id) await this.#close()
+        throw error
+      }
+    })
   }
 
   /** @param {string} type @param {unknown} data */
-  async send(type, data) {
-    if (this.status !== "playing") throw new RoomraftError("UNAVAILABLE", `${this.playerId} cannot send "${type}": its status is ${this.status}`)
-    await this.#write([PACKET.message, "RoomMessage", { type, data }])
+  send(type, data) {
+    return this.#returns.after(() => this.#send(type, data))
   }
 
   /** @param {string} type @param {unknown} data */
-  async request(type, data) {
-    if (this.status !== "playing") return this.send(type, data)
-    const id = ++this.#lastRequest
-    const [oldest] = this.#openRequests.add(id)
-    try {
-      await this.send("$request", { client: this.#client, id, oldest, type, data })
-      const response = await this.#answer(`the answer to request ${id}`, () => {
-        if (this.status === "left") throw new RoomraftError("TIMEOUT", `"${type}" may or may not have been handled: ${this.reason}`)
-      })
-      if (response.error) throw new RoomraftError(response.error.code, response.error.message)
-      return response.data
-    } finally {
-      this.#openRequests.delete(id)
-    }
+  request(type, data) {
+    return this.#returns.after(() => this.#request(type, data))
   }
 
   /** @param {unknown} input @param {number | undefined} seen */
@@ -95,44 +101,91 @@ export class TestPlayer {
     return this.#heard.splice(0)
   }
 
+  /** @param {string} type @param {(data: any, type: string) => void} handler */
+  onMessage(type, handler) {
+    return this.#inbox.on(type, handler)
+  }
+
   /** @param {string} name */
   timeLeft(name) {
     const deadline = this.#deadlines.get(name)
     return deadline === undefined ? undefined : Math.max(deadline - this.#node.now, 0)
   }
 
-  async leave() {
-    try {
-      if (this.status === "playing") await this.#call("LeaveRoom", {})
-    } finally {
-      this.status = "left"
-      await this.disconnect()
-    }
+  leave() {
+    return this.#returns.after(async () => {
+      try {
+        if (this.status === "playing") await this.#call("LeaveRoom", {})
+      } finally {
+        this.status = "left"
+        await this.#close()
+      }
+    })
   }
 
-  async disconnect() {
-    if (this.status === "playing") this.status = "reconnecting"
-    this.#node.connections.delete(this.#connection)
-    await this.#node.order({ close: this.#connection })
+  disconnect() {
+    this.#returns.delete(this)
+    return this.#returns.after(() => this.#close())
   }
 
-  async reconnect() {
+  reconnect() {
+    this.#returns.delete(this)
+    return this.#returns.after(() => this.takeSeatAgain())
+  }
+
+  async takeSeatAgain() {
     if (this.status === "left") return
-    await this.disconnect()
+    await this.#close()
     await this.#connect()
     try {
       await (this.#token ? this.#takeSeat("ReconnectRoom", { sessionToken: this.#token }) : this.#takeSeat("JoinRoom", { roomId: this.id, watch: true }))
     } catch (error) {
       if (!(error instanceof RoomraftError) || error.code !== "NOT_FOUND") throw error
+      // Or a test would take the last view for what the room has kept.
+      if (this.#mayBeLost) this.state = this.own = undefined
       this.#endSeat(error.message)
     }
   }
 
-  /** @param {object} input */
-  async #enter(input) {
-    await this.#takeSeat("JoinRoom", input)
+  expectRestart() {
+    this.#mayBeLost = true
+    if (this.status === "playing") this.#returns.add(this)
+  }
+
+  /** @param {string} type @param {unknown} data */
+  async #send(type, data) {
+    if (this.status !== "playing") throw new RoomraftError("UNAVAILABLE", `${this.playerId} cannot send "${type}": its status is ${this.status}`)
+    await this.#write([PACKET.message, "RoomMessage", { type, data }])
+  }
+
+  /** @param {string} type @param {unknown} data */
+  async #request(type, data) {
+    if (this.status !== "playing") return this.#send(type, data)
+    const id = ++this.#lastRequest
+    const [oldest] = this.#openRequests.add(id)
+    try {
+      await this.#send("$request", { client: this.#client, id, oldest, type, data })
+      const response = await this.#answer(`the answer to request ${id}`, () => {
+        if (this.status === "left") throw new RoomraftError("TIMEOUT", `"${type}" may or may not have been handled: ${this.reason}`)
+      })
+      if (response.error) throw new RoomraftError(response.error.code, response.error.message)
+      return response.data
+    } finally {
+      this.#openRequests.delete(id)
+    }
+  }
+
+  /** @param {string} call @param {object} input */
+  async #enter(call, input) {
+    await this.#takeSeat(call, input)
     if (this.status === "left" && this.state === undefined) throw new RoomraftError("REMOVED", String(this.reason))
     return this
+  }
+
+  async #close() {
+    if (this.status === "playing") this.status = "reconnecting"
+    this.#node.connections.delete(this.#connection)
+    await this.#node.order({ close: this.#connection })
   }
 
   #connect() {
@@ -178,31 +231,48 @@ export class TestPlayer {
 
   /** @param {any[] | undefined} packet @param {number} at */
   #take(packet, at) {
-    if (!packet) return void (this.status === "playing" && (this.status = "reconnecting"))
+    if (!packet) return this.#onSentAway()
     const [kind, name, data] = packet
     if (kind !== PACKET.message) {
       this.#answers.set(`the answer to call ${name}`, packet)
       // Here, since the room may end the seat before the caller continues.
       if (data?.sessionToken === undefined) return
       this.#token = data.sessionToken
+      this.#mayBeLost = false
+      this.#returns.delete(this)
       Object.assign(this, { id: data.roomId, playerId: data.playerId, status: "playing" })
     } else if (name === "$match" || name === "$unmatched") this.#answers.set("a match", data)
     else if (name === "$timers") this.#deadlines = new Map(Object.entries(data).map(([timer, ms]) => [timer, at + ms]))
     else if (name === "$tick" && data.length > 2) this.#lastStep = data[2] + data[3]
+    else if (name === "$redirect") this.#onSentAway()
+    else if (name === "$recent") for (const message of recentMessages(data)) this.#takeMessage(message)
     else if (name === "RoomMessage") this.#takeMessage(data)
   }
 
-  /** @param {{ type: string, data: any, whole?: boolean }} message */
+  /** @param {import("../src/reliable.js").RoomMessage} message */
   #takeMessage(message) {
     const { type, data } = message
+    if (!this.#seen.add(message)) return
     if (type === "$state") {
       if (message.whole) this.own = undefined
       this.state = updated(this.state, message, { freezeState: true })
-    } else if (type === "$own") this.own = updated(this.own, message, { freezeState: true })
-    else if (type === "$response") this.#answers.set(`the answer to request ${data.id}`, data)
-    else if (type !== "$left") this.#heard.push([type, data])
-    else if (data.canReconnect) this.status = "reconnecting"
-    else this.#endSeat(data.reason)
+    } else if (type === "$response") this.#answers.set(`the answer to request ${data.id}`, data)
+    else if (type === "$own") {
+      this.own = updated(this.own, message, { freezeState: true })
+      this.#inbox.deliver(type, this.own)
+    } else {
+      if (type !== "$left") this.#heard.push([type, data])
+      else if (data.canReconnect) this.#onSentAway()
+      else this.#endSeat(data.reason)
+      this.#inbox.deliver(type, data, message.run !== undefined)
+    }
+  }
+
+  #onSentAway() {
+    if (this.status !== "playing") return
+    this.status = "reconnecting"
+    this.#mayBeLost = true
+    this.#returns.add(this)
   }
 
   /** @param {string} reason */

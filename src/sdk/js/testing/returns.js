@@ -1,0 +1,46 @@
+/** @typedef {{ takeSeatAgain(): Promise<void> }} Player */
+
+/** Reconnects the players whom the node has sent away, as their clients would. */
+export class Returns {
+  /** @type {Map<Player, boolean>} Whether each is due. One whose return has failed waits for a restart or a restore. */
+  #away = new Map()
+  #isPaused = false
+
+  /** @param {Player} player */
+  add(player) {
+    this.#away.set(player, true)
+  }
+
+  /** @param {Player} player */
+  delete(player) {
+    this.#away.delete(player)
+  }
+
+  /**
+   * Makes a call of the test, and then reconnects, even if the call has failed. It rejects with the first error.
+   * @template T @param {() => Promise<T>} call
+   */
+  async after(call) {
+    const result = call()
+    /** @type {unknown[]} */
+    const errors = []
+    await result.catch((error) => errors.push(error))
+    for (const [player, isDue] of this.#away) {
+      if (!isDue || this.#isPaused) continue
+      this.#away.set(player, false)
+      await player.takeSeatAgain().catch((error) => errors.push(error))
+    }
+    if (errors.length > 0) throw errors[0]
+    return result
+  }
+
+  /**
+   * Like `after`, for a call that replaces the node or a room. No other call reconnects meanwhile.
+   * @template T @param {() => Promise<T>} call
+   */
+  afterReplacing(call) {
+    for (const player of this.#away.keys()) this.add(player)
+    this.#isPaused = true
+    return this.after(() => call().finally(() => (this.#isPaused = false)))
+  }
+}
