@@ -216,6 +216,34 @@ test("a bot hears messages from its join on, answers them, and knows its team", 
   assert.deepEqual([bots[0].state.teams.toSorted(), bots[0].heard()], [[0, 1], [["ask", null]]])
 })
 
+test("reliable messages arrive once and in order, or after $missed", async (context) => {
+  const { game, ada } = await started(context, `
+    settings: { reliableMessages: ["chat"], snapshotIntervalMs: 0 },
+    inputs: { say: (room, player, text) => (room.broadcast("chat", text), room.broadcast("plain")), save: (room) => room.save() }`)
+  const bob = await game.client("bob").join(ada.id)
+  const handled = []
+  ada.onMessage("chat", (text) => handled.push(text))
+  const heard = () => ada.heard().map(([type, data]) => (type === "chat" ? data : type))
+  await bob.request("say", "live")
+  await ada.disconnect()
+  await bob.request("say", "before a restart")
+  await game.restart()
+  await bob.request("say", "saved")
+  await bob.request("save")
+  await bob.request("say", "undone")
+  await game.restart({ crash: true })
+  await ada.reconnect()
+  await game.restart()
+  assert.deepEqual(heard(), ["live", "plain", "before a restart", "saved"])
+  assert.deepEqual(handled, ["live", "before a restart", "saved"])
+
+  await ada.disconnect()
+  const lines = ["a", "b"].map((letter) => letter.repeat(10_000))
+  for (const line of lines) await bob.request("say", line)
+  await ada.reconnect()
+  assert.deepEqual(heard(), ["$missed", lines[1]])
+})
+
 test("a misspelled send prints a warning", async (context) => {
   const warn = context.mock.method(console, "warn", () => {})
   await (await started(context, COUNTER)).ada.send("ad")
