@@ -27,8 +27,11 @@ test("generated plays that a crash ends go the same way in the kit and on a real
 })
 
 test("generated plays with a restart and a restore go the same way in the kit and on a real node", async (context) => {
-  const plays = await compare(context, (seed) => generated(seed, 30, { 8: "export", 15: "restart", 22: "restore" }))
+  // A real gateway brings its players into a restored room in any order, so only one stays connected.
+  const fixed = { 8: "export", 15: "restart", 20: "dropOne", 21: "dropOne", 22: "restore" }
+  const plays = await compare(context, (seed) => generated(seed, 32, fixed))
   assert.ok(plays.flat().flatMap(({ seen }) => seen.hooks).length > 10 * PLAYS, "the plays do too little")
+  assert.ok(plays.some((play) => play[22].seen.hooks.at(-1).startsWith("onReconnect")), "nobody plays a restored room")
 })
 
 async function compare(context, stepsOf, settings = "") {
@@ -48,13 +51,13 @@ async function compare(context, stepsOf, settings = "") {
     restore: (file) => node.operate("import", file, "--replace"),
   }
   for (const [at, { step: [kind] }] of plays[0].entries()) {
-    const returning = tables.map((players) => [...players.values()].filter(({ status }) => status === "playing"))
+    const returning = tables.map(playing)
     if (kind in SIGNALS) node = await node.stop(SIGNALS[kind]).then(start)
     await Promise.all(plays.map(async (play, index) => {
       const { step, seen } = play[at]
       const players = tables[index]
-      const isReplaced = kind in SIGNALS || (await perform(game, players, step, play.at(-1).seen.players))
-      if (isReplaced) for (const player of returning[index]) await player.reconnect()
+      if (kind in SIGNALS) for (const player of returning[index]) await player.reconnect()
+      else await perform(game, players, step, play.at(-1).seen.players)
       const message = `seed ${index + 1}, step ${at}: ${JSON.stringify(step)}`
       await eventually(() => assert.deepEqual({ message, ...observe(players, hooksOf(players.get("p0").id)) }, { message, ...seen }))
     }))
@@ -89,9 +92,9 @@ function generated(seed, length, fixed) {
   const action = () => pick([["count"], ["count"], ["save"], ["broadcast"], ["broadcast"], timer(), timer(), ["cancel", pick("ab")], rare()])
   const actions = () => Array.from({ length: pick([1, 2, 3]) }, action)
   const plan = (hook = pick(["onJoin", "onLeave", "onDisconnect", "onReconnect", "onTimer", "onRestore"])) => {
-    // Such a timer would race with the players who return one by one.
-    const races = ([name, , ms]) => name === "timer" && ms < STEP_MS && ["onReconnect", "onRestore"].includes(hook)
-    return [hook, actions().filter((action) => !races(action))]
+    // Such a timer would race with the players who return one by one, or with the end of an empty room.
+    const races = ([name, , ms]) => name === "timer" && ms < STEP_MS && ["onReconnect", "onRestore", "onLeave"].includes(hook)
+    return [hook, actions().filter((each) => !races(each))]
   }
   const kinds = ["join", "leave", "disconnect", "reconnect", "reconnect", "act", "act", "act", "act", "plan", "plan"]
   return Array.from({ length }, (_, at) => {
@@ -100,7 +103,7 @@ function generated(seed, length, fixed) {
   })
 }
 
-/** A step that is impossible now does nothing. `expected` has the players of the kit's play. Returns whether it has replaced the room. */
+/** A step that is impossible now does nothing. `expected` has the players of the kit's play. */
 async function perform(game, players, [kind, id, data], expected) {
   const player = players.get(id)
   if (kind === "join") {
@@ -111,12 +114,17 @@ async function perform(game, players, [kind, id, data], expected) {
     const joined = expected && expected[newId].status !== "refused" ? eventually(join) : join()
     players.set(newId, Object.assign(await joined.catch(refusal), { messages: [] }))
   } else if (kind === "export") {
-    if ([...players.values()].some(({ status }) => status === "playing")) files.set(players, await game.saved(players.get("p0").id))
-  } else if (kind === "restore") return files.has(players) && game.restore(files.get(players)).then(() => true)
-  else if (player?.status !== (kind === "reconnect" ? "reconnecting" : "playing")) return false
+    if (playing(players).length > 0) files.set(players, await game.saved(players.get("p0").id))
+  } else if (kind === "restore") {
+    if (files.has(players)) await game.restore(files.get(players))
+  } else if (kind === "dropOne") await playing(players)[1]?.disconnect()
+  else if (player?.status !== (kind === "reconnect" ? "reconnecting" : "playing")) return
   else if (kind === "act" || kind === "plan") await player.request(kind, data).catch(refusal)
   else await player[kind]()
-  return false
+}
+
+function playing(players) {
+  return [...players.values()].filter(({ status }) => status === "playing")
 }
 
 function refusal(error) {
