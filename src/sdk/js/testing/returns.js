@@ -2,7 +2,7 @@
 
 /** Reconnects the players whom the node has sent away, as their clients would. */
 export class Returns {
-  /** @type {Map<Player, boolean>} Whether each is due. One whose return has failed waits for a restart or a restore. */
+  /** @type {Map<Player, boolean>} Whether each is due. After a return has failed, all wait for a restart or a restore. */
   #away = new Map()
   #isPaused = false
 
@@ -28,7 +28,13 @@ export class Returns {
     for (const [player, isDue] of this.#away) {
       if (!isDue || this.#isPaused) continue
       this.#away.set(player, false)
-      await player.takeSeatAgain().catch((error) => errors.push(error))
+      try {
+        await player.takeSeatAgain()
+      } catch (error) {
+        errors.push(error)
+        // Each would wait a minute of the game's time for a room that cannot run.
+        if (this.#away.get(player) === false) this.#setAllDue(false)
+      }
     }
     if (errors.length > 0) throw errors[0]
     return result
@@ -39,8 +45,13 @@ export class Returns {
    * @template T @param {() => Promise<T>} call
    */
   afterReplacing(call) {
-    for (const player of this.#away.keys()) this.add(player)
+    this.#setAllDue(true)
     this.#isPaused = true
     return this.after(() => call().finally(() => (this.#isPaused = false)))
+  }
+
+  /** @param {boolean} isDue */
+  #setAllDue(isDue) {
+    for (const player of this.#away.keys()) this.#away.set(player, isDue)
   }
 }
