@@ -23,7 +23,7 @@ check_types() { tsc --project "$1"; }
 quick_lint_eslint() {
   with npm eslint --config .config/eslint.config.cjs \
     src/sdk/js src/script tests/{sdk,scripts,cluster} examples/{tag,shooter,database,physics,typescript,ranked} \
-    bench/{overload,packet_loss,ranked,rooms,state} bench/support/addresses.mjs bench/traffic/bun_relay.mjs &&
+    bench/{godot_peer,overload,packet_loss,ranked,rooms,state} bench/support/addresses.mjs bench/traffic/bun_relay.mjs &&
     with npm lint_page_script examples/coins.html
 }
 lint_page_script() {
@@ -33,11 +33,11 @@ lint_page_script() {
 
 # With UPDATE=1, the next two rewrite the files.
 quick_lint_bundle() { with npm check_or_update node src/sdk/js/build.mjs; }
-quick_lint_gdformat() { with gdtoolkit check_or_update gdformat src tests examples; }
+quick_lint_gdformat() { with gdtoolkit check_or_update gdformat src tests examples bench; }
 check_or_update() { if [ -n "${UPDATE:-}" ]; then "$@"; else "$@" --check; fi; }
 
 # gdlint reads its settings from the current folder.
-quick_lint_gdlint() { with gdtoolkit env --chdir .config gdlint ../src ../tests ../examples; }
+quick_lint_gdlint() { with gdtoolkit env --chdir .config gdlint ../src ../tests ../examples ../bench; }
 
 quick_lint_book() { with mdbook src/guide/book/build; }
 
