@@ -25,7 +25,7 @@ use roomraft::prelude::*;
 use self::{database::Database, inventory::Inventory, mine::Mine};
 
 /// How long a finished match waits for its players to leave. One who is away would miss the winner otherwise.
-const RESULT_TIME: Duration = Duration::from_secs(60);
+const RESULT_TIME: Duration = Duration::from_mins(1);
 
 #[derive(Deserialize)]
 enum Input {
