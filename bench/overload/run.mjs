@@ -58,8 +58,8 @@ const reconnects = players.reduce((sum, player) => sum + player.reconnects, 0)
 const { servers } = await (await fetch(`http://${ops[0]}/status`)).json()
 const loads = servers.map((/** @type {any} */ server) => `${server.roomCount} rooms, ${server.metadata.$load?.utilisation}`)
 console.log({ light, overloaded, relief, relieved, loads, lostInputs, reconnects })
-const longestPauseMs = Math.max(...[overloaded, relief, relieved].map((phase) => phase.longestPauseMs))
-process.exit(lostInputs || reconnects || longestPauseMs > PAUSE_MAX_MS || relief.seconds > RELIEF_MAX_SECONDS ? 1 : 0)
+const worstPauseMs = Math.max(...[overloaded, relief, relieved].map((phase) => phase.longestPauseMs))
+process.exit(lostInputs || reconnects || worstPauseMs > PAUSE_MAX_MS || relief.seconds > RELIEF_MAX_SECONDS ? 1 : 0)
 
 /** @param {number} index Also the node's core. */
 async function startNode(index) {
