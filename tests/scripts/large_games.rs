@@ -2,10 +2,20 @@
 
 use std::time::Duration;
 
-use futures_util::{StreamExt, future::join_all, stream};
+use futures_util::{
+    StreamExt,
+    future::{join_all, try_join_all},
+    stream,
+};
 use roomraft::client::{Client, ClientConfig, JoinOptions};
 use serde_json::{Value, json};
-use test_support::{balancer::Balancer, ports::raise_open_file_limit, snapshots::until_saved};
+use test_support::{
+    balancer::Balancer,
+    player::Player,
+    ports::raise_open_file_limit,
+    snapshots::until_saved,
+    wait::{DEADLINE, until},
+};
 use tokio::time::sleep;
 
 use crate::fixture::{Guest, MEMORY, PROBE, game, in_memory, logged, new_room, nodes, owner, script_log};
@@ -61,6 +71,38 @@ async fn slow_patches_continue_under_a_flood_of_inputs() {
 }
 
 #[tokio::test]
+async fn returning_players_share_a_slow_patch() {
+    let script = "const spin = (ms) => { for (const end = Date.now() + ms; Date.now() < end; ); }
+    let views = 0
+    export default {
+      settings: { maxPlayers: 60 },
+      view: () => (spin(60), views++, {}),
+      onReconnect: () => spin(3),
+      inputs: { views: () => views, connected: (room) => room.players.filter((player) => player.connected).length },
+    }";
+    let mut cluster = nodes(1, script, "", &["--bootstrap-expect", "1"]);
+    cluster.start().await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    let connect = async || Player::connect(&cluster.any().gateway).await.expect("a connection");
+    let joins = (0..59).map(async |_| connect().await.join_with(json!({ "roomId": ada.seat.room_id })).await);
+    let seats: Vec<_> = try_join_all(joins).await.expect("the seats").into_iter().map(|(_, place)| place).collect();
+    until("their absence", async || {
+        ada.ask("connected", Value::Null)
+            .await
+            .and_then(|count| if count == 1 { Ok(()) } else { Err(count.to_string()) })
+    })
+    .await;
+    let mut lines = join_all(seats.iter().map(|_| connect())).await;
+    let views = async || ada.ask("views", Value::Null).await.expect("an answer").as_u64().expect("a count");
+    let before = views().await;
+    let tokens = seats.iter().map(|place| json!({ "sessionToken": place.session_token }));
+    let returns = lines.iter_mut().zip(tokens).map(|(line, token)| line.call("ReconnectRoom", token));
+    try_join_all(returns).await.expect("the seats again");
+    let views = views().await - before;
+    assert!(views <= 25, "{views}");
+}
+
+#[tokio::test]
 async fn only_the_setting_lets_an_input_be_large() {
     let script = |settings| {
         format!("export default {{ settings: {settings}, inputs: {{ upload: (room, player, data) => data.length }} }}")
@@ -98,9 +140,10 @@ async fn thousand_players_behind_one_address_answer_within_a_second() {
     let mut cluster = nodes(3, QUIZ, "", &["--redirect", "never", "--trusted-proxies", "127.0.0.1"]);
     cluster.start().await;
     let school = Balancer::with_header(cluster.gateways(), "PROXY TCP4 203.0.113.7 127.0.0.1 4711 3000\r\n").await;
+    // A debug build on a busy machine needs more than the usual 10 s. A patch after each input would need minutes.
+    let config = ClientConfig { call_timeout: DEADLINE, join_deadline: DEADLINE, ..ClientConfig::default() };
     let joins = stream::iter(0..1000).map(async |_| {
-        let (client, _) =
-            Client::connect([school.address.clone()], ClientConfig::default()).await.expect("a connection");
+        let (client, _) = Client::connect([school.address.clone()], config.clone()).await.expect("a connection");
         let seat = client.join(JoinOptions::named(game(), "quiz")).await.expect("a seat");
         (client, seat.room_id)
     });

@@ -43,7 +43,7 @@ impl RoomActor {
             self.gate.schedule.end_pause(now);
         }
         if let Some(until) = self.gate.schedule.inputs_until(now)
-            && !self.receivers.mailbox.is_empty()
+            && self.has_waiting_inputs()
             && !self.is_urgent()
         {
             self.timers.patch = Some(until);
@@ -61,6 +61,11 @@ impl RoomActor {
             self.order_events(now).await;
         }
         is_due
+    }
+
+    /// Joins and reconnects count until they are complete: their second half does not come through the mailbox.
+    fn has_waiting_inputs(&self) -> bool {
+        !self.receivers.mailbox.is_empty() || !self.absent.returning.is_empty() || self.core().has_applicants()
     }
 
     /// Whether the queued messages cannot wait for the next patch: they belong to a save, the room is leaving this
