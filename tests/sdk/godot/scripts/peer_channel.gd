@@ -106,11 +106,23 @@ func test_unreliable_packets_that_wait_give_way_to_newer_ones() -> void:
 	expect(guest.received, host.sent.slice(1))
 
 
+func test_unreliable_packets_of_one_moment_stay_together_although_newer_ones_wait() -> void:
+	for _packet: int in 3:
+		_put(host, Frame.PIECE_BYTES_MAX, UNRELIABLE)
+	_advance(STEP_MS)
+	now += Channel.STALE_MS
+	_put(host, 10, UNRELIABLE)
+	_advance(100)
+	expect(guest.received.size(), 4)
+
+
 func test_the_last_frame_has_the_reliable_packet_behind_unreliable_ones() -> void:
-	_put(host, Frame.PIECE_BYTES_MAX, UNRELIABLE)
+	for _packet: int in 2:
+		_put(host, Frame.PIECE_BYTES_MAX, UNRELIABLE)
 	_put(host, 10, RELIABLE)
+	_read(guest, host.channel.write(now).encode())
 	_read(guest, host.channel.write_last(now).encode())
-	expect(guest.received, host.sent.slice(1))
+	expect(guest.received, [host.sent[0], host.sent[2]])
 
 
 func test_a_frame_of_a_restarted_host_ends_the_channel() -> void:

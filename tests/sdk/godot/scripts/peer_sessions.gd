@@ -149,6 +149,20 @@ func test_calls_of_many_frames_arrive_whole() -> void:
 		await until_seen(player, "note", bytes)
 
 
+func test_the_unreliable_packets_of_a_slow_frame_stay_together() -> void:
+	var all := await party(2)
+	var heard := []
+	all[1].api.peer_packet.connect(
+		func(_id: int, bytes: PackedByteArray) -> void: heard.append(bytes[0])
+	)
+	while heard.is_empty():
+		all[0].api.send_bytes([1], 0, MultiplayerPeer.TRANSFER_MODE_UNRELIABLE)
+		OS.delay_msec(120)
+		all[0].api.send_bytes([2], 0, MultiplayerPeer.TRANSFER_MODE_UNRELIABLE)
+		await get_tree().process_frame
+	expect(heard[0], 1)
+
+
 func test_an_unreadable_frame_disconnects_only_its_sender() -> void:
 	var all := await party(2)
 	await expect_kick(all[0], [2, "of a later build"], "has version 2 instead of 1")

@@ -39,6 +39,8 @@ var _channels: Dictionary[int, _Channel] = {}
 # What the room has received, in its order, until the next poll.
 var _events: Array[Callable] = []
 var _packets: Array[_Packet] = []
+# The time of the first packet since the last flush, or 0. The others get it too, to stay together.
+var _queued_at := 0
 var _target := TARGET_PEER_BROADCAST
 var _mode := TRANSFER_MODE_RELIABLE
 var _transfer_channel := 0
@@ -115,6 +117,7 @@ func _poll() -> void:
 
 
 func _flush() -> void:
+	_queued_at = 0
 	if not _is_over:
 		_sender.flush(_channels.values())
 
@@ -245,9 +248,11 @@ func _put_packet_script(bytes: PackedByteArray) -> Error:
 		var text := "roomraft: RoomraftPeer has the channels 0 to %d, not %d"
 		push_error(text % [_TRANSFER_CHANNEL_MAX, _transfer_channel])
 		return ERR_INVALID_PARAMETER
+	if _queued_at == 0:
+		_queued_at = Time.get_ticks_msec()
 	for peer: int in [_target] if _target > 0 else _channels.keys():
 		if peer in _channels and peer != -_target:
-			_channels[peer].put(bytes, _mode, _transfer_channel, Time.get_ticks_msec())
+			_channels[peer].put(bytes, _mode, _transfer_channel, _queued_at)
 	return OK
 
 

@@ -17,7 +17,8 @@ const KEEPALIVE_MS := 250
 # While the newest echo is older, unreliable packets are dropped, and one frame of reliable ones is
 # on its way at a time.
 const WINDOW_MS := 1_000
-# An unreliable packet is dropped if one that is so much newer waits behind it.
+# An unreliable packet is dropped if one that is so much newer waits behind it, unless another of
+# its moment was sent: under a steady overload, the game's last nodes would never be updated.
 const STALE_MS := 100
 const TIMEOUT_MS := 30_000
 
@@ -32,6 +33,8 @@ var sent_at := 0
 
 var _session: int
 var _queue: Array[_Packet] = []
+# When the last unreliable packet that was sent had been queued.
+var _begun_at := 0
 var _unconfirmed: Array[_Packet] = []
 var _confirmed_count := 0
 var _backlog_bytes := 0
@@ -96,6 +99,7 @@ func write(now_ms: int) -> _Frame:
 # Ends the channel. Its last frame has room for reliable packets only.
 func write_last(now_ms: int) -> _Frame:
 	var frame := _next_frame(now_ms)
+	_begun_at = 0
 	_fill(frame, now_ms + 1)
 	has_ended = true
 	return frame
@@ -142,14 +146,16 @@ func _fill(frame: _Frame, oldest_ms: int) -> void:
 	var body_bytes := 0
 	var taken := 0
 	for piece: _Packet in _queue:
-		if piece.is_reliable() or piece.at_ms >= oldest_ms:
+		if piece.is_reliable() or piece.at_ms >= oldest_ms or piece.at_ms == _begun_at:
 			body_bytes += _Frame.HEADER_BYTES + piece.bytes.size()
 			if body_bytes > _Frame.BODY_BYTES_MAX:
 				break
 			frame.pieces.append(piece)
-		if piece.is_reliable():
-			piece.at_ms = frame.clock
-			_unconfirmed.append(piece)
+			if piece.is_reliable():
+				piece.at_ms = frame.clock
+				_unconfirmed.append(piece)
+			else:
+				_begun_at = piece.at_ms
 		taken += 1
 	_queue = _queue.slice(taken)
 
