@@ -33,6 +33,9 @@ async fn sessions_in_godot_begin_and_end_with_the_engines_signals() {
     run(&project, &["peer_sessions", &node.gateway]).await;
     project.expected = REFUSALS;
     run(&project, &["peer_refusals", &node.gateway]).await;
+    project.expected = &[];
+    let node = start(Node::new(folder.path(), "s2"), &["--guests"]).await;
+    run(&project, &["peer_logins", &node.gateway]).await;
 }
 
 #[tokio::test]

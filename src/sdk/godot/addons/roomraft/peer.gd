@@ -127,6 +127,7 @@ func _read_state(state: Dictionary) -> void:
 		_end_session()
 	for channel: _Channel in _channels.values():
 		if channel.player not in state.players:
+			channel.has_left = true
 			channel.has_ended = true
 
 
@@ -193,7 +194,7 @@ func _drop(peer: int, is_announced := true) -> void:
 		_is_over = true
 		if channel.failure:
 			push_warning("roomraft: RoomraftPeer has left its host: " + channel.failure)
-	elif channel.player in _room.state.players:
+	elif not channel.has_left:
 		_sender.kick(channel.player, channel.failure)
 	if is_announced and _status == CONNECTION_CONNECTED:
 		peer_disconnected.emit(peer)

@@ -26,6 +26,8 @@ const TIMEOUT_MS := 30_000
 var player: String
 var guest: int
 var has_ended := false
+# Whether the player has left the room. With a login, it may already be back under the same id.
+var has_left := false
 # Why the channel has ended by itself, or empty.
 var failure := ""
 # The clock of the last frame, or 0 before the first.
