@@ -21,7 +21,7 @@ func test_no_limit_is_exceeded() -> void:
 	var all := await party(3)
 	var errors := []
 	for player: Player in all:
-		expect(player.room.packet_rate(), int(arguments[1]))
+		expect(player.room.packet_rate_max(), int(arguments[1]))
 		player.room.error_received.connect(func(error: RoomraftError) -> void: errors.append(error))
 		player.is_playing = true
 	# More than the room lets a guest send in a burst.

@@ -137,8 +137,8 @@ func server_tick() -> float:
 
 
 ## How many packets a second the server accepts from this player. Each message, request and
-## heartbeat is one. Until a server has announced its limit, this is the default of 200.
-func packet_rate() -> int:
+## heartbeat is one. While reconnecting, and on a server that does not say, it is the default, 200.
+func packet_rate_max() -> int:
 	return _seat.link.packet_rate if _seat.link else _Link.DEFAULT_PACKET_RATE
 
 

@@ -70,7 +70,7 @@ func _send_frame(player: String, frame: _Frame) -> void:
 
 func _send(type: String, data: Dictionary, body_bytes: int) -> void:
 	_room.send(type, data)
-	var packet_ms := 1000.0 / _room.packet_rate()
+	var packet_ms := 1000.0 / _room.packet_rate_max()
 	var bytes_ms := packet_ms * (body_bytes + PACKET_OVERHEAD_BYTES) / BYTES_PER_PACKET
 	if not _is_host:
 		var room_ms := 1000.0 * (body_bytes + DATA_OVERHEAD_BYTES) / GUEST_BYTES_PER_SECOND
