@@ -95,18 +95,23 @@ async fn last_release_relays_them_and_restores_their_room() {
 }
 
 #[tokio::test]
-async fn exported_room_is_imported_without_its_messages() {
+async fn import_keeps_the_messages_of_a_player_who_is_away() {
     let mut cluster = post_nodes(1, &MEMORY);
     cluster.start().await;
-    let [ada, _bob] = pair(&cluster, 0).await;
-    let posted = ada.ask("post", json!({ "padding": 30 })).await;
-    let has_text = || operate(&cluster, &["export", "game:table"]).stdout.contains(&"x".repeat(30));
-    assert!(has_text(), "{posted} is not exported");
-    for words in [["export", "game:table", "--output", "room.json"].as_slice(), &["import", "room.json", "--replace"]] {
-        let ended = operate(&cluster, words);
-        assert_eq!(ended.code, Some(0), "{}", ended.stderr);
-    }
-    assert!(!has_text());
+    let [ada, mut bob] = pair(&cluster, 0).await;
+    bob.set_line(Line::Broken);
+    let posted = ada.post().await;
+    let file = operate(&cluster, &["export", "game:table"]).stdout;
+    let import = |text: &str| {
+        std::fs::write(cluster.folder.path().join("room.json"), text).expect("written");
+        operate(&cluster, &["import", "room.json", "--replace"])
+    };
+    let refusal = import(&file.replace(r#"\"post\""#, "post")).stderr;
+    assert!(refusal.contains("saved.recent: message"), "{refusal}");
+    let ended = import(&file);
+    assert_eq!(ended.code, Some(0), "{}", ended.stderr);
+    bob.set_line(Line::Up);
+    assert_eq!(bob.hears_until(&posted).await, [posted]);
 }
 
 #[tokio::test]
