@@ -41,6 +41,8 @@ const PAD_BYTES_MAX: usize = 150_000;
 #[derive(Deserialize)]
 enum Input {
     Add(String),
+    /// Does nothing, but is answered only after the room's earlier output.
+    Flush,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -66,7 +68,8 @@ impl Room for Pad {
         ctx.send_binary(player.id(), self.text.clone().into());
     }
 
-    fn on_input(&mut self, ctx: &mut RoomContext, _: &Player, Input::Add(line): Input) -> Result<(), RoomError> {
+    fn on_input(&mut self, ctx: &mut RoomContext, _: &Player, input: Input) -> Result<(), RoomError> {
+        let Input::Add(line) = input else { return Ok(()) };
         let line = format!("{} {line}\n", self.text.lines().count() + 1);
         if self.text.len() + line.len() > PAD_BYTES_MAX {
             return Err("the pad is full".into());
@@ -177,6 +180,8 @@ async fn serve_socket(socket: &mut TcpStream, gateway: SocketAddr, ending: Cance
 }
 
 async fn send_input(mut reader: impl AsyncBufRead + Unpin, client: &Client) -> Result {
+    // A client that leaves misses the output that still waits for a save, such as that of `on_join`.
+    client.request::<()>("flush", Value::Null).await?;
     while let Some(line) = read_line(&mut reader).await? {
         // Unlike a message, a request is handled exactly once, even across a crash.
         client.request::<()>("add", line.into()).await?;
@@ -197,11 +202,11 @@ async fn send_output(mut events: Events, mut writer: WriteHalf<'_>) -> Result {
 
 /// Returns `None` at the end of the input.
 async fn read_line(reader: impl AsyncBufRead + Unpin) -> Result<Option<String>> {
-    let mut line = String::new();
-    if reader.take(LINE_BYTES_MAX as u64 + 1).read_line(&mut line).await? > LINE_BYTES_MAX {
+    let mut line = Vec::new();
+    if reader.take(LINE_BYTES_MAX as u64 + 1).read_until(b'\n', &mut line).await? > LINE_BYTES_MAX {
         return Err(format!("a line has at most {LINE_BYTES_MAX} bytes").into());
     }
-    Ok(line.lines().next().map(String::from))
+    Ok(str::from_utf8(&line)?.lines().next().map(String::from))
 }
 
 async fn write(writer: &mut WriteHalf<'_>, bytes: &[u8]) -> Result {

@@ -16,7 +16,7 @@ use crate::example_process::Program;
 #[path = "../../examples/own_protocol.rs"]
 mod example;
 
-/// Enough lines that some are under way when a server ends.
+/// The lines of a socket in a round. Half are sent just before a server ends, and half just after.
 const BURST: usize = 60;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -73,6 +73,16 @@ impl Writer {
     }
 }
 
+/// Sends all of the input, and returns all of the output.
+async fn pipe(address: SocketAddr, input: &str) -> String {
+    let mut socket = TcpStream::connect(address).await.expect("a server");
+    socket.write_all(input.as_bytes()).await.expect("a reader");
+    socket.shutdown().await.expect("an open socket");
+    let mut output = String::new();
+    timeout(DEADLINE, socket.read_to_string(&mut output)).await.expect("its end").expect("text");
+    output
+}
+
 fn burst(round: usize, writer: usize) -> Vec<String> {
     (0..BURST).map(|line| format!("{round}.{writer}.{line}")).collect()
 }
@@ -91,16 +101,21 @@ async fn play(redis: Option<&RedisServer>) {
     let mut writers = Vec::new();
     for address in addresses {
         writers.push(Writer::open(address).await);
+        assert_eq!(pipe(address, "notes\n").await, "opened\n", "an input that ends before the join is saved");
     }
     let faults = [Signal::SIGKILL, Signal::SIGINT].into_iter().flat_map(|signal| [0, 1, 2].map(|end| (signal, end)));
     for (round, (signal, ending)) in faults.enumerate() {
         for (number, writer) in writers.iter_mut().enumerate() {
-            writer.send(&(burst(round, number).join("\n") + "\n")).await;
+            writer.send(&(burst(round, number)[..BURST / 2].join("\n") + "\n")).await;
         }
         writers[ending].read_until(&burst(round, ending)[0]).await;
         assert_eq!(servers[ending].end(signal).await.success(), signal == Signal::SIGINT);
+        let survivors = [(ending + 1) % 3, (ending + 2) % 3];
+        for survivor in survivors {
+            writers[survivor].send(&(burst(round, survivor)[BURST / 2..].join("\n") + "\n")).await;
+        }
         while writers[ending].read().await {}
-        for survivor in (0..3).filter(|number| *number != ending) {
+        for survivor in survivors {
             writers[survivor].read_until(&burst(round, survivor)[BURST - 1]).await;
         }
         servers[ending] = serve(folder.path(), addresses[ending], &backend);
@@ -151,13 +166,8 @@ async fn piped_input_gets_all_its_answers() {
     for (input, expected) in [
         ("shopping\nmilk\n".to_owned(), "opened\n1 milk\n"),
         ("shopping\r\n\r\ntea".to_owned(), "opened\n1 milk\n2 \n3 tea\n"),
-        (format!("other\n{}", "x".repeat(1025)), "opened\nerror: a line has at most 1024 bytes\n"),
+        (format!("other\n{}", "x".repeat(1024) + "é"), "opened\nerror: a line has at most 1024 bytes\n"),
     ] {
-        let mut socket = TcpStream::connect(address).await.expect("a server");
-        socket.write_all(input.as_bytes()).await.expect("a reader");
-        socket.shutdown().await.expect("an open socket");
-        let mut output = String::new();
-        timeout(DEADLINE, socket.read_to_string(&mut output)).await.expect("its end").expect("text");
-        assert_eq!(output, expected);
+        assert_eq!(pipe(address, &input).await, expected);
     }
 }
