@@ -269,16 +269,17 @@ test("players return after a release that does not start was rolled back", async
   assert.equal(await ada.request("add"), 1)
 })
 
-test("players return after a release that cannot restore their room was rolled back", async (context) => {
+test("players return after a release that cannot restore their room was rolled back, and have lost no time", async (context) => {
   const flags = flagsOf("export default { inputs: { now: () => Date.now() } }")
   const game = await testGame(flags, { now: 0 })
   context.after(() => game.close())
   const players = []
   for (const id of "abcdef") players.push(await game.client(id).joinOrCreate("game"))
+  const before = await players[0].request("now")
   await assert.rejects(game.restart({ flags: flagsOf("export default { onRestore() { throw new Error('the bug') } }") }), /the bug/)
   await game.advance(1000)
   await game.restart({ flags })
-  for (const player of players) assert.ok((await player.request("now")) < 10_000)
+  for (const player of players) assert.equal(await player.request("now"), before + 1000)
 })
 
 test("a player's second seat has requests of its own", async (context) => {

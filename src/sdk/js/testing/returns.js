@@ -2,7 +2,7 @@
 
 /** Reconnects the players whom the node has sent away, as their clients would. */
 export class Returns {
-  /** @type {Map<Player, boolean>} Whether each is due. After a return has failed, all wait for a restart or a restore. */
+  /** @type {Map<Player, boolean>} Whether each is due. After a failure, all wait for the next restart or restore. */
   #away = new Map()
   #isPaused = false
 
@@ -47,7 +47,17 @@ export class Returns {
   afterReplacing(call) {
     this.#setAllDue(true)
     this.#isPaused = true
-    return this.after(() => call().finally(() => (this.#isPaused = false)))
+    return this.after(async () => {
+      try {
+        return await call()
+      } catch (error) {
+        // Waiting for a room that may not run would use up the game's time before the test can roll back.
+        this.#setAllDue(false)
+        throw error
+      } finally {
+        this.#isPaused = false
+      }
+    })
   }
 
   /** @param {boolean} isDue */
