@@ -524,8 +524,8 @@ var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {
   #token = "";
   #lastStep = 0;
   #lastRequest = 0;
-  /** @type {Set<number>} */
-  #openRequests = /* @__PURE__ */ new Set();
+  /** @type {Map<number, object>} The requests without an answer, by their ids. A return repeats them, as the client does. */
+  #openRequests = /* @__PURE__ */ new Map();
   /** @type {Map<string, any>} The responses and the match that no call has taken yet. */
   #answers = /* @__PURE__ */ new Map();
   /** @type {[string, unknown][]} */
@@ -613,6 +613,8 @@ var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {
         if (!(error instanceof RoomraftError) || error.code !== "NOT_FOUND") throw error;
         this.#mayBeLost && (this.state = this.own = void 0), this.#endSeat(error.message);
       }
+      for (let request of Array.from(this.#openRequests.values()))
+        this.status === "playing" && await this.#send("$request", request);
     }
   }
   expectRestart() {
@@ -626,9 +628,10 @@ var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {
   /** @param {string} type @param {unknown} data */
   async #request(type, data) {
     if (this.status !== "playing") return this.#send(type, data);
-    let id = ++this.#lastRequest, [oldest] = this.#openRequests.add(id);
+    let id = ++this.#lastRequest, [oldest = id] = this.#openRequests.keys(), request = { client: this.#client, id, oldest, type, data };
+    this.#openRequests.set(id, request);
     try {
-      await this.#send("$request", { client: this.#client, id, oldest, type, data });
+      await this.#send("$request", request);
       let response = await this.#answer(`the answer to request ${id}`, () => {
         if (this.status === "left") throw new RoomraftError("TIMEOUT", `"${type}" may or may not have been handled: ${this.reason}`);
       });
@@ -694,7 +697,7 @@ var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {
   /** @param {import("../src/reliable.js").RoomMessage} message */
   #takeMessage(message) {
     let { type, data } = message;
-    this.#seen.add(message) && (type === "$state" ? (message.whole && (this.own = void 0), this.state = updated(this.state, message, { freezeState: !0 })) : type === "$response" ? this.#answers.set(`the answer to request ${data.id}`, data) : type === "$own" ? (this.own = updated(this.own, message, { freezeState: !0 }), this.#inbox.deliver(type, this.own)) : (type !== "$left" ? this.#heard.push([type, data]) : data.canReconnect ? this.#onSentAway() : this.#endSeat(data.reason), this.#inbox.deliver(type, data, message.run !== void 0)));
+    this.#seen.add(message) && (type === "$state" ? (message.whole && (this.own = void 0), this.state = updated(this.state, message, { freezeState: !0 })) : type === "$response" ? this.#openRequests.delete(data.id) && this.#answers.set(`the answer to request ${data.id}`, data) : type === "$own" ? (this.own = updated(this.own, message, { freezeState: !0 }), this.#inbox.deliver(type, this.own)) : (type !== "$left" ? this.#heard.push([type, data]) : data.canReconnect ? this.#onSentAway() : this.#endSeat(data.reason), this.#inbox.deliver(type, data, message.run !== void 0)));
   }
   #onSentAway() {
     this.status === "playing" && (this.status = "reconnecting", this.#mayBeLost = !0, this.#returns.add(this));

@@ -216,6 +216,19 @@ test("a bot hears messages from its join on, answers them, and knows its team", 
   assert.deepEqual([bots[0].state.teams.toSorted(), bots[0].heard()], [[0, 1], [["ask", null]]])
 })
 
+for (const crash of [false, true]) {
+  test(`a bot's request that meets a ${crash ? "crash" : "restart"} is repeated, and handled once`, async (context) => {
+    const { game, ada } = await started(context, `
+      state: () => ({ count: 0 }),
+      inputs: { add: (room) => (room.save(), room.broadcast("added"), ++room.state.count) }`)
+    const second = new Promise((resolve) => {
+      const remove = ada.onMessage("added", () => (remove(), resolve(ada.request("add"))))
+    })
+    const [first] = await Promise.all([ada.request("add"), game.restart({ crash })])
+    assert.deepEqual([first, await second, ada.state], [1, 2, { count: 2 }])
+  })
+}
+
 test("reliable messages arrive once and in order, or after $missed", async (context) => {
   const { game, ada } = await started(context, `
     settings: { reliableMessages: ["chat"], snapshotIntervalMs: 0 },

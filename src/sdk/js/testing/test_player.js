@@ -31,8 +31,8 @@ export class TestPlayer {
   #token = ""
   #lastStep = 0
   #lastRequest = 0
-  /** @type {Set<number>} */
-  #openRequests = new Set()
+  /** @type {Map<number, object>} The requests without an answer, by their ids. A return repeats them, as the client does. */
+  #openRequests = new Map()
   /** @type {Map<string, any>} The responses and the match that no call has taken yet. */
   #answers = new Map()
   /** @type {[string, unknown][]} */
@@ -145,6 +145,9 @@ export class TestPlayer {
       if (this.#mayBeLost) this.state = this.own = undefined
       this.#endSeat(error.message)
     }
+    for (const request of Array.from(this.#openRequests.values())) {
+      if (this.status === "playing") await this.#send("$request", request)
+    }
   }
 
   expectRestart() {
@@ -162,9 +165,11 @@ export class TestPlayer {
   async #request(type, data) {
     if (this.status !== "playing") return this.#send(type, data)
     const id = ++this.#lastRequest
-    const [oldest] = this.#openRequests.add(id)
+    const [oldest = id] = this.#openRequests.keys()
+    const request = { client: this.#client, id, oldest, type, data }
+    this.#openRequests.set(id, request)
     try {
-      await this.#send("$request", { client: this.#client, id, oldest, type, data })
+      await this.#send("$request", request)
       const response = await this.#answer(`the answer to request ${id}`, () => {
         if (this.status === "left") throw new RoomraftError("TIMEOUT", `"${type}" may or may not have been handled: ${this.reason}`)
       })
@@ -256,8 +261,9 @@ export class TestPlayer {
     if (type === "$state") {
       if (message.whole) this.own = undefined
       this.state = updated(this.state, message, { freezeState: true })
-    } else if (type === "$response") this.#answers.set(`the answer to request ${data.id}`, data)
-    else if (type === "$own") {
+    } else if (type === "$response") {
+      if (this.#openRequests.delete(data.id)) this.#answers.set(`the answer to request ${data.id}`, data)
+    } else if (type === "$own") {
       this.own = updated(this.own, message, { freezeState: true })
       this.#inbox.deliver(type, this.own)
     } else {
