@@ -1,4 +1,4 @@
-//! A player's connection without a socket, for tests of scripts. It has no limits of size or rate.
+//! A player's connection without a socket, for tests of scripts. It has no limits of bytes or rate.
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
@@ -19,6 +19,7 @@ use super::{
 };
 use crate::{
     model::PlayerId,
+    protocol::check_message,
     room::{Connection, DisconnectCause, SendQueue},
     util::task::spawn,
 };
@@ -71,7 +72,11 @@ async fn read(
             packet = packets.recv() => packet,
         };
         let Some(packet) = packet else { return connection.close_for(DisconnectCause::Broken) };
-        match sorter.sort(packet.as_bytes()) {
+        let action = match check_message(packet.as_bytes()) {
+            Ok(_) => sorter.sort(packet.as_bytes()),
+            Err(problem) => sorter.refuse(packet.as_bytes(), &problem),
+        };
+        match action {
             Action::Call(call) => {
                 let Ok(memory) = Arc::clone(&memory).try_acquire_owned() else { return };
                 _ = calls.send(Box::new((call, memory))).await;

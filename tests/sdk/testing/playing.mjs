@@ -344,6 +344,12 @@ test("the webhook gets a server's body, and has a server's limit, whatever --web
   await assert.rejects(ada.request("ask", 70_000).then(() => game.advance(1000)), /a script gets null/)
 })
 
+test("maxInputBytes does not lift a packet's limit of values", async (context) => {
+  const { ada } = await started(context, "settings: { maxInputBytes: 500000 }, inputs: { upload: (room, player, data) => data.length }")
+  assert.equal(await ada.request("upload", Array(19_000).fill(1)), 19_000)
+  await assert.rejects(ada.request("upload", Array(30_000).fill(1)), /at most 20000 are allowed/)
+})
+
 test("a player has the login that the test gives it", async (context) => {
   const game = await testGame(["--guests", ...flagsOf("export default { inputs: { who: (room, { login }) => login } }")])
   context.after(() => game.close())
