@@ -118,7 +118,9 @@ impl Fleet {
             let failing = moved.extract_if(.., |to, _| self.servers[self.number_of(to)].machine.fails_restores);
             let failed: Vec<_> = failing.map(|(to, _)| to).collect();
             self.failures.extend(failed.iter().map(|_| self.second));
-            moved.values_mut().for_each(|moves| moves.truncate(self.servers[from].machine.moves_max));
+            for moves in moved.values_mut() {
+                moves.truncate(self.servers[from].machine.moves_max);
+            }
             let now = self.time(self.second);
             self.servers[from].shedder.finish(&moved, &failed, &records, now);
             let mut leaving = Vec::new();
