@@ -45,6 +45,11 @@ test("an exception fails each call, however often it was logged", async (context
   assert.equal(log.mock.callCount(), 1100)
 })
 
+test("a state close to the limit of values fails no call", async (context) => {
+  const { ada } = await started(context, `view: () => ({}), inputs: { fill: (room) => (room.state.pixels = Array(380000).fill(0), room.save(), true) }`)
+  assert.equal(await ada.request("fill"), true)
+})
+
 test("a view that throws, a state that cannot be saved and a warning fail their calls", async (context) => {
   for (const [code, cause] of [
     ["state.isBroken = true", /view has failed: Error: the bug/],
