@@ -290,7 +290,7 @@ async fn game_whose_memory_was_full_takes_as_many_rooms_on_the_next_days() {
     let node = &cluster.nodes[0];
     let mut players = Vec::new();
     let mut counts = Vec::new();
-    for _ in 0..3 {
+    loop {
         let refusal = until("a full node", async || {
             loop {
                 match player::Player::join(&node.gateway, "map").await {
@@ -304,6 +304,9 @@ async fn game_whose_memory_was_full_takes_as_many_rooms_on_the_next_days() {
         assert!(refusal.contains("memory") && !refusal.contains("raise"), "{refusal}");
         assert!(anonymous_bytes(node) < limit);
         counts.push(players.len());
+        if counts.len() == 3 {
+            break;
+        }
         // The newest room lasts, so the allocator cannot simply shorten its heap.
         players.drain(..players.len() - 1).for_each(|player| player.abort());
         until("the whole capacity", async || {

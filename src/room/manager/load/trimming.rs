@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The time between two trims of a full server, and after one that has released little.
-const PAUSE: Duration = Duration::from_mins(1);
+/// The least time between two trims.
+const PAUSE: Duration = Duration::from_secs(10);
+/// The same on a server that stays full, and after a trim that has released little.
+const LONG_PAUSE: Duration = Duration::from_mins(1);
 /// Little is less than the limit divided by this.
 const LITTLE_DIVISOR: u64 = 20;
 
@@ -33,21 +35,20 @@ impl Trimmer {
     /// `fits` is how many rooms fit into the memory; `None` if that is far from full, or ignored.
     pub(super) fn is_due(&self, rooms: u32, fits: Option<u32>, now: Instant) -> bool {
         let Some(fits) = fits else { return false };
-        if now < self.trimmed_at + PAUSE {
-            self.has_halved(rooms) && !self.was_in_vain
-        } else {
-            self.has_halved(rooms) || rooms >= fits
-        }
+        let is_needed = rooms >= fits || 2 * rooms < self.most_rooms;
+        let pause = if self.have_rooms_ended(rooms) && !self.was_in_vain { PAUSE } else { LONG_PAUSE };
+        is_needed && now >= self.trimmed_at + pause
     }
 
     /// Records a trim. `released` and `limit` are bytes.
     pub(super) fn finish(&mut self, rooms: u32, released: u64, limit: u64, now: Instant) {
-        let was_in_vain = self.has_halved(rooms) && released < limit / LITTLE_DIVISOR;
+        let was_in_vain = self.have_rooms_ended(rooms) && released < limit / LITTLE_DIVISOR;
         *self = Self { most_rooms: rooms, trimmed_at: now, was_in_vain };
     }
 
-    fn has_halved(&self, rooms: u32) -> bool {
-        2 * rooms < self.most_rooms
+    /// Whether more than a tenth have.
+    fn have_rooms_ended(&self, rooms: u32) -> bool {
+        10 * rooms < 9 * self.most_rooms
     }
 }
 
@@ -83,7 +84,13 @@ mod tests {
     }
 
     #[test]
-    fn trims_that_release_little_are_a_minute_apart() {
-        assert_eq!(trims(|second| second % 2, 4), [2, 62, 122]);
+    fn server_that_is_full_with_fewer_rooms_does_not_wait_a_minute() {
+        assert_eq!(trims(|second| if second < 70 { 15 } else { 10 }, 30), [60, 70, 130]);
+    }
+
+    #[test]
+    fn trims_are_ten_seconds_apart_and_a_minute_if_they_release_little() {
+        assert_eq!(trims(|second| second % 2, 50)[..3], [10, 20, 30]);
+        assert_eq!(trims(|second| second % 2, 4), [10, 70, 130]);
     }
 }
