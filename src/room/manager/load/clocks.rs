@@ -41,7 +41,8 @@ impl Clocks {
         let cpu_time = self.cpu_time.zip(before.cpu_time).map(|(now, before)| now.saturating_sub(before));
         let of_process = cpu_time.zip(self.cores).map_or(0.0, |(time, cores)| time.as_secs_f64() / cores);
         let busy_seconds = (busy.as_secs_f64() / self.threads()).max(of_process);
-        Sample { seconds: passed.as_secs_f64(), busy_seconds, rooms: rooms.into() }
+        let cpu_seconds = cpu_time.unwrap_or_default().as_secs_f64() / self.usable_cores();
+        Sample { seconds: passed.as_secs_f64(), busy_seconds, cpu_seconds, rooms: rooms.into() }
     }
 
     /// How many cores the rooms can keep busy.

@@ -27,8 +27,7 @@ struct Spell {
 /// How the rooms of a day end.
 #[derive(Debug, Clone, Copy)]
 struct Night {
-    /// One room in ten lasts.
-    has_players: bool,
+    lasting_percent: usize,
     rooms_a_second: usize,
     /// The second at which a backup takes this much memory, for a while.
     backup: (u64, u64),
@@ -42,19 +41,21 @@ fn spells() -> impl Strategy<Value = Spell> {
     (1.5..6.0, 5..90_u64).prop_map(|(strain, seconds)| Spell { strain, seconds })
 }
 
-/// A machine that is about so busy.
-fn busy_machine(demand: f64, rooms: std::ops::Range<u32>) -> impl Strategy<Value = Machine> {
-    let cores = prop::sample::select(&[1.0, 2.0, 16.0][..]);
-    (cores, rooms, -0.03..0.03, 0..8_usize, 1..40_usize).prop_map(
-        move |(cores, rooms, offset, delay, moves_max): (f64, _, f64, _, _)| {
-            let room_cores = (demand + offset) * cores / f64::from(rooms);
-            Machine { delay, moves_max, relay_cost: 0.3, ..machine(cores, rooms as usize, room_cores) }
+/// A machine that is about so busy with rooms of this weight.
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the numbers are small and positive")]
+fn busy_machine(demand: f64, room_cores: f64) -> impl Strategy<Value = Machine> {
+    let cores = prop::sample::select(&[1.0, 2.0][..]);
+    (cores, -0.02..0.02, 0..8_usize, 1..40_usize).prop_map(
+        move |(cores, offset, delay, moves_max): (f64, f64, _, _)| {
+            let rooms = ((demand + offset) * cores / room_cores) as usize;
+            Machine { delay, moves_max, relay_cost: 0.3, ..machine(cores, rooms, room_cores) }
         },
     )
 }
 
 fn even_fleets() -> impl Strategy<Value = Vec<Machine>> {
-    (0.6..0.84).prop_flat_map(|demand| prop::collection::vec(busy_machine(demand, 15..30), 2..6))
+    let loads = (0.6..0.86, 0.03..0.05);
+    loads.prop_flat_map(|(demand, room_cores)| prop::collection::vec(busy_machine(demand, room_cores), 2..6))
 }
 
 fn with_policy(machines: &[Machine], policy: OverloadPolicy) -> Vec<Machine> {
@@ -100,7 +101,7 @@ fn fill(fleet: &mut Fleet, burst: u64, rooms_max: u32) -> u32 {
 }
 
 fn empty(fleet: &mut Fleet, night: Night) {
-    let lasting = if night.has_players { fleet.servers[0].rooms.len() / 10 } else { 0 };
+    let lasting = fleet.servers[0].rooms.len() * night.lasting_percent / 100;
     let (backup_at, backup_size) = night.backup;
     for second in 0..FIVE_MINUTES {
         let server = &mut fleet.servers[0];
@@ -117,8 +118,9 @@ fn empty(fleet: &mut Fleet, night: Night) {
 }
 
 fn nights() -> impl Strategy<Value = Vec<Night>> {
-    let night = (any::<bool>(), 1..100_usize, (0..250_u64, 0..40_u64));
-    let night = night.prop_map(|(has_players, rooms_a_second, backup)| Night { has_players, rooms_a_second, backup });
+    let night = (prop::sample::select(&[0, 10, 66][..]), 1..100_usize, (0..250_u64, 0..40_u64));
+    let night =
+        night.prop_map(|(lasting_percent, rooms_a_second, backup)| Night { lasting_percent, rooms_a_second, backup });
     prop::collection::vec(night, 4)
 }
 
@@ -151,8 +153,8 @@ proptest! {
 
     #[test]
     fn idle_server_is_not_avoided_after_a_busy_spell(
-        idle in busy_machine(0.3, 1..20),
-        others in prop::collection::vec(busy_machine(0.6, 5..30), 1..4),
+        idle in (0.02..0.28).prop_flat_map(|room_cores| busy_machine(0.3, room_cores)),
+        others in prop::collection::vec(busy_machine(0.6, 0.05), 1..4),
         spell in spells(),
         rooms_end: bool,
         entry in entries(),
@@ -179,7 +181,8 @@ proptest! {
         prop_assert!(fleet.servers[0].most_memory > MEMORY_LIMIT * 8 / 10);
         for night in nights {
             empty(&mut fleet, night);
-            prop_assert_eq!(fleet.servers[0].capacity(), CAPACITY, "the capacity stays lowered");
+            let is_lowered = fleet.servers[0].capacity() < CAPACITY;
+            prop_assert!(!is_lowered || night.lasting_percent > 10, "the capacity stays lowered");
             let rooms = fill(&mut fleet, burst, CAPACITY);
             prop_assert!(rooms.abs_diff(first) <= first / 10, "{rooms} rooms instead of {first}");
         }
@@ -212,6 +215,20 @@ fn new_rooms_leave_a_busy_gateway_for_a_server_with_spare_cpu() {
         };
         let owners = [[0.7, 0.1, 0.1], [0.8, 0.7, 0.7], [0.8, 0.7, 0.55], [1.0, 0.95, 0.8]].map(owner);
         assert_eq!(owners, [0, 0, 2, 2].map(Some), "{entry:?}");
+    }
+}
+
+#[test]
+fn server_with_a_hidden_quota_is_not_overloaded_again_and_again() {
+    let starved = Machine { hidden_quota: 0.2, ..machine(1.0, 6, 0.04) };
+    let mut fleet = Fleet::play(vec![starved, machine(1.0, 19, 0.04), machine(1.0, 19, 0.04)], 20);
+    assert!(fleet.servers[0].measures[0].is_overloaded);
+    fleet.servers[0].remove_room(0);
+    fleet.servers[0].remove_room(0);
+    for gateway in [1, 2].repeat(100) {
+        let ended = fleet.servers[gateway].remove_room(0);
+        assert_ne!(fleet.begin_room(gateway, ended.cores, Entry::Join), Some(0));
+        fleet.wait(1);
     }
 }
 

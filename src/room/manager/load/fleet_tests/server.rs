@@ -27,6 +27,8 @@ pub(super) const MEMORY_LIMIT: u64 = 1000;
 #[derive(Debug, Clone)]
 pub(super) struct Machine {
     pub(super) cores: f64,
+    /// The share of them that a quota leaves it, which it does not see.
+    pub(super) hidden_quota: f64,
     /// The cores that each room needs.
     pub(super) rooms: Vec<f64>,
     /// The cores that it needs whichever rooms it has.
@@ -49,6 +51,7 @@ pub(super) struct Machine {
 pub(super) fn machine(cores: f64, rooms: usize, room_cores: f64) -> Machine {
     Machine {
         cores,
+        hidden_quota: 1.0,
         rooms: vec![room_cores; rooms],
         other_work: 0.0,
         relay_cost: 0.0,
@@ -180,10 +183,11 @@ impl Server {
     pub(super) fn measure(&mut self, now: Instant) {
         self.release_memory(now);
         self.read_memory();
-        let busy_seconds = self.demand().min(1.0);
+        let cpu_seconds = self.demand().min(self.machine.hidden_quota);
+        let busy_seconds = if self.demand() < self.machine.hidden_quota { cpu_seconds } else { 1.0 };
         self.full_for = if busy_seconds >= FULL - 1e-9 { self.full_for + 1 } else { 0 };
         self.longest_full = self.longest_full.max(self.full_for);
-        self.meter.add(Sample { seconds: 1.0, busy_seconds, rooms: self.room_count().into() }, now);
+        self.meter.add(Sample { seconds: 1.0, busy_seconds, cpu_seconds, rooms: self.room_count().into() }, now);
         self.measures.push_front(ServerLoad {
             utilisation: self.meter.utilisation,
             is_overloaded: self.meter.is_overloaded,
