@@ -175,7 +175,7 @@ async fn malformed_responses_print_a_one_line_error() {
         (|id, _| json!([1, id, { "what": 5 }]).to_string(), "something else"),
         (|id, _| json!([2, id, "A\u{1b}[2JCODE", "x".repeat(100_000)]).to_string(), "refused JoinRoom"),
         (|id, own| json!([1, id, { "redirect": own, "roomId": "r" }]).to_string(), "redirected more than"),
-        (|id, _| json!([1, id, { "redirect": "http://b a", "roomId": "r" }]).to_string(), "no server address"),
+        (|id, _| json!([1, id, { "redirect": "http://b a", "roomId": "r" }]).to_string(), "not a server address"),
     ];
     for (answer, word) in answers {
         let own = mock_server(answer).await;
