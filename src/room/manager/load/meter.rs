@@ -10,6 +10,8 @@ const WINDOW: usize = 5;
 pub(super) const FULL: f64 = 0.9;
 /// An overload ends below this utilisation.
 pub(super) const RELIEVED: f64 = 0.8;
+/// It also ends if the server has not been full for so long. Its usual load may be between the two.
+const RELIEF_TIME: Duration = Duration::from_mins(1);
 /// Below this utilisation, fixed costs say more than the rooms do.
 const MEASURABLE: f64 = 0.4;
 /// How long a server must be full to be overloaded. Longer than the window, which a single stall can fill.
@@ -40,6 +42,7 @@ struct Starvation {
 pub(super) struct Meter {
     samples: VecDeque<Sample>,
     full_since: Option<Instant>,
+    last_full: Option<Instant>,
     starvation: Option<Starvation>,
     pub(super) utilisation: f64,
     pub(super) is_overloaded: bool,
@@ -59,7 +62,11 @@ impl Meter {
         self.utilisation = (sum(|sample| sample.busy_seconds) / seconds).min(1.0);
         let is_starved = sum(|sample| sample.cpu_seconds) < RELIEVED * sum(|sample| sample.busy_seconds);
 
-        let is_full = self.utilisation >= if self.is_overloaded { RELIEVED } else { FULL };
+        if self.utilisation >= FULL {
+            self.last_full = Some(now);
+        }
+        let needs_relief = self.is_overloaded && self.last_full.is_some_and(|last| now < last + RELIEF_TIME);
+        let is_full = self.utilisation >= if needs_relief { RELIEVED } else { FULL };
         self.full_since = is_full.then(|| self.full_since.unwrap_or(now));
         self.is_overloaded = self.full_since.is_some_and(|since| now >= since + PATIENCE);
         // A full server does not know by how much, so rooms that have left prove nothing.
@@ -104,6 +111,11 @@ mod tests {
     fn overload_begins_after_ten_seconds_and_ends_below_four_fifths() {
         let (_, overloaded) = after(&[(0.6, 10), (1.0, 20), (0.85, 10), (0.5, 10)]);
         assert_eq!(overloaded, (20..=40).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn overload_ends_after_a_minute_below_nine_tenths() {
+        assert_eq!(after(&[(1.0, 20), (0.85, 100)]).1.last(), Some(&82));
     }
 
     #[test]
