@@ -133,6 +133,14 @@ async fn board_outgrows_the_default_snapshot_in_memory_and_is_warned_of_its_valu
     logged(cluster.any(), "close to the limit of values").await;
 }
 
+#[tokio::test]
+async fn memory_backend_starts_with_a_snapshot_limit_of_32_mib() {
+    let mut cluster = nodes(1, PROBE, "", &[MEMORY.as_slice(), &["--room-snapshot-bytes-max", "33554432"]].concat());
+    cluster.start().await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    assert_eq!(ada.run("state.board = 'x'.repeat(2_000_000); room.save(); 'saved'").await, "saved");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs both cores for half a minute"]
 async fn thousand_players_behind_one_address_answer_within_a_second() {

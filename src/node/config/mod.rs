@@ -399,7 +399,7 @@ fn backend(given: &NodeArguments, server_id: &ServerId, findings: &mut Findings)
             options.ttl_check_interval =
                 time("ttl-check-interval-ms", check, options.ttl_check_interval, TTL_CHECK_INTERVAL.flag_ms)?;
             let bytes_max = &mut options.snapshots.bytes_max;
-            *bytes_max = number("room-snapshot-bytes-max", given.room_snapshot_bytes_max, *bytes_max, 1024..=16 << 20)?;
+            *bytes_max = number("room-snapshot-bytes-max", given.room_snapshot_bytes_max, *bytes_max, 1..=1 << 30)?;
             Ok(Backend::Memory(options))
         }
         Kind::Redis => Ok(Backend::Redis(Box::new(redis::redis(given, findings)?), data_dir(given, server_id)?)),
