@@ -24,11 +24,11 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          # The check builds earlier releases from the history.
+          # The check builds the last release from the history.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/tools
-      - name: Restore the tools and the binaries of earlier releases
+      - name: Restore the tools and the binaries of the last release
         id: cache
         uses: actions/cache/restore@v5
         with:
@@ -37,33 +37,6 @@ jobs:
           restore-keys: tools-
       - run: .ci/run
       - name: Save them, also after a failure
-        if: ${{ !cancelled() && steps.cache.outputs.cache-hit != 'true' }}
-        uses: actions/cache/save@v5
-        with:
-          path: ~/.cache/roomraft
-          key: ${{ steps.cache.outputs.cache-primary-key }}
-
-  public_api:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 45
-    container: rust:1.95-bookworm
-    steps:
-      - uses: actions/checkout@v6
-        with:
-          # The last release comes from the history.
-          fetch-depth: 0
-          persist-credentials: false
-      - name: Let git read the checkout, which belongs to another user
-        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - name: Restore cargo-semver-checks
-        id: cache
-        uses: actions/cache/restore@v5
-        with:
-          path: ~/.cache/roomraft
-          key: api-${{ hashFiles('tests/public_api') }}
-          restore-keys: api-
-      - run: tests/public_api
-      - name: Save it, also after a failure
         if: ${{ !cancelled() && steps.cache.outputs.cache-hit != 'true' }}
         uses: actions/cache/save@v5
         with:

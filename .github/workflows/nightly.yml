@@ -20,7 +20,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          # The check builds earlier releases from the history.
+          # The check builds the last release from the history.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/tools
@@ -30,12 +30,12 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - name: Restore the tools and the binaries of earlier releases
+      - name: Restore the tools and the binaries of the last release
         id: cache
         uses: actions/cache/restore@v5
         with:
           path: ~/.cache/roomraft
-          key: nightly-${{ hashFiles('tests/last_release', 'tests/public_api', 'tests/check/*', '.config/*', 'Cargo.toml') }}
+          key: nightly-${{ hashFiles('tests/last_release', 'tests/check/*', '.config/*', 'Cargo.toml') }}
           restore-keys: nightly-
       - run: tests/run release
       - name: Save them, also after a failure

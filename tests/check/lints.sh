@@ -7,7 +7,7 @@ quick_lint_format() { each check_format --all --manifest-path=examples/window/Ca
 check_format() { cargo fmt --check "$1"; }
 
 quick_lint_shell() {
-  with shellcheck shellcheck --external-sources --check-sourced .ci/run tests/{run,last_release,platforms,public_api} \
+  with shellcheck shellcheck --external-sources --check-sourced .ci/run tests/{run,last_release,platforms} \
     tests/cluster/earlier_data/record .github/pack
 }
 
@@ -53,9 +53,7 @@ slow_lint_clippy() { cargo clippy --locked --workspace --all-features --all-targ
 
 slow_lint_rustdoc() { RUSTDOCFLAGS="-D warnings" cargo doc --locked --no-deps --features contract; }
 
-slow_lint_released_examples() { with history tests/last_release examples last; }
-
-release_check_older_examples() { CARGO_TARGET_DIR="$target/lints" with history tests/last_release examples older; }
+slow_lint_released_examples() { with history tests/last_release examples; }
 
 # Cargo locks its target directory, and each feature needs other builds of the dependencies anyway.
 check_feature() { cargo check --target-dir "$target/features" --locked --lib --no-default-features --features "$1"; }
@@ -67,7 +65,6 @@ release_check_window() {
 
 release_check_features() { each check_feature "" raft redis gateway client cli contract; }
 release_check_platforms() { tests/platforms; }
-release_check_public_api() { tests/public_api; }
 
 # It compares freezes, so nothing may run beside it.
 release_check_short_faults() {

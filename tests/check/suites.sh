@@ -127,9 +127,9 @@ run_suite() {
   [ ! -e "$work/failures/$1" ]
 }
 
-# The tests that need an earlier release come last, since it is built meanwhile.
+# The tests that need the last release come last, since it is built meanwhile.
 run_due_tests() {
-  local tests needs_release='^\S+ needs .*\breleases?\b' status=0
+  local tests needs_release='^\S+ needs .*\brelease\b' status=0
   tests=$(due_tests "$1") || { echo "$1 was not built, or cannot list its tests"; note_skip; return 1; }
   run_with_tools "$1" "$(grep -vE "$needs_release" <<<"$tests")" || status=1
   run_with_tools "$1" "$(grep -E "$needs_release" <<<"$tests")" || status=1

@@ -28,7 +28,6 @@ declare -A remedies=(
   [nginx]="install nginx"
   [node]="install Debian's nodejs and node-ws"
   [npm]="install npm, or see why npm ci has failed"
-  [older]="use a full git clone (git fetch --unshallow)"
   [prometheus]="install prometheus"
   [redis-server]="install redis-server and redis-cli"
   [release]="use a full git clone (git fetch --unshallow)"
@@ -126,14 +125,6 @@ provide_release() {
   provide_history || return
   LAST_RELEASE=$(tests/last_release)
   export LAST_RELEASE
-}
-
-provide_older() {
-  provide_history || return
-  RELEASE_BEFORE_LAST=$(tests/last_release before)
-  RELEASE_WITHOUT_WORDS=$(tests/last_release without_words)
-  OLDEST_RELEASE=$(tests/last_release oldest)
-  export RELEASE_BEFORE_LAST RELEASE_WITHOUT_WORDS OLDEST_RELEASE
 }
 
 provide_npm() {

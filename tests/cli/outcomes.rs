@@ -80,17 +80,7 @@ async fn audit_line_records_arguments_and_result() {
 #[tokio::test]
 #[ignore = "needs the last release"]
 async fn commands_work_on_a_node_of_the_last_release() {
-    commands_work_on(Release::Last).await;
-}
-
-#[tokio::test]
-#[ignore = "needs the programs of older releases"]
-async fn commands_work_on_a_node_from_before_the_last_release() {
-    commands_work_on(Release::BeforeLast).await;
-}
-
-async fn commands_work_on(release: Release) {
-    let (_folder, node) = started(Some(release.program())).await;
+    let (_folder, node) = started(Some(Release::Last.program())).await;
     let (_player, place) = Player::join(&node.gateway, "relay").await.expect("a seat");
     assert_says(&node, &["status", "--check"], "s1");
     assert_says(&node, &["kick", &place.player_id, "--ban", "1"], &place.room_id);

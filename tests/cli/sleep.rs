@@ -2,14 +2,12 @@
 
 use std::{ffi::OsString, fs, time::Duration};
 
-use nix::sys::signal::Signal;
 use roomraft::prelude::*;
 use test_support::{
     command::{ended, roomraft},
     player::Player as Client,
     process::{ARGUMENTS, Cluster, Node},
     redis::RedisServer,
-    releases::Release,
     wait::until,
 };
 
@@ -112,32 +110,4 @@ async fn room_list_finds_named_rooms_by_type_and_key() {
     let found = node.http("/rooms?search=%C3%BCch").await.expect("a list");
     assert_eq!(found["rooms"][0]["key"], "F\u{fc}chse");
     assert!(listed.contains("asleep") && listed.contains("F\u{fc}chse"), "{listed}");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of older releases"]
-async fn node_older_than_last_release_disables_sleep_and_named_rooms() {
-    let mut cluster = Cluster::new(3, &["--lease-ms", "60000"]);
-    cluster.nodes[0].program = Some(Release::Oldest.program());
-    for node in &mut cluster.nodes[1..] {
-        node.serve_by("sleep::serve");
-    }
-    cluster.start().await;
-    let (id, _) = join_and_leave(&cluster.nodes[1], json!({ "roomType": "diary" })).await;
-    until("the warning of the room's server", async || {
-        cluster.nodes.iter().find(|node| node.log().contains("wait until this server is updated")).ok_or(())
-    })
-    .await;
-    let journal = json!({ "roomType": "journal", "roomKey": "one" });
-    let client = Client::connect(&cluster.nodes[1].gateway).await.expect("connected");
-    assert_eq!(client.join_with(journal.clone()).await.err().expect("it is too early").code(), "UNAVAILABLE");
-    assert_eq!(cluster.nodes[0].rooms().await.expect("a list")[0]["state"], "live");
-
-    cluster.nodes[0].signal(Signal::SIGTERM);
-    cluster.nodes[0].exit().await;
-    cluster.nodes[0].serve_by("sleep::serve");
-    cluster.start().await;
-    until_asleep(&cluster.nodes[0]).await;
-    assert_eq!(visit(&cluster.nodes[0], json!({ "roomId": id })).await.1, json!([2, true]));
-    assert_eq!(join_and_leave(&cluster.nodes[0], journal).await.1, json!([1, false]));
 }

@@ -1,4 +1,4 @@
-//! Apart from the log, a data directory shrinks when the live data does. Older releases' directories are migrated.
+//! Apart from the log, a data directory shrinks when the live data does. The last release's directory is migrated.
 
 use std::{
     fs,
@@ -88,57 +88,9 @@ async fn packs_and_raft_snapshot_shrink_after_rooms_end() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of older releases"]
-async fn store_written_before_the_last_release_shrinks_after_an_upgrade() {
-    let mut cluster = alone("reconnect_grace_ms=600000,snapshot_interval_ms=300", &[]);
-    cluster.nodes[0].program = Some(Release::Oldest.program());
-    cluster.start().await;
-    let (mut player, place) = in_a_room_of(cluster.any(), 900_000).await;
-    let (node, mut moves) = (cluster.any(), 0);
-    while size(&node.data_dir.join("sled")) < 40 * MB {
-        moves += 1;
-        assert!(moves < 1_000, "the store does not grow");
-        let before = node.snapshot_version(&place.room_id).await.ok();
-        player.say("$set", json!({ "key": "move", "value": moves })).await.expect("a connection");
-        while player.heard("$state").await.expect("an acknowledged write")["move"] != moves {}
-        until("a save", async || match node.snapshot_version(&place.room_id).await? {
-            version if Some(version) > before => Ok(()),
-            version => Err(version.to_string()),
-        })
-        .await;
-    }
-    cluster.nodes[0].signal(Signal::SIGTERM);
-    assert!(cluster.nodes[0].exit().await.success());
-
-    cluster.nodes[0].program = None;
-    cluster.start().await;
-    let node = cluster.any();
-    until_size(node, "sled", |bytes| bytes < 5 * MB).await;
-    let mut again = Player::connect(&node.gateway).await.expect("a connection");
-    again.call("ReconnectRoom", json!({ "sessionToken": place.session_token })).await.expect("its seat");
-    assert_eq!(again.heard("$state").await.expect("the state")["move"], moves);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
 async fn purged_directory_of_the_last_release_migrates_and_rolls_back() {
-    Box::pin(purged_directory_migrates_and_rolls_back(Release::Last)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of older releases"]
-async fn purged_directory_of_the_second_last_release_migrates_and_rolls_back() {
-    Box::pin(purged_directory_migrates_and_rolls_back(Release::BeforeLast)).await;
-}
-
-/// The oldest release has no packs.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of older releases"]
-async fn purged_directory_of_the_oldest_release_migrates_and_rolls_back() {
-    Box::pin(purged_directory_migrates_and_rolls_back(Release::Oldest)).await;
-}
-
-async fn purged_directory_migrates_and_rolls_back(from: Release) {
+    let from = Release::Last;
     let mut cluster = alone("reconnect_grace_ms=600000,snapshot_interval_ms=50", &["--snapshot-log-bytes", "65536"]);
     cluster.nodes[0].program = Some(from.program());
     cluster.start().await;

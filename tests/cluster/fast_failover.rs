@@ -155,29 +155,3 @@ async fn fast_failover_is_compatible_with_last_release() {
         kill_and_play_on(&mut cluster, 0).await;
     }
 }
-
-/// One voter runs an older release, without fast failover.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of older releases"]
-async fn fast_failover_tolerates_a_voter_older_than_last_release() {
-    let mut cluster = Cluster::new(3, &ARGUMENTS[..8]);
-    let mut older = cluster.another("older");
-    older.program = Some(Release::Oldest.program());
-    cluster.nodes.push(cluster.another("s4"));
-    for node in &mut cluster.nodes {
-        node.set_variable("ROOMRAFT_FAST_FAILOVER", "true");
-        node.set_variable("ROOMRAFT_FORMAT_MAX", Release::Oldest.format());
-    }
-    cluster.start().await;
-    cluster.nodes.push(older);
-    cluster.start().await;
-    until("five voters", async || {
-        let status = cluster.any().status().await?;
-        let voters = status["members"].as_array().into_iter().flatten().filter(|member| member["voter"] == true);
-        if voters.count() == 5 { Ok(()) } else { Err(status.to_string()) }
-    })
-    .await;
-    let follower = cluster.follower().await;
-    kill_and_play_on(&mut cluster, follower).await;
-    Player::join(&cluster.nodes[4].gateway, "arena").await.expect("a seat through the older node");
-}

@@ -6,7 +6,6 @@ use test_support::{
     command::{Ended, ended, roomraft, run},
     player::Player,
     process::{Cluster, Node},
-    releases::Release,
     snapshots::until_saved,
     wait::until,
 };
@@ -199,18 +198,4 @@ async fn rooms_of_a_removed_member_fail_over_and_it_can_return() {
     cluster.start().await;
     until_voters(cluster.any(), 3, &[]).await;
     assert_eq!(cluster.nodes[2].runs(&place.room_id).await, Ok(false));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of older releases"]
-async fn leader_of_an_older_release_removes_nobody() {
-    let mut cluster = Cluster::new(3, &PATIENT);
-    for node in &mut cluster.nodes {
-        node.program = Some(Release::Oldest.program());
-    }
-    cluster.start().await;
-    add(&mut cluster, "n1").await;
-    stop(&mut cluster.nodes[0]).await;
-    assert_removal(&cluster.nodes[3], "s1", 1, "update it first");
-    until_voters(cluster.any(), 3, &cluster.nodes[3..]).await;
 }

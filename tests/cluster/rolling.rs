@@ -110,18 +110,8 @@ async fn rolling_restart_loses_no_rooms_players_or_writes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
 async fn cluster_on_last_release_can_upgrade_and_roll_back() {
-    updated_twice(Release::Last).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of older releases"]
-async fn cluster_older_than_last_release_can_upgrade_and_roll_back() {
-    updated_twice(Release::BeforeLast).await;
-}
-
-async fn updated_twice(release: Release) {
-    let old = Version::Old(release);
-    restarted(old, &[Version::CurrentInFormatOf(release), old, Version::Current]).await;
+    let old = Version::Old(Release::Last);
+    restarted(old, &[Version::CurrentInFormatOf(Release::Last), old, Version::Current]).await;
 }
 
 #[derive(Clone, Copy)]

@@ -16,19 +16,8 @@ const ROOMS_OF_EACH: usize = 4;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
 async fn messages_reach_rooms_beside_the_last_release_and_after_its_update() {
-    messages_reach_rooms_beside(Release::Last).await;
-}
-
-/// The oldest release knows no conditional messages, which came with format 9.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of older releases"]
-async fn messages_reach_rooms_beside_the_oldest_release_and_after_its_update() {
-    messages_reach_rooms_beside(Release::Oldest).await;
-}
-
-async fn messages_reach_rooms_beside(release: Release) {
     let mut cluster = Cluster::new(3, &ARENA);
-    cluster.nodes[0].program = Some(release.program());
+    cluster.nodes[0].program = Some(Release::Last.program());
     cluster.start().await;
     let (token, mut rooms) = (operators_token(&cluster), Vec::new());
     for node in &cluster.nodes {

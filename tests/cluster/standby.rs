@@ -34,18 +34,6 @@ async fn standby_copies_are_compatible_with_the_last_release() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of older releases"]
-async fn standby_copies_work_when_one_node_predates_the_last_release() {
-    let mut cluster = Cluster::new(3, &ARENA);
-    // The older node relays the player but never takes over a room.
-    let mut older = cluster.nodes.remove(2).with(&["--enable-failover", "false"]);
-    older.program = Some(Release::Oldest.program());
-    cluster.nodes.push(older);
-    cluster.start().await;
-    a_kill_loses_no_copied_move(&mut cluster, 0, 2).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
 async fn fetching_a_standby_copy_is_compatible_with_last_release() {
     // The hash of the server ids makes node 2 the standby of node 0. Disable failover on node 2, so that node 1 takes

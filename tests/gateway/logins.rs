@@ -179,8 +179,8 @@ async fn standby_copy_preserves_logins_across_a_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the programs of older releases"]
-async fn login_is_unknown_if_relayed_by_a_redis_node_older_than_last_release() {
+#[ignore = "needs redis-server and the program of the last release"]
+async fn login_survives_a_move_to_the_last_release_and_back() {
     use roomraft::redis::{RedisAdapter, RedisOptions};
 
     use test_support::{process::Node, redis::RedisServer, releases::Release};
@@ -189,7 +189,7 @@ async fn login_is_unknown_if_relayed_by_a_redis_node_older_than_last_release() {
     let mut old = Node::new(folder.path(), "old")
         .with(&["--redis-url", &redis.url(), "--room", "lounge=relay,reconnect_grace_ms=300000"])
         .with_variable("ROOMRAFT_SECRET", "a secret of these tests");
-    old.program = Some(Release::Oldest.program());
+    old.program = Some(Release::Last.program());
     old.start();
     old.ready().await;
     let new = server(Arc::new(RedisAdapter::new(RedisOptions::new([redis.url()])))).await;
@@ -197,7 +197,7 @@ async fn login_is_unknown_if_relayed_by_a_redis_node_older_than_last_release() {
 
     let by_old = Player::connect(&old.gateway).await.expect("a connection");
     let (_by_old, place) = by_old.join_with(json!({ "roomId": room.id() })).await.expect("a seat");
-    assert_eq!(login(&room, &place), Login::Unknown);
+    assert_ne!(login(&room, &place), Login::Unknown);
 
     let (ada, place) = join(&new, &room, Some(&profile("ada"))).await;
     ada.cut();
@@ -208,7 +208,7 @@ async fn login_is_unknown_if_relayed_by_a_redis_node_older_than_last_release() {
     old.signal(nix::sys::signal::Signal::SIGTERM);
     let is_back = |room: &RoomHandle| room.player_count() == 3;
     let room = until("its return", async || new.manager().room(room.id()).filter(is_back).ok_or("not yet")).await;
-    assert_eq!(login(&room, &place), Login::Unknown);
+    assert_eq!(login(&room, &place), Login::User(profile("ada")));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -380,29 +380,3 @@ async fn sleeping_rooms_fire_timers_once_despite_a_crash_and_later_expire() {
     sleep(Duration::from_secs(601)).await;
     assert_eq!(adapter.rooms(&RoomQuery::default(), Consistency::Linearizable).await.unwrap(), []);
 }
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the programs of older releases"]
-async fn new_features_stay_off_on_redis_while_a_node_predates_the_last_release() {
-    use test_support::{process::Node, redis::RedisServer, releases::Release};
-
-    let (redis, folder) = (RedisServer::start(&[]), tempfile::tempdir().expect("a folder"));
-    let mut old = Node::new(folder.path(), "old")
-        .with(&["--redis-url", &redis.url(), "--room", "lounge=relay"])
-        .with_variable("ROOMRAFT_SECRET", "a secret of these tests");
-    old.program = Some(Release::Oldest.program());
-    old.start();
-    old.ready().await;
-    let new = start(Arc::new(RedisAdapter::new(RedisOptions::new([redis.url()])))).await;
-    let (id, _) = visit(&new, json!({ "roomType": "cave" })).await;
-    tell(new.manager(), &id, "message", Some(1)).await;
-    assert!(new.manager().send_to_remote_room(&den(1), "message", Value::Null, None).await.is_err());
-    sleep(LINGER * 4).await;
-    assert!(new.manager().room(&id).is_some());
-    tell(new.manager(), &id, "updated", None).await;
-
-    old.signal(nix::sys::signal::Signal::SIGTERM);
-    old.exit().await;
-    sleeps_with(&**new.manager().adapter(), &id, &["join", "message", "updated", "timer"]).await;
-    tell(new.manager(), &den(1), "message", None).await;
-}

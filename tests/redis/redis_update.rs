@@ -1,4 +1,4 @@
-//! Compatibility with earlier releases: mixed fleets and stored data.
+//! Compatibility with the last release: mixed fleets and stored data.
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
@@ -13,12 +13,12 @@ use test_support::{
 
 use crate::nodes::{TOKEN, nodes, write};
 
-/// Configures two nodes: the first runs the current build, and the second runs `release`.
-fn mixed_fleet(urls: &[String], release: Release) -> Cluster {
+/// Configures two nodes: the first runs the current build, and the second runs the last release.
+fn mixed_fleet(urls: &[String]) -> Cluster {
     let arena = "arena=relay,max_players=4,reconnect_grace_ms=60000";
     let times = ["--server-ttl-ms", "2000", "--snapshot-interval-ms", "200"];
     let mut cluster = nodes(2, urls, &[&["--room", arena, "--redirect", "never"], &times[..]].concat());
-    cluster.nodes[1].program = Some(release.program());
+    cluster.nodes[1].program = Some(Release::Last.program());
     cluster
 }
 
@@ -39,8 +39,8 @@ pub(crate) fn order(node: &Node, words: &[&str]) -> String {
 }
 
 /// Checks joins, operator commands, migrations and failovers in both directions between two releases.
-async fn both_releases_work_together(urls: &[String], release: Release) {
-    let mut cluster = mixed_fleet(urls, release);
+async fn both_releases_work_together(urls: &[String]) {
+    let mut cluster = mixed_fleet(urls);
     // The old release starts second, as in a rollback.
     cluster.nodes[0].start();
     cluster.nodes[0].ready().await;
@@ -69,32 +69,12 @@ async fn both_releases_work_together(urls: &[String], release: Release) {
     }
 }
 
-/// Checks that joins by metadata find the same room on both releases, although the old release does not maintain the
-/// attribute index.
-async fn joins_by_metadata_meet(release: Release) {
+/// The old server is killed before the new one starts.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs redis-server and the program of the last release"]
+async fn rooms_saved_by_last_release_are_restored() {
     let redis = RedisServer::start(&[]);
-    let mut cluster = mixed_fleet(&[redis.url()], release);
-    cluster.start().await;
-    let (new, old) = (&cluster.nodes[0], &cluster.nodes[1]);
-    let (_first, first) = join(new, at_table(1)).await;
-    let mut guests = vec![join(old, at_table(1)).await, join(old, at_table(1)).await];
-    until("the rebuilt index", async || {
-        let clock = redis.cli(&["get", "dist:{arena#0}:clock"]);
-        if clock.starts_with('0') { Ok(()) } else { Err(clock) }
-    })
-    .await;
-    // The server on the old release fills one room and creates another, without updating the attribute index. The index
-    // is then stale, although its size is still correct.
-    guests.push(join(old, at_table(1)).await);
-    assert!(guests.iter().all(|(_, place)| place.room_id == first.room_id));
-    let (_second, second) = join(old, at_table(2)).await;
-    assert_eq!(join(new, at_table(2)).await.1.room_id, second.room_id);
-}
-
-/// Checks that the current build restores rooms saved by `release`. The old server is killed before the new one starts.
-async fn saved_rooms_go_on(release: Release) {
-    let redis = RedisServer::start(&[]);
-    let mut cluster = mixed_fleet(&[redis.url()], release);
+    let mut cluster = mixed_fleet(&[redis.url()]);
     let [new, old] = &mut cluster.nodes[..] else { unreachable!() };
     old.start();
     old.ready().await;
@@ -131,7 +111,7 @@ async fn saved_rooms_go_on(release: Release) {
 #[ignore = "needs redis-server and the program of the last release"]
 async fn last_release_works_in_a_mixed_fleet() {
     let redis = RedisServer::start(&[]);
-    Box::pin(both_releases_work_together(&[redis.url()], Release::Last)).await;
+    Box::pin(both_releases_work_together(&[redis.url()])).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -139,48 +119,7 @@ async fn last_release_works_in_a_mixed_fleet() {
 async fn last_release_interoperates_on_redis_cluster() {
     let redis = RedisCluster::start();
     redis.never_fails_over();
-    Box::pin(both_releases_work_together(&redis.urls(), Release::Last)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the programs of older releases"]
-async fn joining_by_metadata_finds_rooms_older_than_last_release() {
-    Box::pin(joins_by_metadata_meet(Release::Oldest)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the program of the last release"]
-async fn rooms_saved_by_last_release_are_restored() {
-    Box::pin(saved_rooms_go_on(Release::Last)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the programs of older releases"]
-async fn second_last_release_works_in_a_mixed_fleet() {
-    let redis = RedisServer::start(&[]);
-    Box::pin(both_releases_work_together(&[redis.url()], Release::BeforeLast)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the programs of older releases"]
-async fn second_last_release_interoperates_on_redis_cluster() {
-    let redis = RedisCluster::start();
-    redis.never_fails_over();
-    Box::pin(both_releases_work_together(&redis.urls(), Release::BeforeLast)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the programs of older releases"]
-async fn rooms_saved_by_second_last_release_are_restored() {
-    Box::pin(saved_rooms_go_on(Release::BeforeLast)).await;
-}
-
-/// Stops a node gracefully, and starts it as `release`, or as the current build.
-async fn replace(node: &mut Node, release: Option<Release>) {
-    node.signal(Signal::SIGTERM);
-    assert!(node.exit().await.success(), "{}", node.log_tail());
-    node.program = release.map(Release::program);
-    node.start();
+    Box::pin(both_releases_work_together(&redis.urls())).await;
 }
 
 /// Checks that each table has its room and its score, and opens one more table.
@@ -196,33 +135,27 @@ async fn play_tables(node: &Node, tables: &mut Vec<(Player, Place)>) {
     tables.push((player, place));
 }
 
-/// The oldest release cannot follow a raise of shards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the programs of older releases"]
-async fn redis_cluster_is_updated_from_oldest_release_and_then_gets_more_shards() {
+#[ignore = "needs redis-server and the program of the last release"]
+async fn redis_cluster_is_updated_from_last_release_and_then_gets_more_shards() {
     let redis = RedisCluster::start();
     redis.never_fails_over();
     let arena = "arena=relay,max_players=16,reconnect_grace_ms=60000";
     let mut cluster = nodes(2, &redis.urls(), &["--room", arena, "--redirect", "never", "--drain-wait-ms", "0"]);
-    cluster.nodes.iter_mut().for_each(|node| node.program = Some(Release::Oldest.program()));
+    cluster.nodes.iter_mut().for_each(|node| node.program = Some(Release::Last.program()));
     cluster.start().await;
-    let (raise, mut tables) = (|count| run(&["raise-shards", count, "--redis-url", &redis.urls()[0]]), Vec::new());
+    let mut tables = Vec::new();
     for node in &mut cluster.nodes {
         play_tables(node, &mut tables).await;
-        assert!(raise("8").stderr.contains("older release"));
-        replace(node, None).await;
+        node.signal(Signal::SIGTERM);
+        assert!(node.exit().await.success(), "{}", node.log_tail());
+        node.program = None;
+        node.start();
         play_tables(node, &mut tables).await;
     }
-    assert_eq!(raise("8").code, Some(0));
+    assert_eq!(run(&["raise-shards", "8", "--redis-url", &redis.urls()[0]]).code, Some(0));
     for node in &cluster.nodes {
         play_tables(node, &mut tables).await;
     }
     assert!(tables.iter().any(|(_, place)| !place.room_id.starts_with("arena__0")));
-    let node = &mut cluster.nodes[0];
-    replace(node, Some(Release::Oldest)).await;
-    assert!(!node.exit().await.success() && node.log().contains("has 8"), "{}", node.log_tail());
-    node.set_variable("ROOMRAFT_REDIS_SHARDS", "8");
-    node.start();
-    play_tables(node, &mut tables).await;
-    assert!(raise("16").stderr.contains("older release"));
 }

@@ -1,4 +1,4 @@
-//! Tests that clients and servers of this release work with those of the last and the oldest release.
+//! Tests that clients and servers of this release work with those of the last release.
 
 use std::path::PathBuf;
 
@@ -23,18 +23,6 @@ async fn old_client_in_chromium_plays_on_new_servers() {
 #[ignore = "needs chromium and the program of the last release"]
 async fn new_client_in_chromium_plays_on_old_servers() {
     Box::pin(play_through_a_kill(None, Some(Release::Last.program()))).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs chromium and the programs of older releases"]
-async fn oldest_client_in_chromium_plays_on_new_servers() {
-    Box::pin(play_through_a_kill(Some(Release::Oldest.program()), None)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs chromium and the programs of older releases"]
-async fn new_client_in_chromium_plays_on_oldest_servers() {
-    Box::pin(play_through_a_kill(None, Some(Release::Oldest.program()))).await;
 }
 
 /// Checks that a browser game continues after a server is killed. `client` is the binary that serves `/roomraft.js`,

@@ -420,31 +420,19 @@ async fn nodes_of_the_last_release_pass_players_on_and_never_get_the_room() {
 }
 
 const IN_WORDS: Range<usize> = 12_000..15_000;
-const AS_JSON: Range<usize> = 18_000..21_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the last release"]
 async fn a_copy_is_in_words_beside_the_last_release_and_survives_a_kill_in_any_mix() {
-    copies_survive_in_any_mix(Release::Last, &IN_WORDS).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of older releases"]
-async fn a_copy_is_json_beside_a_release_without_words_and_survives_a_kill_in_any_mix() {
-    copies_survive_in_any_mix(Release::WithoutWords, &AS_JSON).await;
-}
-
-/// `mixed` is the size of a copy if its owner or its standby runs `release`.
-async fn copies_survive_in_any_mix(release: Release, mixed: &Range<usize>) {
     // The hash of the server ids makes node 2 the standby of node 0.
     let (owner, taker, standby) = (0, 1, 2);
     let flags = json!(vec![false; 3000]);
-    for (older, bytes) in [(None, &IN_WORDS), (Some(taker), &IN_WORDS), (Some(standby), mixed), (Some(owner), mixed)] {
+    for older in [None, Some(taker), Some(standby), Some(owner)] {
         let mut cluster = Cluster::new(3, &["--room", "quiz=sync,snapshot_interval_ms=0", "--redirect", "never"]);
         let node = cluster.nodes.remove(standby).with(&["--enable-failover", "false"]);
         cluster.nodes.push(node);
         if let Some(older) = older {
-            cluster.nodes[older].program = Some(release.program());
+            cluster.nodes[older].program = Some(Release::Last.program());
         }
         cluster.start().await;
         let room = json!({ "roomType": "quiz", "private": true, "preferredServerId": cluster.nodes[owner].server_id });
@@ -461,7 +449,7 @@ async fn copies_survive_in_any_mix(release: Release, mixed: &Range<usize>) {
         ada.does("set", json!({ "shared": { "round": 2 } })).await;
         until("a first copy", async || copied(&(1..3000)).await).await;
         ada.does("set", json!({ "shared": { "flags": flags } })).await;
-        until("the flags on the standby", async || copied(bytes).await).await;
+        until("the flags on the standby", async || copied(&IN_WORDS).await).await;
         cluster.nodes[owner].kill();
         ada.line.message("$restored").await.expect("the room again");
         ada.does("set", json!({ "expect": { "shared": { "flags": flags } } })).await;

@@ -60,7 +60,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { execFile, spawn } from "node:child_process";
 
 // src/gateway/web/package.json
-var version = "0.1.11";
+var version = "0.2.0";
 
 // src/sdk/js/testing/program.js
 var VERSION_TIMEOUT_MS = 3e4;

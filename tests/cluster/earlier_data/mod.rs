@@ -7,6 +7,7 @@ mod game;
 mod recording;
 
 use std::{
+    collections::BTreeSet,
     ffi::OsString,
     fs,
     path::{Path, PathBuf},
@@ -26,17 +27,19 @@ use test_support::{
     wait::until,
 };
 
-use crate::relay::comes_back;
+use self::recording::{SAVING, cause_raft_snapshot};
+use crate::{disk_space::size, relay::comes_back};
 
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/earlier_data");
 const ARENA: [&str; 2] = ["--room", "arena=relay,max_players=4,reconnect_grace_ms=600000"];
 const QUIZ: [&str; 2] = ["--room", concat!("quiz=", env!("CARGO_MANIFEST_DIR"), "/tests/cluster/earlier_data/quiz.js")];
 const DIARY_KEY: &str = "F\u{fc}chse";
 
 #[test]
-fn every_release_is_recorded() {
-    for release in releases() {
-        assert!(archive(release).exists(), "run tests/cluster/earlier_data/record {release}");
-    }
+fn last_release_is_recorded() {
+    let (_, rest) = include_str!("../../last_release").split_once("\nrelease=").expect("its commit");
+    let release = &rest[..7];
+    assert!(archives().iter().any(|it| it.ends_with(format!("{release}.tar.gz"))), "run {FOLDER}/record {release}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -50,6 +53,28 @@ async fn directories_of_stopped_nodes_open_whole() {
 async fn directories_of_killed_nodes_open_whole() {
     for (folder, contents) in recordings("killed") {
         assert_whole(&Store::raft(folder.path()), &contents).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn directories_without_packs_are_migrated() {
+    let snapshot_bytes = |folder: &TempDir| size(&folder.path().join("data/snapshots"));
+    let unmigrated: Vec<_> = recordings("stopped").filter(|(folder, _)| snapshot_bytes(folder) > 0).collect();
+    assert!(!unmigrated.is_empty());
+    for (folder, contents) in unmigrated {
+        let store = Store::raft(folder.path());
+        let mut cluster = store.cluster(&[&ARENA[..], &SAVING].concat());
+        cluster.start().await;
+        until("the end of the old Raft snapshot", async || {
+            cause_raft_snapshot(&cluster).await;
+            match snapshot_bytes(&folder) {
+                0 => Ok(()),
+                bytes => Err(bytes),
+            }
+        })
+        .await;
+        cluster.nodes[0].kill();
+        assert_whole(&store, &contents).await;
     }
 }
 
@@ -191,22 +216,17 @@ impl Store {
     }
 }
 
-/// The commits that `tests/last_release` lists, abbreviated.
-fn releases() -> impl Iterator<Item = &'static str> {
-    let (_, rest) = include_str!("../../last_release").split_once("\nreleases=(").expect("the list of releases");
-    rest.split_once(')').expect("its end").0.split_whitespace().map(|commit| &commit[..7])
-}
-
-fn archive(release: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/cluster/earlier_data/{release}.tar.gz"))
+fn archives() -> BTreeSet<PathBuf> {
+    let files = fs::read_dir(FOLDER).expect("a folder").map(|entry| entry.expect("an entry").path());
+    files.filter(|file| file.extension().is_some_and(|extension| extension == "gz")).collect()
 }
 
 /// Unpacks one folder of each release's archive in turn.
 fn recordings(name: &str) -> impl Iterator<Item = (TempDir, Contents)> {
-    releases().map(move |release| {
-        eprintln!("the data of {release}");
+    archives().into_iter().map(move |archive| {
+        eprintln!("the data in {}", archive.display());
         let (folder, mut tar) = (tempfile::tempdir().expect("a throwaway folder"), Command::new("tar"));
-        tar.arg("-xmzf").arg(archive(release)).args(["--strip-components=1", name]).current_dir(&folder);
+        tar.arg("-xmzf").arg(archive).args(["--strip-components=1", name]).current_dir(&folder);
         assert!(tar.status().expect("tar starts").success());
         let contents = fs::read(folder.path().join("contents.json")).expect("a file");
         (folder, serde_json::from_slice(&contents).expect("the contents"))

@@ -17,7 +17,8 @@ use test_support::{
 use super::{ARENA, Arena, Contents, QUIZ, Quiz, Store, ask, join, stop, until_diary_sleeps, visit_diary};
 
 const TOKEN: &str = "a token of these tests alone";
-const SAVING: [&str; 6] = ["--snapshot-interval-ms", "100", "--snapshot-log-bytes", "65536", "--log-entries-kept", "0"];
+pub(super) const SAVING: [&str; 6] =
+    ["--snapshot-interval-ms", "100", "--snapshot-log-bytes", "65536", "--log-entries-kept", "0"];
 const DELETE_EXPIRING_KEYS: &str = "for _, key in ipairs(redis.call('KEYS', '*')) do
   if redis.call('PTTL', key) >= 0 then redis.call('DEL', key) end
 end";
@@ -123,7 +124,7 @@ async fn open_quiz(cluster: &Cluster, players: &mut Vec<Player>) -> Quiz {
 }
 
 /// Fills the log from another room. That room ends after the snapshot, and must not return.
-async fn cause_raft_snapshot(cluster: &Cluster) {
+pub(super) async fn cause_raft_snapshot(cluster: &Cluster) {
     let (mut player, place) = join(cluster.any(), json!({ "roomType": "arena", "private": true })).await;
     let (before, mut filling) = (raft_snapshots(cluster), "x".repeat(2000));
     until_promptly("a Raft snapshot", async || {

@@ -7,8 +7,7 @@ use std::{
 
 use serde_json::{Value, json};
 use test_support::{
-    command::roomraft, player::Player, process::Cluster, redis::RedisServer, releases::Release, snapshots::until_saved,
-    wait::until,
+    command::roomraft, player::Player, process::Cluster, redis::RedisServer, snapshots::until_saved, wait::until,
 };
 
 use crate::{
@@ -109,11 +108,4 @@ async fn files_of_earlier_processes_are_a_problem_until_they_are_removed_or_old(
     fs::remove_file(&files[2]).unwrap();
     until_problem(cluster.any(), "lost_rooms", Value::is_null).await;
     assert!(files[3].exists());
-}
-
-/// The oldest release leaves no end marks.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs redis-server and the programs of older releases"]
-async fn room_that_the_oldest_release_has_ended_stays_ended() {
-    return_to_an_ended_room(|cluster| cluster.nodes[1].program = Some(Release::Oldest.program())).await;
 }
