@@ -41,7 +41,10 @@ enum Running {
     Connect(Reply<()>),
     Join(Reply<Joined>),
     /// It ends when the message is written.
-    Send(Reply<()>),
+    Send {
+        reply: Reply<()>,
+        is_repeated: bool,
+    },
 }
 
 #[derive(Debug)]
@@ -107,7 +110,7 @@ impl Driver {
         let link = self.session.link()?;
         match mem::take(&mut self.running) {
             Running::Nothing => {}
-            Running::Send(reply) if link.is_flushed(turn.waker) => drop(reply.send(Ok(()))),
+            Running::Send { reply, .. } if link.is_flushed(turn.waker) => drop(reply.send(Ok(()))),
             running => {
                 self.running = running;
                 return None;
@@ -139,8 +142,8 @@ impl Driver {
             Command::Request(request) if is_seated => self.session.requests.add(request),
             Command::Request(request) => request.fail(&ClientError::NotInRoom.to_string()),
             Command::Send { message, reply } => {
-                match if is_seated { self.session.send(message) } else { Err(ClientError::NotInRoom) } {
-                    Ok(()) => self.running = Running::Send(reply),
+                match if self.session.is_in_room() { self.session.send(message) } else { Err(ClientError::NotInRoom) } {
+                    Ok(()) => self.running = Running::Send { reply, is_repeated: self.session.repeats_sends() },
                     refused => drop(reply.send(refused)),
                 }
             }
@@ -184,7 +187,9 @@ impl Driver {
             }
             Report::Redirected(address) => self.events.push(Event::Redirected { address }),
             Report::Interrupted { is_move, .. } => {
-                self.finish_running(Err(ClientError::ConnectionLost));
+                // After an error the caller might send it again, and the room would handle it twice.
+                let is_accepted = matches!(self.running, Running::Send { is_repeated: true, .. });
+                self.finish_running(if is_accepted { Ok(()) } else { Err(ClientError::ConnectionLost) });
                 if !is_move {
                     self.events.push(Event::Disconnected);
                 }
@@ -224,7 +229,7 @@ impl Driver {
     fn finish_running(&mut self, outcome: Result<(), ClientError>) {
         match mem::take(&mut self.running) {
             Running::Nothing => {}
-            Running::Connect(reply) | Running::Send(reply) => drop(reply.send(outcome)),
+            Running::Connect(reply) | Running::Send { reply, .. } => drop(reply.send(outcome)),
             Running::Join(reply) => {
                 drop(reply.send(outcome.and_then(|()| self.session.seat.clone().ok_or(ClientError::ConnectionLost))));
             }

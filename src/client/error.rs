@@ -145,11 +145,17 @@ pub(super) const fn is_temporary(code: &ErrorCode) -> bool {
     matches!(code, ErrorCode::Unavailable | ErrorCode::RateLimited | ErrorCode::Timeout | ErrorCode::ConnectionClosed)
 }
 
+/// Fields of `ReconnectRoom` that older servers list as unknown.
+pub(super) const COUNTS: &str = "counts";
+pub(super) const REMEMBERS: &str = "remembers";
+pub(super) const PLAYER_DATA: &str = "playerData";
+
 /// Builds the message of [`ClientError::Refused`] from the server's message and the refusal reason.
 pub(crate) fn refusal_text(message: &str, reason: Option<RefusalReason>) -> String {
     // This client adds fields that older servers do not know. Those servers list the fields in their error
     // messages. Remove that part of the message, because the game cannot act on it.
-    let is_added = |name| [WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS].contains(&name);
+    let is_added =
+        |name| [WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, COUNTS, REMEMBERS, PLAYER_DATA].contains(&name);
     let message = match message.rsplit_once("; unknown fields: ") {
         Some((start, names)) if names.split(", ").all(is_added) => start,
         _ => message,

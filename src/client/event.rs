@@ -20,7 +20,7 @@ use crate::protocol::{ShownState, Taken};
 pub enum Event {
     /// A message from the room. `$state` carries the shared state and `$own` the player's private state. Both are
     /// always complete, even if the room sent a patch. To read a consistent pair, see [`Events::own`]. `$error` also
-    /// reports messages lost because a limit was exceeded. `$missed` says that reliable messages are lost.
+    /// reports messages lost because a limit was exceeded. `$missed` says that messages of the room are lost.
     Message {
         /// The message type.
         message_type: String,

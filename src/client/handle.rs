@@ -145,7 +145,9 @@ impl Client {
         self.call(call::LEAVE_ROOM, json!({}), false).await.map(|_: LeaveRoomOutput| ())
     }
 
-    /// Sends a message to the player's room. `Ok` does not mean that it arrived.
+    /// Sends a message to the player's room, which handles it once and in order. After a lost connection, the client
+    /// repeats those of its last 200 messages that the room lacks. It does not report those that a crash of the room's
+    /// server or a longer outage loses: use a [request](Self::request) to learn the outcome.
     ///
     /// # Errors
     /// [`ClientError::NotInRoom`], [`ClientError::TooLarge`], [`ClientError::ConnectionLost`];

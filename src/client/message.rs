@@ -20,9 +20,6 @@ pub struct Message {
     /// Kept as text, which takes a tenth of the memory of a `Value`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) data: Option<Box<RawValue>>,
-    /// Whether the game must get `$missed` if this one is dropped.
-    #[serde(skip)]
-    pub(super) is_reliable: bool,
 }
 
 impl Message {
@@ -41,11 +38,11 @@ impl Message {
     }
 
     pub(super) fn new(name: impl Into<String>, data: &impl Serialize) -> Self {
-        Self { name: name.into(), data: serde_json::value::to_raw_value(data).ok(), is_reliable: false }
+        Self { name: name.into(), data: serde_json::value::to_raw_value(data).ok() }
     }
 
     pub(super) fn missed() -> Self {
-        Self { is_reliable: true, ..Self::new(MISSED, &json!({})) }
+        Self::new(MISSED, &json!({}))
     }
 
     /// Makes a message of a room's `Input`: the variant is its type. Also takes what serializes as `{type, data}`.
@@ -57,7 +54,7 @@ impl Message {
 
     fn of_json(text: &str, is_variant: impl FnOnce() -> bool) -> Option<Self> {
         if let Ok(name) = serde_json::from_str(text) {
-            return Some(Self { name, data: None, is_reliable: false });
+            return Some(Self { name, data: None });
         }
         let mut fields: BTreeMap<String, Box<RawValue>> = serde_json::from_str(text).ok()?;
         let (name, data) = if fields.contains_key("type") && (fields.len() > 1 || !is_variant()) {
@@ -65,7 +62,7 @@ impl Message {
         } else {
             fields.pop_first().map(|(name, data)| (name, Some(data)))?
         };
-        fields.is_empty().then_some(Self { name, data, is_reliable: false })
+        fields.is_empty().then_some(Self { name, data })
     }
 
     pub(super) fn value(&self) -> Value {
@@ -76,8 +73,12 @@ impl Message {
         self.name.len() + self.text().len()
     }
 
-    pub(super) fn packet(&self) -> String {
-        serde_json::to_string(&(3, ROOM_MESSAGE, self)).unwrap_or_default()
+    pub(super) fn packet(&self, number: Option<u64>) -> String {
+        let packet = match number {
+            Some(number) => serde_json::to_string(&(3, ROOM_MESSAGE, self, number)),
+            None => serde_json::to_string(&(3, ROOM_MESSAGE, self)),
+        };
+        packet.unwrap_or_default()
     }
 
     fn text(&self) -> &str {

@@ -77,6 +77,7 @@ const CSHARP_CLIENT: &str = csharp_file![
     "Internal/Line.cs",
     "Internal/Link.cs",
     "Internal/Loop.cs",
+    "Internal/NumberedSends.cs",
     "Internal/Outbox.cs",
     "Internal/PastMatches.cs",
     "Internal/Patches.cs",
@@ -152,9 +153,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gzipped_browser_client_fits_in_16_and_a_half_kib() {
+    fn gzipped_browser_client_fits_in_17_and_a_half_kib() {
         let [client, ..] = &*FILES;
-        assert!(client.compressed.len() <= 16 * 1024 + 512, "a page loads {} bytes", client.compressed.len());
+        assert!(client.compressed.len() <= 17 * 1024 + 512, "a page loads {} bytes", client.compressed.len());
     }
 
     #[test]

@@ -140,7 +140,7 @@ async fn redirected_join_keeps_reservation_and_data() {
         let mut connection = second.accept().await;
         let input = connection.seat("JoinRoom").await;
         let kept = json!({ "roomType": "arena", "roomId": "arena-1", "reservation": reservation, "reservations": true,
-            "addresses": true, "reasons": true, "playerData": { "hat": 3 } });
+            "addresses": true, "reasons": true, "counts": true, "playerData": { "hat": 3 } });
         assert_eq!(input, kept);
         connection.say(json!([3, "RoomMessage", { "type": "hello", "data": 5 }])).await;
         connection.0.send(Message::binary(vec![1, 2])).await.expect("sent");
@@ -252,7 +252,10 @@ async fn client_reconnects_by_token_on_another_server() {
     let mut connection = third.accept().await;
     assert_eq!(
         connection.seat("ReconnectRoom").await,
-        json!({ "sessionToken": "token", "reservations": true, "addresses": true, "reasons": true })
+        json!({
+            "sessionToken": "token", "reservations": true, "addresses": true, "reasons": true, "counts": true,
+            "remembers": true
+        })
     );
     assert_eq!(event(&mut events).await, Event::Redirected { address: third_address });
     assert_eq!(event(&mut events).await, Event::Reconnected);
@@ -265,6 +268,40 @@ async fn client_reconnects_by_token_on_another_server() {
     second.accept().await.seat("ReconnectRoom").await;
     assert_eq!(event(&mut events).await, Event::Redirected { address: second_address });
     assert_eq!(event(&mut events).await, Event::Reconnected);
+}
+
+fn counted_seat(handled: u64) -> Value {
+    json!({ "roomId": "arena-1", "playerId": "p1", "sessionToken": "token", "handled": handled })
+}
+
+#[tokio::test]
+async fn client_repeats_what_the_room_lacks_until_its_seat_ends() {
+    let server = Scripted::start().await;
+    let ((client, mut events), mut connection) = connect(&[&server]).await;
+    let (joined, _) = tokio::join!(client.join(arena()), connection.answer("JoinRoom", counted_seat(0)));
+    joined.expect("joined");
+    let packet = |number: u64| json!([3, "RoomMessage", { "type": "move", "data": number }, number]);
+    for number in 1..=3 {
+        client.send("move", json!(number)).await.expect("sent");
+        assert_eq!(connection.heard().await, packet(number));
+    }
+    drop(connection);
+    let mut connection = server.accept().await;
+    connection.answer("ReconnectRoom", counted_seat(1)).await;
+    assert_eq!([connection.heard().await, connection.heard().await], [packet(2), packet(3)]);
+
+    drop(connection);
+    let (mut connection, mut ended) = (server.accept().await, counted_seat(2));
+    ended["ended"] = true.into();
+    connection.answer("ReconnectRoom", ended).await;
+    let left = json!({ "roomId": "arena-1", "reason": "over", "canReconnect": false });
+    connection.say(json!([3, "RoomMessage", { "type": "$left", "data": left }])).await;
+    while !matches!(event(&mut events).await, Event::Message { message_type, .. } if message_type == "$left") {}
+
+    let (joined, _) = tokio::join!(client.join(arena()), connection.answer("JoinRoom", counted_seat(0)));
+    joined.expect("joined");
+    client.send("move", json!(1)).await.expect("sent");
+    assert_eq!(connection.heard().await, packet(1), "a new seat begins anew");
 }
 
 #[tokio::test]

@@ -183,8 +183,9 @@ fn seat_without_frames_stays_and_keeps_only_the_latest() {
         world.wait(Duration::from_secs(1), || {});
     }
     let events = seat.update();
-    assert!(matches!(events[1..3], [SeatEvent::Reconnecting(_), SeatEvent::Reconnected]), "statuses are kept");
-    assert_eq!((events.len(), seat.status(), seat.state()), (10_002, Status::Playing, Some(&59)));
+    assert!(matches!(&events[1], SeatEvent::Message(message) if message.message_type() == "$missed"));
+    assert!(matches!(events[2..4], [SeatEvent::Reconnecting(_), SeatEvent::Reconnected]), "statuses are kept");
+    assert_eq!((events.len(), seat.status(), seat.state()), (10_003, Status::Playing, Some(&59)));
     assert!(errors(events)[0].contains("dropped the oldest 2002 messages"));
 
     let drawing = json!([3, "RoomMessage", { "type": "drawing", "data": "<1000000 x>" }]);

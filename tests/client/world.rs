@@ -29,7 +29,7 @@ pub(crate) struct State {
     pub(crate) now: Duration,
     pub(crate) servers: BTreeMap<String, Value>,
     pub(crate) sockets: Vec<Socket>,
-    /// What the client has sent, as `{name, data, to}`.
+    /// What the client has sent, as `{name, data, number, to}`.
     pub(crate) sent: Vec<Value>,
     /// The `client` of the first request to a room.
     requester: Option<String>,
@@ -177,7 +177,8 @@ impl State {
             _ => (json!("heartbeat"), &Value::Null, Some(packet.clone())),
         };
         self.requester = self.requester.take().or_else(|| data["client"].as_str().map(str::to_owned));
-        let sent = json!({ "name": name, "data": data, "to": to });
+        let number = packet[3].as_u64().filter(|_| packet[0] == 3);
+        let sent = json!({ "name": name, "data": data, "number": number, "to": to });
         let rule = self.take_rule(&to, &sent).unwrap_or_else(|| json!({ "send": ["accept"] }));
         let answers = rule["send"].as_array().into_iter().flatten();
         let answers =

@@ -33,13 +33,13 @@ static class Limits
         Contains("oldest 5 messages", network.Warnings[0]);
     }
 
-    public static void AReliableMessageDroppedBetweenTwoUpdatesIsReportedFirst()
+    public static void AMessageDroppedBetweenTwoUpdatesIsReportedFirst()
     {
         var network = new Network();
         var room = network.Join();
         var types = new List<string>();
         room.MessageReceived += message => types.Add(message.Type);
-        network.Last.FromRoom("won", "0", ", 'run': 'a', 'n': 1");
+        network.Last.FromRoom("won", "0");
         for (var tick = 0; tick < 10000; tick++) network.Last.FromRoom("tick", "0");
         network.Advance(10);
         Items("$missed | tick | 10001", new object[] { types[0], types[1], types.Count });
@@ -48,6 +48,7 @@ static class Limits
     public static void WithoutKeepMessagesALaterHandlerGetsNothingFromTheTimeWithoutOne()
     {
         var network = new Network();
+        network.Options.KeepMessages = false;
         var room = network.Join();
         using (room.OnMessage("turn", _ => { })) network.Advance(10);
         network.Last.FromRoom("turn", "1");

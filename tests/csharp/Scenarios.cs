@@ -76,7 +76,6 @@ static class Scenarios
             _addresses = scenario["addresses"].As<string[]>() ?? new[] { "a" };
             _network.Options.Token = options["token"].As<string>();
             _network.Options.SingleSearch = options["singleSearch"].OrDefault<bool>();
-            _network.Options.KeepMessages = options["keepMessages"].OrDefault<bool>();
             _network.Options.Timeout = Timeout(options) ?? _network.Options.Timeout;
             _network.Unnamed = new Server { Respond = Respond };
         }
@@ -166,7 +165,8 @@ static class Scenarios
 
         object Observe(Room room)
         {
-            var status = (_room = room).Status;
+            // The end of a seat waits for a handler.
+            var status = (_room = room).Status == RoomStatus.Left ? RoomStatus.Playing : room.Status;
             room.StatusChanged += change =>
             {
                 if (change.Status != status) _logs["statuses"].Add(new { name = Lower(status = change.Status), error = Failed(change.Error) });
@@ -196,7 +196,8 @@ static class Scenarios
         {
             var kind = raw[0].As<int>();
             var name = kind == 9 ? "heartbeat" : (kind == 0 ? raw[2] : raw[2]["type"]).As<string>();
-            var packet = Of(new { name, data = kind == 0 ? raw[3] : raw[2]["data"], to = socket.Url.Authority });
+            var number = kind == 3 ? raw[3] : JsonValue.Null;
+            var packet = Of(new { name, data = kind == 0 ? raw[3] : raw[2]["data"], number, to = socket.Url.Authority });
             _logs[kind == 9 ? "heartbeats" : "sent"].Add(packet);
             if (name == "$request") _requester = _requester ?? packet["data"]["client"].As<string>();
             var rules = _rules.TryGetValue(socket.Url.Authority, out var known) ? known : new List<JsonValue>();

@@ -11,10 +11,11 @@ use crate::{
     client::{
         ClientError, address,
         context::{Handle, Turn},
+        exceeded::Exceeded,
         message::Message,
         net::{Arrival, Closure, FromRoom, Recent, Wire, WireOptions},
     },
-    protocol::{Packet, encode_heartbeat, message},
+    protocol::{Packet, call, encode_heartbeat, message},
 };
 
 /// The kind of the short packet of a step.
@@ -29,6 +30,8 @@ pub(in crate::client) enum Heard {
     Opened,
     /// An [`Answer`] is ready. It must be read before the messages that follow it.
     Answer,
+    /// A heartbeat's echo, with the number of the last message that the room has handled.
+    Echo(Option<u64>),
     Room(Box<FromRoom>),
     Recent(Box<Recent>),
     Binary(Bytes),
@@ -54,6 +57,7 @@ impl Answer {
 #[derive(Debug)]
 struct OpenCall {
     id: u64,
+    is_leave: bool,
     sent_count: usize,
     reply: oneshot::Sender<Result<Value, ClientError>>,
 }
@@ -77,6 +81,16 @@ pub(in crate::client) struct Link {
     bytes_max: usize,
     /// Older servers do not read the short packet of a step.
     reads_steps: bool,
+    ending: Option<Ending>,
+}
+
+/// What decides the fate of the messages that the room has not acknowledged.
+#[derive(Debug, PartialEq, Eq)]
+enum Ending {
+    /// `LeaveRoom` has succeeded, and no message has followed its answer.
+    Left,
+    /// The connection was closed because of a packet that it has sent.
+    RejectedPacket,
 }
 
 impl Link {
@@ -98,6 +112,7 @@ impl Link {
             unconfirmed_bytes: 0,
             bytes_max: context.config.message_bytes_max,
             reads_steps: false,
+            ending: None,
         }
     }
 
@@ -118,6 +133,22 @@ impl Link {
         self.heartbeat.is_transferring()
     }
 
+    pub(in crate::client) fn has_heartbeats(&self) -> bool {
+        self.next_tick.is_some()
+    }
+
+    pub(in crate::client) fn unconfirmed_count(&self) -> usize {
+        self.unconfirmed.len()
+    }
+
+    pub(in crate::client) fn has_left(&self) -> bool {
+        self.ending == Some(Ending::Left)
+    }
+
+    pub(in crate::client) fn has_rejected_packet(&self) -> bool {
+        self.ending == Some(Ending::RejectedPacket)
+    }
+
     pub(in crate::client) fn is_flushed(&self, waker: &Waker) -> bool {
         self.wire.is_flushed(waker)
     }
@@ -136,26 +167,28 @@ impl Link {
         } else {
             self.wire.send(packet);
             self.calls.retain(|call| !call.reply.is_closed());
-            self.calls.push(OpenCall { id: self.last_id, sent_count: self.sent_count, reply });
+            let is_leave = name == call::LEAVE_ROOM;
+            self.calls.push(OpenCall { id: self.last_id, is_leave, sent_count: self.sent_count, reply });
         }
         Answer(answer)
     }
 
     /// Returns the packet of a message that is not too large.
-    pub(in crate::client) fn packet(&self, message: &Message) -> Result<String, ClientError> {
-        let packet = message.packet();
+    pub(in crate::client) fn packet(&self, message: &Message, number: Option<u64>) -> Result<String, ClientError> {
+        let packet = message.packet(number);
         self.check_size(&packet).map(|()| packet)
     }
 
-    pub(in crate::client) fn send(&mut self, message: Message) -> Result<(), ClientError> {
-        let packet = self.packet(&message)?;
-        if self.next_tick.is_some() {
+    pub(in crate::client) fn send(&mut self, message: &Message, number: Option<u64>) -> Result<(), ClientError> {
+        let packet = self.packet(message, number)?;
+        self.ending = None;
+        if self.has_heartbeats() {
             if self.unconfirmed_bytes > UNCONFIRMED_BYTES_MAX {
                 return Err(ClientError::QueueFull { limit: format!("{} MiB", UNCONFIRMED_BYTES_MAX >> 20) });
             }
             self.sent_count += 1;
             self.unconfirmed_bytes += message.bytes();
-            self.unconfirmed.push_back(message);
+            self.unconfirmed.push_back(message.clone());
         }
         self.wire.send(packet);
         Ok(())
@@ -166,7 +199,7 @@ impl Link {
         self.wire.send(if self.reads_steps {
             [STEP_PACKET.into()].into_iter().chain(data).collect::<Value>().to_string()
         } else {
-            Message::new(message::STEP, &data).packet()
+            Message::new(message::STEP, &data).packet(None)
         });
     }
 
@@ -217,7 +250,7 @@ impl Link {
     }
 
     fn take(&mut self, arrival: Arrival, turn: &Turn<'_>) -> Option<Heard> {
-        if !matches!(arrival, Arrival::Echo(_)) {
+        if !matches!(arrival, Arrival::Echo { .. }) {
             self.heartbeat.on_packet();
         }
         match arrival {
@@ -229,7 +262,12 @@ impl Link {
             Arrival::Room(message) => Some(Heard::Room(message)),
             Arrival::Recent(recent) => Some(Heard::Recent(recent)),
             Arrival::Binary(data) => Some(Heard::Binary(data)),
-            Arrival::Closed(closure) => Some(Heard::Closed(closure)),
+            Arrival::Closed(closure) => {
+                if matches!(closure.exceeded, Some(Exceeded::Outgoing | Exceeded::Malformed)) {
+                    self.ending.get_or_insert(Ending::RejectedPacket);
+                }
+                Some(Heard::Closed(closure))
+            }
             Arrival::Unreadable(problem) => {
                 let problem = format!("{} sent an unreadable packet: {problem}", address::without_query(&self.url));
                 tracing::debug!(problem);
@@ -241,10 +279,10 @@ impl Link {
                 self.answer(&id, Err(ClientError::Refused { code, message }))
             }
             Arrival::Packet(Packet::Message { name, data }) => self.take_notice(name, data, turn),
-            Arrival::Echo(number) => {
+            Arrival::Echo { number, handled } => {
                 let count = self.heartbeat.on_reply(turn.now, number);
                 self.confirm(count);
-                None
+                Some(Heard::Echo(handled))
             }
             Arrival::Packet(Packet::Request { .. } | Packet::Heartbeat) => None,
         }
@@ -270,6 +308,9 @@ impl Link {
     fn answer(&mut self, id: &Value, outcome: Result<Value, ClientError>) -> Option<Heard> {
         let call = self.calls.remove(self.calls.iter().position(|call| *id == call.id)?);
         self.confirm(call.sent_count);
+        if call.is_leave && outcome.is_ok() {
+            self.ending = Some(Ending::Left);
+        }
         call.reply.send(outcome).ok().map(|()| Heard::Answer)
     }
 

@@ -106,6 +106,10 @@ impl Courier {
                 let text = from_room.message.value()["message"].as_str().unwrap_or_default().to_owned();
                 self.push(SeatEvent::Error(text));
             }
+            // A seat that had ended may have no state, but the game gets its last messages.
+            message::LEFT if self.shared.player.lock().session.has_ended => {
+                change_status(&mut self.shared.mailbox.lock(), Status::Joining, Status::Playing, SeatEvent::Joined);
+            }
             message::LEFT => {}
             _ => self.push(SeatEvent::Message(from_room.message)),
         }

@@ -30,7 +30,7 @@ pub enum SeatEvent {
     Joined,
     /// The shared or the player's own state has changed, once or several times.
     StateChanged,
-    /// A message from the room.
+    /// A message from the room. Each arrives once and in order, or else the type `$missed` comes first.
     Message(Message),
     /// Raw bytes from the room.
     Binary(Bytes),
@@ -40,7 +40,8 @@ pub enum SeatEvent {
     Reconnected,
     /// The room has lost its server, and continues from a copy or snapshot. Its state may be older than before.
     RolledBack,
-    /// The room may or may not have handled these messages. They are not sent again.
+    /// The room may or may not have handled these messages: its server has crashed, more than 200 were unacknowledged
+    /// when the connection was lost, or the seat has ended. They are not sent again.
     Uncertain(Vec<Message>),
     /// These messages still waited for a connection when the seat ended.
     Unsent(Vec<Message>),

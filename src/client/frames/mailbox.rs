@@ -36,7 +36,7 @@ pub(super) struct Mailbox {
     events: VecDeque<SeatEvent>,
     event_bytes: usize,
     dropped: usize,
-    has_dropped_reliable: bool,
+    has_missed: bool,
     ticks: VecDeque<(Tick, States)>,
 }
 
@@ -57,7 +57,7 @@ impl Mailbox {
             };
             let Some(dropped) = self.events.remove(oldest) else { return };
             self.event_bytes -= bytes(&dropped);
-            self.has_dropped_reliable |= matches!(dropped, SeatEvent::Message(message) if message.is_reliable);
+            self.has_missed |= matches!(dropped, SeatEvent::Message(_) | SeatEvent::Binary(_));
             self.dropped += 1;
         }
     }
@@ -71,7 +71,7 @@ impl Mailbox {
 
     pub(super) fn take(&mut self) -> (Facts, VecDeque<SeatEvent>, VecDeque<(Tick, States)>) {
         self.event_bytes = 0;
-        if mem::take(&mut self.has_dropped_reliable) {
+        if mem::take(&mut self.has_missed) {
             self.events.push_front(SeatEvent::Message(Message::missed()));
         }
         if let count @ 1.. = mem::take(&mut self.dropped) {

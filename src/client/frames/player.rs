@@ -110,10 +110,8 @@ impl Player {
     }
 
     pub(super) fn send_step(&mut self, data: Vec<Value>) {
-        if let Leave::No | Leave::Wanted = &self.leave
-            && let Some(link) = self.session.link()
-        {
-            link.send_step(data);
+        if let Leave::No | Leave::Wanted = &self.leave {
+            self.session.send_step(data);
         }
     }
 

@@ -205,7 +205,8 @@ impl<S, O> Seat<S, O> {
         timeline.clock.arriving(self.steps.now_ms() + timeline.round_trip_ms() / 2.0)
     }
 
-    /// Sends a variant of the room's `Input`. Without a connection, it waits for the next one.
+    /// Sends a variant of the room's `Input`. The room handles it once and in order, also across reconnects, unless it
+    /// comes back as [`SeatEvent::Uncertain`] or [`SeatEvent::Unsent`].
     ///
     /// # Errors
     /// The message is then not sent: [`ClientError::TooLarge`], [`ClientError::QueueFull`], [`ClientError::Json`], and

@@ -10,7 +10,7 @@ use std::{fmt::Debug, sync::Arc, task::Waker, time::Duration};
 use bytes::Bytes;
 use rustls::pki_types::CertificateDer;
 use serde::{Deserialize, de::IgnoredAny};
-use serde_json::value::RawValue;
+use serde_json::{Value, value::RawValue};
 
 use super::{ClientConfig, error::refusal_text, exceeded::Exceeded, message::Message};
 use crate::protocol::{
@@ -63,8 +63,12 @@ pub(super) enum Arrival {
     Room(Box<FromRoom>),
     Recent(Box<Recent>),
     Packet(Packet),
-    /// A heartbeat's echo, with its number if it has one.
-    Echo(Option<i64>),
+    /// A heartbeat's echo.
+    Echo {
+        number: Option<i64>,
+        /// The number of the last message that the room has handled.
+        handled: Option<u64>,
+    },
     Binary(Bytes),
     /// A text that is no packet, and why.
     Unreadable(String),
@@ -97,7 +101,11 @@ pub(super) struct FromRoom {
 pub(super) struct Recent {
     /// The last one that it no longer has.
     pub(super) dropped: Option<MessageId>,
+    #[serde(default)]
     pub(super) messages: Vec<FromRoom>,
+    /// How many binary messages, and how many without an id, the room has sent to the player.
+    pub(super) binary: Option<u64>,
+    pub(super) plain: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -138,7 +146,10 @@ impl WireEvent {
                 let message = refusal_text(&message, refusal_reason(text));
                 Some(Self(Arrival::Packet(Packet::Error { id, code, message })))
             }
-            Ok(Packet::Heartbeat) => Some(Self(Arrival::Echo(heartbeat_number(text.as_bytes())))),
+            Ok(Packet::Heartbeat) => {
+                let handled = serde_json::from_str::<Value>(text).ok().and_then(|echo| echo[2].as_u64());
+                Some(Self(Arrival::Echo { number: heartbeat_number(text.as_bytes()), handled }))
+            }
             Ok(packet) => Some(Self(Arrival::Packet(packet))),
             // Later versions add kinds of packets.
             Err(_) if serde_json::from_str::<Vec<IgnoredAny>>(text).is_ok() => None,
@@ -170,7 +181,7 @@ impl From<RoomContent> for FromRoom {
             _ => StateUpdate::Fields,
         };
         let id = n.zip(run).map(|(n, run)| MessageId { n, run });
-        Self { message: Message { name, data, is_reliable: id.is_some() }, update, id }
+        Self { message: Message { name, data }, update, id }
     }
 }
 

@@ -1,7 +1,9 @@
 //! A player's connection and seat, kept across lost connections and moves of its room. Both public handles drive it.
 
+mod numbered;
 mod outbox;
 pub(super) mod requests;
+mod seen;
 
 use std::{collections::VecDeque, mem, time::Duration};
 
@@ -10,8 +12,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use self::{
-    outbox::Outbox,
+    outbox::{Outbox, without_repeated},
     requests::{Reply, Requests},
+    seen::SeenMessages,
 };
 use super::{
     ClientError, Joined, RequestError,
@@ -20,14 +23,12 @@ use super::{
         search::{Call, Login, News, Offered, Search},
     },
     context::{Context, Handle, Turn},
-    error::bad_answer,
+    error::{COUNTS, PLAYER_DATA, REMEMBERS, bad_answer},
     exceeded::Exceeded,
     message::Message,
     net::{Closure, FromRoom, Recent},
 };
-use crate::protocol::{
-    JoinRoomOutput, ReceivedIds, StateUpdate, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call, message,
-};
+use crate::protocol::{JoinRoomOutput, StateUpdate, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call, message};
 
 /// Limit on consecutive short-lived connections that fail because of an oversize message. At the limit, the client
 /// stops reconnecting. The likely cause is an oversize room state, which the server resends on every reconnect.
@@ -80,10 +81,20 @@ enum Connection {
     Returning(Box<Search>),
 }
 
+impl Connection {
+    fn link(&mut self) -> Option<&mut Link> {
+        if let Self::Open(link) = self { Some(link) } else { None }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Session {
     connection: Connection,
     pub(super) seat: Option<Joined>,
+    /// Whether the connection only brings the last packets of that seat.
+    pub(super) has_ended: bool,
+    /// A crash may undo the join, which a reconnect then repeats.
+    player_data: Value,
     pub(super) requests: Requests,
     outbox: Outbox,
     reports: VecDeque<Report>,
@@ -98,7 +109,7 @@ pub(super) struct Session {
     /// Spectators can be told of one restore several times.
     restored_epoch: Option<u64>,
     relayed_past: Option<Offered>,
-    received: ReceivedIds,
+    seen: SeenMessages,
 }
 
 impl Session {
@@ -106,6 +117,8 @@ impl Session {
         Self {
             connection: Connection::None,
             seat: None,
+            has_ended: false,
+            player_data: Value::Null,
             requests: Requests::new(context.network.random()),
             outbox: Outbox::default(),
             reports: VecDeque::new(),
@@ -116,12 +129,13 @@ impl Session {
             has_unsaved: false,
             restored_epoch: None,
             relayed_past: None,
-            received: ReceivedIds::default(),
+            seen: SeenMessages::default(),
         }
     }
 
     /// Connects, joins or resumes. Uses the open connection, if there is one.
     pub(super) fn enter(&mut self, call: Call, turn: &Turn<'_>) {
+        self.player_data = call.input[PLAYER_DATA].clone();
         let mut search = Search::new(call, turn.context.config.join_deadline, turn);
         if let Connection::Open(link) = mem::replace(&mut self.connection, Connection::None) {
             search.begin_on(*link, turn);
@@ -130,7 +144,7 @@ impl Session {
     }
 
     pub(super) fn link(&mut self) -> Option<&mut Link> {
-        if let Connection::Open(link) = &mut self.connection { Some(link) } else { None }
+        self.connection.link()
     }
 
     pub(super) fn search(&mut self) -> Option<&mut Search> {
@@ -142,10 +156,24 @@ impl Session {
 
     /// Sends a message, or keeps it for the next connection.
     pub(super) fn send(&mut self, message: Message) -> Result<(), ClientError> {
-        match self.link() {
-            Some(link) => link.send(message),
-            None => self.outbox.push(message),
+        self.outbox.send(message, self.connection.link().filter(|_| !self.has_ended))
+    }
+
+    /// Steps are not kept for the next connection.
+    pub(super) fn send_step(&mut self, data: Vec<Value>) {
+        if let Some(link) = self.connection.link().filter(|_| !self.has_ended) {
+            link.send_step(data);
         }
+    }
+
+    /// Whether the player has a seat in a room that goes on.
+    pub(super) fn is_in_room(&self) -> bool {
+        self.seat.is_some() && !self.has_ended
+    }
+
+    /// Whether a message that is sent now would be repeated after a lost connection.
+    pub(super) fn repeats_sends(&self) -> bool {
+        self.outbox.is_counted()
     }
 
     /// Sends a heartbeat now, or ends a backoff.
@@ -157,13 +185,15 @@ impl Session {
     /// Closes the connection. Returns the messages that may not have arrived, and those that were never sent.
     pub(super) fn close(&mut self, cause: &ClientError) -> (Vec<Message>, Vec<Message>) {
         self.requests.fail_all(cause);
-        let mut uncertain = self.disconnect();
+        let mut uncertain = Vec::new();
         for report in self.reports.drain(..) {
             if let Report::Uncertain(messages) = report {
                 uncertain.extend(messages);
             }
         }
-        (uncertain, self.outbox.take())
+        uncertain.extend(self.disconnect());
+        uncertain.extend(self.outbox.give_up());
+        (uncertain, self.outbox.take_queue())
     }
 
     /// Closes a failed connection and marks its address as failed. If the server is still alive, other servers redirect
@@ -191,22 +221,20 @@ impl Session {
         }
         self.reports.push_back(Report::Interrupted { cause, is_move: target.is_some() });
         let uncertain = self.disconnect();
-        if !uncertain.is_empty() {
-            self.reports.push_back(Report::Uncertain(uncertain));
-        }
+        self.report_uncertain(uncertain);
         self.connection = Connection::Returning(Box::new(search));
     }
 
     pub(super) fn poll(&mut self, turn: &Turn<'_>) -> Option<Report> {
         while self.reports.is_empty() {
-            let link = if let Connection::Open(link) = &mut self.connection { Some(&mut **link) } else { None };
-            self.requests.poll(link.filter(|_| self.seat.is_some()), turn);
+            let is_in_room = self.is_in_room();
+            self.requests.poll(self.connection.link().filter(|_| is_in_room), turn);
             match &mut self.connection {
                 Connection::None => return None,
                 Connection::Open(link) => {
                     let heard = link.poll(turn)?;
                     // The first heartbeat's reply follows the whole state.
-                    if link.ping().is_some() && !matches!(heard, Heard::Closed(_)) {
+                    if link.ping().is_some() && !matches!(heard, Heard::Closed(_) | Heard::Echo(_)) {
                         self.patience = 0;
                         link.set_patience(0);
                     }
@@ -224,12 +252,15 @@ impl Session {
     fn on_news(&mut self, news: News, turn: &Turn<'_>) {
         let is_entering = matches!(self.connection, Connection::Entering(_));
         let name = self.search().and_then(|search| search.name());
+        let mut uncertain = Vec::new();
         let (link, outcome) = match news {
             News::Redirected(address) => return self.reports.push_back(Report::Redirected(address)),
             News::Heard(heard) => return self.hear(heard, turn),
             News::Found(link, output) => {
                 self.relayed_past = self.search().and_then(|search| search.relayed_past());
-                (Some(link), name.map_or(Ok(false), |name| self.take_seat(name, &output)))
+                let outcome = name.map_or(Ok(false), |name| self.take_seat(name, &output));
+                uncertain = self.outbox.on_seated(&output);
+                (Some(link), outcome)
             }
             News::Failed(link, error) => (link, Err(error)),
         };
@@ -242,16 +273,18 @@ impl Session {
             (Err(error), true) => Report::NotEntered(error),
             (Err(error), false) => Report::Ended(error),
         });
+        self.report_uncertain(uncertain);
         if is_found && let Connection::Open(link) = &mut self.connection {
             link.set_patience(self.patience);
-            let refused = self.outbox.take().into_iter().filter_map(|message| link.send(message).err());
-            self.reports.extend(refused.map(|error| Report::Exceeded(error.to_string())));
+            let refused = if self.has_ended { Vec::new() } else { self.outbox.flush(link) };
+            self.reports.extend(refused.iter().map(|error| Report::Exceeded(error.to_string())));
             self.requests.repeat_now();
         }
     }
 
-    /// Takes the answer to the call `name`. Returns whether a state follows.
+    /// Takes the answer to the call `name`. Returns whether to wait for a state.
     fn take_seat(&mut self, name: &'static str, output: &Value) -> Result<bool, ClientError> {
+        self.has_ended = output["ended"] == true;
         let output = JoinRoomOutput::deserialize(output).map_err(|error| bad_answer(name, &error))?;
         let JoinRoomOutput::Joined { room_id, player_id, session_token, state, .. } = output else {
             return Err(ClientError::BadAnswer { call: name, problem: "it has no seat".to_owned() });
@@ -259,20 +292,27 @@ impl Session {
         if self.seat.is_none() {
             self.has_unsaved = false;
             self.restored_epoch = None;
-            self.received = ReceivedIds::default();
+            self.seen = SeenMessages::default();
+            self.outbox.begin_seat();
         }
         self.seat = Some(Joined { room_id, player_id, session_token });
-        Ok(state)
+        Ok(state || self.has_ended)
     }
 
     fn hear(&mut self, heard: Heard, turn: &Turn<'_>) {
         match heard {
             Heard::Opened => {}
             Heard::Answer => self.reports.push_back(Report::Answer),
+            Heard::Echo(handled) => {
+                let unconfirmed_count = self.link().map_or(0, |link| link.unconfirmed_count());
+                let uncertain = self.outbox.on_echo(handled, unconfirmed_count);
+                self.report_uncertain(uncertain);
+            }
             Heard::Room(message) => self.on_message(message, turn),
             Heard::Recent(recent) => self.on_recent(*recent, turn),
             Heard::Binary(data) => {
                 self.has_unsaved = true;
+                self.seen.add_binary(&data);
                 self.reports.push_back(Report::Binary(data));
             }
             Heard::Notice(name, data) => self.on_notice(name, data, turn),
@@ -280,16 +320,16 @@ impl Session {
         }
     }
 
-    fn on_recent(&mut self, Recent { dropped, messages }: Recent, turn: &Turn<'_>) {
-        let missed =
-            dropped.map(|id| FromRoom { message: Message::missed(), update: StateUpdate::Fields, id: Some(id) });
-        for from_room in missed.into_iter().chain(messages) {
+    fn on_recent(&mut self, recent: Recent, turn: &Turn<'_>) {
+        let is_spectator = self.seat.as_ref().is_some_and(|seat| seat.session_token.is_empty());
+        let missed = || FromRoom { message: Message::missed(), update: StateUpdate::Fields, id: None };
+        for from_room in self.seen.catch_up(&recent, is_spectator).then(missed).into_iter().chain(recent.messages) {
             self.on_message(Box::new(from_room), turn);
         }
     }
 
     fn on_message(&mut self, mut from_room: Box<FromRoom>, turn: &Turn<'_>) {
-        if from_room.id.take().is_some_and(|id| !self.received.insert(id)) {
+        if !self.seen.add(&mut from_room) {
             return;
         }
         let name = from_room.message.message_type();
@@ -318,11 +358,7 @@ impl Session {
             message::REDIRECT => return self.follow(&data, turn),
             message::UNCERTAIN => {
                 let messages = serde_json::from_str(&data["messages"].to_string()).unwrap_or_default();
-                let uncertain = without_repeated(messages);
-                if !uncertain.is_empty() {
-                    self.reports.push_back(Report::Uncertain(uncertain));
-                }
-                return;
+                return self.report_uncertain(without_repeated(messages));
             }
             message::SAVED => self.has_unsaved = false,
             message::RESTORED => {
@@ -385,10 +421,16 @@ impl Session {
         self.reconnect(ClientError::ConnectionLost, None, turn);
     }
 
-    /// Returns the messages that may not have arrived.
+    fn report_uncertain(&mut self, messages: Vec<Message>) {
+        if !messages.is_empty() {
+            self.reports.push_back(Report::Uncertain(messages));
+        }
+    }
+
+    /// Returns the messages that may not have arrived, and will not be repeated.
     pub(super) fn disconnect(&mut self) -> Vec<Message> {
         let Connection::Open(link) = mem::replace(&mut self.connection, Connection::None) else { return Vec::new() };
-        without_repeated(link.close())
+        self.outbox.on_closed(*link)
     }
 
     fn return_call(&self, context: &Context) -> Call {
@@ -401,7 +443,12 @@ impl Session {
             // A session token needs no login, but a `Client` may use the connection for other calls.
             Some(seat) => {
                 let login = if context.handle == Handle::Client { Login::Repeated } else { Login::Skipped };
-                resume_call(&seat.session_token, login, context)
+                let mut call = resume_call(&seat.session_token, login, context);
+                call.input[REMEMBERS] = true.into();
+                if !self.player_data.is_null() {
+                    call.input[PLAYER_DATA] = self.player_data.clone();
+                }
+                call
             }
         }
     }
@@ -426,14 +473,10 @@ pub(super) fn resume_call(token: &str, login: Login, context: &Context) -> Call 
 
 fn with_capabilities(mut input: Value, context: &Context) -> Value {
     let compact = (context.handle == Handle::Lobby).then_some(["compactState", WANTS_LIST_SHIFTS]);
-    for name in ["reservations", WANTS_ADDRESSES, WANTS_REASONS].into_iter().chain(compact.into_iter().flatten()) {
+    for name in
+        ["reservations", WANTS_ADDRESSES, WANTS_REASONS, COUNTS].into_iter().chain(compact.into_iter().flatten())
+    {
         input[name] = true.into();
     }
     input
-}
-
-/// Requests and steps are sent again, so they are never uncertain.
-fn without_repeated(mut messages: Vec<Message>) -> Vec<Message> {
-    messages.retain(|sent| ![message::REQUEST, message::STEP].contains(&sent.message_type()));
-    messages
 }

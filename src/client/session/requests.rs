@@ -113,11 +113,11 @@ impl Requests {
             let content = Content { client: &self.client, id, oldest, message: &request.message };
             let content = Message::new(message::REQUEST, &content);
             let upload = Duration::from_secs((content.bytes() / BYTES_PER_SECOND) as u64);
-            if let Err(error) = link.packet(&content) {
+            if let Err(error) = link.packet(&content, None) {
                 request.fail(&error.to_string());
             } else if *request.was_sent.get_or_init(|| true) {
                 // If the connection takes no more, the next repetition sends it.
-                let _ = link.send(content);
+                let _ = link.send(&content, None);
                 let due = turn.after(REPEAT_AFTER + upload);
                 turn.is_due(due);
                 self.pending.insert(id, (request, due));

@@ -28,7 +28,7 @@ export function useMessage<R extends Room, Type extends keyof MessagesOf<R> & st
   type: Type,
   handler: (data: MessagesOf<R>[Type]) => void,
 ): void
-/** Calls the `handler` of the latest render when the player has missed reliable messages. */
+/** Calls the `handler` of the latest render when the player has missed messages. */
 export function useMessage(room: MaybeRoom, type: "$missed", handler: (data: Record<string, never>) => void): void
 /** Calls the `handler` of the latest render for every message. */
 export function useMessage(room: MaybeRoom, type: "*", handler: (data: any, type: string) => void): void

@@ -398,16 +398,38 @@ function notify(handlers = [], ...values) {
 // src/sdk/js/src/reliable.js
 var MISSED = "$missed", SeenMessages = class {
   /** @type {Map<string, number>} The highest number of each run. Each start of the room is another run. */
-  #highest = /* @__PURE__ */ new Map();
+  #highest;
+  #binary;
+  #plain;
+  #hasCaughtUp = !1;
+  /** @param {Seen} seen What the page had before a reload. */
+  constructor({ highest, binary = 0, plain = 0 } = {}) {
+    this.#highest = new Map(highest), this.#binary = binary, this.#plain = plain;
+  }
+  /** @returns {Seen} */
+  get stored() {
+    return { highest: Array.from(this.#highest), binary: this.#binary, plain: this.#plain };
+  }
   /**
    * Returns whether the game has yet to get this message.
-   * @param {RoomMessage} message
+   * @param {{ type?: string, run?: string, n?: number }} message
    */
-  add({ run, n = 0 }) {
-    return run === void 0 ? !0 : n <= (this.#highest.get(run) ?? 0) ? !1 : (this.#highest.set(run, n), !0);
+  add({ type, run, n = 0 }) {
+    return run === void 0 ? (type?.[0] !== "$" && this.#plain++, !0) : n <= (this.#highest.get(run) ?? 0) ? !1 : (this.#highest.set(run, n), !0);
+  }
+  addBinary() {
+    this.#binary++;
+  }
+  /**
+   * Takes the id and the counts of a `$recent`. Returns whether the game has missed messages.
+   * @param {Recent} recent @param {boolean} isSpectator Its first `$recent` says where it begins.
+   */
+  catchUp({ dropped, binary = this.#binary, plain = this.#plain }, isSpectator) {
+    let hasGap = dropped && this.add(dropped) || binary !== this.#binary || plain !== this.#plain, isBeginning = isSpectator && !this.#hasCaughtUp;
+    return this.#binary = binary, this.#plain = plain, this.#hasCaughtUp = !0, hasGap && !isBeginning;
   }
 };
-function recentMessages({ dropped, messages }) {
+function recentMessages({ dropped, messages = [] }) {
   let missed = { ...dropped, type: MISSED, data: {} };
   return dropped ? [missed].concat(messages) : messages;
 }
@@ -419,11 +441,15 @@ var EARLY_MAX = 1e3, ANY_TYPE = "*", OWN = "$own", ERROR = "$error", Inbox = cla
   /** @type {Waiting[] | undefined} Messages that wait for a handler. */
   #early = [];
   #droppedCount = 0;
-  #hasDroppedReliable = !1;
+  #hasMissed = !1;
   #keepsMessages;
   /** @param {boolean} [keepsMessages] Whether messages wait again once the last handler is removed. */
   constructor(keepsMessages) {
     this.#keepsMessages = keepsMessages;
+  }
+  /** Whether it has messages of the game that no handler has got. */
+  get hasUndelivered() {
+    return this.#hasMissed || !!this.#early?.some(([, , isOfGame]) => isOfGame);
   }
   /** @param {string | symbol} type @param {Function} handler */
   on(type, handler) {
@@ -434,9 +460,9 @@ var EARLY_MAX = 1e3, ANY_TYPE = "*", OWN = "$own", ERROR = "$error", Inbox = cla
       remove(), this.#awaitsHandler && (this.#early ??= []);
     };
   }
-  /** @param {string | symbol} type @param {any} data @param {boolean} [isReliable] */
-  deliver(type, data, isReliable) {
-    type === ERROR && !this.#handlers.get(type)?.size && warn(data?.message), this.#pass(type, data, isReliable);
+  /** @param {string | symbol} type @param {any} data @param {boolean} [isOfGame] If so, `$missed` reports its loss. */
+  deliver(type, data, isOfGame) {
+    type === ERROR && !this.#handlers.get(type)?.size && warn(data?.message), this.#pass(type, data, isOfGame);
   }
   /**
    * Reports a limit of the client the way the server reports its own: later, because the handler may call `send` again.
@@ -449,13 +475,13 @@ var EARLY_MAX = 1e3, ANY_TYPE = "*", OWN = "$own", ERROR = "$error", Inbox = cla
   get #awaitsHandler() {
     return this.#keepsMessages && Array.from(this.#handlers).every(([type, handlers]) => type === ERROR || !handlers.size);
   }
-  /** @param {string | symbol} type @param {any} data @param {boolean} [isReliable] */
-  #pass(type, data, isReliable) {
+  /** @param {string | symbol} type @param {any} data @param {boolean} [isOfGame] */
+  #pass(type, data, isOfGame) {
     let skipsWait = type === ERROR && this.#handlers.get(type)?.size && this.#awaitsHandler;
     if (!this.#early || skipsWait) return this.#notify(type, data);
-    if (type === OWN && (this.#early = this.#early.filter(isMessage)), this.#early.push([type, data, isReliable]) <= EARLY_MAX || this.#early.filter(isMessage).length <= EARLY_MAX) return;
-    let [[, , wasReliable]] = this.#early.splice(this.#early.findIndex(isMessage), 1);
-    wasReliable && (this.#hasDroppedReliable = !0), this.#droppedCount++;
+    if (type === OWN && (this.#early = this.#early.filter(isMessage)), this.#early.push([type, data, isOfGame]) <= EARLY_MAX || this.#early.filter(isMessage).length <= EARLY_MAX) return;
+    let [[, , wasOfGame]] = this.#early.splice(this.#early.findIndex(isMessage), 1);
+    wasOfGame && (this.#hasMissed = !0), this.#droppedCount++;
   }
   /** @param {string | symbol} type @param {any} data */
   #notify(type, data) {
@@ -465,9 +491,9 @@ var EARLY_MAX = 1e3, ANY_TYPE = "*", OWN = "$own", ERROR = "$error", Inbox = cla
     let early = this.#early;
     if (!early) return;
     let keepsWaiting = this.#awaitsHandler;
-    this.#early = keepsWaiting ? [] : void 0, this.#hasDroppedReliable && !keepsWaiting && (this.#hasDroppedReliable = !1, early.unshift([MISSED, {}, !0]));
+    this.#early = keepsWaiting ? [] : void 0, this.#hasMissed && !keepsWaiting && (this.#hasMissed = !1, early.unshift([MISSED, {}, !0]));
     for (let waiting of early) this.#pass(...waiting);
-    keepsWaiting || !this.#droppedCount || (this.reportLimit(`dropped the oldest ${this.#droppedCount} messages: only ${EARLY_MAX} are kept until a handler is added`), this.#droppedCount = 0);
+    this.#early || !this.#droppedCount || (this.reportLimit(`dropped the oldest ${this.#droppedCount} messages: only ${EARLY_MAX} are kept until a handler is added`), this.#droppedCount = 0);
   }
 };
 function isMessage([type]) {

@@ -1,7 +1,7 @@
 /** The roomraft client for browsers, workers, Node 20 or later, and other runtimes with a WebSocket class and timers. */
 
 /**
- * Makes a {@link Client} with the recommended options: `immutableState`, `freezeState`, `listShifts` and `keepMessages`. It
+ * Makes a {@link Client} with the recommended options: `immutableState`, `freezeState` and `listShifts`. It
  * also has `keepSeat` where there is a `sessionStorage`, unless `token` or an address gives a login: a kept seat would keep
  * that login. Set an option to `false` to turn it off.
  * @throws TypeError as the constructor does.
@@ -61,8 +61,9 @@ export class Client<Rooms = any> {
   ): Promise<RoomOf<Rooms, Type> & { readonly team: number }>
 
   /**
-   * Resumes a session with its {@link Room.token}, or takes a reserved seat. Logs in first if it can. See also
-   * {@link ClientOptions.keepSeat}.
+   * Resumes a session with its {@link Room.token}, or takes a reserved seat. Logs in first if it can. The room
+   * does not repeat what an earlier client may have had, and says `$missed` instead. If the seat has just ended, the room
+   * gives its last state and messages, and then the status `left`. See also {@link ClientOptions.keepSeat}.
    */
   reconnect<Type extends keyof Rooms>(token: string): Promise<RoomOf<Rooms, Type>>
 
@@ -122,8 +123,8 @@ export interface ClientOptions {
   keepSeat?: boolean
   /**
    * Keeps a room's latest 1,000 messages whenever it has no handler of {@link Room.onMessage} or {@link Room.onBinary} at all,
-   * as between two scenes. A handler of `$error` does not count, and gets its errors meanwhile. Default: `false`, which keeps
-   * them only until the first handler is added.
+   * as between two scenes. A handler of `$error` does not count, and gets its errors meanwhile. Default: `true`. With `false`, it
+   * keeps them only until the first handler is added.
    */
   keepMessages?: boolean
 }
@@ -194,8 +195,8 @@ export interface Room {
   readonly ping: number | undefined
 
   /**
-   * Sends a message to the room. While `reconnecting`, up to 200 messages and 64 KiB are queued, and sent in order later.
-   * One that is sent just before a connection fails can be lost, so make a move that matters a {@link request}.
+   * Sends a message to the room, which handles it once and in order, also across reconnects, unless {@link onStatus} gives it
+   * back. While `reconnecting`, up to 200 messages and 64 KiB are queued. To learn the outcome, use {@link request}.
    * @returns `false` if the player has left, the queue is full, or the message exceeds the server's size limit. An `$error`
    * message names the limit.
    */
@@ -218,14 +219,13 @@ export interface Room {
    */
   onMessage<T = any>(type: "*", handler: (data: T, type: string) => void): () => void
   /**
-   * Calls `handler` for each message of this type. The latest 1,000 messages are kept until the first handler is added.
+   * Calls `handler` for each message of this type. The latest 1,000 messages are kept while there is no handler.
    * See also {@link ClientOptions.keepMessages}.
    *
    * The type `$error`, with `{ message }`, reports a rejected message or an exceeded limit. Without a handler, it is logged
    * to the console.
    *
-   * Messages are lost while the player is away, unless the room lists their type as reliable. Each of those arrives once and
-   * in order, or else the type `$missed` comes first.
+   * Each message arrives once and in order, also across reconnects, or else the type `$missed` comes first.
    * @returns A function that removes the handler.
    */
   onMessage<T = any>(type: string, handler: (data: T) => void): () => void
@@ -382,7 +382,10 @@ export type Status = "playing" | "reconnecting" | "left"
 export interface StatusDetail {
   /** The cause; `undefined` after a successful reconnect or {@link Room.leave}. */
   error: RoomraftError | undefined
-  /** Messages that may or may not have reached the room. The client does not send them again. */
+  /**
+   * Messages that the room may or may not have handled: its server has crashed, more than 200 were unacknowledged when the
+   * connection was lost, or the seat has ended. The client does not send them again.
+   */
   uncertain: Message[]
   /** Queued messages that were never sent. */
   unsent: Message[]

@@ -4,9 +4,9 @@ import { createClient } from "../../../src/gateway/web/roomraft.js"
 import { accept, Network } from "./network.mjs"
 
 /** A player, and a function that sends it a message of the room. */
-async function player() {
+async function player(options) {
   const network = new Network({ a: {} })
-  const room = await network.join()
+  const room = await network.join(undefined, options)
   return { network, room, say: (type, data) => network.last.receive(3, "RoomMessage", { type, data }) }
 }
 
@@ -80,7 +80,7 @@ test("a leave in the task that gives the seat back leaves no connection", async 
 })
 
 test("without keepMessages, a later handler gets nothing from the time without one", async () => {
-  const [{ network, room, say }, heard] = [await player(), []]
+  const [{ network, room, say }, heard] = [await player({ keepMessages: false }), []]
   room.onMessage("turn", () => {})()
   await network.advance(0)
   say("turn", 1)
@@ -131,7 +131,7 @@ test("a handler of errors gets them, while createClient keeps the other messages
 })
 
 test("without keepMessages, a handler of errors ends the wait like any other", async () => {
-  const [{ network, room, say }, heard] = [await player(), []]
+  const [{ network, room, say }, heard] = [await player({ keepMessages: false }), []]
   room.onMessage("$error", () => {})
   await network.advance(0)
   say("turn", 1)

@@ -123,7 +123,7 @@ class Run {
   }
 
   #respond(to, [kind, id, content, input], socket) {
-    const packet = { to, ...{ 0: { name: content, data: input }, 3: content && named(content), 9: { name: "heartbeat" } }[kind] }
+    const packet = { to, ...{ 0: { name: content, data: input }, 3: content && { ...named(content), number: input }, 9: { name: "heartbeat" } }[kind] }
     this.seen[kind === 9 ? "heartbeats" : "sent"].push(packet)
     if (packet.name === "$request") this.requester ??= packet.data.client
     const rules = this.#servers[to]?.rules ?? []

@@ -11,7 +11,7 @@ namespace Roomraft
     //   Client, Room, RoomWatcher    the API, for any thread
     //   Backlog, Inbox, Latest       what waits for Update
     //   Context, Loop                run all of the following, one step at a time
-    //   Seat, Ticket                 a seat or a place in a queue, with RoomState, Outbox and Requests
+    //   Seat, Ticket                 a seat or a place in a queue, with RoomState, Outbox, SeenMessages and Requests
     //   Line                         replaces a lost connection
     //   Search, AddressBook          retry a call at one server after another, and follow redirects
     //   Connector, Link, Heartbeat   open and run one connection, on an ITransport

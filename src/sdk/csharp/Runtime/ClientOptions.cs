@@ -52,9 +52,9 @@ namespace Roomraft
 
         /// <summary>
         /// Whether a room keeps its latest 1,000 messages whenever it has no message handler at all, as between two scenes.
-        /// Default: false, which keeps them only until the first handler is added.
+        /// Default: true. With false, it keeps them only until the first handler is added.
         /// </summary>
-        public bool KeepMessages { get; set; }
+        public bool KeepMessages { get; set; } = true;
 
         /// <summary>
         /// Makes the transport of each connection. Default: <see cref="WebSocketTransport"/>; none in Unity's web builds.

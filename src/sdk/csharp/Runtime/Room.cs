@@ -21,6 +21,8 @@ namespace Roomraft
         readonly Handlers<Action> _rollbackHandlers = new Handlers<Action>();
         Backlog.Lane _ticks;
         ServerClock _clock;
+        /// <summary>The seat may end before the caller of a join has added its handlers.</summary>
+        StatusChange _unheardEnd;
 
         internal Room(Context context)
         {
@@ -38,15 +40,17 @@ namespace Roomraft
                 _backlog.Add(_notices, () =>
                 {
                     Interrupted?.Invoke(false);
-                    _backlog.Raise(StatusChanged, change);
+                    RaiseStatus(change);
                 });
                 if (change.Status == RoomStatus.Left) _backlog.HasEnded = true;
             };
+            _backlog.Delivering += () => RaiseStatus(Interlocked.Exchange(ref _unheardEnd, null));
         }
 
         /// <summary>
         /// Raised when <see cref="Status"/> has changed. It is also raised if the room's server fails while the connection
         /// stays open: the status is then still playing, and <see cref="StatusChange.Uncertain"/> lists the affected messages.
+        /// The change to <see cref="RoomStatus.Left"/> waits until there is a handler.
         /// </summary>
         public event Action<StatusChange> StatusChanged;
 
@@ -62,7 +66,7 @@ namespace Roomraft
         }
 
         /// <summary>
-        /// Raised for every message of the game. The latest 1,000 are kept until a first message handler is added.
+        /// Raised for every message of the game. The latest 1,000 are kept while there is no message handler.
         /// See also <see cref="ClientOptions.KeepMessages"/>.
         /// </summary>
         public event Action<Message> MessageReceived
@@ -182,9 +186,8 @@ namespace Roomraft
 
         /// <summary>
         /// Calls the handler with the data of each message of this type, or of every message for <c>"*"</c>;
-        /// <see cref="MessageReceived"/> also gives the type. Dispose of the result to stop that. Messages are lost while
-        /// the player is away, unless the room lists their type as reliable. Each of those arrives once and in order, or
-        /// else the type <c>"$missed"</c> comes first.
+        /// <see cref="MessageReceived"/> also gives the type. Dispose of the result to stop that. Each message arrives once
+        /// and in order, also across reconnects, or else the type <c>"$missed"</c> comes first.
         /// </summary>
         public IDisposable OnMessage<T>(string type, Action<T> handler)
         {
@@ -201,7 +204,8 @@ namespace Roomraft
         public IDisposable OnMessage(string type, Action<JsonValue> handler) => OnMessage<JsonValue>(type, handler);
 
         /// <summary>
-        /// Sends a message. While reconnecting, up to 200 messages and 64 KiB are queued, and sent in order later.
+        /// Sends a message. The room handles it once and in order, also across reconnects, unless <see cref="StatusChanged"/>
+        /// gives it back. While reconnecting, up to 200 messages and 64 KiB are queued.
         /// </summary>
         /// <returns>False if the player has left, or a limit is exceeded, which <see cref="ErrorReceived"/> names.</returns>
         /// <exception cref="ArgumentException">JSON cannot express the data.</exception>
@@ -270,7 +274,7 @@ namespace Roomraft
 
         internal void Log(string message) => _context.Log(message);
 
-        internal void SendStep(JsonValue data) => _context.Loop.Post(() => _seat.Link?.SendStep(data));
+        internal void SendStep(JsonValue data) => _context.Loop.Post(() => _seat.LinkToRoom?.SendStep(data));
 
         internal void Abandon() => _seat.Abandon();
 
@@ -279,6 +283,13 @@ namespace Roomraft
             await _seat.Enter(call);
             _context.Register(_backlog);
             return this;
+        }
+
+        void RaiseStatus(StatusChange change)
+        {
+            var handlers = StatusChanged;
+            if (handlers == null && change?.Status == RoomStatus.Left) _unheardEnd = change;
+            else if (change != null) _backlog.Raise(handlers, change);
         }
 
         Func<JsonValue, T> StateReader<T>()

@@ -30,7 +30,10 @@ namespace Roomraft
         /// <summary>The cause; null after a successful reconnect or <see cref="Room.LeaveAsync"/>.</summary>
         public RoomraftException Error { get; }
 
-        /// <summary>Messages that may or may not have reached the room. The client does not send them again.</summary>
+        /// <summary>
+        /// Messages that the room may or may not have handled: its server has crashed, more than 200 were unacknowledged when
+        /// the connection was lost, or the seat has ended. The client does not send them again.
+        /// </summary>
         public IReadOnlyList<Message> Uncertain { get; }
 
         /// <summary>Queued messages that were never sent.</summary>
@@ -40,17 +43,12 @@ namespace Roomraft
     /// <summary>A message to or from a room.</summary>
     public sealed class Message
     {
-        const string MissedType = "$missed";
-        internal static readonly Message Missed = new Message(ToJson(MissedType, JsonValue.EmptyObject));
-
-        /// <summary>Whether the game must learn of its loss.</summary>
-        internal readonly bool IsReliable;
+        internal static readonly Message Missed = new Message(ToJson("$missed", JsonValue.EmptyObject));
 
         internal Message(JsonValue json)
         {
             Type = json["type"].StringOrNull ?? "";
             Data = json["data"];
-            IsReliable = json.ContainsKey("run") || Type == MissedType;
         }
 
         /// <summary>Its name.</summary>

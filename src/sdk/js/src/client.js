@@ -22,6 +22,7 @@ export { RoomraftError } from "./error.js"
 
 /** @typedef {import("roomraft").Client} PublicClient */
 /** @typedef {import("roomraft").ClientOptions} ClientOptions */
+/** @typedef {import("./kept_seats.js").KeptSeat} KeptSeat */
 /** @typedef {Pick<import("roomraft").JoinOptions, "signal" | "newSeat">} SeatOptions */
 /**
  * What the rooms and searches of one client share.
@@ -42,16 +43,16 @@ export { RoomraftError } from "./error.js"
  * @property {Set<Ticket>} [singleSearches] The running searches, with the option `singleSearch`.
  */
 
-const CAPABILITIES = { reservations: true, compactState: true, addresses: true, reasons: true }
+const CAPABILITIES = { reservations: true, compactState: true, addresses: true, reasons: true, counts: true }
 const DEFAULT_TIMEOUT_MS = 10_000
 
 /** @param {string | readonly string[]} addresses @param {ClientOptions} options */
 export function createClient(addresses, options = {}) {
   // A kept seat keeps its login, also if the page has another one by then.
   const hasLogin = options.token !== undefined || /[?&]token=/.test(`${addresses}`)
-  const { immutableState = true, freezeState = immutableState, listShifts = true, keepMessages = true } = options
+  const { immutableState = true, freezeState = immutableState, listShifts = true } = options
   const { keepSeat = !hasLogin && canKeepSeats() } = options
-  return new Client(addresses, { ...options, immutableState, freezeState, listShifts, keepMessages, keepSeat })
+  return new Client(addresses, { ...options, immutableState, freezeState, listShifts, keepSeat })
 }
 
 /** @implements {PublicClient} */
@@ -79,7 +80,7 @@ export class Client {
     this.#urls = urls.map(withoutQuery)
     const book = new AddressBook(urls)
     const queues = { pastMatches: new PastMatches(), singleSearches: options.singleSearch ? new Set() : undefined }
-    const { freezeState, keepMessages } = options
+    const { freezeState, keepMessages = true } = options
     const capabilities = { ...CAPABILITIES, listShifts: options.listShifts ? true : undefined }
     const states = { immutableState: options.immutableState || freezeState, freezeState, keepMessages, capabilities }
     this.#config = { Socket, token, addresses: book, ...states, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe, ...queues }
@@ -120,7 +121,7 @@ export class Client {
 
   /** @type {PublicClient["reconnect"]} */
   reconnect(token) {
-    return this.#reconnect(token, true)
+    return this.#reconnect(token)
   }
 
   /** @type {PublicClient["list"]} */
@@ -149,11 +150,15 @@ export class Client {
     return this.#request("GetRoomInfo", { roomId })
   }
 
-  /** @param {string} token @param {boolean} mayBeReserved @param {string[]} [urls] */
-  #reconnect(token, mayBeReserved, urls) {
-    const call = { name: "ReconnectRoom", input: { sessionToken: token, ...this.#config.capabilities }, mayBeReserved }
+  /** @param {string} token @param {KeptSeat} [kept] */
+  #reconnect(token, kept) {
+    const { addresses, capabilities, pastMatches } = this.#config
+    const memory = kept?.memory
+    const input = { sessionToken: token, ...capabilities, ...(memory && { remembers: true, playerData: memory.playerData }) }
+    const call = { name: "ReconnectRoom", input, mayBeReserved: !kept }
+    const urls = kept && addresses.recall(kept.addresses ?? [])
     // It may be a match.
-    return Room.enter(this.#config, call, { onEnd: (roomId) => this.#config.pastMatches.add(roomId), urls })
+    return Room.enter(this.#config, call, { onEnd: (roomId) => pastMatches.add(roomId), urls, kept })
   }
 
   /** @param {Record<string, unknown>} input @param {SeatOptions} options */
@@ -168,8 +173,8 @@ export class Client {
    */
   #keep(call, enter, { signal, newSeat }) {
     const { addresses } = this.#config
-    const resume = async (/** @type {import("./kept_seats.js").KeptSeat} */ seat) => {
-      const room = await this.#reconnect(seat.token, false, addresses.recall(seat.addresses ?? []))
+    const resume = async (/** @type {KeptSeat} */ seat) => {
+      const room = await this.#reconnect(seat.token, seat)
       if (!signal?.aborted) return room
       await room.leave()
       // `enter` then rejects as the signal asks.

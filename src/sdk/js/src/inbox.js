@@ -2,7 +2,7 @@ import { notify, subscribe } from "./handlers.js"
 import { MISSED } from "./reliable.js"
 import { defer, warn } from "./runtime.js"
 
-/** @typedef {[type: string | symbol, data: any, isReliable?: boolean]} Waiting */
+/** @typedef {[type: string | symbol, data: any, isOfGame?: boolean]} Waiting */
 
 /** How many messages are kept until the first handler is added. */
 const EARLY_MAX = 1_000
@@ -17,12 +17,17 @@ export class Inbox {
   /** @type {Waiting[] | undefined} Messages that wait for a handler. */
   #early = []
   #droppedCount = 0
-  #hasDroppedReliable = false
+  #hasMissed = false
   #keepsMessages
 
   /** @param {boolean} [keepsMessages] Whether messages wait again once the last handler is removed. */
   constructor(keepsMessages) {
     this.#keepsMessages = keepsMessages
+  }
+
+  /** Whether it has messages of the game that no handler has got. */
+  get hasUndelivered() {
+    return this.#hasMissed || Boolean(this.#early?.some(([, , isOfGame]) => isOfGame))
   }
 
   /** @param {string | symbol} type @param {Function} handler */
@@ -38,10 +43,10 @@ export class Inbox {
     }
   }
 
-  /** @param {string | symbol} type @param {any} data @param {boolean} [isReliable] */
-  deliver(type, data, isReliable) {
+  /** @param {string | symbol} type @param {any} data @param {boolean} [isOfGame] If so, `$missed` reports its loss. */
+  deliver(type, data, isOfGame) {
     if (type === ERROR && !this.#handlers.get(type)?.size) warn(data?.message)
-    this.#pass(type, data, isReliable)
+    this.#pass(type, data, isOfGame)
   }
 
   /**
@@ -57,15 +62,15 @@ export class Inbox {
     return this.#keepsMessages && Array.from(this.#handlers).every(([type, handlers]) => type === ERROR || !handlers.size)
   }
 
-  /** @param {string | symbol} type @param {any} data @param {boolean} [isReliable] */
-  #pass(type, data, isReliable) {
+  /** @param {string | symbol} type @param {any} data @param {boolean} [isOfGame] */
+  #pass(type, data, isOfGame) {
     const skipsWait = type === ERROR && this.#handlers.get(type)?.size && this.#awaitsHandler
     if (!this.#early || skipsWait) return this.#notify(type, data)
     // Only the latest own state waits, and it takes no message's place.
     if (type === OWN) this.#early = this.#early.filter(isMessage)
-    if (this.#early.push([type, data, isReliable]) <= EARLY_MAX || this.#early.filter(isMessage).length <= EARLY_MAX) return
-    const [[, , wasReliable]] = this.#early.splice(this.#early.findIndex(isMessage), 1)
-    if (wasReliable) this.#hasDroppedReliable = true
+    if (this.#early.push([type, data, isOfGame]) <= EARLY_MAX || this.#early.filter(isMessage).length <= EARLY_MAX) return
+    const [[, , wasOfGame]] = this.#early.splice(this.#early.findIndex(isMessage), 1)
+    if (wasOfGame) this.#hasMissed = true
     this.#droppedCount++
   }
 
@@ -80,13 +85,14 @@ export class Inbox {
     if (!early) return
     const keepsWaiting = this.#awaitsHandler
     this.#early = keepsWaiting ? [] : undefined
-    if (this.#hasDroppedReliable && !keepsWaiting) {
-      this.#hasDroppedReliable = false
+    if (this.#hasMissed && !keepsWaiting) {
+      this.#hasMissed = false
       early.unshift([MISSED, {}, true])
     }
     // A handler may remove the last one.
     for (const waiting of early) this.#pass(...waiting)
-    if (keepsWaiting || !this.#droppedCount) return
+    // While messages wait, the report would push one out.
+    if (this.#early || !this.#droppedCount) return
     this.reportLimit(`dropped the oldest ${this.#droppedCount} messages: only ${EARLY_MAX} are kept until a handler is added`)
     this.#droppedCount = 0
   }

@@ -3,6 +3,7 @@
 // A duplicated tab copies sessionStorage, and would take the seats away. So they are stored for any next page only between
 // the two. A hidden tab may be discarded without an event, so it stores them too, but only for a page that was discarded.
 import { isTemporary } from "./error.js"
+import { MEMORY } from "./room.js"
 import { warn } from "./runtime.js"
 
 /** @typedef {import("roomraft").Room & { team?: number }} KeptRoom */
@@ -11,6 +12,7 @@ import { warn } from "./runtime.js"
  * @property {string[]} keys The calls that resume it: the one that took it, and a join by the room's id or code.
  * @property {string} token
  * @property {number} [team]
+ * @property {import("./room.js").Memory} [memory]
  * @property {string[]} [addresses] Where it was played last, and other servers of that cluster.
  */
 /**
@@ -93,6 +95,9 @@ export class KeptSeats {
       keys: codes.concat(keyOf(call), keyOf({ roomId: room.id })),
       token: room.token,
       team: room.team,
+      get memory() {
+        return /** @type {any} */ (room)[MEMORY]
+      },
       get addresses() {
         return book.remember(room.address)
       },
@@ -145,7 +150,11 @@ export class KeptSeats {
   #store(key, isWanted) {
     try {
       globalThis.sessionStorage.removeItem(key)
-      if (isWanted) globalThis.sessionStorage.setItem(key, JSON.stringify(Array.from(this.#seats).slice(-KEPT_MAX)))
+      if (!isWanted) return
+      const seats = Array.from(this.#seats).slice(-KEPT_MAX)
+      // A hidden page goes on receiving, so an old memory would make the room repeat messages.
+      const stored = key === DISCARD_KEY ? seats.map((seat) => ({ ...seat, memory: undefined })) : seats
+      globalThis.sessionStorage.setItem(key, JSON.stringify(stored))
     } catch {
       // A storage that is missing or full must not fail a join.
     }

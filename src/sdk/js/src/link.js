@@ -6,7 +6,7 @@ import { links, watchPageCache } from "./page_cache.js"
 import { preciseNow } from "./runtime.js"
 
 /** @typedef {import("./client.js").Config} Config */
-/** @typedef {{ resolve: (response?: any) => void, reject: (error: Error) => void, sentCount: number }} Pending */
+/** @typedef {{ resolve: (response?: any) => void, reject: (error: Error) => void, sentCount: number, name?: string }} Pending */
 
 export const PACKET = { request: 0, response: 1, error: 2, message: 3, step: 8, heartbeat: 9 }
 export const STEP_TYPE = "$step"
@@ -16,7 +16,7 @@ export const BINARY = Symbol("binary")
 const HANDSHAKE = 0
 const CLOSE_TOO_LARGE = 1009
 /** Older servers add this to each refusal. It is not the page's mistake. */
-const UNKNOWN_CAPABILITY = /; unknown fields: ((addresses|listShifts|reasons)(, |$))+$/
+const UNKNOWN_CAPABILITY = /; unknown fields: ((addresses|counts|listShifts|playerData|reasons|remembers)(, |$))+$/
 
 /** One WebSocket and its pending requests. It closes once, whatever the reason. */
 export class Link {
@@ -26,6 +26,12 @@ export class Link {
   messageBytesMax = Infinity
   /** Whether it closed because the server stopped responding. */
   isSilent = false
+  /** Whether it was closed because of a packet that it has sent. */
+  hasRejectedPacket = false
+  /** Whether `LeaveRoom` has succeeded. */
+  hasLeft = false
+  /** @type {((handled?: number) => void) | undefined} */
+  onEcho
   /** @type {string[]} Messages that the server may not have read yet. */
   unconfirmed = []
   /** @type {RoomraftError | undefined} Why it closed. */
@@ -87,7 +93,7 @@ export class Link {
   request(name, input, timeoutMs = this.#timeoutMs) {
     const id = ++this.#lastId
     const packet = JSON.stringify([PACKET.request, id, name, input])
-    const response = this.#expect(id, timeoutMs, `answer ${name}`)
+    const response = this.#expect(id, timeoutMs, `answer ${name}`, name)
     if (!this.error) this.#socket.send(packet)
     return response
   }
@@ -138,6 +144,7 @@ export class Link {
   /** @param {CloseEvent} event */
   #closedByServer({ code, reason }) {
     let message = `${this.#label} closed the connection (${[code, reason].join(" ").trim()})`
+    this.hasRejectedPacket = code === CLOSE_TOO_LARGE || reason === "malformed"
     if (code === CLOSE_TOO_LARGE) {
       message += ": a packet exceeds its message size limit"
       // A retry would be just as large.
@@ -146,8 +153,8 @@ export class Link {
     this.close(message)
   }
 
-  /** @param {number} id @param {number} timeoutMs @param {string} action @returns {Promise<any>} */
-  #expect(id, timeoutMs, action) {
+  /** @param {number} id @param {number} timeoutMs @param {string} action @param {string} [name] @returns {Promise<any>} */
+  #expect(id, timeoutMs, action, name) {
     if (this.error) return Promise.reject(this.error)
     const expire = () => {
       const message = `${this.#label} did not ${action} within ${timeoutMs / 1000} s`
@@ -155,7 +162,7 @@ export class Link {
     }
     const cancel = countdown(timeoutMs, expire, () => this.heartbeat.isTransferring)
     const response = new Promise((resolve, reject) => {
-      this.#requests.set(id, { resolve, reject, sentCount: this.#sentCount })
+      this.#requests.set(id, { resolve, reject, sentCount: this.#sentCount, name })
     })
     return response.finally(() => {
       cancel()
@@ -167,13 +174,17 @@ export class Link {
   #read(packet) {
     if (this.error) return
     const [kind, id, data, message, detail] = typeof packet === "string" ? JSON.parse(packet) : [PACKET.message, BINARY, packet]
-    if (kind === PACKET.heartbeat) return this.#confirm(this.heartbeat.onReply(preciseNow(), id))
+    if (kind === PACKET.heartbeat) {
+      this.#confirm(this.heartbeat.onReply(preciseNow(), id))
+      return this.onEcho?.(data)
+    }
     this.heartbeat.onPacket()
     if (kind === PACKET.message) return this.#pass(id, data)
     const request = (kind === PACKET.response || kind === PACKET.error) && this.#requests.get(id)
     if (!request) return
     this.#backlog = []
     this.#confirm(request.sentCount)
+    this.hasLeft ||= kind === PACKET.response && request.name === "LeaveRoom"
     if (kind === PACKET.response) request.resolve(data)
     else request.reject(new RoomraftError(data, message?.replace(UNKNOWN_CAPABILITY, ""), detail?.reason))
   }

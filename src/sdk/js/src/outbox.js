@@ -1,4 +1,5 @@
 import { PACKET, STEP_TYPE, totalLength } from "./link.js"
+import { NumberedSends, REPEATED_MAX } from "./numbered_sends.js"
 import { utf8Length } from "./utf8.js"
 
 /** @typedef {import("roomraft").Message} Message */
@@ -9,10 +10,13 @@ export const REQUEST = "$request"
 const QUEUED_MAX = 200
 const QUEUED_KIB_MAX = 64
 
-/** Sends a room's messages, and queues them while there is no connection. */
+/** Sends a room's messages, queues them while there is no connection, and repeats those that the room has not handled. */
 export class Outbox {
   /** @type {string[]} */
   #queue = []
+  #numbered = new NumberedSends()
+  /** Whether the room counts the messages of the current connection. */
+  #isCounted = false
   #hasReportedOverflow = false
   #reportLimit
 
@@ -25,17 +29,61 @@ export class Outbox {
   send(message, link) {
     if (message.type === STEP_TYPE) return link?.sendStep(message.data) ?? false
     const packet = JSON.stringify([PACKET.message, "RoomMessage", message])
-    return link ? this.#transmit(packet, link) : this.#enqueue(packet)
+    return link ? this.#sendFirst(packet, message.type, link) : this.#enqueue(packet)
   }
 
-  /** @param {Link} link */
-  flush(link) {
-    for (const packet of this.drain()) this.#transmit(packet, link)
+  /**
+   * Sends what the room lacks. Returns the packets that are uncertain.
+   * @param {number | null | undefined} handled From the response to a join or reconnect.
+   * @param {Link} [link] None if the seat has ended.
+   */
+  resume(handled, link) {
+    const uncertain = this.#numbered.onSeated(handled)
+    if (!link) return uncertain
+    this.#isCounted = handled !== undefined
+    this.#numbered.repeat((packet) => this.#transmit(packet, link))
+    for (const packet of this.drain()) this.#sendFirst(packet, toMessages([packet])[0].type, link)
+    return uncertain
+  }
+
+  /**
+   * Returns the packets that are uncertain.
+   * @param {number | undefined} handled @param {Link} link
+   */
+  onEcho(handled, link) {
+    return this.#numbered.onEcho(handled, link.unconfirmed.length)
+  }
+
+  /**
+   * Returns the packets that are uncertain.
+   * @param {Link} link
+   */
+  onClosed({ unconfirmed, hasLeft, hasRejectedPacket }) {
+    const wasCounted = this.#isCounted
+    this.#isCounted = false
+    if (!wasCounted) return unconfirmed
+    // A rejected packet would end the next connection too.
+    const givenUp = this.#numbered.giveUp(hasLeft || hasRejectedPacket ? 0 : REPEATED_MAX)
+    return hasLeft ? unconfirmed : givenUp
+  }
+
+  /** Returns the packets that were sent and not acknowledged. */
+  giveUp() {
+    return this.#numbered.giveUp()
   }
 
   drain() {
     this.#hasReportedOverflow = false
     return this.#queue.splice(0)
+  }
+
+  /** @param {string} packet @param {string} type @param {Link} link */
+  #sendFirst(packet, type, link) {
+    if (!this.#isCounted || type === REQUEST) return this.#transmit(packet, link)
+    const numbered = this.#numbered.withNumber(packet)
+    const isSent = this.#transmit(numbered, link)
+    if (isSent) this.#numbered.keep(numbered)
+    return isSent
   }
 
   /** @param {string} packet @param {Link} link */

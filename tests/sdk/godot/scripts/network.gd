@@ -10,7 +10,7 @@ const FRAME_MS := 10
 var now := 0
 var servers := {}
 var sockets: Array[FakeSocket] = []
-# The client's packets, each as `{name, data, to}`.
+# The client's packets, each as `{name, data, number, to}`.
 var sent := []
 var warnings: Array[String] = []
 var is_web := false
@@ -139,8 +139,10 @@ func _answer(packet: Array, socket: FakeSocket) -> void:
 		[0, var id, var call_name, var input]:
 			named.merge({"name": call_name, "data": input}, true)
 			accepted = [[1, id, SEAT]]
-		[3, _, var message]:
+		[3, _, var message, ..]:
 			named.merge({"name": message.type, "data": message.get("data")}, true)
+			if packet.size() > 3:
+				named.number = packet[3]
 		[8, ..]:
 			named.merge({"name": "short step", "data": packet.slice(1)}, true)
 		[9, ..]:

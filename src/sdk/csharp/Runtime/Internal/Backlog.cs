@@ -35,12 +35,12 @@ namespace Roomraft.Internal
             }
         }
 
-        public void Add(Lane lane, Action deliver, long bytes = 0, bool isReliable = false)
+        public void Add(Lane lane, Action deliver, long bytes = 0, bool isMessage = false)
         {
             lock (_entries)
             {
                 if (_isMuted) return;
-                var entry = new Entry { Lane = lane, Deliver = deliver, Bytes = bytes, IsReliable = isReliable };
+                var entry = new Entry { Lane = lane, Deliver = deliver, Bytes = bytes, IsMessage = isMessage };
                 lane.Entries.Enqueue(_entries.AddLast(entry));
                 lane.Bytes += bytes;
                 while (lane.Entries.Count > 1 && (lane.Entries.Count > lane.CountMax || lane.Bytes > lane.BytesMax))
@@ -106,7 +106,7 @@ namespace Roomraft.Internal
                 _entries.Remove(oldest);
                 return;
             }
-            if (Remove(lane).IsReliable) Interlocked.Increment(ref lane.DroppedReliableCount);
+            if (Remove(lane).IsMessage) Interlocked.Increment(ref lane.DroppedMessageCount);
             Interlocked.Increment(ref lane.DroppedCount);
         }
 
@@ -123,7 +123,7 @@ namespace Roomraft.Internal
             public Lane Lane;
             public Action Deliver;
             public long Bytes;
-            public bool IsReliable;
+            public bool IsMessage;
         }
 
         public sealed class Lane
@@ -135,7 +135,7 @@ namespace Roomraft.Internal
             public bool IsVersions;
             public long Bytes;
             public int DroppedCount;
-            public int DroppedReliableCount;
+            public int DroppedMessageCount;
 
             /// <summary>At most 32 versions wait for Update. Beyond that, the oldest are skipped.</summary>
             public static Lane OfVersions() => new Lane { CountMax = 32, IsVersions = true };

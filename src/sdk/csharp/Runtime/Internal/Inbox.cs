@@ -22,7 +22,6 @@ namespace Roomraft.Internal
         Queue<KeyValuePair<object, int>> _early = new Queue<KeyValuePair<object, int>>();
         long _earlyBytes;
         int _earlyDroppedCount;
-        bool _hasDroppedEarlyReliable;
 
         public Inbox(Context context, Backlog backlog)
         {
@@ -40,13 +39,11 @@ namespace Roomraft.Internal
 
         public void Receive(object message, int bytes) => _backlog.Add(_lane, () =>
         {
-            if (Interlocked.Exchange(ref _lane.DroppedReliableCount, 0) > 0) Deliver(Message.Missed, 0);
+            if (Interlocked.Exchange(ref _lane.DroppedMessageCount, 0) > 0) Deliver(Message.Missed, 0);
             Deliver(message, bytes);
-        }, bytes, IsReliable(message));
+        }, bytes, isMessage: true);
 
         public void ReceiveError(RoomraftException error) => _backlog.Add(_lane, () => Report(error), error.Message.Length);
-
-        static bool IsReliable(object received) => received is Message message && message.IsReliable;
 
         void Deliver(object message, int bytes)
         {
@@ -59,11 +56,7 @@ namespace Roomraft.Internal
             }
             _early.Enqueue(new KeyValuePair<object, int>(message, bytes));
             for (_earlyBytes += bytes; _early.Count > EarlyMax || _earlyBytes > _lane.BytesMax; _earlyDroppedCount++)
-            {
-                var dropped = _early.Dequeue();
-                _earlyBytes -= dropped.Value;
-                _hasDroppedEarlyReliable |= IsReliable(dropped.Key);
-            }
+                _earlyBytes -= _early.Dequeue().Value;
         }
 
         void CatchUp()
@@ -79,10 +72,9 @@ namespace Roomraft.Internal
             var early = _early;
             if (early == null) return;
             _early = null;
-            if (_earlyDroppedCount > 0) ReportDropped(_earlyDroppedCount, $"{EarlyMax} are kept until a handler is added");
+            var hasMissed = _earlyDroppedCount > 0;
+            if (hasMissed) ReportDropped(_earlyDroppedCount, $"{EarlyMax} are kept until a handler is added");
             _earlyBytes = _earlyDroppedCount = 0;
-            var hasMissed = _hasDroppedEarlyReliable;
-            _hasDroppedEarlyReliable = false;
             if (hasMissed) Deliver(Message.Missed, 0);
             foreach (var message in early) Deliver(message.Key, message.Value);
         }

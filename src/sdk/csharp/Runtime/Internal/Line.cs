@@ -83,11 +83,11 @@ namespace Roomraft.Internal
                 });
         }
 
-        /// <summary>Ends the connection, and returns the packets that the server may not have read.</summary>
-        public string[] Disconnect()
+        /// <summary>Ends the connection, and returns it; null if there was none.</summary>
+        public Link Disconnect()
         {
             var link = Link;
-            if (link == null) return new string[0];
+            if (link == null) return null;
             Link = null;
             _previous = link;
             _wasLost = link.Error != null;
@@ -95,11 +95,11 @@ namespace Roomraft.Internal
             if (link.IsSilent) _tolerance = Math.Min(_tolerance * 2, ToleranceMax);
             _context.Woken -= link.Check;
             link.Close();
-            return link.Unconfirmed.ToArray();
+            return link;
         }
 
         /// <summary>Like <see cref="Disconnect"/>, and final.</summary>
-        public string[] Close()
+        public Link Close()
         {
             IsClosed = true;
             _search?.Stop();

@@ -24,13 +24,15 @@ namespace Roomraft.Internal
         const int HandshakeId = 0;
         const int CloseTooLarge = 1009;
         /// <summary>Older servers add this to each refusal of a join. It is not the game's mistake.</summary>
-        const string UnknownCapabilities = "; unknown fields: ((addresses|listShifts|reasons)(, |$))+$";
+        const string UnknownCapabilities = "; unknown fields: ((addresses|counts|listShifts|playerData|reasons|remembers)(, |$))+$";
 
         public readonly string Url;
         public readonly Task Opened;
         public readonly Heartbeat Heartbeat = new Heartbeat();
         /// <summary>Messages that the server may not have read yet.</summary>
         public readonly Queue<string> Unconfirmed = new Queue<string>();
+        /// <summary>Gets the number of the last message that the room has handled, if the echo has one.</summary>
+        public Action<long?> OnEcho;
 
         readonly Context _context;
         readonly Loop _loop;
@@ -75,6 +77,12 @@ namespace Roomraft.Internal
         /// <summary>Whether it closed because the server stopped responding.</summary>
         public bool IsSilent { get; private set; }
 
+        /// <summary>Whether it was closed because of a packet that it has sent.</summary>
+        public bool HasRejectedPacket { get; private set; }
+
+        /// <summary>Whether <c>LeaveRoom</c> has succeeded.</summary>
+        public bool HasLeft { get; private set; }
+
         /// <summary>Why it closed.</summary>
         public RoomraftException Error { get; private set; }
 
@@ -84,7 +92,7 @@ namespace Roomraft.Internal
 
         public Task<JsonValue> Request(string name, JsonValue input, double? timeoutMs = null)
         {
-            var response = Expect(++_lastId, timeoutMs ?? _context.AttemptMs, $"answer {name}");
+            var response = Expect(++_lastId, timeoutMs ?? _context.AttemptMs, $"answer {name}", name);
             Transmit($"[{RequestPacket},{_lastId},\"{name}\",{input}]");
             return response;
         }
@@ -169,6 +177,7 @@ namespace Roomraft.Internal
             var detail = WithoutLogin(reason ?? "");
             var message = code == 0 || code == 1006 ? $"the connection to {_label} failed: {detail}".TrimEnd(':', ' ')
                 : $"{_label} closed the connection ({(code + " " + detail).Trim()})";
+            HasRejectedPacket = code == CloseTooLarge || reason == "malformed";
             if (code == CloseTooLarge)
             {
                 message += ": a packet exceeds its message size limit";
@@ -204,13 +213,13 @@ namespace Roomraft.Internal
             }
         }
 
-        Task<JsonValue> Expect(int id, double timeoutMs, string action)
+        Task<JsonValue> Expect(int id, double timeoutMs, string action, string name = null)
         {
             if (Error != null) return Task.FromException<JsonValue>(Error);
             var response = new Promise<JsonValue>(_loop);
             Action expire = () => Take(id).Response.Reject(RoomraftException.Timeout($"{_label} did not {action}", timeoutMs));
             var timeout = _loop.Countdown(timeoutMs, expire, () => IsTransferring);
-            _requests[id] = new Pending { Response = response, SentCount = _sentCount, Timeout = timeout };
+            _requests[id] = new Pending { Name = name, Response = response, SentCount = _sentCount, Timeout = timeout };
             return response.Task;
         }
 
@@ -230,8 +239,13 @@ namespace Roomraft.Internal
         void Read(JsonValue packet, int size)
         {
             var kind = packet[0].Number;
-            if (kind == HeartbeatPacket) Confirm(Heartbeat.OnReply(_loop.Now, packet[1]));
-            else Heartbeat.OnPacket();
+            if (kind == HeartbeatPacket)
+            {
+                Confirm(Heartbeat.OnReply(_loop.Now, packet[1]));
+                OnEcho?.Invoke(packet[2].Kind == JsonKind.Number ? (long)packet[2].Number : (long?)null);
+                return;
+            }
+            Heartbeat.OnPacket();
             if (kind == MessagePacket) Pass(new Incoming { Name = packet[1].StringOrNull, Data = packet[2], Size = size });
             var request = kind == ResponsePacket || kind == ErrorPacket ? Take(packet[1].Number) : null;
             if (request == null) return;
@@ -239,6 +253,7 @@ namespace Roomraft.Internal
             Confirm(request.SentCount);
             if (kind == ResponsePacket)
             {
+                HasLeft |= request.Name == "LeaveRoom";
                 request.Response.Resolve(packet[2]);
                 return;
             }
@@ -297,6 +312,7 @@ namespace Roomraft.Internal
 
         sealed class Pending
         {
+            public string Name;
             public Promise<JsonValue> Response;
             public long SentCount;
             public Alarm Timeout;

@@ -4,7 +4,9 @@ namespace Roomraft.Internal
     using System.Collections.Generic;
     using System.Linq;
 
-    /// <summary>Sends a room's messages, and queues them while there is no connection.</summary>
+    /// <summary>
+    /// Sends a room's messages, queues them while there is no connection, and repeats those that the room has not handled.
+    /// </summary>
     sealed class Outbox
     {
         /// <summary>The queue is sent at once, so it must fit into a burst of the server's rate limit.</summary>
@@ -12,7 +14,10 @@ namespace Roomraft.Internal
         const int QueuedKibMax = 64;
 
         readonly List<string> _queue = new List<string>();
+        readonly NumberedSends _numbered = new NumberedSends();
         readonly Action<RoomraftException> _report;
+        /// <summary>Whether the room counts the messages of the current connection.</summary>
+        bool _isCounted;
         bool _hasReportedOverflow;
 
         public Outbox(Action<RoomraftException> report)
@@ -26,15 +31,41 @@ namespace Roomraft.Internal
         public bool Send(string packet, string type, Link link)
         {
             if (link == null) return Enqueue(packet);
-            var error = link.Send(packet, type);
-            if (error != null) _report(error);
-            return error == null;
+            if (!_isCounted || type == Requests.RequestType || type == StepInputs.StepType) return Transmit(packet, type, link);
+            var numbered = _numbered.WithNumber(packet);
+            var isSent = Transmit(numbered, type, link);
+            if (isSent) _numbered.Keep(numbered);
+            return isSent;
         }
 
-        public void Flush(Link link)
+        /// <summary>Sends what the room lacks, unless the seat has ended and there is no link. Returns what is uncertain.</summary>
+        public string[] Resume(JsonValue response, Link link)
         {
+            var uncertain = _numbered.OnSeated(response["handled"].As<long?>());
+            if (link == null) return uncertain;
+            _isCounted = response.ContainsKey("handled");
+            _numbered.Repeat(packet => Transmit(packet, ToMessage(packet).Type, link));
             foreach (var packet in Drain()) Send(packet, ToMessage(packet).Type, link);
+            return uncertain;
         }
+
+        /// <summary>Returns the packets that are uncertain.</summary>
+        public string[] OnEcho(long? handled, Link link) => _numbered.OnEcho(handled, link.Unconfirmed.Count);
+
+        /// <summary>Returns the packets that are uncertain.</summary>
+        public string[] OnClosed(Link link)
+        {
+            if (link == null) return new string[0];
+            var wasCounted = _isCounted;
+            _isCounted = false;
+            if (!wasCounted) return link.Unconfirmed.ToArray();
+            // A rejected packet would end the next connection too.
+            var givenUp = _numbered.GiveUp(link.HasLeft || link.HasRejectedPacket ? 0 : NumberedSends.RepeatedMax);
+            return link.HasLeft ? link.Unconfirmed.ToArray() : givenUp;
+        }
+
+        /// <summary>Returns the packets that were sent and not acknowledged.</summary>
+        public string[] GiveUp() => _numbered.GiveUp();
 
         public string[] Drain()
         {
@@ -42,6 +73,13 @@ namespace Roomraft.Internal
             _queue.Clear();
             _hasReportedOverflow = false;
             return packets;
+        }
+
+        bool Transmit(string packet, string type, Link link)
+        {
+            var error = link.Send(packet, type);
+            if (error != null) _report(error);
+            return error == null;
         }
 
         bool Enqueue(string packet)

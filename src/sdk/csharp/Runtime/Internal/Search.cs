@@ -28,6 +28,10 @@ namespace Roomraft.Internal
         public static Call Reconnect(string token, bool mayBeReserved = false) =>
             new Call("ReconnectRoom", WithCapabilities(JsonValue.EmptyObject.With("sessionToken", token)), mayBeReserved);
 
+        /// <summary>The reconnect of a client that has had the seat.</summary>
+        public static Call Return(string token, JsonValue playerData) => new Call("ReconnectRoom",
+            Reconnect(token).Input.With("remembers", true).With("playerData", playerData.IsNull ? null : playerData));
+
         /// <summary>The request that also asks for patches in which the items of a list may shift.</summary>
         public Call WithListShifts() => new Call(Name, Input.With("listShifts", true), MayBeReserved);
 
@@ -49,7 +53,8 @@ namespace Roomraft.Internal
             new Call(Name, Redirected(redirect).Input.With("relay", redirect["relay"]), MayBeReserved);
 
         static JsonValue WithCapabilities(JsonValue input) =>
-            input.With("reservations", true).With("compactState", true).With("addresses", true).With("reasons", true);
+            input.With("reservations", true).With("compactState", true).With("addresses", true).With("reasons", true)
+                .With("counts", true);
     }
 
     /// <summary>The first server that has offered to relay, and the request that accepts.</summary>

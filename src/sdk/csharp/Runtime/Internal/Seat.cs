@@ -36,6 +36,10 @@ namespace Roomraft.Internal
         /// <summary>The milliseconds that the room's shown timers had left, and when.</summary>
         JsonValue _timers = JsonValue.EmptyObject;
         double _timersAt;
+        /// <summary>A crash may undo the join, which a reconnect then repeats.</summary>
+        JsonValue _playerData = JsonValue.Null;
+        /// <summary>Whether the connection only brings the last packets of a seat that has ended.</summary>
+        bool _hasEnded;
         bool _refusesRequests;
         Task<bool> _leaving;
 
@@ -46,11 +50,14 @@ namespace Roomraft.Internal
             _firstState = new Promise<bool>(context.Loop);
             State = new RoomState(context.Loop, backlog);
             Inbox = new Inbox(context, backlog);
-            Requests = new Requests(context.Loop, () => Link);
+            Requests = new Requests(context.Loop, () => LinkToRoom);
             _outbox = new Outbox(Inbox.ReceiveError);
         }
 
         public Link Link => _line.Link;
+
+        /// <summary>Null while nothing can be sent to the room.</summary>
+        public Link LinkToRoom => _hasEnded ? null : Link;
 
         public TimeSpan? TimeLeft(string name)
         {
@@ -61,11 +68,12 @@ namespace Roomraft.Internal
 
         public async Task Enter(Call call)
         {
+            _playerData = call.Input["playerData"];
             try
             {
                 var response = await Take(call, _context.TimeoutMs, null);
                 Action expire = () => Finish(new RoomraftException(ErrorCodes.Timeout, "the room did not send its state"));
-                if (response["state"].IsTrue && !State.HasArrived)
+                if ((response["state"].IsTrue || _hasEnded) && !State.HasArrived)
                 {
                     using (_context.Loop.Countdown(_context.TimeoutMs, expire, () => Link?.IsTransferring == true))
                         await _firstState.Task;
@@ -87,7 +95,7 @@ namespace Roomraft.Internal
             Finish(null);
         }
 
-        public bool Send(string packet, string type) => Status != RoomStatus.Left && _outbox.Send(packet, type, Link);
+        public bool Send(string packet, string type) => Status != RoomStatus.Left && _outbox.Send(packet, type, LinkToRoom);
 
         public Requests.Request Request(JsonValue message, double timeoutMs)
         {
@@ -141,9 +149,12 @@ namespace Roomraft.Internal
             PlayerId = response["playerId"].StringOrNull ?? "";
             Token = response["sessionToken"].StringOrNull ?? "";
             State.ForgetPair();
-            _outbox.Flush(Link);
+            _hasEnded = response["ended"].IsTrue;
+            Link.OnEcho = handled =>
+                ReportUncertain(ToMessages(_outbox.OnEcho(handled, Link)), "the room does not acknowledge messages");
+            var uncertain = _outbox.Resume(response, LinkToRoom);
             Requests.SendAll();
-            SetStatus(RoomStatus.Playing, null);
+            SetStatus(RoomStatus.Playing, null, uncertain);
             _line.Listen();
             return response;
         }
@@ -156,7 +167,11 @@ namespace Roomraft.Internal
             {
                 if (State.HasArrived && !State.IsHandedOut) _firstState.Resolve(true);
             }
-            else if (message.Bytes != null) Inbox.Receive(message.Bytes, message.Size);
+            else if (message.Bytes != null)
+            {
+                _seen.AddBinary();
+                Inbox.Receive(message.Bytes, message.Size);
+            }
             else if (message.Name == "RoomMessage") ReceiveFromRoom(data, message.Size);
             else if (message.Name == "$recent") ReceiveRecent(data, message.Size);
             else if (message.Name == "$restored")
@@ -170,7 +185,8 @@ namespace Roomraft.Internal
                 _timersAt = _context.Loop.Now;
             }
             else if (message.Name == "$tick") OnTick(new TickReport(data, _context.Loop.Now));
-            else if (message.Name == "$uncertain") ReportUncertain(data["messages"]);
+            else if (message.Name == "$uncertain")
+                ReportUncertain(WithoutRequests(data["messages"].Values.Select(one => new Message(one))), "the room's server was lost");
             else if (message.Name == "$redirect")
             {
                 var moved = new RoomraftException(ErrorCodes.Unavailable, "the room has moved to another server");
@@ -180,7 +196,7 @@ namespace Roomraft.Internal
 
         void ReceiveRecent(JsonValue recent, int size)
         {
-            if (!recent["dropped"].IsNull && _seen.Add(recent["dropped"])) Inbox.Receive(Message.Missed, 0);
+            if (_seen.CatchUp(recent, isSpectator: Token == "")) Inbox.Receive(Message.Missed, 0);
             var messages = recent["messages"];
             foreach (var message in messages.Values)
                 Receive(new Incoming { Name = "RoomMessage", Data = message, Size = size / messages.Count });
@@ -203,6 +219,8 @@ namespace Roomraft.Internal
                 case "$left":
                     var why = data["reason"].StringOrNull;
                     var removed = new RoomraftException(ErrorCodes.Removed, why, why == Unfilled ? RefusalReasons.Unfilled : null);
+                    // The game gets the room even without a state, for its last messages.
+                    if (_hasEnded) _firstState.Resolve(true);
                     if (data["canReconnect"].IsTrue) Reconnect(removed, null);
                     else Finish(removed);
                     break;
@@ -212,22 +230,21 @@ namespace Roomraft.Internal
             }
         }
 
-        void ReportUncertain(JsonValue messages)
+        void ReportUncertain(Message[] uncertain, string cause)
         {
-            var uncertain = WithoutRequests(messages.Values.Select(message => new Message(message)));
-            var error = new RoomraftException(ErrorCodes.Unavailable, "the room's server was lost");
-            if (uncertain.Length > 0) OnStatus(new StatusChange(Status, error, uncertain, new Message[0]));
+            if (uncertain.Length == 0) return;
+            OnStatus(new StatusChange(Status, new RoomraftException(ErrorCodes.Unavailable, cause), uncertain, new Message[0]));
         }
 
         async void Reconnect(RoomraftException cause, string target)
         {
             if (_leaving != null) Finish(null);
             if (Link == null) return;
-            SetStatus(RoomStatus.Reconnecting, cause, _line.Disconnect());
+            SetStatus(RoomStatus.Reconnecting, cause, _outbox.OnClosed(_line.Disconnect()));
             try
             {
                 // Spectators have no seat, and so no token.
-                await Take(Token != "" ? Call.Reconnect(Token) : Call.Spectate(Id), ReconnectTimeoutMs, target);
+                await Take(Token != "" ? Call.Return(Token, _playerData) : Call.Spectate(Id), ReconnectTimeoutMs, target);
             }
             catch (RoomraftException error)
             {
@@ -243,7 +260,8 @@ namespace Roomraft.Internal
             if (Id != "") OnEnd?.Invoke(error);
             _firstState.Reject(cause);
             Requests.GiveUpAll(cause.Message);
-            SetStatus(RoomStatus.Left, error, _line.Close(), _outbox.Drain());
+            var uncertain = _outbox.OnClosed(_line.Close()).Concat(_outbox.GiveUp()).ToArray();
+            SetStatus(RoomStatus.Left, error, uncertain, _outbox.Drain());
         }
 
         void SetStatus(RoomStatus status, RoomraftException error, string[] uncertain = null, string[] unsent = null)

@@ -16,8 +16,8 @@ signal own_changed(own: Variant)
 ## connected, as between two scenes. They also wait while all listeners are in a scene that
 ## [method SceneTree.change_scene_to_file] has removed, or are queued for deletion. The wait ends
 ## with the seat.[br]
-## Messages are lost while the player is away, unless the room lists their type as reliable. Each of
-## those arrives once and in order, or else the type [code]$missed[/code] comes first.
+## Each message arrives once and in order, also across reconnects, or else the type
+## [code]$missed[/code] comes first.
 signal message_received(type: String, data: Variant)
 ## The room has sent a binary message.
 signal binary_received(bytes: PackedByteArray)
@@ -27,7 +27,8 @@ signal error_received(error: RoomraftError)
 ## [member status] has changed. [member error] says why.
 signal status_changed(status: RoomraftRoom.Status)
 ## The room may or may not have handled these messages, each with [code]type[/code] and
-## [code]data[/code]. They are not sent again.
+## [code]data[/code]: its server has crashed, more than 200 were unacknowledged when the connection
+## was lost, or the seat has ended. They are not sent again.
 signal messages_uncertain(messages: Array[Dictionary])
 ## The seat has ended, and these messages were still waiting for a connection.
 signal messages_unsent(messages: Array[Dictionary])
@@ -92,9 +93,10 @@ func _init(seat: _Seat) -> void:
 	_seat.inbox.listen(message_received, binary_received, error_received)
 
 
-## Sends a message. While reconnecting, up to 200 messages and 64 KiB wait for the next connection.
-## Returns [code]false[/code] if the message is too large, that queue is full, or the seat has
-## ended.
+## Sends a message. The room handles it once and in order, also across reconnects, unless
+## [signal messages_uncertain] or [signal messages_unsent] gives it back. While reconnecting, up to
+## 200 messages and 64 KiB wait for the next connection. Returns [code]false[/code] if the message
+## is too large, that queue is full, or the seat has ended.
 func send(type: String, data: Variant = null) -> bool:
 	return _seat.send(type, data)
 

@@ -12,11 +12,11 @@ var _context: _Context
 var _messages := Signal()
 var _binaries := Signal()
 var _errors := Signal()
-# For each message that waits, the signal's `arguments`, and `is_reliable`.
-var _waiting: Array[Dictionary] = []
+# For each message that waits, the signal's arguments.
+var _waiting: Array[Array] = []
 var _reports: Array[RoomraftError] = []
 var _dropped_count := 0
-var _has_dropped_reliable := false
+var _has_missed := false
 
 
 func _init(context: _Context) -> void:
@@ -30,12 +30,12 @@ func listen(messages: Signal, binaries: Signal, errors: Signal) -> void:
 
 
 # Takes the type and the data of a message, or only the bytes of a binary one.
-func deliver(arguments: Array, is_reliable := false) -> void:
-	_waiting.append({"arguments": arguments, "is_reliable": is_reliable})
+func deliver(arguments: Array) -> void:
+	_waiting.append(arguments)
 	flush()
 	while _waiting.size() > WAITING_MAX and not _has_listener():
-		if _waiting.pop_front().is_reliable:
-			_has_dropped_reliable = true
+		_waiting.pop_front()
+		_has_missed = true
 		_dropped_count += 1
 
 
@@ -47,10 +47,8 @@ func report(message: String, code := "INVALID_REQUEST") -> void:
 # After the last flush, no next scene can get the messages.
 func flush(is_last := false) -> void:
 	while not _waiting.is_empty() and _has_listener() and (is_last or not _awaits_next_scene()):
-		var arguments: Array = (
-			[MISSED, {}] if _has_dropped_reliable else _waiting.pop_front().arguments
-		)
-		_has_dropped_reliable = false
+		var arguments: Array = [MISSED, {}] if _has_missed else _waiting.pop_front()
+		_has_missed = false
 		if arguments.size() == 1:
 			_binaries.emit(arguments[0])
 		else:

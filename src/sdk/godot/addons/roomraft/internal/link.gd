@@ -1,6 +1,9 @@
 extends RefCounted
 # One WebSocket and its pending calls. It closes once, whatever the reason.
 
+# With the number of the last message that the room has handled, or 0.
+signal echoed(handled: int)
+
 const _Address := preload("address.gd")
 const _Context := preload("context.gd")
 const _Countdown := preload("countdown.gd")
@@ -25,8 +28,8 @@ const CLOSE_BY_GODOT := "1009 Message too big"
 const CLOSE_TAKEN_OVER := "1000 closed"
 const TICK_MS := 1_000.0
 const DEFAULT_PACKET_RATE := 200
-# Older servers add this to each refusal. It is not the game's mistake.
-const UNKNOWN_CAPABILITIES := "; unknown fields: ((addresses|listShifts|reasons)(, |$))+$"
+# Older servers list these as unknown. That is not the game's mistake.
+const ADDED_FIELDS := ["addresses", "counts", "listShifts", "playerData", "reasons", "remembers"]
 
 var url: String
 var heartbeat := _Heartbeat.new()
@@ -35,6 +38,10 @@ var has_opened := false
 var error: RoomraftError
 # Set if another connection would end in the same way, or do harm.
 var final_error: RoomraftError
+# Whether it was closed because of a packet that it has sent.
+var has_rejected_packet := false
+# Whether `LeaveRoom` has succeeded.
+var has_left := false
 # Messages that the server may not have read yet.
 var unconfirmed: Array[String] = []
 # Older servers do not announce their limit.
@@ -174,12 +181,19 @@ func _may_have_gaps(packets: Array) -> bool:
 func _handle(packet: Variant, on_message: Callable) -> void:
 	match _Json.parse(packet) if packet is String else [MESSAGE, BINARY, packet]:
 		[HEARTBEAT]:
-			_confirm(heartbeat.on_reply(_context.now_ms(), null))
-		[HEARTBEAT, var number, ..]:
-			_confirm(heartbeat.on_reply(_context.now_ms(), number))
+			_on_echo(null, null)
+		[HEARTBEAT, var number]:
+			_on_echo(number, null)
+		[HEARTBEAT, var number, var handled, ..]:
+			_on_echo(number, handled)
 		var parsed:
 			heartbeat.on_packet()
 			_dispatch(parsed, on_message)
+
+
+func _on_echo(number: Variant, handled: Variant) -> void:
+	_confirm(heartbeat.on_reply(_context.now_ms(), number))
+	echoed.emit(handled if handled is int else 0)
 
 
 func _dispatch(packet: Variant, on_message: Callable) -> void:
@@ -198,7 +212,8 @@ func _dispatch(packet: Variant, on_message: Callable) -> void:
 
 
 func _refusal_text(message: Variant) -> String:
-	return RegEx.create_from_string(UNKNOWN_CAPABILITIES).sub(str(message), "")
+	var pattern := "; unknown fields: ((%s)(, |$))+$" % "|".join(ADDED_FIELDS)
+	return RegEx.create_from_string(pattern).sub(str(message), "")
 
 
 # Returns whether the message is about the connection itself.
@@ -226,6 +241,7 @@ func _answer(id: Variant, output: Variant, refusal: RoomraftError) -> void:
 		return
 	var task: _Task = _calls[id].task
 	_confirm(_calls[id].sent)
+	has_left = has_left or (_calls[id].name == "LeaveRoom" and refusal == null)
 	_calls.erase(id)
 	task.value = output
 	task.finish(refusal)
@@ -263,6 +279,7 @@ func _on_closed(code: int) -> void:
 		return
 	var detail := ("%d %s" % [code, _socket.close_reason()]).strip_edges()
 	var message := "%s closed the connection (%s)" % [_label, detail]
+	has_rejected_packet = code == CLOSE_TOO_LARGE or _socket.close_reason() == "malformed"
 	if code == CLOSE_MISSING:
 		message = "the connection to %s was lost" % _label
 	elif detail == CLOSE_BY_GODOT:

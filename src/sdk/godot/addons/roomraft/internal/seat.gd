@@ -28,7 +28,8 @@ const CAPABILITIES := {
 	"compactState": true,
 	"listShifts": true,
 	"addresses": true,
-	"reasons": true
+	"reasons": true,
+	"counts": true
 }
 const RECONNECT_TIMEOUT_MS := 60_000.0
 const SHORT_LIVED_MS := 2_000.0
@@ -48,6 +49,10 @@ var _context: _Context
 var _outbox: _Outbox
 var _requests: _Requests
 var _seen := _SeenMessages.new()
+# What a reconnect adds to its input. A crash may undo the join, which it then repeats.
+var _remembered := {"remembers": true}
+# Whether the connection only brings the last packets of a seat that has ended.
+var _has_ended := false
 # Runs while there is no connection.
 var _search: _Search
 var _first_state: _Countdown
@@ -71,6 +76,8 @@ func _init(context: _Context, call_name := "", input := {}) -> void:
 	context.woke.connect(_on_woke)
 	_outbox = _Outbox.new(inbox)
 	_requests = _Requests.new(context)
+	if input.get("playerData") != null:
+		_remembered.playerData = input.playerData
 	_search = _Search.new(context, call_name, input.merged(CAPABILITIES), context.timeout_ms)
 
 
@@ -93,7 +100,7 @@ func _poll() -> void:
 		and _first_state.has_expired(link and link.is_transferring())
 	):
 		finish(RoomraftError.new("TIMEOUT", "the room did not send its state"))
-	_requests.poll(link)
+	_requests.poll(_link_to_room())
 	views.poll()
 	if is_settled:
 		inbox.flush()
@@ -102,11 +109,11 @@ func _poll() -> void:
 
 
 func send(type: String, data: Variant) -> bool:
-	return not is_finished and _outbox.send(_Link.message_packet(type, data), link)
+	return not is_finished and _outbox.send(_Link.message_packet(type, data), type, _link_to_room())
 
 
 func send_step(data: Array) -> void:
-	if link:
+	if _link_to_room():
 		link.send_step(data)
 
 
@@ -115,7 +122,8 @@ func request(type: String, data: Variant, timeout_ms: float) -> _Task:
 		return _Requests.refused(type, "UNAVAILABLE", "the player has left the room")
 	if token.is_empty():
 		return _Requests.refused(type, "INVALID_REQUEST", "spectators cannot make requests")
-	return _requests.add(type, data, timeout_ms if timeout_ms > 0 else _context.timeout_ms, link)
+	var limit_ms := timeout_ms if timeout_ms > 0 else _context.timeout_ms
+	return _requests.add(type, data, limit_ms, _link_to_room())
 
 
 func stop() -> void:
@@ -135,6 +143,7 @@ func _release() -> void:
 		_search.stop()
 		_search = null
 	var unconfirmed := _disconnect()
+	unconfirmed.append_array(_outbox.give_up())
 	if room_id:
 		ended.emit(room_id, error)
 	inbox.flush(true)
@@ -143,6 +152,14 @@ func _release() -> void:
 	if queued:
 		unsent.emit(queued)
 	_requests.give_up_all(error.message if error else "the player has left the room")
+
+
+func _link_to_room() -> _Link:
+	return null if _has_ended else link
+
+
+func _on_echoed(handled: int) -> void:
+	_tell_uncertain(_Outbox.to_messages(_outbox.on_echo(handled, link)))
 
 
 func _on_woke() -> void:
@@ -171,10 +188,12 @@ func _on_seated(seated: _Link, response: Dictionary) -> void:
 	player_id = response.playerId
 	token = response.sessionToken
 	_connected_at = _context.now_ms()
-	_outbox.flush(link)
-	_requests.repeat_all(link)
-	_tell_status([])
-	if not response.get("state"):
+	_has_ended = response.get("ended", false)
+	link.echoed.connect(_on_echoed)
+	var unconfirmed := _outbox.resume(response, _link_to_room())
+	_requests.repeat_all(_link_to_room())
+	_tell_status(unconfirmed)
+	if not response.get("state") and not _has_ended:
 		settle()
 	elif _first_state == null:
 		_first_state = _Countdown.new(_context, _context.timeout_ms)
@@ -208,6 +227,7 @@ func _receive(message_name: String, data: Variant) -> void:
 		return
 	match message_name:
 		_Link.BINARY:
+			_seen.add_binary()
 			inbox.deliver([data])
 		"RoomMessage":
 			_receive_message(data)
@@ -216,7 +236,7 @@ func _receive(message_name: String, data: Variant) -> void:
 		"$tick":
 			timeline.on_tick(data)
 		"$restored":
-			_requests.repeat_all(link)
+			_requests.repeat_all(_link_to_room())
 		"$redirect":
 			var moved := RoomraftError.new("UNAVAILABLE", "the room has moved to another server")
 			_reconnect(moved, _Address.resolve_redirect(data.address, link.url))
@@ -225,9 +245,9 @@ func _receive(message_name: String, data: Variant) -> void:
 
 
 func _receive_recent(recent: Dictionary) -> void:
-	if "dropped" in recent and _seen.add(recent.dropped):
-		inbox.deliver([_Inbox.MISSED, {}], true)
-	for message: Dictionary in recent.messages:
+	if _seen.catch_up(recent, token.is_empty()):
+		inbox.deliver([_Inbox.MISSED, {}])
+	for message: Dictionary in recent.get("messages", []):
 		# The game may have left.
 		if link:
 			_receive("RoomMessage", message)
@@ -248,9 +268,12 @@ func _receive_message(message: Dictionary) -> void:
 			if notice.get("canReconnect"):
 				_reconnect(RoomraftError.new("REMOVED", notice.reason, reason))
 			else:
+				# The game gets the room even without a state, for its last messages.
+				if _has_ended:
+					settle()
 				finish(RoomraftError.new("REMOVED", notice.reason, reason))
 		_:
-			inbox.deliver([message.type, message.get("data")], "run" in message)
+			inbox.deliver([message.type, message.get("data")])
 
 
 func _reconnect(cause: RoomraftError, target := "") -> void:
@@ -259,7 +282,8 @@ func _reconnect(cause: RoomraftError, target := "") -> void:
 		return
 	# Spectators have no seat, and so no token.
 	var call_name := "ReconnectRoom" if token else "JoinRoom"
-	var input := {"sessionToken": token} if token else {"roomId": room_id, "watch": true}
+	var resuming := _remembered.merged({"sessionToken": token})
+	var input := resuming if token else {"roomId": room_id, "watch": true}
 	_search = _Search.new(_context, call_name, input.merged(CAPABILITIES), RECONNECT_TIMEOUT_MS)
 	_search.logs_in = token.is_empty()
 	_search.failed_before = _relayed_past
@@ -299,12 +323,12 @@ func _poll_leave() -> void:
 		finish(null)
 
 
-# Returns the packets that the server may not have read.
+# Returns the packets that are uncertain.
 func _disconnect() -> Array[String]:
 	views.interrupt()
 	if link == null:
 		return []
-	var unconfirmed := link.unconfirmed
+	var unconfirmed := _outbox.on_closed(link)
 	link.close()
 	link = null
 	return unconfirmed

@@ -1,0 +1,71 @@
+namespace Roomraft.Internal
+{
+    using System;
+    using System.Collections.Generic;
+    using System.Linq;
+
+    /// <summary>Numbers a seat's messages, and keeps each until the room has handled it.</summary>
+    sealed class NumberedSends
+    {
+        /// <summary>
+        /// How many are repeated after a lost connection. With the queue, they must fit into a burst of the server's rate limit.
+        /// </summary>
+        public const int RepeatedMax = 200;
+        /// <summary>Limits what is kept for a server that reads messages and does not acknowledge them.</summary>
+        const int KeptMax = 4000;
+        const long KeptLengthMax = 8 << 20;
+
+        readonly List<KeyValuePair<long, string>> _kept = new List<KeyValuePair<long, string>>();
+        long _lastNumber;
+
+        /// <summary>The packet with the next number, which <see cref="Keep"/> uses up.</summary>
+        public string WithNumber(string packet) => $"{packet.Substring(0, packet.Length - 1)},{_lastNumber + 1}]";
+
+        public void Keep(string packet) => _kept.Add(new KeyValuePair<long, string>(++_lastNumber, packet));
+
+        /// <summary>Returns the packets that are given up. The connection holds <paramref name="unreadCount"/> anyway.</summary>
+        public string[] OnEcho(long? handled, int unreadCount)
+        {
+            Acknowledge(handled ?? 0);
+            var count = 0;
+            for (long length = 0; count < Math.Min(_kept.Count, KeptMax); count++)
+            {
+                length += _kept[_kept.Count - 1 - count].Value.Length;
+                if (length > KeptLengthMax) break;
+            }
+            return GiveUp(Math.Max(count, unreadCount));
+        }
+
+        /// <summary>Returns the packets of which the room cannot say whether it has handled them.</summary>
+        public string[] OnSeated(long? handled)
+        {
+            if (handled <= _lastNumber)
+            {
+                Acknowledge(handled.Value);
+                return new string[0];
+            }
+            // With a higher number, another client has used the seat, and perhaps the same numbers.
+            _lastNumber = handled ?? _lastNumber;
+            return GiveUp();
+        }
+
+        /// <summary><paramref name="transmit"/> returns whether it has sent the packet.</summary>
+        public void Repeat(Func<string, bool> transmit)
+        {
+            foreach (var kept in _kept.ToArray())
+            {
+                if (!transmit(kept.Value)) _kept.Remove(kept);
+            }
+        }
+
+        /// <summary>Forgets all but the newest <paramref name="keptCount"/> packets, and returns them.</summary>
+        public string[] GiveUp(int keptCount = 0)
+        {
+            var packets = _kept.Take(_kept.Count - keptCount).Select(kept => kept.Value).ToArray();
+            _kept.RemoveRange(0, packets.Length);
+            return packets;
+        }
+
+        void Acknowledge(long handled) => _kept.RemoveAll(kept => kept.Key <= handled);
+    }
+}

@@ -1,0 +1,72 @@
+extends RefCounted
+# Numbers a seat's messages, and keeps each until the room has handled it.
+
+# How many are repeated after a lost connection. With the queue, they must fit into a burst of the
+# server's rate limit.
+const REPEATED_MAX := 200
+# Limits what is kept for a server that reads messages and does not acknowledge them.
+const KEPT_MAX := 4_000
+const KEPT_LENGTH_MAX := 8 << 20
+
+var _last_number := 0
+# The packets by their numbers, oldest first.
+var _kept: Dictionary[int, String] = {}
+
+
+# Returns the packet with the next number, which `keep` uses up.
+func with_number(packet: String) -> String:
+	return "%s,%d]" % [packet.left(-1), _last_number + 1]
+
+
+func keep(packet: String) -> void:
+	_last_number += 1
+	_kept[_last_number] = packet
+
+
+# Returns the packets that are given up. The connection holds `unread_count` anyway.
+func on_echo(handled: int, unread_count: int) -> Array[String]:
+	_acknowledge(handled)
+	var packets := _kept.values()
+	var count := 0
+	var length := 0
+	while count < mini(packets.size(), KEPT_MAX):
+		length += len(packets[-1 - count])
+		if length > KEPT_LENGTH_MAX:
+			break
+		count += 1
+	return give_up(maxi(count, unread_count))
+
+
+# Returns the packets of which the room cannot say whether it has handled them.
+func on_seated(handled: Variant) -> Array[String]:
+	if handled is not int:
+		return give_up()
+	if handled > _last_number:
+		# Another client has used the seat, and perhaps the same numbers.
+		_last_number = handled
+		return give_up()
+	_acknowledge(handled)
+	return []
+
+
+# `transmit` returns whether it has sent the packet.
+func repeat(transmit: Callable) -> void:
+	for number: int in _kept.keys():
+		if not transmit.call(_kept[number]):
+			_kept.erase(number)
+
+
+# Forgets all but the newest `kept_count` packets, and returns them.
+func give_up(kept_count := 0) -> Array[String]:
+	var packets: Array[String] = []
+	for number: int in _kept.keys():
+		if _kept.size() > kept_count:
+			packets.append(_kept[number])
+			_kept.erase(number)
+	return packets
+
+
+func _acknowledge(handled: int) -> void:
+	for number: int in _kept.keys():
+		if number <= handled:
+			_kept.erase(number)
