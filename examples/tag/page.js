@@ -109,11 +109,10 @@ async function play(joining) {
   show("match", "Run with the arrow keys or the pointer. To invite a friend, send this page's address.")
   match.onState((_, changes) => "chat" in changes && showChat())
   match.onState(() => (heardAt = performance.now()))
-  // An outage can lose the last message.
+  // A crash can undo the last message.
   match.onRollback(() => steer(direction))
   match.onMessage("won", ({ name, place }) => show("match", `${name} wins${place ? `, and is number ${place}` : ""}.`))
   match.onStatus((status, { error }) => {
-    if (status === "playing") steer(direction)
     if (status === "left") backToLobby(error)
     if (error?.reason === "unfilled") findMatch()
   })
