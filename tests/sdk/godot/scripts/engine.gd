@@ -73,7 +73,8 @@ func test_the_newest_messages_wait_for_the_first_listener() -> void:
 	var messages := messages_of(room)
 	var binaries := recorded(room.binary_received)
 	_network.settle()
-	expect([messages.size(), binaries], [999, [PackedByteArray([7])]])
+	expect([messages.size(), binaries], [1_000, [PackedByteArray([7])]])
+	expect(messages[0], ["$missed", {}])
 	expect(_network.warnings.size() == 1 and "oldest 3 messages" in _network.warnings[0], true)
 
 
