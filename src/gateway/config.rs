@@ -90,6 +90,7 @@ pub struct GatewayConfig {
     /// this limit times `max_players` must stay well below the snapshot size limit. Default 16 KiB.
     pub player_data_bytes_max: usize,
     /// The maximum number of messages in a player's send queue; one more closes the connection. Default 65,536.
+    /// Above 1,024, a queue that [keeps growing](crate::guide::sizing#slow-connections) closes it too.
     pub send_queue: usize,
     /// The maximum size of a player's send queue, in bytes; a message that does not fit closes the connection, unless
     /// it is the only one. Each waiting message counts 80 bytes more than its size. Default 4 MiB.

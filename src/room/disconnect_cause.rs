@@ -15,7 +15,7 @@ pub enum DisconnectCause {
     Broken,
     /// The client did not answer the gateway's pings.
     Silent,
-    /// The client read too slowly, and its send queue was full.
+    /// The client read too slowly, and its send queue was full or kept growing.
     Slow,
     /// The client sent a message above the size limit.
     Oversize,

@@ -15,7 +15,7 @@ pub(in crate::gateway) enum CloseReason {
     Closed,
     /// The server is shutting down. The player can connect to another one.
     Stopping,
-    /// The player read too slowly, and its send queue was full.
+    /// The player read too slowly, and its send queue was full or kept growing.
     Slow,
     Silent,
     Oversize,

@@ -1,5 +1,6 @@
 //! One player's WebSocket: the byte stream, packet parsing and rate limits.
 
+pub(super) mod backlog;
 mod byte_rate;
 pub(super) mod close_reason;
 mod packet_rate;

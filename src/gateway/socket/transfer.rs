@@ -112,6 +112,11 @@ impl Transfers {
         }
     }
 
+    /// When all large messages will have arrived at the slowest supported speed.
+    pub(in crate::gateway) fn downloads_end(&self) -> Instant {
+        self.downloads.lock().deadline
+    }
+
     /// When the connection counts as dead, if nothing arrives after `last_heard`.
     pub(in crate::gateway) fn silence_deadline(&self, last_heard: Instant) -> Instant {
         let downloads = self.downloads.lock();

@@ -509,6 +509,10 @@ impl SendQueue {
         self.messages.is_empty()
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.messages.len()
+    }
+
     /// Receives the next message without waiting. Marks the previous message as written.
     ///
     /// # Errors
