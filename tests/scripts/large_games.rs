@@ -20,12 +20,16 @@ use tokio::time::sleep;
 
 use crate::fixture::{Guest, MEMORY, PROBE, game, in_memory, logged, new_room, nodes, owner, script_log};
 
-/// Its view outlasts the 50 ms between patches. An input takes as many milliseconds as its data says.
+/// Its view outlasts the 50 ms between patches. An input or a timer takes as many milliseconds as its data says.
 const SLOW_VIEW: &str = "const spin = (ms) => { for (const end = Date.now() + ms; Date.now() < end; ); }
 export default {
   state: () => ({ answers: 0 }),
   view: (state) => (spin(60), state),
-  inputs: { answer: ({ state }, player, ms) => void (spin(ms), state.answers++) },
+  onTimer: ({ state }, name, ms) => void (spin(ms), state.answers++),
+  inputs: {
+    answer: ({ state }, player, ms) => void (spin(ms), state.answers++),
+    timers: (room, player, times) => times.forEach((ms, at) => room.setTimer(`timer ${at}`, 0, ms)),
+  },
 }";
 
 const QUIZ: &str = "export default {
@@ -41,15 +45,27 @@ const QUIZ: &str = "export default {
   inputs: { answer: ({ state }, { id }, points) => (state.scores[id] += points, true) },
 }";
 
-/// Returns how many patches show 200 inputs that are sent at once.
-async fn patches_of_a_burst(input_ms: u32) -> usize {
+#[derive(Clone, Copy)]
+enum Burst {
+    Inputs,
+    Timers,
+}
+
+/// Returns how many patches show 200 hooks that are due at once.
+async fn patches_of_a_burst(burst: Burst, hook_ms: u32) -> usize {
     let cluster = in_memory(SLOW_VIEW, "").await;
     let mut ada = Guest::join(&cluster, "ada", new_room()).await;
     ada.sees(&json!({ "answers": 0 })).await;
     // Neither the save after a join nor the pause after a patch may let the inputs through.
     until_saved(&cluster, ada.seat.room_id.as_str(), 1, |_| true).await;
-    for ms in [60].into_iter().chain([input_ms; 199]) {
-        ada.client.send("answer", json!(ms)).await.expect("sent");
+    let times: Vec<_> = [60].into_iter().chain([hook_ms; 199]).collect();
+    match burst {
+        Burst::Inputs => {
+            for ms in times {
+                ada.client.send("answer", json!(ms)).await.expect("sent");
+            }
+        }
+        Burst::Timers => ada.client.send("timers", json!(times)).await.expect("sent"),
     }
     let mut patches = 1;
     while ada.heard("$state").await["answers"] != 200 {
@@ -60,13 +76,25 @@ async fn patches_of_a_burst(input_ms: u32) -> usize {
 
 #[tokio::test]
 async fn inputs_share_a_slow_patch() {
-    let patches = patches_of_a_burst(0).await;
+    let patches = patches_of_a_burst(Burst::Inputs, 0).await;
     assert!(patches <= 40, "{patches}");
 }
 
 #[tokio::test]
 async fn slow_patches_continue_under_a_flood_of_inputs() {
-    let patches = patches_of_a_burst(10).await;
+    let patches = patches_of_a_burst(Burst::Inputs, 10).await;
+    assert!(patches >= 5, "{patches}");
+}
+
+#[tokio::test]
+async fn timers_share_a_slow_patch() {
+    let patches = patches_of_a_burst(Burst::Timers, 0).await;
+    assert!(patches <= 40, "{patches}");
+}
+
+#[tokio::test]
+async fn slow_patches_continue_under_a_flood_of_timers() {
+    let patches = patches_of_a_burst(Burst::Timers, 10).await;
     assert!(patches >= 5, "{patches}");
 }
 

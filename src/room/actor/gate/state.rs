@@ -63,9 +63,13 @@ impl RoomActor {
         is_due
     }
 
-    /// Joins and reconnects count until they are complete: their second half does not come through the mailbox.
+    /// Joins and reconnects count until they are complete: their second half does not come through the mailbox. Nor do
+    /// the game's timers.
     fn has_waiting_inputs(&self) -> bool {
-        !self.receivers.mailbox.is_empty() || !self.absent.returning.is_empty() || self.core().has_applicants()
+        !self.receivers.mailbox.is_empty()
+            || !self.absent.returning.is_empty()
+            || self.core().has_applicants()
+            || self.timers.game.is_some_and(|due| due <= Instant::now())
     }
 
     /// Whether the queued messages cannot wait for the next patch: they belong to a save, the room is leaving this
