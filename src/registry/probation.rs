@@ -54,6 +54,14 @@ impl Probation {
         (in_a_row.count() >= RUNS_KEPT).then_some(Verdict::Deaths)
     }
 
+    /// Whether the last run has no report yet, and an abort in it would park the room.
+    pub(crate) fn depends_on_last_report(&self) -> bool {
+        let mut at_worst = self.clone();
+        let Some((_, last @ Evidence::Unknown)) = at_worst.runs.last_mut() else { return false };
+        *last = Evidence::Aborted;
+        at_worst.verdict() == Some(Verdict::Aborts)
+    }
+
     /// Reports may be repeated, and may arrive in any order.
     pub(super) fn record(&mut self, format: Format, epoch: Epoch, evidence: Evidence) {
         match self.runs.binary_search_by_key(&epoch, |(epoch, _)| *epoch) {

@@ -8,11 +8,11 @@ use std::{
 use roomraft::{
     adapter::{Consistency, DistributedAdapter},
     internals::{Evidence, InternalRegistry, Probation, internal_registry},
-    model::{RoomClaim, RoomId, RoomRegistration, RoomState},
+    model::{RoomClaim, RoomEpoch, RoomId, RoomRegistration, RoomState},
     room::{DistributedRoomManager, RoomConfig, RoomOrder},
 };
 use serde_json::Value;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::fixtures::{
     cluster::{Guest, bare, define, eventually, record, say, serving},
@@ -70,6 +70,23 @@ impl Case {
         self.reaches(expected).await;
     }
 
+    /// Crashes the server without a report, and returns the lost run once the next server has claimed the room.
+    async fn crash_until_claimed(&mut self, seconds_down: u64) -> RoomEpoch {
+        let run = self.record().await.room_epoch();
+        self.lab.crash(self.manager.adapter()).await;
+        self.lab.pass(seconds_down);
+        self.manager = server(&self.lab, &self.script).await;
+        eventually("the claim", async || self.record().await.epoch > run.epoch).await;
+        run
+    }
+
+    /// Returns how long it takes until a hook runs that the journal lacks.
+    async fn time_to_restore(&self, journal_length: usize) -> Duration {
+        let began = Instant::now();
+        eventually("the restore", async || self.script.journal().len() > journal_length).await;
+        began.elapsed()
+    }
+
     async fn reaches(&self, state: RoomState) {
         eventually(&format!("it is {state:?}"), async || {
             let record = self.record().await;
@@ -97,6 +114,42 @@ async fn crashing_room_is_parked_and_disposed_without_running() {
     assert!(case.record().await.failure.expect("a reason").reason.contains(case.room_id.as_str()));
     case.manager.order(&case.room_id, &RoomOrder::Dispose { reason: "a bug".to_owned() }).await.expect("it is gone");
     assert_eq!(case.script.journal(), journal);
+}
+
+#[tokio::test(start_paused = true)]
+async fn report_that_comes_after_the_claim_still_parks_the_room() {
+    let mut case = Case::after_an_abort().await;
+    let run = case.crash_until_claimed(0).await;
+    let journal = case.script.journal();
+    sleep(Duration::from_secs(1)).await;
+    case.registry().report_run(&run, Evidence::Aborted).await.expect("connected");
+    case.reaches(RoomState::Parked).await;
+    assert_eq!(case.script.journal(), journal);
+}
+
+#[tokio::test(start_paused = true)]
+async fn room_waits_for_a_report_only_while_it_may_decide() {
+    for (before, seconds_down, report, seconds) in [
+        (Evidence::Aborted, 0, None, 2),
+        (Evidence::Aborted, 0, Some(Evidence::Innocent), 0),
+        (Evidence::Aborted, 5, None, 0),
+        (Evidence::Running, 0, None, 0),
+    ] {
+        let mut case = Case::new().await;
+        for evidence in [Evidence::Unknown, before] {
+            let journal_length = case.script.journal().len();
+            case.crash(evidence, RoomState::Live).await;
+            case.time_to_restore(journal_length).await;
+        }
+        let journal_length = case.script.journal().len();
+        let run = case.crash_until_claimed(seconds_down).await;
+        if let Some(evidence) = report {
+            case.registry().report_run(&run, evidence).await.expect("connected");
+        }
+        let waited = case.time_to_restore(journal_length).await;
+        let expected = Duration::from_secs(seconds);
+        assert!(waited.abs_diff(expected) < Duration::from_millis(200), "{waited:?} after {before:?} and {report:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,10 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::{
-    adapter::retry,
+    adapter::{Consistency, retry},
     model::RoomRegistration,
     registry::{Evidence, Probation, Verdict},
     room::{
@@ -18,6 +18,9 @@ use crate::{
 
 /// Probation ends once a room has run for this long without a break.
 const PROBATION: Duration = Duration::from_mins(10);
+/// How long after the loss of its server a room waits for a report that may park it.
+const REPORT_WAIT: Duration = Duration::from_secs(2);
+const REPORT_POLL: Duration = Duration::from_millis(50);
 
 /// Decides whether a room on probation may start, and gives it a marker if so. Runs no game code.
 ///
@@ -29,6 +32,8 @@ pub(super) async fn admit(
     record: &RoomRegistration,
     probation: &Probation,
 ) -> Result<(), Ended> {
+    let reported = wait_for_report(shared, record, probation).await;
+    let probation = reported.as_deref().unwrap_or(probation);
     // A migrating room was running until now, and its former owner waits for it.
     if record.migration.is_none() {
         if let Some(verdict) = probation.verdict() {
@@ -46,6 +51,27 @@ pub(super) async fn admit(
         tokio::task::yield_now().await;
     }
     Ok(())
+}
+
+/// A claim can overtake the partner's report of the last run. Returns the probation with that report, if the verdict
+/// depends on it and it comes in time.
+async fn wait_for_report(shared: &Shared, record: &RoomRegistration, probation: &Probation) -> Option<Box<Probation>> {
+    if record.migration.is_some() || probation.verdict().is_some() || !probation.depends_on_last_report() {
+        return None;
+    }
+    let since_loss = Duration::from_millis(record.updated_at.saturating_sub(probation.lost_at));
+    let reported = async {
+        loop {
+            sleep(REPORT_POLL).await;
+            if let Ok(details) = shared.adapter.room_details(&record.room_id, Consistency::Linearizable).await {
+                let probation = details?.probation?;
+                if !probation.depends_on_last_report() {
+                    return Some(probation);
+                }
+            }
+        }
+    };
+    timeout(REPORT_WAIT.checked_sub(since_loss)?, reported).await.ok()?
 }
 
 async fn park(shared: &Shared, record: &RoomRegistration, verdict: Verdict) -> Ended {
