@@ -21,6 +21,8 @@ const CANCEL_MAX: Duration = Duration::from_millis(200);
 pub(crate) struct HookWork {
     pub(crate) future: BoxFuture<'static, Box<dyn Any + Send>>,
     pub(crate) progress: Box<Progress>,
+    /// Whether it is dropped if the save of its hook fails.
+    pub(crate) needs_save: bool,
 }
 
 /// Logs and counts a piece of work if it is dropped before it is [finished](Self::finish).

@@ -97,6 +97,7 @@ impl Room for Guild {
 
     fn on_restored_answer(&mut self, _: &mut RoomContext, _: RoomRequest, answer: Result<Value, RequestError>) {
         self.answers += usize::from(answer.is_ok());
+        self.errors.extend(matches!(answer, Err(RequestError::NotHandled(_))).then(|| "refused before".to_owned()));
     }
 
     fn on_error(&mut self, ctx: &mut RoomContext, error: &RoomError) {
@@ -234,6 +235,54 @@ async fn crash_before_the_backlog_loses_only_writes_without_space_and_says_so() 
         assert_eq!(heir.request::<Value>(&room, "act", &json!([]), SECOND).await.unwrap()["errors"], errors);
         assert_eq!(problems(&heir).await.contains("may be lost"), errors != json!([]));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn refusal_reaches_its_room_after_a_crash() {
+    let rows = Rows::default();
+    let (heir, room) = crash_before_the_backlog(json!([{ "ask": ["gold", 250] }]), &rows).await;
+    let called = rows.lock().len();
+    assert!(called < 250);
+    let errors = heir.request::<Value>(&room, "act", &json!([]), SECOND).await.unwrap()["errors"].take();
+    assert_eq!(errors, json!(vec!["refused before"; 250 - called]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn refusal_that_has_arrived_is_not_repeated_after_a_crash() {
+    let (mut cluster, rows) = start(2).await;
+    let mut ada = cluster.join("ada").await;
+    ada.request("act", json!([{ "ask": ["gold", 250] }])).await.unwrap();
+    sleep(SECOND * 5).await;
+    let before = ada.request("act", json!([{ "leave": 500_000 }])).await.unwrap();
+    assert_eq!(before["errors"], json!(vec!["refused"; 250 - rows.lock().len()]));
+    cluster.kill(ada.server()).await;
+    sleep(SECOND * 15).await;
+    assert_eq!(ada.request("act", json!([])).await, Ok(before));
+}
+
+#[tokio::test(start_paused = true)]
+async fn refusals_take_no_space_from_the_state_or_from_accepted_requests() {
+    let mut called = Vec::new();
+    for free in [900_000, 300_000] {
+        let (cluster, rows) = start(1).await;
+        let mut ada = cluster.join("ada").await;
+        ada.request("act", json!([{ "leave": free }, { "ask": ["gold", 1000] }])).await.unwrap();
+        sleep(SECOND * 15).await;
+        let count = rows.lock().len();
+        assert_eq!(ada.request("act", json!([])).await.unwrap()["errors"], json!(vec!["refused"; 1000 - count]));
+        called.push(count);
+    }
+    assert_eq!(called[0], called[1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn refusal_reaches_its_room_after_a_failed_save() {
+    let (cluster, _) = start(1).await;
+    let mut ada = cluster.join("ada").await;
+    ada.say("act", json!([{ "leave": 0 }, { "ask": ["gold", 250] }])).await;
+    sleep(SECOND * 5).await;
+    let errors = ada.request("act", json!([{ "leave": 900_000 }])).await.unwrap()["errors"].take();
+    assert!(errors.as_array().unwrap().contains(&json!("refused")), "{errors}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,7 +9,7 @@
 //! | which requests a room has handled | `handled`, `history`, `id_set` |
 //! | from a request to its answer | `incoming` |
 //! | what travels | `request`, `answer` |
-//! | a room's own requests | `outgoing`, `writes`, `actor::gate::requests` |
+//! | a room's own requests | `outgoing`, `writes`, `refusals`, `actor::gate::requests` |
 //! | those of scripts, which go through the backlog | `durable` |
 //! | when their targets may forget them | `receipts` |
 //! | transport between servers, and retries | `dispatcher` |
@@ -23,11 +23,12 @@ mod id_set;
 mod incoming;
 mod outgoing;
 mod receipts;
+mod refusals;
 mod request;
 mod room_request;
 mod writes;
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
@@ -44,6 +45,8 @@ pub use incoming::Reply;
 pub(super) use incoming::reject;
 pub(crate) use outgoing::RestoredAnswer;
 pub(crate) use receipts::{Receipt, Receipts};
+use refusals::Refusals;
+pub(crate) use refusals::Refused;
 pub(crate) use request::OpenRequest;
 pub(crate) use request::Request;
 pub use room_request::RoomRequest;
@@ -64,6 +67,8 @@ pub(crate) struct Requests {
     sent: outgoing::Sent,
     #[serde(default, skip_serializing_if = "PendingCalls::is_empty")]
     calls: PendingCalls,
+    #[serde(default, skip_serializing_if = "Refusals::is_empty")]
+    refusals: Refusals,
     /// Only set in a snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     unlisted: Option<Unlisted>,
@@ -94,24 +99,33 @@ impl RoomContext {
             !requests.handled.is_empty()
                 || !requests.sent.is_empty()
                 || !requests.calls.is_empty()
+                || !requests.refusals.is_empty()
                 || requests.unlisted.is_some()
         }))
     }
 
-    /// Calls `save` while the list of calls is [shortened](PendingCalls::shortened).
+    /// Returns how many bytes the refused requests take in a snapshot.
+    pub(super) fn refusal_bytes(&self) -> usize {
+        let requests = self.requests.lock();
+        let refusals = requests.as_ref().map(|requests| &requests.refusals).filter(|refusals| !refusals.is_empty());
+        refusals.and_then(|refusals| serde_json::to_vec(refusals).ok()).map_or(0, |text| text.len())
+    }
+
+    /// Calls `save` while the list of calls is [shortened](PendingCalls::shortened), and the refusals are left out.
     pub(super) fn with_fewer_calls<T>(
         &self,
         listed: PendingCalls,
         unlisted: Option<Unlisted>,
         save: impl FnOnce() -> T,
     ) -> T {
-        let all = self.with_requests(|requests| {
-            requests.unlisted = unlisted;
-            std::mem::replace(&mut requests.calls, listed)
+        let (all, refusals) = self.with_requests(|requests| {
+            requests.unlisted = Unlisted::with_more(unlisted, requests.refusals.0.len());
+            (std::mem::replace(&mut requests.calls, listed), std::mem::take(&mut requests.refusals))
         });
         let saved = save();
         self.with_requests(|requests| {
             requests.calls = all;
+            requests.refusals = refusals;
             requests.unlisted = None;
         });
         saved
@@ -123,6 +137,9 @@ impl RoomContext {
         requests.handled.restart(self.clock().boot());
         self.send_again(&requests.sent);
         self.call_again(&requests.calls);
+        for refusal in &requests.refusals.0 {
+            self.send_outcome(Box::new(Refused { refusal: Arc::clone(refusal), then: None }));
+        }
         if let Some(unlisted) = requests.unlisted.take() {
             self.report_unlisted(&unlisted);
         }

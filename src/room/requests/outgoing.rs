@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::{
     Outcome, RoomRequest, read_outcome,
+    refusals::{Refusal, Refused, Unsendable},
     request::{Callback, OpenRequest, Request},
     writes::NoAnswer,
 };
@@ -18,6 +19,7 @@ use crate::{
     room::{
         Effect, RoomContext, Then,
         services::{PendingCalls, Service, ServiceTable, Wait},
+        work::{HookWork, Progress},
     },
 };
 
@@ -66,7 +68,8 @@ impl RoomContext {
         data: &(impl Serialize + ?Sized),
         then: impl FnOnce(&mut R, &mut Self, Result<T, RequestError>) + Send + 'static,
     ) {
-        self.send_request(target.as_ref(), Request::new(target.as_ref(), request_type, data), Wait::Default, then);
+        let request = Request::new(target.as_ref(), request_type, data).map_err(Unsendable::invalid);
+        self.send_request(target.as_ref(), request, Wait::Default, then);
     }
 
     /// Sends a request like [`request`](Self::request), with a custom timeout, which is capped at one hour. For a
@@ -79,35 +82,60 @@ impl RoomContext {
         timeout: Duration,
         then: impl FnOnce(&mut R, &mut Self, Result<T, RequestError>) + Send + 'static,
     ) {
-        let request = Request::new(target.as_ref(), request_type, data);
+        let request = Request::new(target.as_ref(), request_type, data).map_err(Unsendable::invalid);
         self.send_request(target.as_ref(), request, Wait::For(timeout.min(TIMEOUT_MAX)), then);
     }
 
     pub(super) fn send_request<R: 'static, T: DeserializeOwned + Send + 'static>(
         &self,
         target: &str,
-        request: Result<Request, RequestError>,
+        request: Result<Request, Unsendable>,
         wait: Wait,
         then: impl FnOnce(&mut R, &mut Self, Result<T, RequestError>) + Send + 'static,
     ) {
-        match request.and_then(|request| self.open_request(request, wait)) {
+        let cause = self.blame.cause();
+        let then: Callback = Box::new(|outcome| {
+            let then: Then<R> = Box::new(|room, ctx| {
+                ctx.blame.set_cause(cause);
+                then(room, ctx, read_outcome(outcome));
+            });
+            Box::new(then)
+        });
+        self.send_or_refuse(target, request, wait, then);
+    }
+
+    fn send_or_refuse(&self, target: &str, request: Result<Request, Unsendable>, wait: Wait, then: Callback) {
+        let open =
+            |request: Request| self.open_request(request.clone(), wait).map_err(|error| Unsendable::of(request, error));
+        let Unsendable { request, error } = match request.and_then(open) {
             Ok(open) => {
-                let cause = self.blame.cause();
-                let then: Callback = Box::new(|outcome| {
-                    let then: Then<R> = Box::new(|room, ctx| {
-                        ctx.blame.set_cause(cause);
-                        then(room, ctx, read_outcome(outcome));
-                    });
-                    Box::new(then)
-                });
-                self.effects().send(Effect::Request(Box::new(OpenRequest { then: Some(then), ..open })));
+                return self.effects().send(Effect::Request(Box::new(OpenRequest { then: Some(then), ..open })));
             }
-            Err(error) => {
-                if let Some(service) = RoomId::new(target).ok().and_then(|name| self.service(&name)) {
-                    service.note_refusal(self.id(), &error);
-                }
-                self.wait_for(ready(Err(error)), then);
-            }
+            Err(unsendable) => unsendable,
+        };
+        if let Some(service) = RoomId::new(target).ok().and_then(|name| self.service(&name)) {
+            service.note_refusal(self.id(), &error);
+        }
+        let Some(request) = request else { return self.send_outcome(then(Err(error))) };
+        let refusal = Arc::new(Refusal::new(*request, error));
+        self.with_requests(|requests| requests.refusals.add(&refusal));
+        self.send_outcome(Box::new(Refused { refusal, then: Some(then) }));
+    }
+
+    /// Has `on_work_done` called with `outcome` after this hook, even if the hook's save fails.
+    pub(super) fn send_outcome(&self, outcome: Box<dyn Any + Send>) {
+        let progress = Box::new(Progress::new(self.id().clone(), self.blame.cause()));
+        self.core.ask(Effect::Work(HookWork { future: Box::pin(ready(outcome)), progress, needs_save: false }));
+    }
+
+    /// Removes a refusal from the saved state. Returns the argument for `on_work_done`.
+    pub(crate) fn close_refusal(&self, Refused { refusal, then }: Refused) -> Box<dyn Any + Send> {
+        self.with_requests(|requests| requests.refusals.remove(&refusal));
+        let error = refusal.error.clone();
+        match then {
+            Some(then) => then(Err(error)),
+            None if self.core.ended.get().is_some() => Box::new(NoAnswer),
+            None => Box::new(RestoredAnswer(refusal.request().for_hook(Some(self.id().clone())), Err(error))),
         }
     }
 

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::request::{Callback, OpenRequest, Request};
+use super::{
+    refusals::Unsendable,
+    request::{Callback, OpenRequest, Request},
+};
 use crate::{
     model::RoomId,
     protocol::RequestError,
@@ -43,10 +46,14 @@ impl RoomContext {
         then: impl FnOnce(&mut R, &mut Self, Result<serde_json::Value, RequestError>) + Send + 'static,
     ) {
         let write = self.new_write(service);
-        let request = match self.service_for(&write, request_type) {
-            Some(_) => super::durable::check_deliverable(service, &*self.adapter)
-                .and_then(|()| Request::new(service, request_type, data)),
+        let deliverable = match self.service_for(&write, request_type) {
+            Some(_) => super::durable::check_deliverable(service, &*self.adapter),
             None => Err(RequestError::NotHandled(NO_SERVICE.to_owned())),
+        };
+        let request = match (Request::new(service, request_type, data), deliverable) {
+            (Ok(request), Ok(())) => Ok(request),
+            (Ok(request), Err(error)) => Err(Unsendable::of(request, error)),
+            (Err(error), _) => Err(Unsendable::invalid(error)),
         };
         self.send_request(service, request, wait, move |room, ctx, outcome| {
             if let Err(error) = &outcome {

@@ -18,6 +18,14 @@ pub(in crate::room) struct Unlisted {
     checksum: u32,
 }
 
+impl Unlisted {
+    /// Adds `count` requests that have no id.
+    pub(in crate::room) fn with_more(unlisted: Option<Self>, count: usize) -> Option<Self> {
+        let Self { count: before, checksum } = unlisted.unwrap_or(Self { count: 0, checksum: 0 });
+        (before + count > 0).then_some(Self { count: before + count, checksum })
+    }
+}
+
 /// What a restored room misses if a call is not listed. Calls are left out in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::room) enum Risk {

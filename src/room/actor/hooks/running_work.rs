@@ -39,7 +39,7 @@ impl RunningWork {
         self.tasks.is_empty()
     }
 
-    pub(in crate::room::actor) fn start(&self, HookWork { mut future, mut progress }: HookWork) {
+    pub(in crate::room::actor) fn start(&self, HookWork { mut future, mut progress, .. }: HookWork) {
         let core = Arc::clone(&self.room.core);
         let shared = Arc::clone(&self.shared);
         progress.start(&shared.work);

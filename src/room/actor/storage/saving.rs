@@ -120,14 +120,16 @@ impl RoomActor {
     /// would not be enough. Changes nothing.
     fn fitting_snapshot(&self, risk_max: Risk) -> Result<(RawSnapshot, Option<RefusedCalls>), RoomError> {
         let whole = self.next_snapshot()?;
-        let has_calls = !self.context.with_calls(|calls| calls.is_empty());
-        let limit = self.core().save_health.lock().bytes_max();
-        let Some(limit) = limit.filter(|limit| has_calls && whole.encoded_bytes() > *limit) else {
+        let limit = self.core().save_health.lock().bytes_max().filter(|limit| whole.encoded_bytes() > *limit);
+        let has_requests = || !self.context.with_calls(|calls| calls.is_empty()) || self.context.refusal_bytes() > 0;
+        let Some(limit) = limit.filter(|_| has_requests()) else {
             return Ok((whole, Some(Vec::new())));
         };
         // Logins get only the space that is left, and must not give way to calls.
         let logins = serde_json::to_vec(&Player::logins(&self.core().players()))?;
         let excess = whole.encoded_bytes() + logins.len() + SPARE_BYTES - limit;
+        // Refusals give way first, so that they never cause further ones.
+        let excess = excess.saturating_sub(self.context.refusal_bytes());
         let fewer = self.context.with_calls(|calls| calls.shortened(excess, risk_max));
         let shorter = self.context.with_fewer_calls(fewer.listed, fewer.unlisted, || self.next_snapshot())?;
         Ok(if shorter.encoded_bytes() > limit { (whole, None) } else { (shorter, Some(fewer.refused)) })
