@@ -21,6 +21,7 @@ pub use crate::{
     model::encoding::sleep::Sleep,
     registry::{
         details::{CarriedDetails, Evidence, Probation, RetryBackoff, RoomDetails},
+        endings::NewEndings,
         idempotency::KeyEntry,
         import::RoomImport,
         internal::{AnyCommand, AnyOperation, InternalOperation, StoreQuota},

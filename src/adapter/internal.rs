@@ -15,8 +15,8 @@ use crate::{
         Seat, SeatId, ServerEpoch, ServerId, ServerRegistration,
     },
     registry::{
-        BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, RoomDetails, RoomImport,
-        RoomSurvey, SleepRule, StoredCall,
+        BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, NewEndings, RoomDetails,
+        RoomImport, RoomSurvey, SleepRule, StoredCall,
     },
 };
 
@@ -145,6 +145,11 @@ pub trait InternalRegistry: Send + Sync {
 
     /// Stores an entry under the hash of an idempotency key, unless an earlier one wins. Returns the winner.
     async fn store_key(&self, key: &str, entry: KeyEntry) -> AdapterResult<KeyEntry>;
+
+    /// Stores records of a room's endings. Fails with `StoreFull` if they do not fit. On Raft it needs data format 10.
+    async fn store_endings(&self, new: NewEndings) -> AdapterResult<()>;
+    /// Reads one such record, or the room's mark.
+    async fn ending(&self, room_id: &RoomId, name: &str) -> AdapterResult<Option<Bytes>>;
 
     /// Parks a new or an existing room with this snapshot. Only for `save_snapshot`: see `adapter::import`.
     async fn import_room(&self, import: RoomImport, snapshot: &RoomSnapshot) -> AdapterResult<()>;

@@ -19,8 +19,8 @@ use crate::{
     },
     registry::{
         BacklogSummary, CALL_PAGE, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence, Format,
-        InternalOperation, KeyEntry, Operation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey, SleepRule,
-        StoredCall, limits,
+        InternalOperation, KeyEntry, NewEndings, Operation, Registry, Reply, RoomDetails, RoomImport, RoomSurvey,
+        SleepRule, StoredCall, limits,
     },
 };
 
@@ -134,6 +134,16 @@ impl<B: RegistryBackend> InternalRegistry for B {
         let write = outcome::epoch(propose(self, InternalOperation::StoreKey(key.into(), entry)).await?)?;
         let stored = self.look(wait_until_applied(self, write).await?, |registry| registry.key_entry(key)).await?;
         stored.ok_or_else(|| AdapterError::Unavailable("the idempotency key has just expired".to_owned()))
+    }
+
+    async fn store_endings(&self, new: NewEndings) -> AdapterResult<()> {
+        self.look(Consistency::Local, Registry::check_endings).await??;
+        outcome::done(propose(self, InternalOperation::StoreEndings(new)).await?)
+    }
+
+    async fn ending(&self, room_id: &RoomId, name: &str) -> AdapterResult<Option<Bytes>> {
+        let registry = self.view(Consistency::Linearizable).await?;
+        Ok(registry.ending(room_id, name, self.now_ms(registry.now_ms())))
     }
 
     fn backend_clock(&self) -> &Clock {

@@ -26,8 +26,8 @@ use crate::{
         ServerEpoch, ServerId, ServerRegistration,
     },
     registry::{
-        BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, Rejection, RoomDetails, RoomImport,
-        RoomSurvey, SleepRule, StoredCall, limits,
+        BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, NewEndings, Rejection, RoomDetails,
+        RoomImport, RoomSurvey, SleepRule, StoredCall, limits,
     },
     util::boxed::boxed,
 };
@@ -107,6 +107,12 @@ impl InternalRegistry for Core {
             let outcome = self.call(&scripts::IDEMPOTENCY, &base, &call, entry.text.as_bytes()).await?;
             let mut answer = outcome.done("the script of an idempotency key")?;
             Ok(KeyEntry { is_final: answer.text()? == "1", text: answer.text()?.into() })
+        },
+        async fn store_endings(&self, new: NewEndings) -> AdapterResult<()> {
+            timed(self.write_endings(&new)).await
+        },
+        async fn ending(&self, room_id: &RoomId, name: &str) -> AdapterResult<Option<Bytes>> {
+            self.read_ending(room_id, name).await
         },
         async fn add_calls(&self, calls: Vec<StoredCall>) -> AdapterResult<()> {
             timed(self.add_to_backlog(&calls)).await

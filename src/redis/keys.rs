@@ -141,6 +141,11 @@ pub(super) fn idempotency_base(prefix: &str, hash: &str) -> String {
     format!("{prefix}{{idempotency:{hash}}}:")
 }
 
+/// Returns the key prefix of a room's endings.
+pub(super) fn endings_base(prefix: &str, room_id: &RoomId) -> String {
+    format!("{prefix}{{endings:{room_id}}}:")
+}
+
 /// Returns the key prefix for a room id that a server chose.
 pub(super) fn name_base(prefix: &str, room_id: &RoomId) -> String {
     format!("{prefix}{{name:{room_id}}}:")

@@ -29,6 +29,7 @@ mod checks;
 mod core;
 pub(crate) mod data_dir;
 mod data_loss;
+mod endings;
 mod events;
 mod fleet;
 mod founding;

@@ -231,7 +231,7 @@ impl Registry {
         calls.bytes >= self.table_bytes_max()
     }
 
-    /// The size limit of one service's backlog, and that of all idempotency keys.
+    /// The size limit of one service's backlog, that of all idempotency keys, and that of all endings.
     pub(super) fn table_bytes_max(&self) -> u64 {
         let share = self.quota.map_or(u64::MAX, |quota| quota.bytes / QUOTA_DIVISOR);
         share.clamp(BACKLOG_BYTES_MIN, BACKLOG_BYTES_MAX)

@@ -25,6 +25,7 @@ impl Registry {
                 Due::Seat(number, seat_id) => self.free_seat(effects, number, seat_id),
                 Due::Lock(key) => self.swap_lock(effects, &key, None),
                 Due::Key(key) => self.swap_key(&key, None),
+                Due::Ending(key) => self.swap_ending(&key, None),
                 Due::Server(server_id) => self.remove_server(effects, &server_id),
                 Due::Room(number) => self.expire_room(effects, number),
             }

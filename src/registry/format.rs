@@ -15,6 +15,7 @@
 //! | [`Seventh`](Format::Seventh) | Rooms can sleep. |
 //! | [`Eighth`](Format::Eighth) | Rooms have a private record, and the log may contain internal operations. The rooms of a lost server go on probation, and failed rooms are retried. Rooms take the settings and the expiry of the running game. A seat's grace period starts when its room runs again. The store has a quota, and a backlog of requests to services. |
 //! | [`Ninth`](Format::Ninth) | Only reported deaths count against a room on probation. A graceful stop uses up no restore attempt, and every parked room is retried. A sleeping room does not expire while its timer is due. |
+//! | [`Tenth`](Format::Tenth) | The registry keeps the last packets of players who have missed their room's end or their kick. |
 
 use serde::{Deserialize, Serialize};
 
@@ -41,11 +42,13 @@ pub enum Format {
     Eighth,
     /// Only reported deaths count against a room, and a graceful stop uses up no restore attempt.
     Ninth,
+    /// The registry keeps the last packets of players who have missed the end of their seat.
+    Tenth,
 }
 
 impl Format {
     /// The newest format that this program reads and writes.
-    pub const NEWEST: Self = Self::Ninth;
+    pub const NEWEST: Self = Self::Tenth;
 
     /// Returns the number that nodes announce for this format, starting at 1.
     pub fn number(self) -> u32 {
@@ -59,6 +62,7 @@ impl Format {
             Self::Seventh => 7,
             Self::Eighth => 8,
             Self::Ninth => 9,
+            Self::Tenth => 10,
         }
     }
 
@@ -73,7 +77,8 @@ impl Format {
             6 => Self::Sixth,
             7 => Self::Seventh,
             8 => Self::Eighth,
-            9.. => Self::Ninth,
+            9 => Self::Ninth,
+            10.. => Self::Tenth,
         }
     }
 

@@ -1,7 +1,7 @@
 //! Converts a registry to records of bytes, and back.
 //!
 //! A registry is stored on disk and sent in Raft snapshots in this form: one record per server, room,
-//! seat, lock, proposer, call of a service and idempotency key, and a header. Derived counts and indexes are left out;
+//! seat, lock, proposer, call of a service, idempotency key and ending, and a header. Derived counts and indexes are left out;
 //! [`Registry::restore`] computes them again. Every value is encoded by [`codec`](crate::codec);
 //! tests compare the format with known bytes.
 
@@ -14,6 +14,7 @@ use super::{
     Change, Format, LockRecord, ProposerId, Registry, RoomDetails, SnapshotMeta, StoreQuota,
     backlog::CallRecord,
     effects::Effects,
+    endings::EndingRecord,
     idempotency::KeyRecord,
     proposers::Proposer,
     records::{Leaving, Room, RoomNumber, Server},
@@ -28,7 +29,7 @@ use crate::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum RecordKind {
     /// Cluster time and the newest command's index; one record, with an empty key. The built-in backends also keep
-    /// requests to services and idempotency keys under this kind, keyed by their ids.
+    /// requests to services, idempotency keys and endings under this kind, keyed by their ids.
     Header,
     /// A server, keyed by its id.
     Server,
@@ -124,6 +125,7 @@ struct HeaderImage9 {
 enum PrivateImage {
     Call(Arc<CallRecord>),
     Key(KeyRecord),
+    Ending(EndingRecord),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -179,8 +181,8 @@ impl Registry {
             .flat_map(|room| room.seats.values().map(|seat| seat_record(&room.registration.room_id, seat)));
         let locks = self.locks.iter().map(|(key, lock)| lock_record(key, lock));
         let proposers = self.proposers.iter().map(|(node, proposer)| proposer_record(*node, proposer));
-        let private =
-            self.backlog.calls.keys().chain(self.keys.records.keys()).filter_map(|id| self.private_record(id));
+        let ids = self.backlog.calls.keys().chain(self.keys.records.keys()).chain(self.endings.records.keys());
+        let private = ids.filter_map(|id| self.private_record(id));
         std::iter::once(self.header())
             .chain(servers)
             .chain(rooms)
@@ -372,6 +374,10 @@ impl Registry {
                 expect_key(record, id.as_bytes())?;
                 self.swap_key(&id, Some(key));
             }
+            PrivateImage::Ending(ending) => {
+                expect_key(record, id.as_bytes())?;
+                self.swap_ending(&id, Some(ending));
+            }
         }
         Ok(())
     }
@@ -391,13 +397,15 @@ impl Registry {
 impl Registry {
     /// The ids of the private records that the last command has changed.
     pub(crate) fn changed_private(&self) -> impl Iterator<Item = Arc<str>> {
-        self.backlog.changed.iter().chain(&self.keys.changed).cloned()
+        self.backlog.changed.iter().chain(&self.keys.changed).chain(&self.endings.changed).cloned()
     }
 
-    /// Returns the record of a service's call or of an idempotency key.
+    /// Returns the record of a service's call, an idempotency key or an ending.
     pub(crate) fn private_record(&self, id: &Arc<str>) -> Option<Record> {
         let call = self.backlog.calls.get(id).cloned().map(PrivateImage::Call);
-        let value = encode_as(EIGHTH, &call.or_else(|| self.keys.records.get(id).cloned().map(PrivateImage::Key))?);
+        let key = || self.keys.records.get(id).cloned().map(PrivateImage::Key);
+        let ending = || self.endings.records.get(id).cloned().map(PrivateImage::Ending);
+        let value = encode_as(EIGHTH, &call.or_else(key).or_else(ending)?);
         Some(Record { kind: RecordKind::Header, key: id.as_bytes().to_vec(), value })
     }
 

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Applied, CallPlaces, CallUpdate, CarriedDetails, CommandId, Evidence, Format, KeyEntry, Operation, Registry,
-    Rejection, Reply, RoomImport, SleepRule, StoredCall,
+    Applied, CallPlaces, CallUpdate, CarriedDetails, CommandId, Evidence, Format, KeyEntry, NewEndings, Operation,
+    Registry, Rejection, Reply, RoomImport, SleepRule, StoredCall,
     effects::{Effects, Outcome},
 };
 use crate::model::{NewRoom, RoomEpoch, RoomId, RoomType, ServerEpoch};
@@ -63,6 +63,8 @@ pub enum InternalOperation {
     StoreKey(Arc<str>, KeyEntry),
     /// Claims calls of a service, and prefers first attempts. Needs data format 9.
     ClaimCallsFor(RoomId, CallPlaces),
+    /// Stores the last packets of players who have missed the end of their seat. Needs data format 10.
+    StoreEndings(NewEndings),
 }
 
 /// A public or an internal operation.
@@ -138,6 +140,7 @@ impl Registry {
                 Ok(Reply::Done)
             }
             InternalOperation::StoreKey(key, entry) => self.store_key(effects, key, entry),
+            InternalOperation::StoreEndings(new) => self.store_endings(effects, new),
             InternalOperation::SetQuota(quota) => {
                 self.quota = *quota;
                 Ok(Reply::Done)

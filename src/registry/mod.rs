@@ -1,4 +1,5 @@
-//! The registry: servers, rooms, seats, locks, calls of services, idempotency keys and the metadata of snapshots.
+//! The registry: servers, rooms, seats, locks, calls of services, idempotency keys, endings and the metadata of
+//! snapshots.
 //!
 //! The registry is a deterministic state machine: applying a [`Command`] is the only way to change it, and returns an
 //! [`Applied`]. The same commands produce the same state and bytes on every node. It uses no clock (commands carry the
@@ -19,6 +20,7 @@ mod backlog;
 mod command;
 pub(crate) mod details;
 mod effects;
+pub(crate) mod endings;
 mod expiry;
 mod failures;
 mod format;
@@ -78,6 +80,7 @@ use self::{
     attributes::AttributeIndex,
     backlog::Backlog,
     effects::{Effects, Outcome, Refusal},
+    endings::Endings,
     idempotency::Keys,
     proposers::Proposer,
     records::{Due, Room, RoomNumber, RoomSizes, RoomsOfType, Server},
@@ -101,6 +104,7 @@ use crate::model::{RoomId, RoomType, SeatId, ServerId, Sleep};
 
 pub(crate) use self::{
     details::{CarriedDetails, Evidence, Probation, RetryBackoff, RoomDetails},
+    endings::{ENDING_MARK, ENDING_MARK_MS, NewEndings},
     idempotency::KeyEntry,
     import::RoomImport,
     internal::{AnyCommand, AnyOperation, InternalOperation, StoreQuota},
@@ -132,6 +136,7 @@ pub struct Registry {
     wall_lead_ms: i64,
     backlog: Backlog,
     keys: Keys,
+    endings: Endings,
     // The fields below are derived from the fields above, and are not written to disk.
     players: u64,
     sizes: RoomSizes,
@@ -162,11 +167,13 @@ impl Registry {
         self.last_index += 1;
         self.backlog.changed.clear();
         self.keys.changed.clear();
+        self.endings.changed.clear();
         self.now_ms = self.now_ms.max(time_ms);
         let mut effects = Effects::new(self.last_index, self.now_ms, self.format.steps_max());
         self.expire_due(&mut effects);
         self.continue_handovers(&mut effects);
         self.expire_sleeping_rooms(&mut effects);
+        self.expire_ending_marks(&mut effects);
         let reply = match id {
             Some(id) => self.run_once(&mut effects, id, operate),
             None => self.run(&mut effects, operate),

@@ -202,4 +202,6 @@ pub(super) enum Due {
     Server(ServerId),
     /// An idempotency key expires.
     Key(Arc<str>),
+    /// A record of an ending expires.
+    Ending(Arc<str>),
 }

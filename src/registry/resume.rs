@@ -84,6 +84,10 @@ impl Registry {
             record.deadline_ms = moved(record.deadline_ms);
             self.swap_key(&key, Some(record));
         }
+        for (key, mut record) in self.endings.records.clone() {
+            record.deadline_ms = moved(record.deadline_ms);
+            self.swap_ending(&key, Some(record));
+        }
         let locks: Vec<_> = self.locks.iter().map(|(key, lock)| (key.clone(), *lock)).collect();
         for (key, lock) in locks {
             let lock = LockRecord { deadline_ms: moved(lock.deadline_ms), ..lock };

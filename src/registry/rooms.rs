@@ -43,6 +43,9 @@ impl Registry {
     pub(super) fn unregister_room(&mut self, effects: &mut Effects, room: &RoomEpoch, reason: &str) -> Outcome {
         if self.room_number(&room.room_id).is_some() {
             let number = self.owned_room(room)?;
+            if self.rooms.get(&number).is_some_and(|room| !room.seats.is_empty()) {
+                self.mark_ending(effects, &room.room_id);
+            }
             self.dispose_room(effects, number, reason);
         }
         Ok(Reply::Done)

@@ -10,6 +10,7 @@ use roomraft::{
 };
 
 use crate::{
+    endings::store_ending,
     quota::{apply_internal, set_quota},
     sleep_rules::declare,
     steps::{service_call, store_key},
@@ -17,7 +18,7 @@ use crate::{
 };
 
 /// The expected record bytes for each data format.
-const GOLDEN: [(Format, &str); 9] = [
+const GOLDEN: [(Format, &str); 10] = [
     (Format::First, include_str!("golden.txt")),
     (Format::Second, include_str!("golden_second.txt")),
     (Format::Third, include_str!("golden_third.txt")),
@@ -27,6 +28,7 @@ const GOLDEN: [(Format, &str); 9] = [
     (Format::Seventh, include_str!("golden_seventh.txt")),
     (Format::Eighth, include_str!("golden_eighth.txt")),
     (Format::Ninth, include_str!("golden_ninth.txt")),
+    (Format::Tenth, include_str!("golden_tenth.txt")),
 ];
 
 /// A registry with one record of each kind.
@@ -62,6 +64,9 @@ fn one_of_each(format: Format) -> Registry {
         apply_internal(&mut world, InternalOperation::EndRoom(ended, "over".to_owned(), vec![service_call(0)]));
         apply_internal(&mut world, store_key(0, true, 2));
         set_quota(&mut world, 9);
+    }
+    if format >= Format::Tenth {
+        apply_internal(&mut world, store_ending(0, 2));
     }
     world.registry
 }

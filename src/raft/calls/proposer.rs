@@ -102,6 +102,7 @@ impl Proposer {
                     InternalOperation::ImportRoom { .. }
                         | InternalOperation::AddCalls(_)
                         | InternalOperation::EndRoom(..)
+                        | InternalOperation::StoreEndings(_)
                 )
         );
         let waiting = Waiting { proposal, is_snapshot, answer, sent: Arc::clone(&sent) };

@@ -89,7 +89,8 @@ fn is_routine(registry: &Registry, operation: &AnyOperation) -> bool {
             | InternalOperation::ClaimCalls(..)
             | InternalOperation::ClaimCallsFor(..)
             | InternalOperation::UpdateCalls(..)
-            | InternalOperation::StoreKey(..),
+            | InternalOperation::StoreKey(..)
+            | InternalOperation::StoreEndings(_),
         ) => true,
         _ => false,
     }

@@ -31,6 +31,7 @@ const LIMITS: &[(&str, u64)] = &[
     ("CALL_CLAIM_MS", registry::CALL_CLAIM_MS),
     ("CLOCK_TOLERANCE_MS", clock::TOLERANCE_MS),
     ("COMBINED_MAX", registry::COMBINED_MAX as u64),
+    ("ENDING_MARK_MS", registry::ENDING_MARK_MS),
     ("EXPIRY_BATCH", registry::EXPIRY_BATCH as u64),
     ("FAILED_CALL_KEPT_MS", registry::FAILED_CALL_KEPT_MS),
     ("GIVEN_UP_PAUSE_MAX_MS", *registry::GIVEN_UP_PAUSES_MS.end()),
@@ -139,6 +140,7 @@ script!(READS, even if full, "base", "fleet", "metadata", "attributes", "rooms",
 script!(SERVERS, even if full, "base", "servers");
 script!(BACKLOG, even if full, "base", "backlog");
 script!(CLOCK, even if full, "base", "clock");
+script!(ENDINGS, "base", "endings");
 script!(IDEMPOTENCY, "base", "idempotency");
 script!(NAMES, "base", "names");
 script!(MOVED_NAMES, even if full, "base", "names");

@@ -24,7 +24,11 @@ end
 local function unregister()
   local entries = {}
   if read_room(call.room) then
-    entries[1] = dispose(owned_room(call.room, call.epoch), call.reason)
+    local room = owned_room(call.room, call.epoch)
+    if tonumber(room.seats) > 0 then
+      redis.call('SET', base .. 'ending:' .. room.id, '', 'PX', text(ENDING_MARK_MS))
+    end
+    entries[1] = dispose(room, call.reason)
     if attachment ~= '' then
       entries[#entries + 1] = add_to_outbox(attachment)
     end

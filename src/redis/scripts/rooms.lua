@@ -16,6 +16,7 @@
 --   due               zset    r<room> and s<seat><room> by their deadlines
 --   unused            zset    ids with a name key, by the time when their room ended; still reserved for this shard
 --   ended             hash    the end marks: see `recovery.lua`
+--   ending:ID         string  for a few seconds, the mark of a room that had seats at its end: see `registry/endings.rs`
 --   count:REG         hash    seats and players in the rooms of a registration
 --   totals            hash    players in all rooms
 --

@@ -1,0 +1,8 @@
+-- Stores records of one room's endings. `attachment` has their bytes, one after the other. See `registry/endings.rs`.
+local at = 1
+for _, record in ipairs(call.records) do
+  local name, length = record[1], record[2]
+  redis.call('SET', base .. name, string.sub(attachment, at, at + length - 1), 'PX', call.kept_ms)
+  at = at + length
+end
+return { 'OK' }
