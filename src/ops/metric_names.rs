@@ -1,7 +1,7 @@
 //! The metrics with their descriptions. The manual's reference is generated from these tables.
 
 /// Counters without labels. They are initialised to 0, or Prometheus would miss the first increment.
-pub(super) const COUNTERS: [(&str, &str); 27] = [
+pub(super) const COUNTERS: [(&str, &str); 28] = [
     ("roomraft_gateway_joins_total", "Joins and reconnects that gave a seat"),
     ("roomraft_gateway_redirects_total", "Players sent to another server"),
     ("roomraft_gateway_redirect_fallbacks_total", "Players relayed because they could not reach a public address"),
@@ -34,6 +34,10 @@ pub(super) const COUNTERS: [(&str, &str); 27] = [
     ("roomraft_store_repaired_rooms_total", "Damaged room snapshots that this node has repaired"),
     ("roomraft_room_panics_total", "Panics in hooks"),
     ("roomraft_inputs_refused_total", "Inputs that rooms refused because their senders had caused panics"),
+    (
+        "roomraft_endings_stored_total",
+        "Players whose last packets were stored, since they may have missed an end or a kick",
+    ),
     ("roomraft_work_abandoned_total", "Work of `ctx.wait_for` that was given up"),
     ("roomraft_registrations_lost_total", "Times this server was declared dead while it ran"),
     ("roomraft_deaths_reported_total", "Ends of other processes that this server reported as a witness"),

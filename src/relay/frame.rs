@@ -15,8 +15,9 @@ use crate::{
 
 /// The newest frame version that this server supports. Each server publishes its version, and a stream uses the lower
 /// version of its two ends. Version 2 added `ReadsCompact`, `Watch` and [`JoinError::Refused`]; version 3 added
-/// `EnterAs`; version 4 added `Disconnected`; version 5 added `ReadsListShifts`; version 6 added `Ping` and `Pong`.
-pub(super) const VERSION: u32 = 6;
+/// `EnterAs`; version 4 added `Disconnected`; version 5 added `ReadsListShifts`; version 6 added `Ping` and `Pong`;
+/// version 7 added `HasReadAll`.
+pub(super) const VERSION: u32 = 7;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -94,6 +95,8 @@ pub(super) enum ToHost {
     ReadsListShifts { player: u32 },
     /// The player has answered a `Ping`.
     Pong { player: u32 },
+    /// The player has read `$left`. Sent right before `Gone`.
+    HasReadAll { player: u32 },
 }
 
 /// A frame from a room's server to a gateway.

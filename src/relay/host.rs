@@ -132,6 +132,11 @@ impl RemotePlayers<'_> {
                         remote.queue.pong.notify_waiters();
                     }
                 }
+                ToHost::HasReadAll { player } => {
+                    if let Some(remote) = self.remote(player) {
+                        remote.connection.set_read_all();
+                    }
+                }
                 ToHost::Gone { player } => {
                     if let Some(remote) = self.present.lock().remove(&player) {
                         remote.connection.close();

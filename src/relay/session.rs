@@ -4,13 +4,16 @@ use std::sync::{Arc, atomic::Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, time::timeout};
 
 use super::{
     frame::{Entry, ToHost},
     room_stream::{Answer, RelayedPlayer, RoomStream},
 };
-use crate::room::{PlayerMessage, SeatEnd, Session};
+use crate::{
+    room::{PROOF_MAX, PlayerMessage, SeatEnd, Session},
+    util::task::spawn,
+};
 
 /// A player's session in a room on another server. Dropping it reports a disconnect to the room.
 pub(crate) struct RelayedSession {
@@ -106,6 +109,17 @@ impl Drop for RelayedSession {
         if let Some(cause) = self.player.connection.close_cause().filter(|_| self.version >= 4) {
             self.stream.send(ToHost::Disconnected { player: self.number, cause });
         }
-        self.stream.leave(self.number);
+        let awaits_proof = self.version >= 7 && self.player.was_sent_left.load(Ordering::Acquire);
+        if !awaits_proof || tokio::runtime::Handle::try_current().is_err() {
+            return self.stream.leave(self.number);
+        }
+        // The room's server stores the player's ending unless it learns that the player has it.
+        let (stream, player, connection) = (Arc::clone(&self.stream), self.number, self.player.connection.clone());
+        spawn(async move {
+            if timeout(PROOF_MAX, connection.reads_all()).await == Ok(true) {
+                stream.send(ToHost::HasReadAll { player });
+            }
+            stream.leave(player);
+        });
     }
 }

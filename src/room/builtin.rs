@@ -10,7 +10,7 @@ use serde_json::{
 };
 
 use super::{
-    Player, RoomContext, RoomError, RoomHooks, SaveConfig,
+    LastView, Player, RoomContext, RoomError, RoomHooks, SaveConfig,
     output::packets::{room_message, short_name, state_message},
 };
 use crate::{
@@ -134,6 +134,11 @@ impl RoomHooks for RelayRoom {
             Err(message) => player.send(ERROR, &json!({ "message": message })),
         }
         Ok(())
+    }
+
+    fn roomraft_last_view(&self, _: Sealed, _ctx: &RoomContext, player: Option<&Player>) -> LastView {
+        let state = player.is_none().then(|| serde_json::to_string(&self.state).ok()).flatten();
+        state.map(|state| LastView::new(STATE, || state)).unwrap_or_default()
     }
 
     fn save(&self) -> Option<Value> {

@@ -12,7 +12,7 @@ use std::{
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::{Notify, mpsc::UnboundedSender};
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{
     Connected, Connection, ConnectionId, Outgoing, Player, RoomConfig,
@@ -93,6 +93,8 @@ pub(crate) struct RoomCore {
     pub(crate) gone: CancellationToken,
     /// When the background work is given up. Set after `gone`.
     pub(crate) work_deadline: OnceLock<tokio::time::Instant>,
+    /// Counts the endings that are neither proven nor stored yet. Closed, so that a wait ends whenever there is none.
+    pub(crate) pending_endings: TaskTracker,
     pub(crate) stats: Mutex<RoomStats>,
     pub(crate) usage: RoomUsage,
     /// The server from which the room has moved here.
@@ -201,6 +203,8 @@ impl RoomCore {
             is_locked: record.is_locked,
             metadata: record.metadata.clone(),
         };
+        let pending_endings = TaskTracker::new();
+        pending_endings.close();
         Self {
             room_id: record.room_id.clone(),
             created_at: record.created_at,
@@ -236,6 +240,7 @@ impl RoomCore {
             paced_write: tokio::sync::Mutex::default(),
             gone: CancellationToken::new(),
             work_deadline: OnceLock::new(),
+            pending_endings,
             stats: Mutex::default(),
             usage: RoomUsage::default(),
             moved_from: OnceLock::new(),

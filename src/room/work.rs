@@ -75,6 +75,11 @@ impl Drop for Progress {
 }
 
 impl ServerWork {
+    /// Makes a stop wait for work of the server itself, like for that of a hook.
+    pub(super) fn track(&self, work: BoxFuture<'static, ()>) -> impl Future<Output = Option<()>> + use<> {
+        self.tracker.track_future(self.cancel.clone().run_until_cancelled_owned(work))
+    }
+
     /// Waits for all work, and cancels what is left after `patience`.
     pub(super) async fn finish(&self, patience: Duration) {
         self.tracker.close();

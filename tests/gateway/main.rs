@@ -12,6 +12,7 @@ mod cluster;
 mod codes;
 mod disconnect_causes;
 mod disposed_in_create;
+mod endings;
 mod engines;
 mod exchanges;
 mod game_updates;

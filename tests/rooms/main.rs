@@ -13,6 +13,7 @@ mod cluster_start;
 mod crowds;
 mod disposal;
 mod draining;
+mod endings;
 mod event_order;
 mod failing_views;
 mod faults;

@@ -17,7 +17,7 @@ use crate::{
         message::{REQUEST, RESPONSE},
         read_response,
     },
-    room::{Connection, JoinError, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom},
+    room::{Connection, Ending, JoinError, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom},
 };
 
 /// How long a player waits for something before the test fails.
@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 const RETRY: Duration = Duration::from_millis(50);
 
 /// A player in a [`TestCluster`](crate::game::TestCluster). Like a real client, it reconnects after a migration or a
-/// failover.
+/// failover. If it was kicked meanwhile, or its room has ended, it then gets the last state, its messages and `$left`.
 pub struct TestPlayer {
     servers: Servers,
     joined: JoinedRoom,
@@ -34,6 +34,8 @@ pub struct TestPlayer {
     connection: Connection,
     seen: Seen,
     last_request: u64,
+    /// Whether it has returned after the end of its seat.
+    has_ending: bool,
 }
 
 impl TestPlayer {
@@ -61,7 +63,8 @@ impl TestPlayer {
             let request = JoinRequest::new(target, id.clone(), connection.clone());
             match all[server].manager.join(JoinRequest { reservation, player_data: data.clone(), ..request }).await {
                 Ok(JoinOutcome::Joined(joined)) => {
-                    return Ok(Self { servers, joined, server, connection, seen: Seen::new(queue), last_request: 0 });
+                    let seen = Seen::new(queue);
+                    return Ok(Self { servers, joined, server, connection, seen, last_request: 0, has_ending: false });
                 }
                 Ok(JoinOutcome::Redirect(redirect)) => {
                     let owner = redirect.server_id.as_ref();
@@ -216,7 +219,18 @@ impl TestPlayer {
                             return;
                         }
                         Ok(JoinOutcome::Redirect(_)) | Err(JoinError::Unavailable(_)) => {}
-                        Err(error) => panic!("{} has lost its seat: {error}", self.id()),
+                        Err(error) => match Ending::find(&**server.manager.adapter(), &self.joined.session_token).await
+                        {
+                            Ok(Some(ending)) if !self.has_ending => {
+                                ending.send_to(&connection);
+                                self.has_ending = true;
+                                self.server = place;
+                                self.connection = connection;
+                                return self.seen.reconnect(queue);
+                            }
+                            Ok(_) => panic!("{} has lost its seat: {error}", self.id()),
+                            Err(_) => {}
+                        },
                     }
                 }
                 sleep(RETRY).await;

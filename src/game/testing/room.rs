@@ -19,8 +19,8 @@ use crate::{
     model::{KeptLogin, Login, Metadata, PlayerId, PlayerSnapshot, SavedLogins},
     protocol::message::MISSED,
     room::{
-        DisconnectCause, Effect, Player, Problem, RoomContext, RoomError, RoomHooks, SendQueue, SharedValues, Stage,
-        connect, left_message,
+        Connection, DisconnectCause, Effect, Outgoing, Player, Problem, Received, RoomContext, RoomError, RoomHooks,
+        SendQueue, SharedValues, Stage, connect, last_messages,
     },
 };
 
@@ -71,6 +71,8 @@ pub struct TestRoom<R: Room> {
     clock: Clock,
     shared: Arc<SharedValues>,
     pub(in crate::game) players: BTreeMap<PlayerId, Seen>,
+    /// What each player gets who was away when it was kicked, or when the room ended.
+    endings: BTreeMap<PlayerId, Vec<Outgoing>>,
     /// The login that each player gets on joining, by player name.
     logins: BTreeMap<String, Login>,
     pub(in crate::game) requests: TestRequests,
@@ -149,6 +151,7 @@ impl<R: Room> TestRoom<R> {
             clock,
             shared,
             players: BTreeMap::new(),
+            endings: BTreeMap::new(),
             logins: BTreeMap::new(),
             requests: TestRequests::default(),
             work: TestWork::default(),
@@ -228,6 +231,7 @@ impl<R: Room> TestRoom<R> {
         player.set_login(login);
         player.set_admission(Some(admission));
         self.players.insert(id.clone(), Seen::new(queue));
+        self.endings.remove(&id);
         assert_eq!(self.ended, None, "the room has ended");
         let before = self.fingerprint();
         let joined = self.stage.join(|ctx| now(self.hosted.on_join(ctx, &player)));
@@ -252,7 +256,10 @@ impl<R: Room> TestRoom<R> {
 
     /// Makes a player leave the room.
     pub fn leave(&mut self, player: &PlayerId) {
-        self.remove(player, "left");
+        if let Some(seen) = self.players.get_mut(player) {
+            seen.leave();
+        }
+        self.run_on_leave(player, "left");
         self.settle_and_check();
     }
 
@@ -264,7 +271,15 @@ impl<R: Room> TestRoom<R> {
     }
 
     /// Reconnects a player. It then [hears](Self::heard) the [reliable messages](Room::RELIABLE_MESSAGES) that it has missed.
+    /// If it was kicked meanwhile, or the room has ended, it also gets the last state and `$left`, and no hook runs.
     pub fn reconnect(&mut self, id: &PlayerId) {
+        if let Some(packets) = self.endings.remove(id) {
+            let (connection, queue) = Connection::new(packets.len());
+            for packet in packets {
+                connection.send(packet);
+            }
+            return self.set_queue(id, queue);
+        }
         let player = self.player(id);
         let queue = connect(&player);
         self.set_queue(id, queue);
@@ -342,6 +357,8 @@ impl<R: Room> TestRoom<R> {
         next.logins = std::mem::take(&mut self.logins);
         let players = self.stage.context.players();
         next.players.extend(players.iter().filter_map(|player| self.players.remove_entry(player.id())));
+        next.endings = std::mem::take(&mut self.endings);
+        next.players.extend(next.endings.keys().filter_map(|id| self.players.remove_entry(id)));
         next.restore(&saved, players.iter().map(Player::snapshot).collect(), &Player::logins(&players));
         let Self { hosted, stage, work, predecessors, .. } = std::mem::replace(self, next);
         self.predecessors = predecessors;
@@ -381,7 +398,7 @@ impl<R: Room> TestRoom<R> {
         std::mem::take(&mut seen.binary)
     }
 
-    /// Returns the room's state as a player sees it, or null if the player is not in the room.
+    /// Returns the room's state as a player sees it; null if the player has not joined, or has [left](Self::leave).
     pub fn sees(&mut self, player: &PlayerId) -> &Value {
         self.seen(player, |seen| &seen.shown.state)
     }
@@ -460,8 +477,8 @@ impl<R: Room> TestRoom<R> {
         while let Some(effect) = self.stage.effect() {
             match effect {
                 Effect::Remove { player_id, reason } => {
-                    self.send_left(&player_id, &reason);
-                    self.remove(&player_id, &reason);
+                    self.send_ending(&player_id, &reason);
+                    self.run_on_leave(&player_id, &reason);
                 }
                 Effect::Dispose { reason } => {
                     self.run_disposal(reason);
@@ -511,7 +528,7 @@ impl<R: Room> TestRoom<R> {
         self.show();
         let players = self.stage.context.players();
         for player in &players {
-            self.send_left(player.id(), &reason);
+            self.send_ending(player.id(), &reason);
         }
         for player in &players {
             self.run_on_leave(player.id(), &reason);
@@ -551,18 +568,22 @@ impl<R: Room> TestRoom<R> {
         }
     }
 
-    /// Sends `$left` to a player.
-    fn send_left(&self, id: &PlayerId, reason: &str) {
-        if let Some(player) = self.stage.context.player(id) {
-            player.send_outgoing(&left_message(player.room_id(), reason, false));
+    /// Sends a player the last state and `$left`, or keeps them for its return.
+    fn send_ending(&mut self, id: &PlayerId, reason: &str) {
+        // Otherwise the views would count as unchanged since they were last shown.
+        self.stage.context.hooks_begun += 1;
+        let ctx = &self.stage.context;
+        let Some(player) = ctx.player(id) else { return };
+        let [state, own] = [None, Some(&player)].map(|of| self.hosted.roomraft_last_view(Sealed, ctx, of));
+        let views = state.packet().into_iter().chain(own.packet()).filter(|_| own.received != Received::Nothing);
+        let (recent, left) = last_messages(ctx, &player, reason);
+        if player.connected() {
+            for packet in views.chain([&left]) {
+                player.send_outgoing(packet);
+            }
+        } else {
+            self.endings.insert(id.clone(), views.cloned().chain(recent).chain([left]).collect());
         }
-    }
-
-    fn remove(&mut self, id: &PlayerId, reason: &str) {
-        if let Some(seen) = self.players.get_mut(id) {
-            seen.leave();
-        }
-        self.run_on_leave(id, reason);
     }
 
     fn run_on_leave(&mut self, id: &PlayerId, reason: &str) {

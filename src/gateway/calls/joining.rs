@@ -26,7 +26,7 @@ use crate::{
     },
     registry::{METADATA_BYTES_MAX, OPTIONS_BYTES_MAX},
     room::{
-        EntryRequest, Join, JoinError, JoinRequest, JoinTarget, Outgoing, Redirect, Responder, RoomBudget,
+        Ending, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, Outgoing, Redirect, Responder, RoomBudget,
         joined_response, left_message,
     },
 };
@@ -170,11 +170,19 @@ impl Caller {
         let unreachable = input.unreachable.filter(|_| !matches!(fallback, Fallback::Relay(_)));
         let connection = self.connection.clone();
         let respond = responder(id.clone());
-        let mut request = EntryRequest::reconnect(input.session_token, unreachable, connection, respond);
+        let mut request = EntryRequest::reconnect(input.session_token.clone(), unreachable, connection, respond);
         request.began = matches!(fallback, Fallback::ServerLost).then_some(began);
         let before = self.set_seat_aside(request.room_id().as_ref());
         self.registered = self.registration();
-        let outcome = Route::new(self, Some(&id)).enter(request).await;
+        let mut outcome = Route::new(self, Some(&id)).enter(request).await;
+        // With another seat, the client would take the ending for that of its present room.
+        if matches!(outcome, Err(JoinError::NotFound(_))) && before.is_none() {
+            match Box::pin(Ending::find(&**self.shared.manager.adapter(), &input.session_token)).await {
+                Ok(Some(ending)) => return self.send_ending(id, &input.session_token, ending),
+                Ok(None) => {}
+                Err(error) => outcome = Err(JoinError::Unavailable(error.to_string())),
+            }
+        }
         if matches!(outcome, Err(JoinError::NotFound(_))) {
             self.charge(MISS_PRICE);
         }
@@ -185,6 +193,15 @@ impl Caller {
             Box::pin(self.report_fallback(fallback)).await;
             self.kick_if_banned().await;
         }
+    }
+
+    fn send_ending(&self, id: CallId, session_token: &str, ending: Ending) {
+        let Ending { room_id, player_id, .. } = &ending;
+        self.respond(
+            id,
+            &json!({ "roomId": room_id, "playerId": player_id, "sessionToken": session_token, "ended": true }),
+        );
+        ending.send_to(&self.connection);
     }
 
     /// Removes the reservation from `input` if the room is on another server and the player's address has used up its

@@ -11,7 +11,7 @@ use crate::{
     model::ServerId,
     registry::MOVE_GRACE_MS,
     relay::RelayHost,
-    room::{EntryRequest, Join, JoinError, JoinRequest, JoinTarget, JoinedRoom, SeatEnd, left_message},
+    room::{Ending, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, JoinedRoom, SeatEnd, left_message},
 };
 
 /// How long to wait for a room's new owner before closing the connection. The seat is kept equally long, because a
@@ -76,7 +76,11 @@ impl Caller {
                 }
                 self.kick_if_banned().await;
             }
-            Ok(Err(error)) => _ = connection.send(left_message(&former.joined.room_id, &error.to_string(), false)),
+            Ok(Err(error)) => match Ending::find(&**manager.adapter(), &former.joined.session_token).await {
+                Ok(Some(ending)) => ending.send_to(&connection),
+                Ok(None) => _ = connection.send(left_message(&former.joined.room_id, &error.to_string(), false)),
+                Err(_) => self.close_for_lost_room(),
+            },
             Err(_) => {
                 tracing::debug!(room = %former.joined.room_id, "no server has taken over a player's room in time");
                 self.close_for_lost_room();

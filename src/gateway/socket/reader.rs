@@ -23,12 +23,13 @@ use super::{
     packet_rate::PacketRate,
     packets::{Action, Call, Sorter},
     state::{ConnectionState, Waiting, send},
+    stream::BEFORE_LEFT,
     transfer::{Incoming, busy},
 };
 use crate::{
     gateway::shared::Shared,
     protocol::{MESSAGE_BYTES_MAX, Packet, check_message, encode_heartbeat, heartbeat_number, message},
-    room::{Connection, Outgoing, write_after},
+    room::{Connection, Outgoing, PROOF_MAX, write_after},
 };
 
 /// Approximate memory limit for a connection's pending calls, queued here or in a room's mailbox. A single call may
@@ -49,6 +50,8 @@ pub(in crate::gateway) struct Reader {
     packet_rate: PacketRate,
     byte_rate: ByteRate,
     memory: Arc<Semaphore>,
+    /// When the player has answered the ping that precedes a `$left`.
+    reached_left: Option<Instant>,
 }
 
 /// What the reader does after a packet.
@@ -73,7 +76,7 @@ impl Reader {
         let packet_rate = PacketRate::new(&shared.config);
         let byte_rate = ByteRate::new(&shared.config);
         let memory = Arc::new(Semaphore::new(WAITING_BYTES_MAX));
-        Self { shared, connection, calls, state, sorter, packet_rate, byte_rate, memory }
+        Self { shared, connection, calls, state, sorter, packet_rate, byte_rate, memory, reached_left: None }
     }
 
     /// Reads until the player's side of the connection ends.
@@ -86,13 +89,19 @@ impl Reader {
                 Ok(Message::Text(text)) => Bytes::from(text),
                 Ok(Message::Binary(bytes)) => bytes,
                 Ok(Message::Pong(answer)) => {
-                    if answer == self.state.question() {
-                        self.state.answered.notify_waiters();
+                    if answer == BEFORE_LEFT {
+                        self.reached_left = Some(now);
                     }
+                    self.state.take_pong(&answer);
                     continue;
                 }
                 Ok(Message::Ping(_) | Message::Frame(_)) => continue,
-                Ok(Message::Close(_)) => break CloseReason::Left,
+                Ok(Message::Close(_)) => {
+                    if self.reached_left.is_some_and(|at| now - at < PROOF_MAX) {
+                        self.connection.set_read_all();
+                    }
+                    break CloseReason::Left;
+                }
                 Err(error) => break CloseReason::of_read_error(&error),
             };
             if self.connection.is_closed() {

@@ -27,12 +27,12 @@ use tokio::{
 use tokio_rustls::server::TlsStream;
 use tokio_tungstenite::tungstenite::protocol::frame::{
     FrameHeader,
-    coding::{Data, OpCode},
+    coding::{Control, Data, OpCode},
 };
 use tokio_util::either::Either;
 
 use super::transfer::Transfers;
-use crate::room::{Buffered, DirectSocket, Outgoing};
+use crate::room::{Buffered, DirectSocket, Outgoing, is_left_message};
 
 /// A connection before its upgrade. One type covers TCP and TLS, so that hyper is instantiated only once.
 pub(in crate::gateway) type HttpStream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
@@ -42,6 +42,10 @@ const HEAD_BYTES: usize = 10;
 /// The write buffer must be flushed when it reaches this size. This limit keeps a slow player's backlog in the send
 /// queue, which is bounded.
 const BUFFER_BYTES: usize = 64 * 1024;
+
+/// The payload of a ping right before `$left`. Clients close at `$left`, and answer no ping behind it. A close frame
+/// alone proves nothing, since they also close a connection that has gone silent. After this ping's pong, it does.
+pub(super) const BEFORE_LEFT: &[u8] = b"left";
 
 thread_local! {
     static THREAD: ThreadId = thread::current().id();
@@ -114,6 +118,9 @@ impl DirectSocket for Shared {
         if wire.is_blocked {
             return Buffered::Refused;
         }
+        if is_left_message(message) {
+            append_payload(&mut wire.frames, OpCode::Control(Control::Ping), BEFORE_LEFT);
+        }
         for message in announcement.iter().chain([message]) {
             append_frame(&mut wire.frames, message);
         }
@@ -144,8 +151,12 @@ fn append_frame(frames: &mut Vec<u8>, message: &Outgoing) {
         Outgoing::Text(text) => (Data::Text, text.as_bytes()),
         Outgoing::Binary(bytes) => (Data::Binary, &**bytes),
     };
+    append_payload(frames, OpCode::Data(code), payload);
+}
+
+fn append_payload(frames: &mut Vec<u8>, opcode: OpCode, payload: &[u8]) {
     frames.reserve(HEAD_BYTES + payload.len());
-    let head = FrameHeader { opcode: OpCode::Data(code), ..FrameHeader::default() };
+    let head = FrameHeader { opcode, ..FrameHeader::default() };
     // Writing to a vector cannot fail.
     let _ = head.format(payload.len() as u64, frames);
     frames.extend_from_slice(payload);

@@ -570,7 +570,7 @@ impl RoomActor {
         match effect {
             Effect::Remove { player_id, reason } => {
                 self.kick_spectator(&player_id, &reason);
-                Box::pin(self.kick(&player_id, &reason)).await;
+                Box::pin(self.kick_with_ending(&player_id, &reason)).await;
             }
             Effect::Dispose { reason } => self.ending.set(Ended::Disposed(reason)),
             Effect::Save => self.context.saves.request(),

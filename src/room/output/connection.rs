@@ -86,12 +86,18 @@ struct Inner {
     login: Mutex<KeptLogin>,
     /// Empty if the player cannot be pinged.
     pinger: OnceLock<Weak<dyn Pinger>>,
+    /// Whether the player has read its last `$left` before the connection closed.
+    has_read_all: AtomicBool,
 }
 
 /// Finds out whether a connection still carries data from its player.
 pub(crate) trait Pinger: Send + Sync {
     /// Sends a ping, and returns once anything arrives.
     fn ping(&self) -> BoxFuture<'_, ()>;
+    /// Returns once the player has read all that was written to it before. Never, if only the connection's end tells.
+    fn confirm(&self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::pending())
+    }
 }
 
 /// The queue for messages to a player.
@@ -238,6 +244,7 @@ impl Connection {
             reads_list_shifts: AtomicBool::new(false),
             login: Mutex::default(),
             pinger: OnceLock::new(),
+            has_read_all: AtomicBool::new(false),
         }))
     }
 
@@ -358,6 +365,31 @@ impl Connection {
                 None => std::future::pending().await,
             }
         })
+    }
+
+    pub(crate) fn has_pings(&self) -> bool {
+        self.0.pinger.get().is_some()
+    }
+
+    /// Waits until the player has read all that was sent to it; `false` if the connection closes without that proof.
+    /// Without pings, an open connection counts as proof.
+    pub(crate) async fn reads_all(&self) -> bool {
+        let Some(pinger) = self.0.pinger.get() else { return !self.is_closed() };
+        // A ping overtakes the queue.
+        self.unwritten_at_most(0).await;
+        if let Some(pinger) = pinger.upgrade().filter(|_| !self.is_closed()) {
+            tokio::select! {
+                biased;
+                () = pinger.confirm() => return true,
+                () = self.closed() => {}
+            }
+        }
+        self.0.has_read_all.load(Ordering::Acquire)
+    }
+
+    /// Records that the player has read its last `$left`. Call right before the connection is closed.
+    pub(crate) fn set_read_all(&self) {
+        self.0.has_read_all.store(true, Ordering::Release);
     }
 
     fn load(&self) -> Option<&Load> {

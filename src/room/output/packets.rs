@@ -95,6 +95,10 @@ pub(crate) fn left_message(room_id: &RoomId, reason: &str, can_reconnect: bool) 
     room_message(LEFT, &data)
 }
 
+pub(crate) fn is_left_message(message: &Outgoing) -> bool {
+    matches!(message, Outgoing::Text(text) if text.starts_with(r#"[3,"RoomMessage",{"type":"$left""#))
+}
+
 /// Builds the success response to `JoinRoom` or `ReconnectRoom`.
 pub(crate) fn joined_response(call: CallId, joined: &JoinedRoom, relayed: bool) -> Outgoing {
     let JoinedRoom { room_id, player_id, session_token, shows_state: state } = joined.clone();

@@ -356,3 +356,21 @@ test("a player has the login that the test gives it", async (context) => {
   const who = async (...client) => (await game.client(...client).joinOrCreate("game")).request("who")
   assert.deepEqual([await who("ada"), await who("bob", { role: "admin" })], [{ guest: true }, { role: "admin" }])
 })
+
+for (const end of ["dispose('over')", "kick('bob', 'over')"]) {
+  test(`a player who is away at ${end} gets the last state, its messages and the reason`, async (context) => {
+    const { game, ada } = await started(context, `
+      settings: { reliableMessages: ["reward"] },
+      state: () => ({ winner: null }),
+      view: (state) => state,
+      viewFor: ({ winner }, id) => ({ hasWon: winner && winner === id }),
+      inputs: { win(room, { id }) { room.state.winner = id; room.send("bob", "reward", 10); room.${end} } }`)
+    const bob = await game.client("bob").join(ada.id)
+    await bob.disconnect()
+    await ada.send("win")
+    await game.restart()
+    await bob.reconnect()
+    assert.deepEqual([bob.state, bob.own, bob.heard()], [{ winner: "ada" }, { hasWon: false }, [["reward", 10]]])
+    assert.deepEqual([bob.status, bob.reason], ["left", "over"])
+  })
+}

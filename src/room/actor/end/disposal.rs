@@ -47,6 +47,11 @@ impl RoomActor {
         let players = self.core().players();
         self.show_last_state().await;
         self.queue_output();
+        if players.is_empty() {
+            // The removal leaves a mark only if the room has seats.
+            self.mark_pending_endings().await;
+        }
+        let endings = self.take_endings(&players, reason).await;
         self.call_last_hooks(reason).await;
         self.collect_last_output();
         if self.is_still_owner().await {
@@ -64,6 +69,9 @@ impl RoomActor {
                 self.release_batch();
             }
             self.send_last_receipts();
+            if let Some(endings) = endings {
+                endings.keep(&self.shared, self.core());
+            }
         } else if self.gate.is_holding() {
             let lost = left_message(&self.core().room_id, "the room has another owner", true);
             for connection in players.iter().filter_map(crate::room::Player::connection) {

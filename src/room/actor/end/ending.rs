@@ -32,6 +32,10 @@ impl RoomActor {
             let answers = self.context.fail_requests_after_panic();
             self.send_requests_and_answers(Vec::new(), answers);
         }
+        if matches!(ended, Ended::Parked | Ended::Panicked(_)) {
+            self.mark_pending_endings().await;
+        }
+        let has_panicked = matches!(ended, Ended::Panicked(_));
         let mut ended = match ended {
             Ended::Parked => self.park().await,
             // Restoring from the standby's copy failed. Restart the room, this time from its snapshot.
@@ -46,6 +50,13 @@ impl RoomActor {
             Ended::Panicked(reason) => self.after_panic(reason).await,
             other => other,
         };
+        if has_panicked
+            && matches!(ended, Ended::Disposed(_))
+            && let Some(mut log) = self.context.recent().lock()
+        {
+            // The endings must not have the messages of the hook that has failed.
+            log.shrink_to(0);
+        }
         // Confirm ownership first: if the room has a new owner, the final hooks must run there.
         if matches!(ended, Ended::Disposed(_))
             && let Err(lost) = self.prepare_disposal().await

@@ -8,7 +8,7 @@ use crate::{
     adapter::Consistency,
     model::{PlayerId, RoomEpoch, RoomRegistration},
     room::{
-        Connection,
+        Connection, Ending,
         actor::RoomActor,
         output::packets::{left_message, redirect_message},
         shared::Shared,
@@ -76,7 +76,13 @@ async fn notify_players(
         let message = match &found {
             RoomLocation::Owned(owner) => redirect_message(owner, player.session_token.clone()),
             RoomLocation::Unknown => left_message(&lost.room_id, reason, true),
-            RoomLocation::Gone => left_message(&lost.room_id, reason, false),
+            RoomLocation::Gone => match Ending::find(&*shared.adapter, &player.session_token).await {
+                Ok(Some(ending)) => {
+                    ending.send_to(&player.connection);
+                    continue;
+                }
+                found => left_message(&lost.room_id, reason, found.is_err()),
+            },
         };
         player.connection.send(message);
     }

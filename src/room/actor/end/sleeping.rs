@@ -67,7 +67,9 @@ impl RoomActor {
         let has_requests = self.context.has_open_requests() || self.context.owes_remote_answers();
         let is_due_soon = self.context.next_timer_in().is_some_and(|wait| Some(wait) <= self.saving.sleep_after);
         let has_input = !self.receivers.mailbox.is_empty() || !self.receivers.effects.is_empty();
-        let has_output = self.gate.is_holding() || self.record.update != RoomUpdate::default();
+        let has_output = self.gate.is_holding()
+            || self.record.update != RoomUpdate::default()
+            || !self.core().pending_endings.is_empty();
         let has_visitors = !self.absent.returning.is_empty() || self.core().has_applicants();
         self.is_idle() && !(has_visitors || has_requests || is_due_soon || has_input || has_output)
     }

@@ -121,6 +121,7 @@ impl RoomActor {
         let version = self.save_now(Purpose::Handover).await.map_err(|error| self.not_saved(error))?;
         crash_point("migration::saved").await;
         self.core().saved_for_stop.set();
+        self.mark_pending_endings().await;
         self.offer_saved(order, version).await
     }
 

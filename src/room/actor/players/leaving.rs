@@ -69,6 +69,14 @@ impl RoomActor {
         }
     }
 
+    /// Like [`kick`](Self::kick), and keeps the player's ending in case that it is away.
+    pub(in crate::room::actor) async fn kick_with_ending(&mut self, player_id: &PlayerId, reason: &str) {
+        if let Some(player) = self.core().player(player_id) {
+            self.take_ending(&player, reason).await;
+            self.kick(player_id, reason).await;
+        }
+    }
+
     /// Removes a player and sends it the reason. Spectator connections with the same id are not affected.
     pub(in crate::room::actor) async fn kick(&mut self, player_id: &PlayerId, reason: &str) {
         if let Some(player) = self.core().player(player_id) {

@@ -6,11 +6,13 @@
 //! | `seat_check` | removes restored players who have no seat, before a newcomer enters |
 //! | `joining` | joins and reconnects |
 //! | `leaving` | disconnects, leaves and kicks |
+//! | `endings` | takes the last packets of players who are kicked, or whose room ends |
 //! | `spectators` | clients without a seat |
 //! | `restored_seats` | keeps the seats of absent players after a restore |
 //! | `rollback` | tells players that the state is older than what they saw |
 
 mod admitting;
+pub(super) mod endings;
 mod joining;
 mod leaving;
 pub(super) mod restored_seats;

@@ -84,7 +84,11 @@ impl RoomActor {
         self.record.is_busy = true;
         let shared = Arc::clone(&self.shared);
         let core = Arc::clone(self.handle.core_arc());
-        let ask = async move { is_vacant(&shared, &core).await };
+        let ask = async move {
+            // A kicked player who returns finds its ending by waiting in this room.
+            let _ = tokio::time::timeout(crate::room::endings::WAIT_MAX, core.pending_endings.wait()).await;
+            is_vacant(&shared, &core).await
+        };
         self.work.push(Box::pin(async move { Done::Vacant(in_own_task(ask).await) }));
     }
 

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use tokio::time::timeout;
+
 use super::{Joins, Round};
 use crate::{
     adapter::Consistency,
@@ -9,6 +11,7 @@ use crate::{
     room::{
         Connection, DistributedRoomManager, JoinError, JoinOutcome, Redirect, Responder, RoomHandle,
         actor::RoomCommand,
+        endings,
         entry::{
             attempt::{Attempt, Entered, EntryRequest, Requester},
             policy::Setback,
@@ -125,7 +128,12 @@ impl Joins {
                 let is_join = room.core().player_on_seat(token.seat_id()).is_none();
                 let _pending = self.hosting.table.waitlist(room.id()).filter(|_| is_join).map(PendingJoin::new);
                 let command = |entry| RoomCommand::Reconnect(Box::new(entry));
-                self.enter_room(&room, player, token, command, "the room is moving: try again").await
+                let attempt = self.enter_room(&room, player, token, command, "the room is moving: try again").await;
+                if matches!(attempt, Err(Setback::Failed(JoinError::NotFound(_)))) {
+                    // The player may just have been kicked, and its gateway looks for its ending next.
+                    let _ = timeout(endings::WAIT_MAX, room.core().pending_endings.wait()).await;
+                }
+                attempt
             }
         }
     }

@@ -1,0 +1,104 @@
+//! Takes the [endings](crate::room::endings) of players who are kicked, or whose room ends.
+
+use std::{collections::HashMap, sync::Arc};
+
+use crate::{
+    adapter::Sealed,
+    model::{SeatId, TokenHash},
+    room::{
+        LastView, Player, Received, SessionToken,
+        actor::{HookOf, RoomActor, guard_call},
+        endings::{self, Endings, PlayerEnding},
+    },
+};
+
+/// The endings of players whom one hook has kicked.
+#[derive(Debug)]
+pub(in crate::room::actor) struct Kicks {
+    pub(in crate::room::actor) endings: Endings,
+    /// The count of requested removals when the state was taken. A later request may follow a change of the state.
+    removal_count: usize,
+    stored_tokens: StoredTokens,
+}
+
+/// The registry's tokens of the room's seats; `None` until one is needed.
+type StoredTokens = Option<HashMap<SeatId, TokenHash>>;
+
+impl RoomActor {
+    /// Takes the endings of all players. Call before `on_leave` changes the state.
+    pub(in crate::room::actor) async fn take_endings(&mut self, players: &[Player], reason: &str) -> Option<Endings> {
+        if players.is_empty() {
+            return None;
+        }
+        let _permit = self.wait_for_permit_and_lease("view").await?;
+        let mut endings = Endings::new(self.core(), self.last_view(None));
+        let mut stored_tokens = None;
+        for player in players {
+            if let Some(token) = self.token_of(player, &mut stored_tokens).await {
+                endings.players.push(self.ending_of(player, token, reason));
+            }
+        }
+        Some(endings)
+    }
+
+    /// Takes the ending of a player who is about to be kicked, and sends it the views that it lacks.
+    pub(in crate::room::actor) async fn take_ending(&mut self, player: &Player, reason: &str) {
+        let Some(_permit) = self.wait_for_permit_and_lease("view").await else { return };
+        let removal_count = self.core().effects.removal_count();
+        let mut kicks = self.gate.kicks().pop_if(|kicks| kicks.removal_count == removal_count).unwrap_or_else(|| {
+            Kicks { endings: Endings::new(self.core(), self.last_view(None)), removal_count, stored_tokens: None }
+        });
+        if let Some(token) = self.token_of(player, &mut kicks.stored_tokens).await {
+            let ending = self.ending_of(player, token, reason);
+            let state = &kicks.endings.state;
+            if let Some((connection, own)) = ending.connection.clone().zip(ending.own.as_ref())
+                && (state.received != Received::Latest
+                    || own.received != Received::Latest
+                    || self.gate.needs_full_state())
+                && let Some(state) = state.packet()
+            {
+                for packet in [state].into_iter().chain(own.packet()) {
+                    self.core().outbox.send_state(std::slice::from_ref(&connection), packet);
+                }
+            }
+            kicks.endings.players.push(ending);
+        }
+        self.gate.kicks().push(kicks);
+    }
+
+    /// Lets kicked players find their endings although the room leaves this server before they are stored.
+    pub(in crate::room::actor) async fn mark_pending_endings(&mut self) {
+        if !self.core().pending_endings.is_empty() {
+            let (adapter, room_id) = (Arc::clone(&self.shared.adapter), self.core().room_id.clone());
+            endings::mark(&*adapter, &room_id).await;
+        }
+    }
+
+    fn ending_of(&self, player: &Player, token: TokenHash, reason: &str) -> PlayerEnding {
+        let (player_id, seat_id) = (player.id().clone(), player.seat_id());
+        // A game that kicks a player as it joins must not show it the state.
+        let own = Some(self.last_view(Some(player))).filter(|own| own.received != Received::Nothing);
+        let (recent, left) = endings::last_messages(&self.context, player, reason);
+        PlayerEnding { player_id, seat_id, token, connection: player.connection(), own, recent, left }
+    }
+
+    /// A view that fails is left out.
+    fn last_view(&self, player: Option<&Player>) -> LastView {
+        let view = || self.room.roomraft_last_view(Sealed, &self.context, player);
+        let view = self.has_state.then(|| guard_call(HookOf(self.handle.room_type(), "view"), view));
+        view.and_then(Result::ok).unwrap_or_default()
+    }
+
+    /// Only the registry knows the token of a player who has not returned since the room was restored.
+    async fn token_of(&mut self, player: &Player, stored: &mut StoredTokens) -> Option<TokenHash> {
+        if let Some(text) = player.session_token() {
+            return Some(SessionToken::parse(&text)?.1.hash());
+        }
+        if stored.is_none() {
+            let (adapter, room_id) = (Arc::clone(&self.shared.adapter), self.core().room_id.clone());
+            let seats = adapter.internal()?.seats(&room_id).await.unwrap_or_default();
+            *stored = Some(seats.into_iter().filter_map(|seat| Some((seat.seat_id, seat.token?))).collect());
+        }
+        stored.as_ref()?.get(&player.seat_id()).copied()
+    }
+}

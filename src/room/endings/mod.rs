@@ -1,0 +1,218 @@
+//! Keeps the end of a seat for a player who has missed it. An *ending* is the last state, the player's own view,
+//! `$recent` and `$left`.
+//!
+//! ```text
+//! dispose or kick ─► take the endings ─► gate ─► `$left` ─► has the player read it? ─ no ─► registry
+//!                                                                                             │
+//! a reconnect finds no session ─► wait while endings may still come ─► read ◄─────────────────┘
+//! ```
+//!
+//! A silent connection looks open, so the room takes an ending for every player, and does not wait for the proofs.
+//! Until they are in, a reconnect waits: in the room after a kick, and for the registry's mark once the room is gone.
+
+mod records;
+
+use std::{
+    collections::HashSet,
+    sync::{Arc, LazyLock},
+    time::Duration,
+};
+
+use futures_util::{StreamExt, stream::FuturesUnordered};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::task::task_tracker::TaskTrackerToken;
+
+use super::{
+    Connection, Outgoing, Player, RoomContext, SessionToken,
+    core::RoomCore,
+    output::{
+        outbox::Outbox,
+        packets::{left_message, state_message},
+    },
+    shared::Shared,
+};
+use crate::{
+    adapter::{AdapterError, AdapterResult, DistributedAdapter, retry_for},
+    clock::millis,
+    model::{PlayerId, RoomId, SeatId, TokenHash},
+    registry::{ENDING_MARK, ENDING_MARK_MS, NewEndings, Rejection},
+    util::{log_limit::log_limited, task::spawn},
+};
+
+/// How long a connected player has to prove that it has read `$left`.
+pub(crate) const PROOF_MAX: Duration = Duration::from_secs(1);
+/// How long a reconnect waits for an ending that may still come.
+pub(in crate::room) const WAIT_MAX: Duration = Duration::from_millis(ENDING_MARK_MS);
+/// How long an ending is kept, unless the room's grace period is longer.
+const KEPT: Duration = Duration::from_mins(10);
+/// How long a write is repeated while the registry is unavailable. Clients try to return for as long.
+const STORE_MAX: Duration = Duration::from_mins(1);
+const OUTBOX_INTERVAL: Duration = Duration::from_millis(5);
+const LOOKUP_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A whole view for a player who is removed. Not exported.
+#[derive(Debug, Default)]
+pub struct LastView {
+    /// Written only when it is needed, since most players have the view already.
+    packet: Option<LazyLock<Outgoing, Box<dyn FnOnce() -> Outgoing + Send>>>,
+    pub(crate) received: Received,
+}
+
+/// What a player's connection has of a view.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Received {
+    #[default]
+    Latest,
+    Older,
+    /// The player has just joined, and has not been sent any state.
+    Nothing,
+}
+
+/// The endings of players who are removed together, and share a state.
+#[derive(Debug)]
+pub(in crate::room) struct Endings {
+    pub(in crate::room) state: LastView,
+    pub(in crate::room) players: Vec<PlayerEnding>,
+    /// Makes reconnects to the room wait.
+    _pending: TaskTrackerToken,
+}
+
+#[derive(Debug)]
+pub(in crate::room) struct PlayerEnding {
+    pub(in crate::room) player_id: PlayerId,
+    pub(in crate::room) seat_id: SeatId,
+    pub(in crate::room) token: TokenHash,
+    pub(in crate::room) connection: Option<Connection>,
+    /// `None` if the player gets no state either.
+    pub(in crate::room) own: Option<LastView>,
+    pub(in crate::room) recent: Option<Outgoing>,
+    pub(in crate::room) left: Outgoing,
+}
+
+/// What a player gets who returns after the end of its seat.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Ending {
+    pub(crate) room_id: RoomId,
+    pub(crate) player_id: PlayerId,
+    /// The last one is `$left`.
+    pub(crate) packets: Vec<Outgoing>,
+}
+
+impl LastView {
+    pub(crate) fn new(message_type: &'static str, json: impl FnOnce() -> String + Send + 'static) -> Self {
+        let packet: Box<dyn FnOnce() -> Outgoing + Send> = Box::new(move || state_message(message_type, &json()));
+        Self { packet: Some(LazyLock::new(packet)), received: Received::Latest }
+    }
+
+    pub(crate) fn with_received(self, received: Received) -> Self {
+        Self { received, ..self }
+    }
+
+    pub(crate) fn packet(&self) -> Option<&Outgoing> {
+        self.packet.as_deref()
+    }
+}
+
+impl Endings {
+    pub(in crate::room) fn new(core: &RoomCore, state: LastView) -> Self {
+        Self { state, players: Vec::new(), _pending: core.pending_endings.token() }
+    }
+
+    /// Stores, in the background, the endings of the players who do not prove that they have read `$left`. Call once
+    /// the gate has released it.
+    pub(in crate::room) fn keep(mut self, shared: &Shared, core: &RoomCore) {
+        let adapter = Arc::clone(&shared.adapter);
+        let outbox = Arc::clone(&core.outbox);
+        let room_id = core.room_id.clone();
+        let kept_ms = millis(KEPT.max(core.config.reconnect_grace));
+        spawn(shared.work.track(Box::pin(async move {
+            let mut proven = HashSet::new();
+            let _ = timeout(PROOF_MAX, self.collect_proofs(&outbox, &mut proven)).await;
+            self.players.retain(|player| !proven.contains(&player.seat_id));
+            if !self.players.is_empty()
+                && let Err(error) = self.store(&*adapter, &room_id, kept_ms).await
+            {
+                let players = self.players.len();
+                log_limited!(warn, room = %room_id, players, %error, "players who are away will miss their room's end or their kick");
+            }
+        })));
+    }
+
+    async fn collect_proofs(&self, outbox: &Outbox, proven: &mut HashSet<SeatId>) {
+        let connected = || self.players.iter().filter_map(|player| Some((player.seat_id, player.connection.as_ref()?)));
+        // `$left` may wait for a patch or a flush, and a ping would overtake it.
+        let pinged: HashSet<_> = connected().filter(|(_, to)| to.has_pings()).map(|(_, to)| to.id()).collect();
+        while outbox.has_messages_for(&pinged) {
+            sleep(OUTBOX_INTERVAL).await;
+        }
+        let mut proofs = FuturesUnordered::new();
+        for (seat_id, connection) in connected() {
+            proofs.push(async move { connection.reads_all().await.then_some(seat_id) });
+        }
+        while let Some(proof) = proofs.next().await {
+            proven.extend(proof);
+        }
+    }
+
+    async fn store(&self, adapter: &dyn DistributedAdapter, room_id: &RoomId, kept_ms: u64) -> AdapterResult<()> {
+        let Some(registry) = retry_for(STORE_MAX, || adapter.writable()).await? else { return Ok(()) };
+        let write = |with_views| async move {
+            for records in records::write(self, with_views).ok_or(Rejection::StoreFull)? {
+                let new = NewEndings { room_id: room_id.clone(), records, kept_ms };
+                retry_for(STORE_MAX, || registry.store_endings(new.clone())).await?;
+            }
+            AdapterResult::Ok(())
+        };
+        match write(true).await {
+            Err(AdapterError::Rejected(Rejection::StoreFull)) => {
+                write(false).await?;
+                log_limited!(warn, room = %room_id, "players who are away will miss their room's last state: it is too large to keep");
+            }
+            written => written?,
+        }
+        metrics::counter!("roomraft_endings_stored_total").increment(self.players.len() as u64);
+        Ok(())
+    }
+}
+
+/// Returns the packets that follow the views: `$recent`, if there is any, and `$left`.
+pub(crate) fn last_messages(ctx: &RoomContext, player: &Player, reason: &str) -> (Option<Outgoing>, Outgoing) {
+    let recent = ctx.recent().lock().and_then(|log| log.packet(player.id(), player.seat_id(), false));
+    (recent, left_message(player.room_id(), reason, false))
+}
+
+/// Tells the gateways that endings of this room may still come. Call before the room leaves this server.
+pub(in crate::room) async fn mark(adapter: &dyn DistributedAdapter, room_id: &RoomId) {
+    let records = vec![(ENDING_MARK.to_owned(), bytes::Bytes::new())];
+    let write = async {
+        let new = NewEndings { room_id: room_id.clone(), records, kept_ms: ENDING_MARK_MS };
+        adapter.writable().await.ok()??.store_endings(new).await.ok()
+    };
+    // Without it, only a player who returns within a second finds nothing.
+    let _ = timeout(PROOF_MAX, write).await;
+}
+
+impl Ending {
+    /// Looks for the ending of a session that is over.
+    pub(crate) async fn find(adapter: &dyn DistributedAdapter, session_token: &str) -> AdapterResult<Option<Self>> {
+        let Some((room_id, token)) = SessionToken::parse(session_token) else { return Ok(None) };
+        let Some(registry) = adapter.writable().await? else { return Ok(None) };
+        let name = records::name(token.seat_id(), token.hash());
+        let deadline = Instant::now() + WAIT_MAX;
+        loop {
+            if let Some(record) = registry.ending(&room_id, &name).await? {
+                return records::read(registry, room_id, &record).await;
+            }
+            if Instant::now() >= deadline || registry.ending(&room_id, ENDING_MARK).await?.is_none() {
+                return Ok(None);
+            }
+            sleep(LOOKUP_INTERVAL).await;
+        }
+    }
+
+    pub(crate) fn send_to(self, connection: &Connection) {
+        for packet in self.packets {
+            connection.send(packet);
+        }
+    }
+}
