@@ -25,14 +25,16 @@ const RAFT: [&str; 2] = ["--bootstrap-expect", "1"];
 #[ignore = "needs npm"]
 async fn a_forfeit_pays_once_and_is_shown_after_a_kill() {
     let mut game = Game::start(&RAFT).await;
-    let [(mut ada, place), (mut bob, _)] = game.duel().await;
+    let [(ada, place), (mut bob, _)] = game.duel().await;
+    ada.cut();
     bob.call("LeaveRoom", json!({})).await.expect("a response");
+    game.until_ratings(&[("ada", 1016), ("bob", 984)]).await;
+    let mut ada = game.reconnect(&place).await;
     until_state(&mut ada, |state| state["result"]["winner"] == "ada").await;
 
     game.restart(Signal::SIGKILL).await;
     let mut ada = game.reconnect(&place).await;
     until_state(&mut ada, |state| state["result"]["winner"] == "ada").await;
-    ada.call("LeaveRoom", json!({})).await.expect("a response");
     game.until_ratings(&[("ada", 1016), ("bob", 984)]).await;
 }
 

@@ -31,8 +31,6 @@ async fn guests_in_chromium_play_a_ranked_duel_on_plain_http() {
     shell(&game, "npm test");
     // No round must run out on a slow machine.
     insert(&game.join("src/duel.ts"), "const ROUND_MS = ", "100 * ");
-    // The page must not wait for the end of a finished duel.
-    insert(&game.join("src/duel.ts"), "const RESULT_MS = ", "100 * ");
     insert(&game.join("src/page.ts"), "\"./client\"\n", &format!("document.title = {MARKUP:?}\n"));
     assert_dev_writes_only_edited_rules(&game);
     shell(&game, "npm run build");

@@ -5,8 +5,6 @@ import type { Profile } from "./profile"
 
 const ROUNDS_TO_WIN = 2
 const ROUND_MS = 20_000
-/** A finished duel stays for as long as a client tries to reconnect, or until both players have left. */
-const RESULT_MS = 60_000
 /** A timer that is later than this shows that the room was paused. */
 const LATE_MS = 1000
 const POINTS_MAX = 32
@@ -16,7 +14,7 @@ const SIGNS = ["rock", "paper", "scissors"]
 interface Seat { id: string; name: string; rating: number; score: number; sign: string | null; lastSign: string | null }
 interface State {
   seats: Seat[]
-  /** From 1; 0 while the duel does not run. */
+  /** From 1; 0 until the opponent has come. */
   round: number
   result: { winner: string; loser: string; points: number } | null
 }
@@ -53,8 +51,7 @@ export default defineRoom({
     },
   },
   onTimer(room, name, data) {
-    if (room.state.result) room.dispose("The duel is over.")
-    else if (name === "forfeit") finish(room, seatOf(room.state, data))
+    if (name === "forfeit") finish(room, seatOf(room.state, data))
     else onDeadline(room, data)
   },
 
@@ -65,10 +62,9 @@ function seatOf(state: State, playerId: string) {
   return state.seats.find(({ id }) => id === playerId)!
 }
 
-/** One timer limits the wait for the opponent, each round, and the time after the result. */
+/** One timer limits the wait for the opponent, and each round. */
 function startClock(room: Duel) {
-  const ms = room.state.result ? RESULT_MS : ROUND_MS
-  room.setTimer("round", ms, Date.now() + ms)
+  room.setTimer("round", ROUND_MS, Date.now() + ROUND_MS)
 }
 
 function onDeadline(room: Duel, deadline: number) {
@@ -107,11 +103,7 @@ function finish(room: Duel, winner: Seat) {
   room.request(`profile:${winner.id}`, "result", { hasWon: true, points })
   room.request(`profile:${loser.id}`, "result", { hasWon: false, points: -points })
   room.request("board:main", "result", [entry(winner, points), entry(loser, -points)])
-
-  room.state.round = 0
-  for (const seat of room.state.seats) seat.sign = null
-  room.cancelTimer("forfeit")
-  startClock(room)
+  room.dispose("The duel is over.")
 }
 
 function entry({ id, name, rating }: Seat, points: number): Entry {

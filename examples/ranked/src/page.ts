@@ -42,8 +42,7 @@ async function playDuel() {
   setText("news", "Looking for an opponent …")
   // After a reload, the same search resumes the duel.
   const duel = await client.findMatch<"duel">("duel")
-  duel.onState(({ seats, round, result }) => {
-    if (result) return
+  duel.onState(({ seats, round }) => {
     setText("news", round ? `Round ${round}` : "Waiting for your opponent …")
     setList("seats", seats.map(({ id, name, rating, score, lastSign }) =>
       `${name} (${id === playerId ? "you, " : ""}${rating}): ${score} ${lastSign ?? ""}`))
@@ -55,16 +54,7 @@ async function playDuel() {
   const clock = setInterval(() => setText("round", `${Math.ceil((duel.timeLeft("round") ?? 0) / 1000)} s`), 200)
 
   element("duel").hidden = false
-  const reason = await new Promise<string | void>((resolve) => {
-    duel.onState(({ result }) => result && resolve())
-    // A player who is away when the room ends does not get its reason.
-    let wasAway = false
-    duel.onStatus((status, { error }) => {
-      if (status === "left") resolve(wasAway ? "You were disconnected. The duel counts unless both players were." : error?.message)
-      wasAway = status === "reconnecting"
-    })
-  })
-  duel.leave()
+  const reason = await new Promise((resolve) => duel.onStatus((status, { error }) => status === "left" && resolve(error?.message)))
   element("duel").hidden = true
   clearInterval(clock)
   const { result } = duel.state
