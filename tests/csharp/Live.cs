@@ -121,7 +121,7 @@ public static class Live
         room.Send("buy", new { Id = 7 });
         Until(room.Update, () => told.LastOrDefault()?.Status == RoomStatus.Playing);
         Contains("silent for 3 s", told[0].Error.Message);
-        Items("buy | {\"id\":7}", new object[] { told[0].Uncertain.Last().Type, told[0].Uncertain.Last().Data });
+        Items("buy | {\"id\":7}", new object[] { told.Last().Uncertain.Last().Type, told.Last().Uncertain.Last().Data });
         Plays(room, 2);
     }
 
