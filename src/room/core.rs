@@ -146,7 +146,7 @@ pub(crate) enum Ended {
     Failed(String),
     /// The room was disposed of.
     Disposed(String),
-    /// A hook panicked. This server restarts the room from its last snapshot.
+    /// A hook panicked. This server restarts the room from its latest copy or snapshot.
     Panicked(String),
     /// Hooks panicked too often, or one hung. The room is parked for a long pause, or until a newer release runs.
     GivenUp(String),

@@ -29,7 +29,7 @@ pub(super) const RESTORE_TIME: TimeLimit =
 /// A hook's output waits outside the engine's memory.
 const OUTPUT_BYTES_MAX: usize = 32 << 20;
 
-// No input may make an ordinary script exceed those limits, or any player could take a room back to its snapshot. It
+// No input may make an ordinary script exceed those limits, or any player could make a room restart. It
 // must fit into the state, and a schema needs a kilobyte for each fault that it finds.
 const INPUT_DEPTH_MAX: usize = DEPTH_MAX / 2;
 const INPUT_VALUES_MAX: usize = 1000;

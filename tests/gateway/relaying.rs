@@ -192,7 +192,7 @@ async fn graceful_stop_is_transparent_to_relayed_players() {
 async fn players_stay_connected_across_a_room_panic() {
     let [a, b, _c] = relaying().await;
     let (mut ann, place) = plain(&a, LEDGER).await;
-    let (mut bob, bobs) = plain(&b, LEDGER).await;
+    let (mut bob, _) = plain(&b, LEDGER).await;
     let mut next = 1;
     count(&mut bob, &mut next, 10).await;
     assert_eq!(ledger(&mut bob, Value::Null).await, json!([10, []]));
@@ -202,12 +202,7 @@ async fn players_stay_connected_across_a_room_panic() {
     assert_eq!(ledger(&mut bob, Value::Null).await, json!([15, []]));
     ann.say("panic", Value::Null).await.expect("connected");
     room.wait_until_ended().await;
-    let saved = ledger(&mut bob, Value::Null).await;
-    // A join triggers an automatic save, so the snapshot may include some of Bob's numbers.
-    let kept = a.manager().adapter().load_snapshot(room.id()).await.expect("connected").expect("it was saved");
-    assert_eq!(saved, kept.state[&bobs.player_id], "it goes on from what was saved");
-    assert!(saved[0].as_u64() >= Some(10) && saved[1] == json!([]), "nothing is lost that was saved: {saved}");
-    next = saved[0].as_u64().expect("a number") + 1;
+    assert_eq!(ledger(&mut bob, Value::Null).await, json!([15, []]), "it goes on from its copy");
     count(&mut bob, &mut next, 20).await;
     assert_eq!(ledger(&mut bob, Value::Null).await, json!([20, []]));
     assert_eq!(ledger(&mut ann, Value::Null).await, json!([0, []]));

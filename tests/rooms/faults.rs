@@ -63,7 +63,7 @@ async fn panicking_factory_leaks_no_room() {
 }
 
 #[tokio::test]
-async fn room_restarts_from_its_snapshot_after_a_panic() {
+async fn room_restarts_from_its_copy_after_a_panic() {
     let backend = backend();
     let script = Script::saving();
     let manager = serving(&backend, "s1", seats(3), &script).await;
@@ -73,7 +73,7 @@ async fn room_restarts_from_its_snapshot_after_a_panic() {
     say(&manager, &ann, "save", Value::Null).await;
     ann.next_of("saved").await;
     let bobs = bob.enter(&manager).await;
-    say(&manager, &bob, "write", json!("half of it")).await;
+    say(&manager, &bob, "write", json!("not saved")).await;
     let before = manager.room(&anns.room_id).expect("it runs here");
     say(&manager, &bob, "panic", Value::Null).await;
 
@@ -83,7 +83,7 @@ async fn room_restarts_from_its_snapshot_after_a_panic() {
     before.wait_until_ended().await;
     eventually("it runs again, also without players", async || manager.room(&anns.room_id).is_some()).await;
     ann.reconnect(&manager, &anns.session_token).await.expect("she comes back");
-    assert_eq!(ann.next_of("welcome-back").await["written"], "saved");
+    assert_eq!(ann.next_of("welcome-back").await["written"], "not saved");
     bob.reconnect(&manager, &bobs.session_token).await.expect("he joined later, and comes back too");
     say(&manager, &bob, "say", json!("on we go")).await;
     assert_eq!(ann.next_of("said").await, "on we go");

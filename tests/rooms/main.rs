@@ -31,6 +31,7 @@ mod migration;
 mod options;
 mod outages;
 mod own_connections;
+mod panic_copies;
 mod panic_reports;
 mod panic_senders;
 mod pauses;

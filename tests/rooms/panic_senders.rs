@@ -242,5 +242,6 @@ async fn panicking_timer_parks_the_room() {
     setup.ann.say("bugInTimer", ()).await;
     sleep(SECOND * 20).await;
     let room = record(setup.cluster.manager(0).adapter(), setup.ann.room_id()).await.expect("it is kept");
-    assert_eq!((room.server_id, setup.restarts.load(Ordering::SeqCst)), (None, 3));
+    // The try of its copy comes on top of the three restarts that count.
+    assert_eq!((room.server_id, setup.restarts.load(Ordering::SeqCst)), (None, 4));
 }

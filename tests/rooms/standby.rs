@@ -326,6 +326,26 @@ async fn copy_from_before_a_panic_is_not_restored() {
 }
 
 #[tokio::test]
+async fn crash_during_the_pause_after_a_panic_finds_the_latest_copy() {
+    let backend = Arc::new(MemoryAdapter::default());
+    let owner = Server::start_with::<Board<1>>("owner", &backend, ManagerOptions::default()).await;
+    let pair = Pair { owner, standby: Server::start("standby", &backend).await, backend };
+    until(async || !pair.owner.partners.chosen().borrow().is_empty()).await;
+    let room = pair.settled("copied").await;
+    let running = pair.owner.manager.room(&room).expect("it runs");
+    pair.tell(&room, "panic", 0).await;
+    running.wait_until_ended().await;
+    pair.set(&room, 7).await;
+    until(async || pair.copied(&room) == Some(7)).await;
+    // The second sender's panic delays the restart, and comes before the next copy for the standby.
+    pair.set(&room, 8).await;
+    pair.owner.manager.request::<()>(&room, "set", &"no score", Duration::from_secs(30)).await.expect_err("a panic");
+    until(async || pair.copied(&room) == Some(8)).await;
+    pair.kill_owner().await;
+    assert_eq!(pair.score_after_takeover(&room).await, 8);
+}
+
+#[tokio::test]
 async fn snapshot_is_used_if_the_standby_copy_cannot_be_restored() {
     let pair = Pair::start().await;
     let room = pair.settled("copied").await;

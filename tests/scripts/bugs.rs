@@ -113,7 +113,7 @@ async fn a_value_that_cannot_be_saved_gets_only_its_sender_refused() {
     let saved_move = "room.save(); ++state.moves";
     let chat = "state.at = new Date(); 0";
     bob.run("state.moves = 0; room.save()").await;
-    // Nothing looks at a healthy room's state, so the first fault shows at the next save, which Bob's client repeats.
+    // The first fault shows only in the copy before Bob's move.
     ada.run(chat).await;
     assert_eq!(bob.run(saved_move).await, 1);
     for moves in 2..=3 {
@@ -127,7 +127,7 @@ async fn a_value_that_cannot_be_saved_gets_only_its_sender_refused() {
 
 #[tokio::test]
 async fn a_panic_of_another_kind_adds_no_check_of_the_state() {
-    let cluster = in_memory(PROBE, ",snapshot_interval_ms=0").await;
+    let cluster = in_memory(PROBE, ",snapshot_interval_ms=0,copy_rate=0").await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
     ada.run("room.save()").await;
     ada.error_of("new ArrayBuffer(1e9)").await;
@@ -163,7 +163,7 @@ async fn an_exception_refuses_a_join_and_removes_a_new_room() {
 }
 
 #[tokio::test]
-async fn an_exceeded_limit_takes_only_its_room_back_to_its_snapshot() {
+async fn an_exceeded_limit_restarts_only_its_room() {
     // A periodic snapshot could find a bad value before the next patch does, and name it by its path in the state.
     let cluster = in_memory(PROBE, ",snapshot_interval_ms=0").await;
     let other = Guest::join(&cluster, "bob", new_room()).await;

@@ -107,6 +107,9 @@ use crate::{
 /// How long a room keeps its thread while commands wait. Tokio alone would let it handle over a hundred slow ones.
 const TURN_MAX: Duration = Duration::from_millis(250);
 
+/// How long a room that has restarted from a copy after a panic keeps its snapshot, in case the copy is spoiled.
+const SNAPSHOT_KEPT: Duration = Duration::from_secs(10);
+
 /// The receiving ends of a room's channels.
 pub(crate) struct RoomReceivers {
     pub(crate) mailbox: Mailbox,
@@ -138,7 +141,7 @@ pub(crate) struct RoomActor {
     empty: EmptyRoom,
     /// The restore or move in progress.
     transfer: Transfer,
-    /// `None` if this server or this type makes no copies.
+    /// `None` if this type makes no copies.
     copying: Option<Box<Copying>>,
     /// Calls to the registry and the hooks' futures. Their results return as items.
     work: Background,
@@ -185,6 +188,8 @@ struct Transfer {
     is_restoring: bool,
     /// Whether the room is parked before its first attempt to restore it, because the server's memory is full.
     is_untried: bool,
+    /// The snapshot version behind the copy from which the room has restarted after a panic, and when it did.
+    retry: Option<(u64, Instant)>,
     /// The server that the room is migrating from; `None` once the room is live here.
     former_owner: Option<FormerOwner>,
     /// A migration that waits for background work to finish.
@@ -205,6 +210,26 @@ enum Item {
 }
 
 impl Item {
+    /// Whether the item is one of those that a copy may precede. The room can end without handling it.
+    fn may_begin_hook(&self) -> bool {
+        match self {
+            Self::Stop(_) | Self::Effect(_) => false,
+            Self::Done(done) => {
+                !matches!(done, Done::Written(..) | Done::Updated { .. } | Done::Closed { .. } | Done::Vacant(_))
+            }
+            Self::Timer(timer) => matches!(timer, Timer::Tick | Timer::Game | Timer::Grace),
+            Self::Silence(..) => true,
+            Self::Command(command) => !matches!(
+                command,
+                RoomCommand::Reconnect(_)
+                    | RoomCommand::Settle { .. }
+                    | RoomCommand::Save { .. }
+                    | RoomCommand::SaveAndPause { .. }
+                    | RoomCommand::MoveOut(_)
+            ),
+        }
+    }
+
     fn activity(&self, hooks_before: u64) -> Activity {
         match self {
             // Not the timer of snapshots: in a quiet room it alone shows the changes of a Rust view of shared data.
@@ -268,6 +293,10 @@ impl RoomActor {
     /// Runs the room's loop until a stop is requested. Returns an error if the room ends for another reason.
     async fn serve(&mut self, is_new: bool) -> Result<Stop, Ended> {
         self.timers.start(is_new, &self.shared.tick_slots);
+        if let Some((_, restarted_at)) = &mut self.transfer.retry {
+            *restarted_at = Instant::now();
+            self.timers.keep_snapshot_for(SNAPSHOT_KEPT);
+        }
         self.start_game_timers();
         // Reuse one future: creating it on each iteration costs more than most hooks.
         let mut stop = self.receivers.stop.clone();
@@ -307,7 +336,7 @@ impl RoomActor {
             while let Some(command) = self.receivers.mailbox.recv().await {
                 self.wait_for_lease().await?;
                 self.gate.close();
-                self.handle_command(command).await;
+                self.handle_item(Item::Command(command)).await;
                 self.finish_hook(Activity::Play).await?;
             }
             if let Err(error) = self.wait_until_idle(Instant::now() + self.shared.work_patience).await {
@@ -434,6 +463,15 @@ impl RoomActor {
             write_batch::write_if_due();
         } else {
             write_batch::write();
+        }
+        if item.may_begin_hook() && self.needs_copy_before_hook() {
+            Box::pin(self.copy_before_hook()).await;
+            if self.ending.is_set() {
+                if let Item::Command(RoomCommand::Message { message, .. }) = item {
+                    message.give_back();
+                }
+                return;
+            }
         }
         match item {
             Item::Stop(stop) => self.ending.set(stop.into()),

@@ -1,15 +1,17 @@
 //! Tracks whose input a running room handles, and refuses inputs that have made it panic.
 
-use std::hash::Hash;
+use std::{hash::Hash, time::Duration};
 
 use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use super::panic_history::{Charge, Input, PanicHistory, Refusal, Sender};
+use super::panic_history::{Input, Panic, PanicHistory, Refusal, Sender};
 use crate::room::{HookInput, PanickedCall, Player, RoomError};
 
 /// A client chooses the type of its message, so only this many bytes are recorded.
 const KIND_BYTES_MAX: usize = 128;
+/// A tick or timer that a spoiled state makes panic does so again within this time of the restart.
+const RELAPSE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(crate) struct Blame {
@@ -21,6 +23,10 @@ pub(crate) struct Blame {
     hook_input: Option<HookInput>,
     panicked_hook: Option<&'static str>,
     has_panicked: bool,
+    /// Unlike `panicked_hook`, this outlasts the report. A view or a save is no hook.
+    has_hook_panicked: bool,
+    /// Whether this run of the room has admitted a message, request, step or join.
+    has_had_input: bool,
 }
 
 /// The input for which a hook runs. The work and the requests of that hook carry a copy.
@@ -72,6 +78,7 @@ impl Blame {
             }
         }
         if !self.has_panicked {
+            self.has_had_input |= widest == Refusal::Everything;
             // Reuse the buffer, to spare each message an allocation.
             let mut kind = self.cause.take().map(|cause| cause.kind).unwrap_or_default();
             message_type[..message_type.floor_char_boundary(KIND_BYTES_MAX)].clone_into(&mut kind);
@@ -104,6 +111,7 @@ impl Blame {
 
     pub(in crate::room) fn hook_ended(&mut self, hook: &'static str, outcome: &Result<(), RoomError>) {
         self.panicked_hook = outcome.as_ref().is_err_and(RoomError::is_fatal).then_some(hook);
+        self.has_hook_panicked |= self.panicked_hook.is_some() && !self.has_panicked;
         if self.panicked_hook.is_none() {
             self.hook_input = None;
         }
@@ -142,10 +150,17 @@ impl Blame {
         self.has_panicked = true;
     }
 
-    /// Charges the panic to its cause. Returns `None` if the room must be parked.
-    pub(in crate::room) fn charge(&self, history: &mut PanicHistory, now: Instant) -> Option<Charge> {
+    /// Describes the panic. `retried_for` is how long the room has run since it restarted from a copy.
+    pub(in crate::room) fn panic(&self, history: &PanicHistory, retried_for: Option<Duration>) -> Panic {
         let sender = self.cause.as_ref().map(|cause| cause.origin.sender(history));
-        history.charge(sender, self.cause.as_ref().and_then(|cause| cause.input), now)
+        let is_unprovoked = if self.has_had_input {
+            sender.is_none() && self.has_hook_panicked && retried_for.is_some_and(|time| time < RELAPSE)
+        } else {
+            // A view that fails after a reconnect is not that player's doing.
+            sender.is_none() || !self.has_hook_panicked
+        };
+        let input = self.cause.as_ref().and_then(|cause| cause.input);
+        Panic { sender, input, follows_copy: retried_for.is_some(), is_unprovoked }
     }
 }
 

@@ -7,6 +7,13 @@
 //! | third | inputs of that type are refused |
 //! | fourth | all its inputs are refused |
 //! | further | refusing has not helped, so these count against the room |
+//!
+//! The room restarts from its latest copy, so that one sender cannot undo the moves of others. A *series* is the panics
+//! that no snapshot and no return to a snapshot separates. The state is spoiled, and the room returns to its snapshot, if:
+//!
+//! - it panics again by itself, which is then not charged;
+//! - three panics of the series count against the room;
+//! - or each player has a panic in the series, and there is one more.
 
 use std::{
     collections::BTreeSet,
@@ -26,6 +33,8 @@ pub(in crate::room) const PERIOD: Duration = Duration::from_mins(10);
 /// Delays of the restarts that count against the room; one more parks it. They give a dependency, such as a database,
 /// time to recover.
 const PAUSES: [Duration; 3] = [Duration::ZERO, Duration::from_secs(2), Duration::from_secs(10)];
+/// So many panics that count against the room show a spoiled state.
+const SPOILED_AFTER: usize = PAUSES.len();
 const REFUSALS: [Refusal; 4] = [Refusal::Nothing, Refusal::SameInput, Refusal::SameType, Refusal::Everything];
 
 /// The recent panics of one room.
@@ -63,15 +72,32 @@ pub(in crate::room) enum Refusal {
     Everything,
 }
 
-#[derive(Debug, Clone)]
-pub(in crate::room) struct Charge {
-    until: Instant,
-    pub(in crate::room) sender: Option<Sender>,
-    input: Option<Input>,
-    pub(in crate::room) refusal: Refusal,
-    is_against_room: bool,
-    /// The delay before the room restarts.
+#[derive(Debug)]
+pub(in crate::room) struct Panic {
+    pub(super) sender: Option<Sender>,
+    pub(super) input: Option<Input>,
+    /// Whether the room has restarted from a copy after its last panic, and was not saved since.
+    pub(super) follows_copy: bool,
+    /// Whether the restored state alone has caused it.
+    pub(super) is_unprovoked: bool,
+}
+
+/// How a room restarts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::room) struct Verdict {
     pub(in crate::room) pause: Duration,
+    /// Whether it returns to its snapshot even if it has a newer copy.
+    pub(in crate::room) is_spoiled: bool,
+}
+
+#[derive(Debug, Clone)]
+struct Charge {
+    until: Instant,
+    sender: Option<Sender>,
+    input: Option<Input>,
+    refusal: Refusal,
+    is_against_room: bool,
+    is_in_series: bool,
 }
 
 impl PanicHistory {
@@ -90,20 +116,49 @@ impl PanicHistory {
     }
 
     /// Records a panic. Returns `None` if the room must be parked.
-    pub(in crate::room) fn charge(
-        &mut self,
-        sender: Option<Sender>,
-        input: Option<Input>,
-        now: Instant,
-    ) -> Option<Charge> {
+    pub(in crate::room) fn judge(&mut self, panic: Panic, players: &[PlayerId], now: Instant) -> Option<Verdict> {
+        self.charges.iter_mut().for_each(|charge| charge.is_in_series &= panic.follows_copy);
+        let is_relapse = panic.is_unprovoked && self.series().next().is_some();
+        let pause = if is_relapse { Duration::ZERO } else { self.charge(panic.sender, panic.input, now)? };
+        let is_spoiled = is_relapse || self.shows_spoiled_state(players);
+        if is_spoiled {
+            // These inputs may work on the snapshot. The charges stay, so a further panic widens the refusal.
+            let series = self.charges.iter_mut().filter(|charge| charge.is_in_series);
+            series
+                .filter(|charge| charge.refusal == Refusal::SameInput)
+                .for_each(|charge| charge.refusal = Refusal::Nothing);
+        }
+        Some(Verdict { pause, is_spoiled })
+    }
+
+    /// The sender of the last panic that was charged, and what the room refuses for it.
+    pub(in crate::room) fn last_charged(&self) -> Option<(Sender, Refusal)> {
+        let charge = self.charges.last()?;
+        Some((charge.sender.clone()?, charge.refusal))
+    }
+
+    fn shows_spoiled_state(&self, players: &[PlayerId]) -> bool {
+        let has_panicked = |player: &PlayerId| {
+            self.series().any(|charge| matches!(&charge.sender, Some(Sender::Player(sender)) if sender == player))
+        };
+        self.series().filter(|charge| charge.is_against_room).count() >= SPOILED_AFTER
+            || (self.series().count() > players.len().max(1) && players.iter().all(has_panicked))
+    }
+
+    fn series(&self) -> impl Iterator<Item = &Charge> {
+        self.charges.iter().filter(|charge| charge.is_in_series)
+    }
+
+    /// Returns the delay before the restart, or `None` if the room must be parked.
+    fn charge(&mut self, sender: Option<Sender>, input: Option<Input>, now: Instant) -> Option<Duration> {
         let own: Vec<&Charge> = sender.iter().flat_map(|sender| self.charges_of(sender)).collect();
         let refusal = REFUSALS.get(own.len()).copied();
         let is_against_room = refusal.is_none() || !own.iter().any(|charge| charge.is_against_room);
         let restarts = self.charges.iter().filter(|charge| charge.is_against_room).count();
         let pause = if is_against_room { *PAUSES.get(restarts)? } else { Duration::ZERO };
         let refusal = refusal.unwrap_or(Refusal::Everything);
-        self.charges.push(Charge { until: now + PERIOD, sender, input, refusal, is_against_room, pause });
-        self.charges.last().cloned()
+        self.charges.push(Charge { until: now + PERIOD, sender, input, refusal, is_against_room, is_in_series: true });
+        Some(pause)
     }
 
     /// Whether the room refuses this input. No refusal counts as wider than `widest`.

@@ -1,17 +1,21 @@
-//! Keeps the recent panics of rooms across their restarts.
+//! Keeps the recent panics of rooms across their restarts, and the copies that they restart from.
 
-use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{
     blame::Blame,
-    panic_history::{Charge, PERIOD, PanicHistory},
+    panic_history::{PERIOD, PanicHistory, Refusal, Sender, Verdict},
 };
 use crate::{
     health::{HealthProblem, ProblemKind},
-    model::RoomId,
+    model::{Epoch, RoomEpoch, RoomId},
     room::Player,
 };
 
@@ -24,25 +28,65 @@ struct Recent {
     in_order: VecDeque<(Instant, RoomId)>,
     by_room: BTreeMap<RoomId, PanicHistory>,
     /// Rooms whose restart is allowed but has not happened yet.
-    admitted: HashSet<RoomId>,
+    admitted: BTreeMap<RoomId, Restart>,
+}
+
+#[derive(Debug)]
+struct Restart {
+    epoch: Epoch,
+    /// The version of the stored snapshot, and a copy that is newer.
+    copy: Option<(u64, Bytes)>,
 }
 
 impl Restarts {
-    /// Records a panic. Returns `None` if the restart limit is reached.
-    pub(in crate::room) fn admit(&self, room_id: &RoomId, players: &[Player], blame: &Blame) -> Option<Charge> {
+    /// Records a panic, and returns its verdict and what its sender is refused; `None` if the restart limit is reached.
+    /// `retried_for` is how long the room has run since it restarted from a copy, unless it was saved meanwhile.
+    pub(in crate::room) fn admit(
+        &self,
+        room: RoomEpoch,
+        players: &[Player],
+        blame: &Blame,
+        retried_for: Option<Duration>,
+    ) -> Option<(Verdict, Option<(Sender, Refusal)>)> {
+        let RoomEpoch { room_id, epoch } = room;
         let mut recent = self.0.lock();
         let now = Instant::now();
         recent.forget_until(now);
-        let first = || PanicHistory::new(players.iter().map(|player| player.id().clone()).collect());
-        let charge = blame.charge(recent.by_room.entry(room_id.clone()).or_insert_with(first), now)?;
+        let players: Vec<_> = players.iter().map(|player| player.id().clone()).collect();
+        let first = || PanicHistory::new(players.iter().cloned().collect());
+        let history = recent.by_room.entry(room_id.clone()).or_insert_with(first);
+        let verdict = history.judge(blame.panic(history, retried_for), &players, now)?;
+        let charged = history.last_charged();
         recent.in_order.push_back((now, room_id.clone()));
-        recent.admitted.insert(room_id.clone());
-        Some(charge)
+        recent.admitted.insert(room_id, Restart { epoch, copy: None });
+        Some((verdict, charged))
     }
 
-    /// Consumes the restart permission that `admit` granted to a room. Returns `false` if the room has none.
-    pub(crate) fn take_admission(&self, room_id: &RoomId) -> bool {
-        self.0.lock().admitted.remove(room_id)
+    /// Lets an admitted room restart from a copy, as long as its snapshot has this version.
+    pub(in crate::room) fn keep_copy(&self, room: RoomEpoch, snapshot_version: u64, content: Bytes) {
+        let restart = Restart { epoch: room.epoch, copy: Some((snapshot_version, content)) };
+        self.0.lock().admitted.insert(room.room_id, restart);
+    }
+
+    /// Whether the room starts because of a panic. Under a later epoch, it may have run elsewhere since.
+    pub(in crate::room) fn is_admitted(&self, room: &RoomEpoch) -> bool {
+        self.0.lock().admitted.get(&room.room_id).is_some_and(|restart| restart.epoch == room.epoch)
+    }
+
+    pub(in crate::room) fn copy(&self, room_id: &RoomId, snapshot_version: u64) -> Option<Bytes> {
+        let (version, content) = self.0.lock().admitted.get(room_id)?.copy.clone()?;
+        (version == snapshot_version).then_some(content)
+    }
+
+    pub(in crate::room) fn drop_copy(&self, room_id: &RoomId) {
+        if let Some(restart) = self.0.lock().admitted.get_mut(room_id) {
+            restart.copy = None;
+        }
+    }
+
+    /// Call once the room is live again. A restart that is interrupted before that still finds its copy.
+    pub(in crate::room) fn restarted(&self, room_id: &RoomId) {
+        self.0.lock().admitted.remove(room_id);
     }
 
     /// Forgets the panics of a removed room, so that a new room with its id does not inherit them.

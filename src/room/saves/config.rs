@@ -43,8 +43,9 @@ impl SaveConfig {
         Self { copy_rate: 10, snapshot_interval: None, sleep_after: None, expire_after: None }
     }
 
-    /// Sets how many times a second a changing room is copied to its standby; 0 disables copies. The rate is capped at
-    /// 100. A large state is copied less often, so that copying takes at most 1 % of a CPU core.
+    /// Sets how many times a second a changing room is copied, for its standby and for a
+    /// [panic](crate::game#panics); 0 disables copies. The rate is capped at 100. A large state is copied less often, so
+    /// that copying takes at most 1 % of a CPU core.
     #[must_use]
     pub const fn copy_rate(mut self, per_second: u32) -> Self {
         self.copy_rate = per_second;

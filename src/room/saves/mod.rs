@@ -18,6 +18,7 @@ mod tests;
 
 use std::{collections::VecDeque, time::Duration};
 
+use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::{RoomError, SnapshotId, error::is_loss};
@@ -46,6 +47,10 @@ pub(super) struct Saves {
     possibly_stored: Vec<SnapshotId>,
     /// The newest snapshot version that a standby's copy may be based on. A failover prefers the copy to that snapshot.
     copied_after: Option<u64>,
+    /// The room's latest copy, unless the stored snapshot is newer.
+    copy: Option<KeptCopy>,
+    /// A later copy, which counts only once the requested save in flight is stored.
+    held_copy: Option<KeptCopy>,
     /// The background snapshot writes in flight, at most one per [`Reason`]. Awaited saves, such as `save_now`, are not
     /// tracked, because they can be cancelled without reporting a result.
     in_flight: Vec<Reason>,
@@ -57,6 +62,13 @@ pub(super) struct Saves {
     is_fresh: bool,
     /// Whether a hook has panicked: the state may be half changed, and is not saved any more.
     is_over: bool,
+}
+
+#[derive(Debug)]
+struct KeptCopy {
+    /// The newest snapshot version that was submitted before the copy was taken.
+    after: u64,
+    content: Bytes,
 }
 
 /// Why a snapshot is written in the background.
@@ -131,12 +143,34 @@ impl Saves {
         self.copied_after = Some(self.version);
     }
 
+    /// Whether a copy of the current state can be kept. A hook that waits for a save must be undone unless that save
+    /// succeeds, and a panic lets only the one in flight finish.
+    pub(super) fn may_keep_copy(&self) -> bool {
+        self.held.len() <= 1 && !self.is_requested && !self.is_over
+    }
+
+    /// Keeps a copy of the current state, until a later snapshot is stored.
+    pub(super) fn keep_copy(&mut self, content: Bytes) {
+        let place = if self.is_holding() { &mut self.held_copy } else { &mut self.copy };
+        *place = Some(KeptCopy { after: self.version, content });
+    }
+
+    /// Returns the kept copy, which is at least as new as the stored snapshot.
+    pub(super) fn take_copy(&mut self) -> Option<Bytes> {
+        self.copy.take().map(|copy| copy.content)
+    }
+
+    /// Returns a version number for a snapshot that is written after the room's end.
+    pub(super) fn next_version(&mut self) -> u64 {
+        self.version += 1;
+        self.version
+    }
+
     /// Returns a new version number and the last stored content. After a rollback, the caller writes them to invalidate
     /// the standby's copies. Returns `None` if the room has no stored snapshot or was never copied.
     pub(super) fn stored_again(&mut self) -> Option<(u64, SnapshotContent)> {
-        let (_, content) = self.stored.as_ref().filter(|_| self.copied_after.is_some())?;
-        self.version += 1;
-        Some((self.version, content.clone()))
+        let (_, content) = self.stored.clone().filter(|_| self.copied_after.is_some())?;
+        Some((self.next_version(), content))
     }
 
     /// The newest snapshot version that was submitted to the backend.
@@ -234,6 +268,9 @@ impl Saves {
         let unsaved = snapshot.and_then(|snapshot| self.unsaved(snapshot));
         let must_write = reason == Reason::Requested && self.is_copied();
         let changed = unsaved.map(|unsaved| (must_write || self.stored_as(&unsaved).is_none()).then_some(unsaved));
+        if matches!(changed, Ok(None)) {
+            self.drop_copies();
+        }
         let begins_batch = reason == Reason::Requested && !self.is_holding() && !matches!(changed, Ok(None));
         if begins_batch {
             self.held.push_back(now);
@@ -292,7 +329,10 @@ impl Saves {
     /// Handles the result of [`Awaited::Verify`]. `recorded` is the snapshot version in the room's record.
     pub(super) fn verified(&mut self, unsaved: Box<Unsaved>, recorded: Option<u64>) -> Awaited {
         match self.stored_as(&unsaved) {
-            Some(version) if recorded == Some(version) => Awaited::Stored(version),
+            Some(version) if recorded == Some(version) => {
+                self.drop_copies();
+                Awaited::Stored(version)
+            }
             _ => Awaited::Write(self.numbered(unsaved)),
         }
     }
@@ -350,7 +390,18 @@ impl Saves {
             self.stored = Some((version, unsaved.snapshot.content));
             self.possibly_stored.retain(|snapshot| snapshot.version >= version);
         }
+        if let Some(copy) = self.held_copy.take_if(|copy| copy.after <= version) {
+            self.copy = Some(copy);
+        }
+        let stored = self.stored_version();
+        self.copy.take_if(|copy| Some(copy.after) < stored);
         version
+    }
+
+    /// Call when the stored snapshot has the current state. A copy may have another, which the room has had in between.
+    fn drop_copies(&mut self) {
+        self.copy = None;
+        self.held_copy = None;
     }
 
     /// Returns whether `error` reports a newer stored snapshot, perhaps from an earlier owner. If so, advances the
@@ -363,6 +414,7 @@ impl Saves {
 
     fn discard(&mut self, error: RoomError, with_last_hook: bool) -> Step {
         self.held.clear();
+        self.held_copy = None;
         Step::Discard { error, with_last_hook }
     }
 }

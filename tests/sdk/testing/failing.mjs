@@ -64,6 +64,17 @@ test("a view that throws, a state that cannot be saved and a warning fail their 
   }
 })
 
+test("an exceeded limit undoes no move of another player", async (context) => {
+  const inputs = "move: (room) => ++room.state.moves, greedy: (room) => (room.state.moves = 99, new ArrayBuffer(1e9))"
+  const { game, ada } = await started(context, `state: () => ({ moves: 0 }), inputs: { ${inputs} }`)
+  const ben = await game.client("ben").join(ada.id)
+  for (const moves of [1, 2]) {
+    assert.equal(await ben.request("move"), moves)
+    await assert.rejects(ada.request("greedy"), /used up its memory/)
+  }
+  assert.equal(await ben.request("move"), 3)
+})
+
 test("an endless loop in a hook ends the advance", async (context) => {
   const { game } = await started(context, "settings: { tickRate: 20 }, onTick() { while (Date.now() > 1000); }", { now: 0 })
   await assert.rejects(game.advance(3600_000), { message: /^onTick has failed: it has computed for more than 1 s/ })

@@ -1,8 +1,9 @@
 //! Recovers a room after a hook has panicked.
 //!
-//! The state may be inconsistent, so the room restarts from its last snapshot. The task ends, but this server keeps
-//! ownership. The next reconnect or reconciliation restarts the room, and players reconnect as after a server crash.
-//! After too many panics, the room is parked for a long pause, or until a newer release of the game runs.
+//! The state may be inconsistent, so the room restarts from its latest copy. It returns to its snapshot if
+//! `faults::panic_history` finds that state spoiled. The task ends, but this server keeps ownership. The next reconnect
+//! or reconciliation restarts the room, and players reconnect as after a server crash. After too many panics, the room
+//! is parked for a long pause, or until a newer release of the game runs.
 
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -21,6 +22,7 @@ use crate::{
             wait_for_stop,
         },
         core::Ended,
+        faults::panic_history::Verdict,
         saves::Step,
         services::PendingCalls,
     },
@@ -48,27 +50,42 @@ impl RoomActor {
         self.context.with_calls(PendingCalls::roll_back);
         self.gate.drop_held();
         self.core().lock(self.record.is_locked);
-        if self.context.saves.stored_version().is_none() || self.is_unused().await {
+        let mut copy = self.context.saves.take_copy();
+        let stored = self.context.saves.stored_version();
+        if self.is_unused().await || (stored.is_none() && !self.store_copy(copy.take().as_ref()).await) {
             return Ended::Disposed(reason);
         }
-        if let Err(ended) = self.void_copies().await {
-            return ended;
-        }
-        let Some(pause) = self.charge_panic() else {
+        let voiding = match self.void_copies().await {
+            Ok(voiding) => voiding,
+            Err(ended) => return ended,
+        };
+        let Some(Verdict { pause, is_spoiled }) = self.charge_panic() else {
+            // Without a sender, the state itself is the likely cause.
+            self.store_copy(copy.as_ref().filter(|_| self.context.blame.cause().is_some())).await;
             let reason = format!("it has failed too often: {reason}");
             return match park_failed(&self.shared, self.core(), reason.clone(), true).await {
                 Ended::Parked => Ended::GivenUp(reason),
                 ended => ended,
             };
         };
-        tokio::select! {
-            biased;
-            stop = wait_for_stop(&mut self.receivers.stop) => return match stop {
-                Stop::Park => self.release_ownership().await,
-                stop => stop.into(),
-            },
-            () = sleep(pause) => {}
+        copy.take_if(|_| is_spoiled);
+        if let Some((content, snapshot_version)) = copy.clone().zip(voiding.map(|id| id.version).or(stored)) {
+            self.shared.restarts.keep_copy(self.core().room_epoch(), snapshot_version, content);
         }
+        if let Some((content, follows)) = copy.clone().zip(voiding) {
+            self.send_kept_copy(content, follows);
+        }
+        tokio::select! {
+                    biased;
+                    stop = wait_for_stop(&mut self.receivers.stop) => return match stop {
+                        Stop::Park => {
+        self.store_copy(copy.as_ref()).await;
+        self.release_ownership().await
+        }
+                        stop => stop.into(),
+                    },
+                    () = sleep(pause) => {}
+                }
         // Update the room's registry record to match the saved state. If the write fails, the changes are lost, as in a
         // crash.
         let is_locked = Some(self.core().is_locked());

@@ -38,9 +38,10 @@ impl RoomActor {
         let has_panicked = matches!(ended, Ended::Panicked(_));
         let mut ended = match ended {
             Ended::Parked => self.park().await,
-            // Restoring from the standby's copy failed. Restart the room, this time from its snapshot.
+            // Restoring from a copy failed. Restart the room, this time from its snapshot.
             Ended::Failed(reason) | Ended::Panicked(reason) if self.transfer.is_restoring && self.is_from_copy() => {
                 log_limited!(warn, room = %self.core().room_id, reason, "a room's copy cannot be restored: it goes on from its snapshot");
+                self.shared.restarts.drop_copy(&self.core().room_id);
                 Ended::Panicked(reason)
             }
             Ended::Failed(reason) | Ended::Panicked(reason) if self.transfer.is_restoring => {
@@ -102,6 +103,10 @@ impl RoomActor {
 
     /// Saves the room and releases ownership.
     async fn park(&mut self) -> Ended {
+        if !self.core().has_started() && self.context.is_after_panic {
+            let copy = self.context.saves.take_copy();
+            self.store_copy(copy.as_ref()).await;
+        }
         // Do not save a room that never started: its state was not restored.
         if self.core().has_started()
             && let Err(error) = self.save_final_state().await

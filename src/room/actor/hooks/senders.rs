@@ -1,7 +1,5 @@
 //! Attributes each hook to a sender, and charges that sender for a panic.
 
-use std::time::Duration;
-
 use serde_json::json;
 
 use super::hook::Hook;
@@ -12,7 +10,7 @@ use crate::{
         actor::RoomActor,
         faults::{
             blame::Origin,
-            panic_history::{Charge, Input, JOIN, Refusal, Sender},
+            panic_history::{Input, JOIN, Refusal, Sender, Verdict},
         },
         reserved::REMOTE_REQUEST,
     },
@@ -60,15 +58,23 @@ impl RoomActor {
         }
     }
 
-    /// Charges the panic to its cause. Returns the delay of the restart, or `None` if the room must be parked.
-    pub(in crate::room::actor) fn charge_panic(&self) -> Option<Duration> {
+    /// Charges the panic to its cause. Returns `None` if the room must be parked.
+    pub(in crate::room::actor) fn charge_panic(&self) -> Option<Verdict> {
         let room = &self.core().room_id;
-        let Charge { sender, refusal, pause, .. } =
-            self.shared.restarts.admit(room, &self.core().players(), &self.context.blame)?;
-        if let Some(sender) = sender {
+        let retry = self.transfer.retry.filter(|(version, _)| self.context.saves.stored_version() == Some(*version));
+        let retried_for = retry.map(|(_, restarted_at)| restarted_at.elapsed());
+        let (verdict, charged) = self.shared.restarts.admit(
+            self.core().room_epoch(),
+            &self.core().players(),
+            &self.context.blame,
+            retried_for,
+        )?;
+        if verdict.is_spoiled {
+            log_limited!(warn, %room, "a room keeps panicking with the state of its copy: it returns to its snapshot");
+        } else if let Some((sender, refusal)) = charged {
             log_limited!(warn, %room, %sender, refused = ?refusal, "a panic is charged to its sender");
         }
-        Some(pause)
+        Some(verdict)
     }
 
     /// Whether to skip the hook of an event that cannot be refused, because that hook keeps panicking for this player.

@@ -146,6 +146,11 @@ impl Timers {
         }
     }
 
+    /// Postpones the next periodic snapshot by up to one period, so that it comes no sooner than after `time`.
+    pub(in crate::room::actor) fn keep_snapshot_for(&mut self, time: Duration) {
+        self.snapshot = self.snapshot.max(self.snapshot_period.map(|period| Instant::now() + period.min(time)));
+    }
+
     /// Moves the next snapshot to the time of a group, or away from it if the room has grown. Call after each snapshot.
     pub(in crate::room::actor) fn group_snapshots(&mut self, groups: &SnapshotGroups, bytes: usize) {
         let Some(period) = self.snapshot_period.filter(|_| !self.saves_soon) else { return };

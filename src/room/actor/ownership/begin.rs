@@ -29,6 +29,7 @@ use crate::{
         shared::{
             memory::Stage,
             restore_queue::{RestorePermit, bytes_for},
+            standby::copy_as_json,
         },
     },
     util::{crash_point::crash_point, log_limit::log_limited, task::spawn},
@@ -126,6 +127,9 @@ impl RoomActor {
         }
         if self.transfer.is_restoring {
             self.start_grace(has_failed);
+            if let Some(copying) = &mut self.copying {
+                copying.restored(&self.context);
+            }
             self.empty.linger(Instant::now());
         }
         if self.transfer.former_owner.take().is_some() {
@@ -134,6 +138,9 @@ impl RoomActor {
         self.transfer.is_restoring = false;
         self.core().begun.cancel();
         self.begin_copy_trial();
+        if self.context.is_after_panic {
+            self.shared.restarts.restarted(&self.core().room_id);
+        }
         self.shared.tally.started();
         if self.core().player_count() == 0 {
             self.empty.schedule_vacancy_check(Instant::now(), &self.shared.lease);
@@ -186,7 +193,7 @@ impl RoomActor {
                 let is_first_attempt =
                     failure.as_ref().is_none_or(|failure| failure.attempts <= 1 && !failure.has_reason());
                 let may_use_copy = is_first_attempt && may_have_lost_changes && former_owner.is_none();
-                let copy = if may_use_copy { self.fetch_copy(&snapshot).await } else { None };
+                let copy = self.find_copy(&snapshot, may_use_copy).await;
                 let _permit = self.wait_for_turn(copy.as_ref().map_or(snapshot.content.bytes(), Bytes::len)).await?;
                 // Moves and wakes follow the capacity, and a room that restarts after a panic has just freed its memory.
                 let is_takeover = failure.is_some() && self.transfer.former_owner.is_none() && !is_waking;
@@ -206,7 +213,6 @@ impl RoomActor {
                     self.note_rollback();
                 }
                 self.context.blame.history = self.shared.restarts.history(&self.core().room_id);
-                self.context.is_after_panic = self.shared.restarts.take_admission(&self.core().room_id);
                 let restored = self.restore(&content.state, failure).await;
                 self.context.release.behind_copy = None;
                 if self.context.release.must_store_copy && matches!(restored, Err(Ended::Failed(_) | Ended::Parked)) {
@@ -215,6 +221,18 @@ impl RoomActor {
                 restored
             }
         }
+    }
+
+    /// Returns the JSON of a state that is newer than the snapshot: the room's own after a panic, or else its standby's.
+    async fn find_copy(&mut self, snapshot: &RawSnapshot, may_fetch: bool) -> Option<Bytes> {
+        let room = self.core().room_epoch();
+        self.context.is_after_panic = self.shared.restarts.is_admitted(&room);
+        if self.context.is_after_panic {
+            let copy = self.shared.restarts.copy(&room.room_id, snapshot.version)?;
+            self.transfer.retry = Some((snapshot.version, Instant::now()));
+            return Some(copy_as_json(&copy));
+        }
+        if may_fetch { self.fetch_copy(snapshot).await } else { None }
     }
 
     async fn wait_for_turn(&mut self, bytes: usize) -> Result<RestorePermit, Ended> {

@@ -1,4 +1,6 @@
-//! Copies the room's state to its standby, and restores a room from a copy.
+//! Copies the room's state, and restores a room from a copy.
+//!
+//! The room keeps its latest copy, to restart from after a panic. Its standby gets those that the copy timer takes.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -8,13 +10,18 @@ use std::{
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::{copy_failures::CopyFailures, copy_writer::CopyWriter};
+use super::{
+    copy_failures::CopyFailures,
+    copy_pace::{CopyPace, PAUSE_FACTOR},
+    copy_writer::CopyWriter,
+};
 use crate::{
     adapter::{RawSnapshot, Sealed, SnapshotContent},
     model::SavedLogins,
+    platform::process::thread_cpu_time,
     registry::limits::SNAPSHOT_BYTES_MAX,
     room::{
-        NewCopy, RoomContext, RoomError, RoomHooks, SaveConfig, SnapshotId, Standby,
+        NewCopy, RoomContext, RoomHooks, SaveConfig, SnapshotId, Standby,
         actor::{
             RoomActor,
             hooks::guard::{HookOf, guard_call},
@@ -25,23 +32,26 @@ use crate::{
             standby::{CopiedPlayer, copy_as_json, read_copy},
         },
     },
-    util::{log_limit::log_limited, words},
+    util::{
+        log_limit::log_limited,
+        words::{self, CopyFormat},
+    },
 };
 
-/// The interval between copies is at least this many times the duration of one copy. Limits copying to 1 % of a core.
-const PAUSE_FACTOR: u32 = 100;
-/// How long a room that was restored from a copy must run before it is copied or saved again. If the copied state
-/// crashes the server within this time, the next owner falls back to the older snapshot.
+/// How long a room that was restored from a standby's copy must run before it sends a copy or is saved. If the copied
+/// state crashes the server within this time, the next owner falls back to the older snapshot.
 const COPY_TRIAL: Duration = Duration::from_secs(1);
 
-/// Scheduling state for copying a room to its standby.
+/// Scheduling state for copying a room.
 pub(in crate::room::actor) struct Copying {
-    standby: Arc<dyn Standby>,
+    /// `None` if this server can have no standby.
+    standby: Option<Arc<dyn Standby>>,
     core: Arc<RoomCore>,
     period: Duration,
-    /// Time of the first hook call after the last copy.
+    /// Time of the first hook call after the standby's last copy.
     changed_at: Option<Instant>,
     not_before: Instant,
+    pace: CopyPace,
     writer: CopyWriter,
     is_on_trial: bool,
     failures: CopyFailures,
@@ -50,24 +60,39 @@ pub(in crate::room::actor) struct Copying {
 impl Copying {
     pub(in crate::room::actor) fn new(shared: &Shared, core: &Arc<RoomCore>, config: SaveConfig) -> Option<Box<Self>> {
         Some(Box::new(Self {
-            standby: Arc::clone(shared.standby.get()?),
+            standby: shared.standby.get().cloned(),
             core: Arc::clone(core),
             period: config.copy_period()?,
             changed_at: None,
             not_before: Instant::now(),
+            pace: CopyPace::default(),
             writer: CopyWriter::default(),
             is_on_trial: false,
             failures: CopyFailures::default(),
         }))
     }
 
-    fn next_moment(&self) -> Instant {
-        self.standby.next_moment(&self.core.room_id, self.period, self.not_before.max(Instant::now()))
+    fn has_standby(&self) -> bool {
+        self.standby.as_ref().is_some_and(|standby| standby.exists())
     }
 
-    /// Writes a copy, and sets the earliest time of the next one.
-    fn write(&mut self, room: &dyn RoomHooks, context: &RoomContext) -> Result<Vec<u8>, RoomError> {
-        let began = Instant::now();
+    fn next_moment(&self) -> Option<Instant> {
+        Some(self.standby.as_ref()?.next_moment(&self.core.room_id, self.period, self.not_before.max(Instant::now())))
+    }
+
+    /// Records that the last hook has answered a player's request.
+    pub(in crate::room::actor) fn answered(&mut self) {
+        self.pace.answered();
+    }
+
+    /// Call once the hooks of a restore have run.
+    pub(in crate::room::actor) fn restored(&mut self, context: &RoomContext) {
+        self.pace.restored(context.hooks_begun);
+    }
+
+    /// Writes a copy, in words only if its reader knows their format. Returns `None` if the state cannot be copied.
+    fn write(&mut self, room: &dyn RoomHooks, context: &RoomContext, format: CopyFormat) -> Option<Bytes> {
+        let began = thread_cpu_time();
         let players = CopiedPlayer::all(&self.core.players());
         let was_joined = self.core.was_joined();
         let json = |bytes: &mut Vec<u8>| {
@@ -83,44 +108,49 @@ impl Copying {
             list.add(&players)?;
             list.add(&was_joined)
         };
-        let written = if self.standby.format_for(&self.core.room_epoch()) >= self.writer.words_format() {
+        let written = if format >= self.writer.words_format() {
             self.writer.cheaper_form(json, words)
         } else {
             self.writer.json(json)
         };
-        self.not_before = began + self.writer.cost() * PAUSE_FACTOR;
+        // On a busy machine, the elapsed time alone would make a small state look costly.
+        let cost = self.writer.cost().min(thread_cpu_time().saturating_sub(began));
+        self.pace.copied(Instant::now(), context.hooks_begun, cost, self.writer.json_bytes());
+        let content = written.ok()?;
         self.core.stats.lock().state_bytes = Some(self.writer.json_bytes());
-        written
+        (content.len() <= SNAPSHOT_BYTES_MAX).then(|| content.into())
     }
 }
 
 /// Releases the standby's copy even if the room's task is aborted.
 impl Drop for Copying {
     fn drop(&mut self) {
-        self.standby.release(&self.core.room_epoch());
+        if let Some(standby) = &self.standby {
+            standby.release(&self.core.room_epoch());
+        }
     }
 }
 
 impl RoomActor {
     /// Whether another server keeps copies of this room.
     pub(in crate::room::actor) fn has_standby(&self) -> bool {
-        self.copying.as_ref().is_some_and(|copying| copying.standby.exists())
+        self.copying.as_ref().is_some_and(|copying| copying.has_standby())
     }
 
-    /// Whether the room was restored from a copy and is still within `COPY_TRIAL`.
+    /// Whether the room is being restored from a copy, or is still within `COPY_TRIAL`.
     pub(in crate::room::actor) fn is_from_copy(&self) -> bool {
         self.copying.as_ref().is_some_and(|copying| copying.is_on_trial)
     }
 
-    /// Schedules a copy, now or once the server has a standby. Call whenever a hook may change the state.
+    /// Schedules a copy for the standby, now or once the server has a standby. Call whenever a hook may change the state.
     pub(in crate::room::actor) fn copy_soon(&mut self) {
         let Some(copying) = self.copying.as_mut().filter(|copying| copying.changed_at.is_none()) else { return };
         // Set the flag first, so that a standby which arrives right after the check finds it.
         copying.core.awaits_standby.store(true, Ordering::Relaxed);
-        if copying.is_on_trial || copying.standby.exists() {
+        if copying.is_on_trial || copying.has_standby() {
             copying.core.awaits_standby.store(false, Ordering::Relaxed);
             copying.changed_at = Some(Instant::now());
-            self.timers.copy = Some(copying.next_moment());
+            self.timers.copy = copying.next_moment();
         }
     }
 
@@ -130,7 +160,7 @@ impl RoomActor {
         let Some(copying) = &mut self.copying else { return };
         // Postpone the copy: no state may leave the room while a requested save is pending.
         if self.context.saves.is_holding() {
-            self.timers.copy = Some(copying.next_moment());
+            self.timers.copy = copying.next_moment();
             return;
         }
         self.timers.copy = None;
@@ -139,30 +169,70 @@ impl RoomActor {
         }
         let follows = self.context.saves.possibly_stored().to_vec();
         let Some(changed_at) = copying.changed_at.take().filter(|_| !follows.is_empty()) else { return };
-        // Measure inside the guard, whose handover between threads is no cost of the copy.
-        match guard_call(HookOf(self.handle.room_type(), "save"), || copying.write(&*self.room, &self.context)) {
-            Ok(Ok(content)) if content.len() <= SNAPSHOT_BYTES_MAX => {
-                copying.failures.succeeded();
-                let copy = NewCopy { follows, content: content.into(), changed_at };
-                if copying.standby.put(&copying.core.room_epoch(), copy) {
-                    self.context.saves.copied();
-                }
+        let Some(standby) = copying.standby.clone() else { return };
+        let room = copying.core.room_epoch();
+        let began = Instant::now();
+        let content = self.take_copy(standby.format_for(&room)).await;
+        let Some(copying) = &mut self.copying else { return };
+        copying.not_before = began + copying.writer.cost() * PAUSE_FACTOR;
+        if let Some(content) = content {
+            copying.failures.succeeded();
+            if standby.put(&room, NewCopy { follows, content, changed_at }) {
+                self.context.saves.copied();
             }
+        } else if copying.failures.failed(Instant::now()) {
             // The next snapshot fails too, and reports the error. A requested save would also discard held output.
-            Ok(_) => {
-                if copying.failures.failed(Instant::now()) {
-                    self.timers.save_soon();
-                }
-            }
-            Err(panic) => self.check(Err(panic)).await,
+            self.timers.save_soon();
         }
+    }
+
+    /// Whether the room should call [`copy_before_hook`](Self::copy_before_hook). Ask once for each item with hooks.
+    pub(in crate::room::actor) fn needs_copy_before_hook(&mut self) -> bool {
+        let Some(copying) = &mut self.copying else { return false };
+        let has_timer = self.timers.copy.is_some() && !copying.is_on_trial;
+        copying.pace.is_due(Instant::now(), self.context.hooks_begun, copying.period, has_timer)
+            && self.context.saves.may_keep_copy()
+    }
+
+    /// Takes a copy for the room itself. That can end the room's task: an earlier hook may have left a state whose
+    /// serialization panics.
+    pub(in crate::room::actor) async fn copy_before_hook(&mut self) {
+        if let Some(_permit) = self.wait_for_permit_and_lease("save").await {
+            self.take_copy(CopyFormat::QuotingWords).await;
+        }
+    }
+
+    /// Writes a copy, and keeps it.
+    async fn take_copy(&mut self, format: CopyFormat) -> Option<Bytes> {
+        let copying = self.copying.as_mut()?;
+        // Measure inside the guard, whose handover between threads is no cost of the copy.
+        let write = || copying.write(&*self.room, &self.context, format);
+        match guard_call(HookOf(self.handle.room_type(), "save"), write) {
+            Ok(content) => content.inspect(|content| self.context.saves.keep_copy(content.clone())),
+            Err(panic) => {
+                self.check(Err(panic)).await;
+                None
+            }
+        }
+    }
+
+    /// Gives the standby the copy that the room will restart from, for a crash during the pause before that.
+    pub(in crate::room::actor) fn send_kept_copy(&self, content: Bytes, follows: SnapshotId) {
+        if let Some(standby) = self.standby().filter(|standby| standby.exists()) {
+            let copy = NewCopy { follows: vec![follows], content, changed_at: Instant::now() };
+            standby.put(&self.core().room_epoch(), copy);
+        }
+    }
+
+    fn standby(&self) -> Option<&Arc<dyn Standby>> {
+        self.copying.as_ref()?.standby.as_ref()
     }
 
     /// Deletes the standby's copy.
     pub(in crate::room::actor) fn withdraw_copy(&self) {
-        if let Some(copying) = &self.copying {
-            copying.core.awaits_standby.store(false, Ordering::Relaxed);
-            copying.standby.withdraw(&copying.core.room_epoch());
+        if let Some(standby) = self.standby() {
+            self.core().awaits_standby.store(false, Ordering::Relaxed);
+            standby.withdraw(&self.core().room_epoch());
         }
     }
 
@@ -177,18 +247,21 @@ impl RoomActor {
 
     /// Fetches the JSON of a copy that is newer than the snapshot, if a standby has one.
     pub(in crate::room::actor) async fn fetch_copy(&mut self, snapshot: &RawSnapshot) -> Option<Bytes> {
-        let copy = self.copying.as_ref()?.standby.fetch(&snapshot.room_id, SnapshotId::of(snapshot)).await?;
+        let copy = self.standby()?.fetch(&snapshot.room_id, SnapshotId::of(snapshot)).await?;
         Some(copy_as_json(&copy))
     }
 
-    /// Reads a fetched copy, and puts it on trial.
-    pub(in crate::room::actor) fn accept_copy(&mut self, copy: &[u8]) -> Option<(SnapshotContent, SavedLogins)> {
+    /// Reads a copy's JSON, and puts it on trial.
+    pub(in crate::room::actor) fn accept_copy(&mut self, copy: &Bytes) -> Option<(SnapshotContent, SavedLogins)> {
         let copying = self.copying.as_mut()?;
         let read = read_copy(copy).inspect_err(|error| {
             log_limited!(warn, room = %copying.core.room_id, %error, "a room's copy cannot be read: it goes on from its snapshot");
         });
         read.ok().inspect(|_| {
-            metrics::counter!("roomraft_rooms_restored_from_copy_total").increment(1);
+            if !self.context.is_after_panic {
+                metrics::counter!("roomraft_rooms_restored_from_copy_total").increment(1);
+            }
+            self.context.saves.keep_copy(copy.clone());
             copying.is_on_trial = true;
         })
     }
@@ -196,7 +269,12 @@ impl RoomActor {
     /// Starts the `COPY_TRIAL` period. Call once the room is live.
     pub(in crate::room::actor) fn begin_copy_trial(&mut self) {
         if let Some(copying) = self.copying.as_mut().filter(|copying| copying.is_on_trial) {
-            copying.not_before = Instant::now() + COPY_TRIAL;
+            if self.context.is_after_panic {
+                // This state has run here before, without a crash.
+                copying.is_on_trial = false;
+            } else {
+                copying.not_before = Instant::now() + COPY_TRIAL;
+            }
             self.copy_soon();
         }
     }

@@ -2,6 +2,7 @@
 
 use std::{collections::VecDeque, pin::pin, sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
 
 use super::{paced_write::write_paced, record::in_own_task};
@@ -10,10 +11,10 @@ use crate::{
         AdapterError, AdapterResult, Consistency, DistributedAdapter, RawSnapshot, Sealed, SnapshotContent, retry,
         retry_for,
     },
-    model::{RoomSnapshot, SavedLogins},
+    model::{PlayerSnapshot, RoomSnapshot, SavedLogins},
     registry::Rejection,
     room::{
-        Player, RoomContext, RoomError, RoomHooks,
+        Player, RoomContext, RoomError, RoomHooks, SnapshotId,
         actor::{
             Done, Purpose, RoomActor,
             hooks::{
@@ -26,7 +27,10 @@ use crate::{
         effect::{Effect, Problem},
         saves::{Awaited, Reason, Step, Unsaved, health::SaveFailure},
         services::{PendingCall, Risk},
-        shared::Shared,
+        shared::{
+            Shared,
+            standby::{copy_as_json, read_copy},
+        },
     },
     util::log_limit::log_limited,
 };
@@ -208,17 +212,39 @@ impl RoomActor {
     }
 
     /// Stores the last snapshot again after a rollback. The new write invalidates all standby copies of the discarded
-    /// state. A delete request to the standby would not be enough, because the request may be lost.
-    pub(in crate::room::actor) async fn void_copies(&mut self) -> Result<(), Ended> {
-        let Some((version, content)) = self.context.saves.stored_again() else { return Ok(()) };
+    /// state. A delete request to the standby would not be enough, because the request may be lost. Returns
+    /// the new snapshot's id, if one was stored.
+    pub(in crate::room::actor) async fn void_copies(&mut self) -> Result<Option<SnapshotId>, Ended> {
+        let Some((version, content)) = self.context.saves.stored_again() else { return Ok(None) };
         let snapshot = snapshot_with(self.core(), content, version);
         let adapter = &*self.shared.adapter;
         let core = self.handle.core();
         let logins = Player::logins(&core.players());
         tokio::select! {
-            _ = retry(|| write(adapter, core, &snapshot, &logins)) => Ok(()),
+            written = retry(|| write(adapter, core, &snapshot, &logins)) => Ok(written.ok().map(|()| SnapshotId::of(&snapshot))),
             stop = wait_for_abandon(&mut self.receivers.stop) => Err(stop.into()),
         }
+    }
+
+    /// Makes a copy the room's snapshot after a panic, where no restart could take it from memory. Returns whether it is
+    /// stored.
+    pub(in crate::room::actor) async fn store_copy(&mut self, copy: Option<&Bytes>) -> bool {
+        let Some((content, logins)) = copy.and_then(|copy| self.checked_copy(copy)) else { return false };
+        let version = self.context.saves.next_version();
+        let snapshot = snapshot_with(self.core(), content, version);
+        let (adapter, core) = (&*self.shared.adapter, self.handle.core());
+        retry_for(LAST_MAX, || write(adapter, core, &snapshot, &logins)).await.is_ok()
+    }
+
+    /// Unlike a snapshot, a copy is written without a check that the game can read it again.
+    fn checked_copy(&self, copy: &Bytes) -> Option<(SnapshotContent, SavedLogins)> {
+        let (content, logins) = read_copy(&copy_as_json(copy)).ok()?;
+        let mut state = serde_json::from_str(&content.state).ok()?;
+        let check = || self.room.roomraft_prepare_import(Sealed, &mut state, false);
+        guard_call(HookOf(self.handle.room_type(), "save"), check).ok()?.ok()?;
+        // A snapshot has the logins beside its players.
+        let players: Vec<PlayerSnapshot> = serde_json::from_str(&content.players).ok()?;
+        Some((SnapshotContent { players: serde_json::to_string(&players).ok()?.into(), ..content }, logins))
     }
 
     /// Waits for the next snapshot write to finish, ignoring other background work. Used while the room is ending.
