@@ -17,6 +17,7 @@
 //!
 //! The part `sync` instead compares the two built-in rooms: see `built_in`. The part `quiet` measures the memory of
 //! rooms with a script, and `moves` the CPU of small turn-based rooms. `games` runs all rows above and then `moves`.
+//! `alone` runs the rooms of `moves` on one node, with and without the copies for a panic.
 //!
 //! ```sh
 //! cargo bench --bench rooms
@@ -53,6 +54,8 @@ fn main() -> ExitCode {
             built_in::measure(options)
         } else if options.names("moves") {
             moves::measure(options)
+        } else if options.names("alone") {
+            moves::measure_alone(options)
         } else if options.names("games") {
             ticks::measure(options, |_| true).into_iter().chain(moves::measure(options)).collect()
         } else if options.names("quiet") {

@@ -11,19 +11,11 @@ use serde_json::json;
 use crate::{
     script,
     side::{PACKAGES, Players, Side},
-    turn::Comparison,
+    turn::{Comparison, Turn},
 };
 
 pub fn measure(options: &Options) -> Vec<Figure> {
-    let rooms = options.number("--rooms", 400, 400);
-    let time = Duration::from_secs(options.number("--seconds", 3, 15) as u64);
-    let play = |side: Side, save: bool| {
-        let room_type = if matches!(side, Side::Game(_)) { "table" } else { "world" };
-        let plan = json!({ "roomType": room_type, "heartbeats": true, "save": save });
-        let turn = side.play(Players { script: "moves.mjs", rooms, seats: 4, plan }, time);
-        assert!(turn.states_per_second > 0.9, "only {} patches a second reach a player", turn.states_per_second);
-        turn
-    };
+    let rooms = room_count(options);
     let own = env::current_exe().expect("this program");
     let mut rows = [
         ("Rust", Side::Game(&own), false, Vec::new()),
@@ -34,13 +26,38 @@ pub fn measure(options: &Options) -> Vec<Figure> {
     let mut theirs = Vec::new();
     for _ in 0..options.number("--turns", 1, 3) {
         for (_, side, save, turns) in &mut rows {
-            turns.push(play(*side, *save));
+            turns.push(play(options, *side, *save));
         }
-        theirs.push(play(Side::Colyseus("table"), false));
+        theirs.push(play(options, Side::Colyseus("table"), false));
     }
     let figures = rows.iter().map(|(name, _, _, ours)| {
         let both = Comparison { name: &format!("{name}, {rooms} rooms"), ours, theirs: &theirs };
         both.figure("CPU", "% of a core", |turn| turn.cores * 100.0)
     });
     figures.collect()
+}
+
+/// The part `alone`: what the copies for a panic cost a node without a standby. The peer has a `copy_rate` of 0.
+pub fn measure_alone(options: &Options) -> Vec<Figure> {
+    script::install(&PACKAGES);
+    let turn = |copy_rate| play(options, Side::Alone("table", copy_rate), false);
+    let (ours, theirs): (Vec<_>, Vec<_>) = (0..options.number("--turns", 1, 3)).map(|_| (turn(10), turn(0))).unzip();
+    let name = format!("a script on one node, {} rooms", room_count(options));
+    vec![
+        Comparison { name: &name, ours: &ours, theirs: &theirs }
+            .figure("CPU", "% of a core", |turn| turn.cores * 100.0),
+    ]
+}
+
+fn room_count(options: &Options) -> usize {
+    options.number("--rooms", 400, 400)
+}
+
+fn play(options: &Options, side: Side, save: bool) -> Turn {
+    let time = Duration::from_secs(options.number("--seconds", 3, 15) as u64);
+    let room_type = if matches!(side, Side::Game(_)) { "table" } else { "world" };
+    let plan = json!({ "roomType": room_type, "heartbeats": true, "save": save });
+    let turn = side.play(Players { script: "moves.mjs", rooms: room_count(options), seats: 4, plan }, time);
+    assert!(turn.states_per_second > 0.9, "only {} patches a second reach a player", turn.states_per_second);
+    turn
 }

@@ -22,6 +22,8 @@ pub enum Side<'a> {
     Game(&'a Path),
     /// Three Raft nodes of the binary, with the script of this name as the type `world`.
     Script(&'a str),
+    /// Like `Script`, but one node, which has no standby. The second field is the type's `copy_rate`.
+    Alone(&'a str, u32),
     /// One process, with the room of this name in `peer.mjs` as the type `world`.
     Colyseus(&'a str),
 }
@@ -37,10 +39,14 @@ pub struct Players {
 impl Side<'_> {
     pub fn play(self, players: Players, time: Duration) -> Turn {
         match self {
-            Self::Game(game) => players.on_nodes(|node| node.with_game(game), time),
+            Self::Game(game) => players.on_nodes(3, |node| node.with_game(game), time),
             Self::Script(name) => {
                 let room = format!("world={}/bench/rooms/{name}.js", env!("CARGO_MANIFEST_DIR"));
-                players.on_nodes(|node| node.with(&["--room", &room]), time)
+                players.on_nodes(3, |node| node.with(&["--room", &room]), time)
+            }
+            Self::Alone(name, copy_rate) => {
+                let room = format!("world={}/bench/rooms/{name}.js,copy_rate={copy_rate}", env!("CARGO_MANIFEST_DIR"));
+                players.on_nodes(1, |node| node.with(&["--room", &room]), time)
             }
             Self::Colyseus(name) => {
                 let address = free_address();
@@ -52,8 +58,8 @@ impl Side<'_> {
 }
 
 impl Players {
-    fn on_nodes(self, with_rooms: impl Fn(Node) -> Node, time: Duration) -> Turn {
-        let mut cluster = Cluster::new(3, &["--capacity", "1000"]);
+    fn on_nodes(self, count: usize, with_rooms: impl Fn(Node) -> Node, time: Duration) -> Turn {
+        let mut cluster = Cluster::new(count, &["--capacity", "1000"]);
         cluster.nodes = cluster.nodes.into_iter().map(with_rooms).collect();
         bench_support::runtime().block_on(cluster.start());
         let servers = cluster.nodes.iter().map(|node| json!({ "id": node.server_id, "address": node.gateway }));
