@@ -2,7 +2,10 @@
 
 use std::{fmt::Display, time::Duration};
 
-use crate::protocol::{ErrorCode, RefusalReason, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS};
+use crate::protocol::{
+    COUNTS, ErrorCode, LAST_SEND, PLAYER_DATA, REMEMBERS, RefusalReason, WANTS_ADDRESSES, WANTS_LIST_SHIFTS,
+    WANTS_REASONS,
+};
 
 /// The suffix appended to the error message for each refusal reason. The reason is stored in the message because adding
 /// a field to `ClientError::Refused` would be a breaking change.
@@ -145,17 +148,13 @@ pub(super) const fn is_temporary(code: &ErrorCode) -> bool {
     matches!(code, ErrorCode::Unavailable | ErrorCode::RateLimited | ErrorCode::Timeout | ErrorCode::ConnectionClosed)
 }
 
-/// Fields of `ReconnectRoom` that older servers list as unknown.
-pub(super) const COUNTS: &str = "counts";
-pub(super) const REMEMBERS: &str = "remembers";
-pub(super) const PLAYER_DATA: &str = "playerData";
-
 /// Builds the message of [`ClientError::Refused`] from the server's message and the refusal reason.
 pub(crate) fn refusal_text(message: &str, reason: Option<RefusalReason>) -> String {
     // This client adds fields that older servers do not know. Those servers list the fields in their error
     // messages. Remove that part of the message, because the game cannot act on it.
-    let is_added =
-        |name| [WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, COUNTS, REMEMBERS, PLAYER_DATA].contains(&name);
+    let is_added = |name| {
+        [WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, COUNTS, REMEMBERS, LAST_SEND, PLAYER_DATA].contains(&name)
+    };
     let message = match message.rsplit_once("; unknown fields: ") {
         Some((start, names)) if names.split(", ").all(is_added) => start,
         _ => message,

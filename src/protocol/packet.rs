@@ -117,6 +117,23 @@ pub(crate) fn encode_heartbeat(number: Option<i64>) -> String {
     number.map_or_else(|| Packet::Heartbeat.encode(), |number| json!([HEARTBEAT, number]).to_string())
 }
 
+/// Encodes the echo of a heartbeat, which acknowledges the `handled` sends.
+pub(crate) fn encode_echo(number: Option<i64>, handled: Option<u64>) -> String {
+    match (number, handled) {
+        (Some(number), Some(handled @ 1..)) => format!("[{HEARTBEAT},{number},{handled}]"),
+        _ => encode_heartbeat(number),
+    }
+}
+
+/// Splits `[3, name, {…}, number]` into what precedes its last comma, and the number.
+pub(crate) fn split_send_number(text: &[u8]) -> Option<(&[u8], u64)> {
+    let open = lenient::trim(text).trim_ascii_end().strip_suffix(b"]")?;
+    let comma = open.iter().rposition(|byte| !matches!(byte, b'0'..=b'9' | b'.' | b' '))?;
+    let (before, number) = open.split_at(comma);
+    let number = safe_integer(&serde_json::from_slice(number.strip_prefix(b",")?).ok()?)?;
+    Some((before, number.try_into().ok()?))
+}
+
 /// Extracts the integer `n` from `[9, n]`.
 pub(crate) fn heartbeat_number(text: &[u8]) -> Option<i64> {
     safe_integer(&second_element(text, HEARTBEAT)?)

@@ -10,13 +10,13 @@ use crate::{
     codec,
     model::{KeptLogin, PlayerId, RoomId, SeatId},
     quic::FRAME_BYTES_MAX,
-    room::{DisconnectCause, Goal, JoinError, JoinedRoom, Outgoing, Redirect},
+    room::{Arrival, DisconnectCause, Goal, JoinError, JoinedRoom, Outgoing, Redirect},
 };
 
 /// The newest frame version that this server supports. Each server publishes its version, and a stream uses the lower
 /// version of its two ends. Version 2 added `ReadsCompact`, `Watch` and [`JoinError::Refused`]; version 3 added
 /// `EnterAs`; version 4 added `Disconnected`; version 5 added `ReadsListShifts`; version 6 added `Ping` and `Pong`;
-/// version 7 added `HasReadAll`.
+/// version 7 added `HasReadAll`, `Arrive`, `Send` and `HandledSends`.
 pub(super) const VERSION: u32 = 7;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,6 +97,10 @@ pub(super) enum ToHost {
     Pong { player: u32 },
     /// The player has read `$left`. Sent right before `Gone`.
     HasReadAll { player: u32 },
+    /// Like `EnterAs`, with what the client has said of itself.
+    Arrive { player: u32, entry: Entry, call: Option<String>, login: KeptLogin, arrival: Arrival },
+    /// Like `Say`, with the number that the client has given the message.
+    Send { player: u32, number: u64, message: Bytes, send: u64 },
 }
 
 /// A frame from a room's server to a gateway.
@@ -120,6 +124,8 @@ pub(super) enum ToGateway {
     Replaced { player: u32 },
     /// The room wants to know whether the player still answers.
     Ping { player: u32 },
+    /// The number of the seat's last handled send. Precedes `Entered`, if the room knows it.
+    HandledSends { player: u32, send: u64 },
 }
 
 /// Appends a frame to `buffer`. If the frame is too large, returns `false` and leaves the buffer unchanged.

@@ -24,8 +24,8 @@ use crate::{
     protocol::CallId,
     quic::{Hello, QuicError, StreamHandler, read_message},
     room::{
-        Connection, DisconnectCause, DistributedRoomManager, Entered, EntryRequest, Join, JoinError, JoinRequest,
-        JoinTarget, NoGateway, PlayerMessage, Responder, SeatEnd, Session, SharedQueue, joined_response,
+        Arrival, Connection, DisconnectCause, DistributedRoomManager, Entered, EntryRequest, Join, JoinError,
+        JoinRequest, JoinTarget, NoGateway, PlayerMessage, Responder, SeatEnd, Session, SharedQueue, joined_response,
     },
     util::{boxed::boxed, task::spawn},
 };
@@ -103,10 +103,18 @@ impl RemotePlayers<'_> {
         }
         while let Some(frame) = read_message(stream).await? {
             match frame {
-                ToHost::Enter { player, entry, call } => self.let_in(player, entry, call, KeptLogin::Unknown, version),
-                ToHost::EnterAs { player, entry, call, login } => self.let_in(player, entry, call, login, version),
+                ToHost::Enter { player, entry, call } => {
+                    self.let_in(player, entry, call, (KeptLogin::Unknown, None), version);
+                }
+                ToHost::EnterAs { player, entry, call, login } => {
+                    self.let_in(player, entry, call, (login, None), version)
+                }
+                ToHost::Arrive { player, entry, call, login, arrival } => {
+                    self.let_in(player, entry, call, (login, Some(arrival)), version);
+                }
                 // Blocking the whole stream on a full mailbox is fine: all players on the stream are in the same room.
-                ToHost::Say { player, number, message } => self.say(player, number, &message).await,
+                ToHost::Say { player, number, message } => self.say(player, number, &message, None).await,
+                ToHost::Send { player, number, message, send } => self.say(player, number, &message, Some(send)).await,
                 ToHost::Leave { player } => {
                     if let Some(remote) = self.remote(player) {
                         remote.wants_to_leave.notify_one();
@@ -152,7 +160,14 @@ impl RemotePlayers<'_> {
     }
 
     /// Spawns the task that joins a player and runs its session. `version` is the stream's frame version.
-    fn let_in(&self, player: u32, entry: Entry, call: Option<String>, login: KeptLogin, version: u32) {
+    fn let_in(
+        &self,
+        player: u32,
+        entry: Entry,
+        call: Option<String>,
+        (login, arrival): (KeptLogin, Option<Arrival>),
+        version: u32,
+    ) {
         let queue = Arc::new(PlayerQueue {
             queue: Arc::clone(&self.queue),
             gateway: self.gateway.clone(),
@@ -162,6 +177,8 @@ impl RemotePlayers<'_> {
         });
         let connection = Connection::shared(Arc::clone(&queue) as Arc<dyn SharedQueue>);
         connection.set_login(login);
+        // A gateway that enters without a call brings back the client that had the seat.
+        connection.set_arrival(arrival.unwrap_or(Arrival { remembers: call.is_none(), ..Arrival::default() }));
         if version >= 6 {
             connection.set_pinger(Arc::<PlayerQueue>::downgrade(&queue));
         }
@@ -198,14 +215,14 @@ impl RemotePlayers<'_> {
         });
     }
 
-    async fn say(&self, player: u32, number: u64, message: &[u8]) {
+    async fn say(&self, player: u32, number: u64, message: &[u8], send: Option<u64>) {
         let Some(remote) = self.remote(player) else { return };
         // Wait for the session: the room sends `Entered` just before the session is set, so a player's message can
         // arrive first.
         let Some(session) = remote.session.wait().await else { return };
         // Skip a malformed message instead of failing the stream, which other players share.
         let Ok(content) = serde_json::from_slice(message) else { return remote.queue.report_handled(number) };
-        let mut message = PlayerMessage::new(content, None);
+        let mut message = PlayerMessage::new(content, None).numbered(send);
         message.number = number;
         if let Some(message) = session.try_send(message) {
             // Ignore the error: the player's task reports the end of the session to the gateway.
@@ -233,7 +250,10 @@ impl RemotePlayer {
         let queue = Arc::clone(&self.queue);
         Box::new(move |joined| {
             if let Some(call) = call {
-                connection.send(joined_response(call, joined, true));
+                connection.send(joined_response(call, joined, &connection));
+            }
+            if let Some(send) = connection.handled_sends().filter(|_| connection.arrival().counts) {
+                queue.queue.add(ToGateway::HandledSends { player: queue.player, send });
             }
             queue.queue.add(ToGateway::Entered { player: queue.player, joined: joined.clone() });
             None

@@ -8,7 +8,7 @@ use tokio::{sync::oneshot, time::timeout};
 
 use super::{
     frame::{Entry, ToHost},
-    room_stream::{Answer, RelayedPlayer, RoomStream},
+    room_stream::{Answer, RelayedPlayer, RoomStream, SentMessage},
 };
 use crate::{
     room::{PROOF_MAX, PlayerMessage, SeatEnd, Session},
@@ -37,7 +37,8 @@ impl RelayedSession {
         let connection = &self.player.connection;
         self.stream.send(match self.version {
             ..3 => ToHost::Enter { player, entry, call },
-            _ => ToHost::EnterAs { player, entry, call, login: connection.login() },
+            3..7 => ToHost::EnterAs { player, entry, call, login: connection.login() },
+            _ => ToHost::Arrive { player, entry, call, login: connection.login(), arrival: connection.arrival() },
         });
         if self.version > 1 && connection.reads_compact() {
             self.stream.send(ToHost::ReadsCompact { player });
@@ -59,9 +60,13 @@ impl Session for RelayedSession {
     fn try_send(&self, message: PlayerMessage) -> Option<PlayerMessage> {
         let text = Bytes::from(serde_json::to_vec(&message.content).ok()?);
         let mut backlog = self.player.backlog.lock();
-        let number = backlog.say((text.clone(), message.memory))?;
+        let number = backlog.say(SentMessage { text: text.clone(), send: message.send, memory: message.memory })?;
         self.player.timing.said(number);
-        self.stream.send(ToHost::Say { player: self.number, number, message: text });
+        let player = self.number;
+        self.stream.send(match message.send.filter(|_| self.version >= 7) {
+            Some(send) => ToHost::Send { player, number, message: text, send },
+            None => ToHost::Say { player, number, message: text },
+        });
         None
     }
 
@@ -94,7 +99,11 @@ impl Session for RelayedSession {
     }
 
     fn take_unhandled(&self) -> Vec<PlayerMessage> {
-        let parse = |(text, memory): (Bytes, _)| Some(PlayerMessage::new(serde_json::from_slice(&text).ok()?, memory));
+        let parse = |(SentMessage { text, send, memory }, may_be_handled)| {
+            let mut message = PlayerMessage::new(serde_json::from_slice(&text).ok()?, memory).numbered(send);
+            message.may_be_handled = may_be_handled;
+            Some(message)
+        };
         let rest = self.player.backlog.lock().take_rest();
         rest.into_iter().filter_map(parse).collect()
     }

@@ -18,7 +18,7 @@ use super::{
     Connected, Connection, ConnectionId, Outgoing, Player, RoomConfig,
     effect::{Effect, Effects},
     faults::crash_markers::MarkerRef,
-    output::outbox::Outbox,
+    output::{counts::LiveCounts, outbox::Outbox, recent::Log},
     saved_mark::SavedMark,
     saves::health::{SaveFailure, SaveHealth},
     shared::shared_values::SharedValues,
@@ -59,6 +59,8 @@ pub(crate) struct RoomCore {
     moving: AtomicBool,
     /// Set before the room asks the registry to end it, park it or put it to sleep.
     pub(crate) is_closing: AtomicBool,
+    /// Set while the room is saved for its next owner, which then gets all kept messages and the seats' counts.
+    pub(crate) takes_last_save: AtomicBool,
     /// Whether the start of the room has had to wait for a server of a newer release.
     pub(crate) awaits_release: AtomicBool,
     /// Whether the room may have an unsaved change that was not copied, because the server had no standby.
@@ -119,6 +121,8 @@ struct State {
     players: BTreeMap<PlayerId, Player>,
     /// The room's spectators. They have no seats and are not in the registry.
     spectators: BTreeMap<ConnectionId, Player>,
+    /// Counts the broadcasts of this run, for the spectators.
+    broadcasts: LiveCounts,
     /// Recently departed players whose seats came from a matchmaking queue, newest last.
     former: VecDeque<(PlayerId, SeatId)>,
     /// Whether a player has ever joined the room, on any server.
@@ -197,6 +201,7 @@ impl RoomCore {
         let state = State {
             players: BTreeMap::new(),
             spectators: BTreeMap::new(),
+            broadcasts: if record.snapshot_version.is_some() { LiveCounts::default() } else { LiveCounts::NEW },
             former: VecDeque::new(),
             was_joined: false,
             max_players: record.max_players,
@@ -219,6 +224,7 @@ impl RoomCore {
             claimed_at: record.updated_at,
             moving: AtomicBool::new(false),
             is_closing: AtomicBool::new(false),
+            takes_last_save: AtomicBool::new(false),
             awaits_release: AtomicBool::new(false),
             awaits_standby: AtomicBool::new(false),
             record_changed: Notify::new(),
@@ -391,14 +397,19 @@ impl RoomCore {
     }
 
     /// Adds a spectator; returns `false` if the spectator limit is reached.
-    pub(crate) fn insert_spectator(&self, connection: ConnectionId, spectator: Player) -> bool {
+    pub(crate) fn insert_spectator(&self, connection: &Connection, spectator: Player) -> bool {
+        let log = self.outbox.recent.lock();
         let mut state = self.state.lock();
-        let has_place =
-            u32::try_from(state.spectators.len()).is_ok_and(|spectators| spectators < self.config.spectators);
-        if has_place {
-            state.spectators.insert(connection, spectator);
+        if !u32::try_from(state.spectators.len()).is_ok_and(|spectators| spectators < self.config.spectators) {
+            return false;
         }
-        has_place
+        state.spectators.insert(connection.id(), spectator);
+        if connection.arrival().counts {
+            let mut packet = log.as_deref().map(Log::spectator_packet).unwrap_or_default();
+            state.broadcasts.tell(&mut packet, LiveCounts::NEW, log.as_deref());
+            self.outbox.send(connection.clone(), &packet.write());
+        }
+        true
     }
 
     pub(crate) fn remove_spectator(&self, connection: ConnectionId) {
@@ -455,7 +466,7 @@ impl RoomCore {
         self.outbox.drop_unsaved();
         players.iter().for_each(Player::forget_waiting);
         if let Some(mut log) = log {
-            log.shrink_to(0);
+            log.drop_all();
             for player in &players {
                 player.send_recent(&log);
             }
@@ -465,7 +476,8 @@ impl RoomCore {
     /// Sends one message to every connected player except `exclude`, and to all spectators.
     pub(crate) fn broadcast(&self, message: &Outgoing, exclude: Option<&PlayerId>) {
         let connections: Vec<Connection> = {
-            let state = self.state.lock();
+            let mut state = self.state.lock();
+            state.broadcasts.add(message);
             let wanted = state.players.iter().filter(|(player_id, _)| Some(*player_id) != exclude);
             let wanted = wanted.map(|(_, player)| player).chain(state.spectators.values());
             wanted.filter_map(|player| player.connection_for(message)).collect()

@@ -5,8 +5,8 @@ use std::{sync::Arc, time::Instant};
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::{Connection, sampling::Sampling};
-use crate::protocol::RoomMessage;
+use super::{Connection, ConnectionId, Forwarded, sampling::Sampling};
+use crate::{model::PlayerId, protocol::RoomMessage};
 
 static SAMPLING: Sampling = Sampling::new();
 
@@ -14,6 +14,12 @@ pub(crate) struct PlayerMessage {
     pub(crate) content: RoomMessage,
     /// Sequence number, starting at 1. Only set for relayed players.
     pub(crate) number: u64,
+    /// The number that the client has given its `send`.
+    pub(crate) send: Option<u64>,
+    /// Whether it was sent to a server that has been lost since.
+    pub(crate) may_be_handled: bool,
+    /// The connection that the message has come by.
+    pub(super) connection: Option<ConnectionId>,
     /// Counts the message against the sender's memory limit until the room has handled the message. `None` if the
     /// sender has no limit.
     pub(crate) memory: Option<OwnedSemaphorePermit>,
@@ -26,11 +32,26 @@ pub(crate) struct PlayerMessage {
 
 impl PlayerMessage {
     pub(crate) fn new(content: RoomMessage, memory: Option<OwnedSemaphorePermit>) -> Self {
-        Self { content, number: 0, memory, tracker: None, came: SAMPLING.begin() }
+        let came = SAMPLING.begin();
+        Self { content, number: 0, send: None, may_be_handled: false, connection: None, memory, tracker: None, came }
+    }
+
+    pub(crate) fn numbered(self, send: Option<u64>) -> Self {
+        Self { send, ..self }
+    }
+
+    /// Returns the message as it was before a session took it.
+    pub(crate) fn again(self) -> Self {
+        Self { send: self.send, may_be_handled: self.may_be_handled, ..Self::new(self.content, self.memory) }
     }
 
     pub(super) fn tracked_by(self, tracker: Option<Arc<Unhandled>>) -> Self {
         Self { tracker, ..self }
+    }
+
+    pub(crate) fn forwarded(self, player_id: PlayerId) -> Forwarded {
+        let RoomMessage { message_type, data } = self.content;
+        Forwarded::Message { player_id, message_type, data, send: self.send }
     }
 
     /// Records the latency and acknowledges the message to the gateway.
@@ -44,11 +65,11 @@ impl PlayerMessage {
     }
 
     /// Hands an unhandled message back to the gateway after the room has ended on this server. If the gateway will not
-    /// resend the message, returns the content for the room to forward.
-    pub(crate) fn give_back(mut self) -> Option<RoomMessage> {
+    /// resend the message, returns it for the room to forward.
+    pub(crate) fn give_back(mut self) -> Option<Self> {
         match self.tracker.take() {
             Some(tracker) if tracker.is_sent_again() => tracker.keep(self),
-            _ => return Some(self.content),
+            _ => return Some(self),
         }
         None
     }
@@ -116,7 +137,10 @@ mod tests {
 
     fn give_back(unhandled: &Arc<Unhandled>) -> Option<RoomMessage> {
         let content = RoomMessage { message_type: "sell".to_owned(), data: Value::Null };
-        PlayerMessage::new(content, None).tracked_by(Some(Arc::clone(unhandled))).give_back()
+        PlayerMessage::new(content, None)
+            .tracked_by(Some(Arc::clone(unhandled)))
+            .give_back()
+            .map(|message| message.content)
     }
 
     #[test]

@@ -6,7 +6,7 @@ use serde_json::Value;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::{
-    Connection, Player, RoomConfig, RoomContext, SendQueue,
+    Arrival, Connection, Player, RoomConfig, RoomContext, SendQueue,
     core::{Ended, RoomCore},
     effect::Effect,
     output::outbox::Outbox,
@@ -127,6 +127,7 @@ impl Stage {
 /// Gives a player a new connection.
 pub(crate) fn connect(player: &Player) -> SendQueue {
     let (connection, queue) = Connection::new(1 << 20);
+    connection.set_arrival(Arrival { counts: true, remembers: true, ..Arrival::default() });
     player.connect(connection, "test".to_owned());
     queue
 }

@@ -254,7 +254,7 @@ async fn client_reconnects_by_token_on_another_server() {
         connection.seat("ReconnectRoom").await,
         json!({
             "sessionToken": "token", "reservations": true, "addresses": true, "reasons": true, "counts": true,
-            "remembers": true
+            "remembers": true, "lastSend": 0
         })
     );
     assert_eq!(event(&mut events).await, Event::Redirected { address: third_address });

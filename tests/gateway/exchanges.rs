@@ -74,7 +74,6 @@ struct Chat {}
 
 impl Room for Chat {
     type Input = Line;
-    const RELIABLE_MESSAGES: &[&str] = &["said"];
 
     fn on_input(&mut self, ctx: &mut RoomContext, _: &Player, Line::Say(text): Line) -> Result<(), RoomError> {
         ctx.broadcast("said", &text, None);

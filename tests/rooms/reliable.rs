@@ -18,6 +18,7 @@ enum Input {
     Whisper(PlayerId, String),
     Gossip(PlayerId, String),
     Shoot,
+    Voice,
     /// A chat line that changes the view, and so waits for a patch.
     Score(String),
     Save,
@@ -53,6 +54,7 @@ impl<const IS_RELIABLE: bool, const FLUSH_MS: u64> Room for Table<IS_RELIABLE, F
             Input::Whisper(to, text) => assert!(ctx.send(&to, "chat", &text)),
             Input::Gossip(about, text) => ctx.broadcast("chat", &text, Some(&about)),
             Input::Shoot => ctx.broadcast("shot", "shot", None),
+            Input::Voice => ctx.broadcast_binary(vec![7].into(), None),
             Input::Score(text) => {
                 self.score += 1;
                 ctx.broadcast("chat", &text, None);
@@ -141,6 +143,96 @@ fn overflow_is_reported_once_and_only_to_who_has_missed_something() {
     room.restart();
     assert_eq!(lines(&mut room, &ada), ["$missed", "c", "d"]);
     assert_eq!(lines(&mut room, &bob), ["a", "b", "c", "d"]);
+}
+
+#[test]
+fn sender_does_not_miss_the_broadcasts_that_have_left_it_out() {
+    let mut room = TestRoom::<Table>::new().strict();
+    let [ada, bob] = ["ada", "bob"].map(|name| room.join(name));
+    room.say(&bob, chat("for all"));
+    room.disconnect(&bob);
+    for _ in 0..40 {
+        room.say(&ada, Input::Gossip(ada.clone(), "x".repeat(900)));
+    }
+    room.restart();
+    assert_eq!(lines(&mut room, &ada), ["for all"]);
+    assert_eq!(lines(&mut room, &bob)[..2], ["for all", "$missed"]);
+}
+
+#[test]
+fn large_message_displaces_no_small_one() {
+    for bytes in [15_000, 17_000] {
+        let mut room = TestRoom::<Table>::new().strict();
+        let [ada, bob] = ["ada", "bob"].map(|name| room.join(name));
+        room.disconnect(&ada);
+        room.disconnect(&bob);
+        let small: Vec<String> = (0..100).map(|number| number.to_string()).collect();
+        small.iter().for_each(|text| room.say(&ada, chat(text)));
+        room.say(&ada, Input::Whisper(ada.clone(), format!("{:bytes$}", "map")));
+        room.say(&ada, chat("last"));
+        room.restart();
+        assert_eq!(lines(&mut room, &bob), [&small[..], &["last".to_owned()]].concat());
+        assert_eq!(lines(&mut room, &ada)[99..], ["99", if bytes < 16_000 { "map" } else { "$missed" }, "last"]);
+    }
+}
+
+/// Has no settings. Each player is sent a map after a restore.
+#[derive(Default, Serialize, Deserialize)]
+struct Hall {}
+
+impl Room for Hall {
+    type Input = Input;
+    const CONFIG: RoomConfig = RoomConfig::new().max_players(100);
+
+    fn on_input(&mut self, ctx: &mut RoomContext, _: &Player, input: Input) -> Result<(), RoomError> {
+        let Input::Chat(text) = input else { return Err("only chat".into()) };
+        ctx.broadcast("chat", &text, None);
+        Ok(())
+    }
+
+    fn on_restore(&mut self, ctx: &mut RoomContext) -> Result<(), RoomError> {
+        ctx.players().iter().for_each(|player| player.send("map", &"x".repeat(400)));
+        Ok(())
+    }
+}
+
+#[test]
+fn messages_after_a_restore_displace_nothing_for_awaited_players() {
+    let mut room = TestRoom::<Hall>::new().strict();
+    let players: Vec<_> = (0..60).map(|number| room.join(&format!("p{number}"))).collect();
+    room.disconnect(&players[0]);
+    room.say(&players[1], chat("before"));
+    room.restart();
+    for player in &players {
+        assert_eq!(room.heard(player).into_iter().map(|(name, _)| name).collect::<Vec<_>>(), ["chat", "map"]);
+    }
+}
+
+#[test]
+fn saved_log_does_not_grow_with_the_players() {
+    let saved_bytes = |players| {
+        let mut room = TestRoom::<Hall>::new().strict();
+        let players: Vec<_> = (0..players).map(|number| room.join(&format!("p{number}"))).collect();
+        (0..500).for_each(|_| room.say(&players[0], chat("a line of ordinary length")));
+        room.saved()["recent"].to_string().len()
+    };
+    assert_eq!(saved_bytes(100), saved_bytes(2));
+    assert!(saved_bytes(2) < 2048);
+}
+
+#[test]
+fn only_who_lacks_a_binary_message_is_told() {
+    let mut room = TestRoom::<Table>::new().strict();
+    let [ada, bob] = ["ada", "bob"].map(|name| room.join(name));
+    for _ in 0..2 {
+        room.say(&bob, Input::Voice);
+        room.disconnect(&ada);
+        room.say(&bob, Input::Voice);
+        room.restart();
+        room.reconnect(&ada);
+        assert_eq!(lines(&mut room, &ada), ["$missed"]);
+        assert!(lines(&mut room, &bob).is_empty());
+    }
 }
 
 #[test]

@@ -3,7 +3,6 @@
 mod numbered;
 mod outbox;
 pub(super) mod requests;
-mod seen;
 
 use std::{collections::VecDeque, mem, time::Duration};
 
@@ -14,7 +13,6 @@ use serde_json::{Value, json};
 use self::{
     outbox::{Outbox, without_repeated},
     requests::{Reply, Requests},
-    seen::SeenMessages,
 };
 use super::{
     ClientError, Joined, RequestError,
@@ -23,12 +21,18 @@ use super::{
         search::{Call, Login, News, Offered, Search},
     },
     context::{Context, Handle, Turn},
-    error::{COUNTS, PLAYER_DATA, REMEMBERS, bad_answer},
+    error::bad_answer,
     exceeded::Exceeded,
     message::Message,
     net::{Closure, FromRoom, Recent},
 };
-use crate::protocol::{JoinRoomOutput, StateUpdate, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call, message};
+use crate::{
+    protocol::{
+        COUNTS, JoinRoomOutput, LAST_SEND, PLAYER_DATA, REMEMBERS, SeenMessages, StateUpdate, WANTS_ADDRESSES,
+        WANTS_LIST_SHIFTS, WANTS_REASONS, call, message,
+    },
+    state::Compact,
+};
 
 /// Limit on consecutive short-lived connections that fail because of an oversize message. At the limit, the client
 /// stops reconnecting. The likely cause is an oversize room state, which the server resends on every reconnect.
@@ -312,7 +316,9 @@ impl Session {
             Heard::Recent(recent) => self.on_recent(*recent, turn),
             Heard::Binary(data) => {
                 self.has_unsaved = true;
-                self.seen.add_binary(&data);
+                if Compact::of(&data).is_none() {
+                    self.seen.add_binary();
+                }
                 self.reports.push_back(Report::Binary(data));
             }
             Heard::Notice(name, data) => self.on_notice(name, data, turn),
@@ -323,13 +329,14 @@ impl Session {
     fn on_recent(&mut self, recent: Recent, turn: &Turn<'_>) {
         let is_spectator = self.seat.as_ref().is_some_and(|seat| seat.session_token.is_empty());
         let missed = || FromRoom { message: Message::missed(), update: StateUpdate::Fields, id: None };
-        for from_room in self.seen.catch_up(&recent, is_spectator).then(missed).into_iter().chain(recent.messages) {
+        let has_gap = self.seen.catch_up(recent.dropped, [recent.binary, recent.plain], is_spectator);
+        for from_room in has_gap.then(missed).into_iter().chain(recent.messages) {
             self.on_message(Box::new(from_room), turn);
         }
     }
 
     fn on_message(&mut self, mut from_room: Box<FromRoom>, turn: &Turn<'_>) {
-        if !self.seen.add(&mut from_room) {
+        if !self.seen.add(from_room.id.take(), from_room.message.message_type()) {
             return;
         }
         let name = from_room.message.message_type();
@@ -445,6 +452,7 @@ impl Session {
                 let login = if context.handle == Handle::Client { Login::Repeated } else { Login::Skipped };
                 let mut call = resume_call(&seat.session_token, login, context);
                 call.input[REMEMBERS] = true.into();
+                call.input[LAST_SEND] = self.outbox.last_number().into();
                 if !self.player_data.is_null() {
                     call.input[PLAYER_DATA] = self.player_data.clone();
                 }

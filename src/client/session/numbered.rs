@@ -13,7 +13,7 @@ const KEPT_BYTES_MAX: usize = 8 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct NumberedSends {
-    last_number: u64,
+    pub(super) last_number: u64,
     kept: VecDeque<(u64, Message)>,
     bytes: usize,
 }

@@ -7,7 +7,10 @@ use serde_json::Value;
 use super::numbered::{KEPT_MAX, NumberedSends, REPEATED_MAX};
 use crate::{
     client::{ClientError, connection::link::Link, message::Message},
-    protocol::message::{REQUEST, STEP},
+    protocol::{
+        HANDLED,
+        message::{REQUEST, STEP},
+    },
 };
 
 /// They are sent at once, so they must fit into a burst of the server's rate limit.
@@ -49,8 +52,8 @@ impl Outbox {
 
     /// Takes the answer to a join or reconnect.
     pub(super) fn on_seated(&mut self, output: &Value) -> Vec<Message> {
-        self.is_counted = output.get("handled").is_some() && output["ended"] != true;
-        self.numbered.on_seated(output["handled"].as_u64())
+        self.is_counted = output.get(HANDLED).is_some() && output["ended"] != true;
+        self.numbered.on_seated(output[HANDLED].as_u64())
     }
 
     /// Sends what the room lacks. Returns why some messages could not be sent.
@@ -74,6 +77,10 @@ impl Outbox {
             self.numbered.give_up(0);
         }
         without_repeated(link.close())
+    }
+
+    pub(super) fn last_number(&self) -> u64 {
+        self.numbered.last_number
     }
 
     pub(super) fn give_up(&mut self) -> Vec<Message> {

@@ -17,7 +17,7 @@ use crate::{
         message::{REQUEST, RESPONSE},
         read_response,
     },
-    room::{Connection, Ending, JoinError, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom},
+    room::{Arrival, Connection, Ending, JoinError, JoinOutcome, JoinRequest, JoinTarget, JoinedRoom},
 };
 
 /// How long a player waits for something before the test fails.
@@ -55,6 +55,11 @@ impl TestPlayer {
         let Ok(id) = PlayerId::new(name) else { panic!("{name:?} is not a valid player id") };
         let (connection, queue) = Connection::new(1 << 20);
         connection.set_login(KeptLogin::Anonymous);
+        connection.set_arrival(Arrival {
+            counts: true,
+            player_data: Some(data.to_string().into()),
+            ..Arrival::default()
+        });
         let all = servers.lock().clone();
         let mut place = all.iter().position(|server| !server.dead.is_cancelled());
         let mut reservation = None;
@@ -206,6 +211,7 @@ impl TestPlayer {
                 let living: Vec<(usize, Server)> = self.servers.lock().iter().cloned().enumerate().collect();
                 for (place, server) in living.into_iter().filter(|(_, server)| !server.dead.is_cancelled()) {
                     let (connection, queue) = Connection::new(1 << 20);
+                    connection.set_arrival(self.connection.arrival().returning());
                     match server
                         .manager
                         .reconnect(&self.joined.session_token, connection.clone(), Box::new(|_| None))

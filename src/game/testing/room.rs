@@ -16,11 +16,11 @@ use crate::{
     adapter::Sealed,
     clock::Clock,
     game::{Room, definition::Settings, hosted::Hosted, saved},
-    model::{KeptLogin, Login, Metadata, PlayerId, PlayerSnapshot, SavedLogins},
+    model::{KeptLogin, Login, Metadata, PlayerId, SavedLogins},
     protocol::message::MISSED,
     room::{
-        Connection, DisconnectCause, Effect, Outgoing, Player, Problem, Received, RoomContext, RoomError, RoomHooks,
-        SendQueue, SharedValues, Stage, connect, last_messages,
+        Connection, DisconnectCause, Effect, Outgoing, Player, Problem, Received, ReliableTypes, RoomContext,
+        RoomError, RoomHooks, SavedPlayer, SendQueue, SharedValues, Stage, connect, last_messages,
     },
 };
 
@@ -293,7 +293,7 @@ impl<R: Room> TestRoom<R> {
             return;
         };
         seen.read();
-        seen.heard.retain(|(heard, _)| heard == MISSED || R::RELIABLE_MESSAGES.contains(&heard.as_str()));
+        seen.heard.retain(|(heard, _)| heard == MISSED || ReliableTypes::of(R::RELIABLE_MESSAGES).has(heard));
         seen.reconnect(queue);
     }
 
@@ -343,7 +343,8 @@ impl<R: Room> TestRoom<R> {
     /// # Panics
     /// If the state cannot be saved or restored.
     pub fn restart(&mut self) {
-        let saved = saved::as_text(&self.hosted.room, self.hosted.versions(), self.context());
+        let context = self.context();
+        let saved = context.as_last_save(|| saved::as_text(&self.hosted.room, self.hosted.versions(), context));
         let saved = saved.unwrap_or_else(|error| panic!("the state cannot be saved: {error}")).value;
         let mut next = Self::bare(self.context().key().as_deref(), Arc::clone(&self.shared), self.clock.clone());
         self.warnings.check_saving(&self.hosted.room);
@@ -359,7 +360,11 @@ impl<R: Room> TestRoom<R> {
         next.players.extend(players.iter().filter_map(|player| self.players.remove_entry(player.id())));
         next.endings = std::mem::take(&mut self.endings);
         next.players.extend(next.endings.keys().filter_map(|id| self.players.remove_entry(id)));
-        next.restore(&saved, players.iter().map(Player::snapshot).collect(), &Player::logins(&players));
+        next.restore(
+            &saved,
+            players.iter().map(|player| SavedPlayer::of(player, true)).collect(),
+            &Player::logins(&players),
+        );
         let Self { hosted, stage, work, predecessors, .. } = std::mem::replace(self, next);
         self.predecessors = predecessors;
         self.predecessors.push((hosted, stage, work));
@@ -367,12 +372,13 @@ impl<R: Room> TestRoom<R> {
     }
 
     /// Restores a saved state and reconnects the players.
-    pub(in crate::game) fn restore(&mut self, saved: &str, players: Vec<PlayerSnapshot>, logins: &SavedLogins) {
-        for PlayerSnapshot { id, seat_id, data } in players {
+    pub(in crate::game) fn restore(&mut self, saved: &str, players: Vec<SavedPlayer>, logins: &SavedLogins) {
+        for SavedPlayer { id, seat_id, data, counts } in players {
             let (player, queue) = self.stage.enter(id.clone(), data, seat_id.team());
             self.set_queue(&id, queue);
             player.set_login(logins.on_seat(seat_id));
             player.disconnect(DisconnectCause::RoomRestored);
+            player.set_counts(counts.unwrap_or_default());
             player.await_return();
         }
         let players = self.stage.context.players();
@@ -576,7 +582,7 @@ impl<R: Room> TestRoom<R> {
         let Some(player) = ctx.player(id) else { return };
         let [state, own] = [None, Some(&player)].map(|of| self.hosted.roomraft_last_view(Sealed, ctx, of));
         let views = state.packet().into_iter().chain(own.packet()).filter(|_| own.received != Received::Nothing);
-        let (recent, left) = last_messages(ctx, &player, reason);
+        let (recent, left) = last_messages(&player, reason);
         if player.connected() {
             for packet in views.chain([&left]) {
                 player.send_outgoing(packet);

@@ -42,7 +42,7 @@ impl<R: Room> TestRoom<R> {
             }
         };
         let mut room = Self::bare(None, shared, Clock::manual(start_ms));
-        room.restore(&state.to_string(), players, &SavedLogins::default());
+        room.restore(&state.to_string(), players.into_iter().map(Into::into).collect(), &SavedLogins::default());
         room
     }
 

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::{
     protocol::{
-        MessageId, Packet, ReceivedIds, ShownState, StateUpdate, Taken,
+        MessageId, Packet, SeenMessages, ShownState, StateUpdate, Taken,
         message::{BOTH, MISSED, RECENT, REDIRECT, TICK, TIMERS},
     },
     room::{LEFT_MESSAGE, Outgoing, SendQueue},
@@ -19,14 +19,14 @@ pub(in crate::game) struct Seen {
     pub(in crate::game) shown: ShownState,
     /// Whether the player was told to reconnect.
     pub(super) has_moved: bool,
-    received: ReceivedIds,
+    received: SeenMessages,
 }
 
 impl Seen {
     pub(in crate::game) fn new(queue: SendQueue) -> Self {
         let heard = Vec::new();
         let binary = Vec::new();
-        Self { queue, heard, binary, shown: ShownState::default(), has_moved: false, received: ReceivedIds::default() }
+        Self { queue, heard, binary, shown: ShownState::default(), has_moved: false, received: SeenMessages::default() }
     }
 
     /// Continues on a new connection. Keeps the received messages.
@@ -51,7 +51,10 @@ impl Seen {
 
     pub(in crate::game) fn take(&mut self, message: Outgoing) {
         let text = match message {
-            Outgoing::Binary(bytes) => return self.binary.push(bytes.to_vec()),
+            Outgoing::Binary(bytes) => {
+                self.received.add_binary();
+                return self.binary.push(bytes.to_vec());
+            }
             Outgoing::Text(text) => text,
         };
         let Ok(Packet::Message { name, data: mut packet }) = Packet::decode(text.as_bytes()) else { return };
@@ -62,7 +65,8 @@ impl Seen {
         if name != RECENT {
             return self.take_message(&name, &mut packet);
         }
-        if MessageId::deserialize(&packet["dropped"]).is_ok_and(|id| self.received.insert(id)) {
+        let dropped = MessageId::deserialize(&packet["dropped"]).ok();
+        if self.received.catch_up(dropped, [packet["binary"].as_u64(), None], false) {
             self.heard.push((MISSED.to_owned(), json!({})));
         }
         for message in packet["messages"].as_array_mut().into_iter().flatten() {
@@ -71,10 +75,10 @@ impl Seen {
     }
 
     fn take_message(&mut self, name: &str, packet: &mut Value) {
-        if MessageId::deserialize(&*packet).is_ok_and(|id| !self.received.insert(id)) {
+        let message_type = packet["type"].as_str().unwrap_or_default().to_owned();
+        if !self.received.add(MessageId::deserialize(&*packet).ok(), &message_type) {
             return;
         }
-        let message_type = packet["type"].as_str().unwrap_or_default().to_owned();
         let data = packet["data"].take();
         let is_left = message_type == LEFT_MESSAGE && data["canReconnect"] == true;
         if name == REDIRECT || is_left {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use metrics::{counter, histogram};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{
@@ -26,8 +26,8 @@ use crate::{
     },
     registry::{METADATA_BYTES_MAX, OPTIONS_BYTES_MAX},
     room::{
-        Ending, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, Outgoing, Redirect, Responder, RoomBudget,
-        joined_response, left_message,
+        Arrival, Ending, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, Outgoing, Redirect, Responder,
+        RoomBudget, joined_response, left_message,
     },
 };
 
@@ -47,9 +47,9 @@ struct Admitted {
 }
 
 impl Caller {
-    pub(super) async fn join(&mut self, id: CallId, mut input: JoinRoomInput, extras: EntryExtras) {
+    pub(super) async fn join(&mut self, id: CallId, mut input: JoinRoomInput, mut extras: EntryExtras) {
         let began = Instant::now();
-        let fallback = Box::pin(self.check_offer(extras.offer)).await;
+        let fallback = Box::pin(self.check_offer(extras.offer.take())).await;
         if matches!(fallback, Fallback::ServerLost) {
             undo_redirect(&mut input);
         }
@@ -62,7 +62,7 @@ impl Caller {
         let names_room = input.room_id.is_some();
         let watches = input.watch;
         let wanted_room = input.room_id.clone().or_else(|| input.room_type.as_ref().map(RoomType::as_room_id));
-        self.connection.set_reads_list_shifts(extras.list_shifts);
+        self.introduce(&extras, &input.player_data);
         let outcome = self.enter_within_quota(&id, input, displaces, &fallback).await;
         let mut reason = RefusalReason::Unknown;
         match &outcome {
@@ -155,21 +155,23 @@ impl Caller {
 
     /// Handles `ReconnectRoom`. No login is needed, because the session token identifies the player. If this connection
     /// already has a seat, `duplicate_join_policy` applies.
-    pub(super) async fn reconnect(&mut self, id: CallId, input: ReconnectRoomInput, extras: EntryExtras) {
+    pub(super) async fn reconnect(&mut self, id: CallId, input: ReconnectRoomInput, mut extras: EntryExtras) {
         // Check only this connection for a seat: the player's old connection may still be in the target room.
         if self.has_seat() && self.shared.config.duplicate_join_policy == DuplicateJoinPolicy::Reject {
             return self.fail(id, ErrorCode::InvalidRequest, "you are in a room already: leave it first");
         }
         self.connection.set_reads_compact(input.compact_state);
-        self.connection.set_reads_list_shifts(extras.list_shifts);
+        // Only an undone join needs the data, so no reconnect fails for it.
+        let fits = check_player_data(&extras.player_data, self.shared.config.player_data_bytes_max).is_ok();
+        self.introduce(&extras, if fits { &extras.player_data } else { &Value::Null });
         // Default to `Unknown`, not `Anonymous`: the player may have been logged in on its original connection.
         self.connection.set_login(self.login().unwrap_or(KeptLogin::Unknown));
         let began = Instant::now();
-        let fallback = Box::pin(self.check_offer(extras.offer)).await;
+        let fallback = Box::pin(self.check_offer(extras.offer.take())).await;
         self.set_follows_redirects(input.reservations || input.unreachable.is_some(), &fallback);
         let unreachable = input.unreachable.filter(|_| !matches!(fallback, Fallback::Relay(_)));
         let connection = self.connection.clone();
-        let respond = responder(id.clone());
+        let respond = self.responder(id.clone());
         let mut request = EntryRequest::reconnect(input.session_token.clone(), unreachable, connection, respond);
         request.began = matches!(fallback, Fallback::ServerLost).then_some(began);
         let before = self.set_seat_aside(request.room_id().as_ref());
@@ -294,7 +296,7 @@ impl Caller {
             player_id: self.player_id.clone(),
             player_data: input.player_data,
             connection: self.connection.clone(),
-            respond: responder(id),
+            respond: self.responder(id),
             address_hash,
             preferences: input.preferences,
             watches: input.watch,
@@ -304,6 +306,20 @@ impl Caller {
         join.budget = budget;
         join.wanted = wanted.map(Public::parse).transpose()?;
         Ok(join)
+    }
+
+    /// Records what the client has said of itself, for its next room.
+    fn introduce(&self, extras: &EntryExtras, player_data: &Value) {
+        let player_data = (!player_data.is_null()).then(|| player_data.to_string().into());
+        let EntryExtras { counts, remembers, last_send, .. } = *extras;
+        self.connection.set_arrival(Arrival { counts, remembers, last_send, player_data });
+        self.connection.set_reads_list_shifts(extras.list_shifts);
+        self.connection.set_handled_sends(None);
+    }
+
+    fn responder(&self, id: CallId) -> Responder {
+        let connection = self.connection.clone();
+        Box::new(move |joined| Some(joined_response(id, joined, &connection)))
     }
 
     fn login(&self) -> Option<KeptLogin> {
@@ -388,16 +404,17 @@ fn code_of(error: &JoinError) -> ErrorCode {
 
 /// Checks the size of the data that a join would store, before any request to the cluster.
 fn check_size(input: &JoinRoomInput, player_data_bytes_max: usize) -> Result<(), String> {
-    check_stored_size("playerData", &input.player_data, player_data_bytes_max)?;
-    let count = values(&input.player_data);
-    let most = player_data_bytes_max / PLAYER_DATA_VALUE_BYTES;
-    if count > most {
-        return Err(format!("playerData has {count} values, at most {most} are allowed: send less, or a text"));
-    }
+    check_player_data(&input.player_data, player_data_bytes_max)?;
     check_stored_size("options", &input.options, OPTIONS_BYTES_MAX)?;
     input.query.as_ref().map_or(Ok(()), |query| check_stored_size("metadata", &query.metadata, METADATA_BYTES_MAX))
 }
 
-fn responder(id: CallId) -> Responder {
-    Box::new(move |joined| Some(joined_response(id, joined, false)))
+fn check_player_data(player_data: &Value, bytes_max: usize) -> Result<(), String> {
+    check_stored_size("playerData", player_data, bytes_max)?;
+    let count = values(player_data);
+    let most = bytes_max / PLAYER_DATA_VALUE_BYTES;
+    if count > most {
+        return Err(format!("playerData has {count} values, at most {most} are allowed: send less, or a text"));
+    }
+    Ok(())
 }

@@ -49,7 +49,7 @@ use crate::{
     model::{Epoch, PlayerId, RoomId, RoomQuery},
     protocol::{
         AuthenticateInput, AuthenticateOutput, CallId, ErrorCode, LeaveRoomOutput, ListRoomsInput, RefusalReason,
-        RoomMessage, check_stored_size,
+        check_stored_size,
     },
     registry::METADATA_BYTES_MAX,
     room::{Connection, PlayerMessage},
@@ -112,7 +112,7 @@ impl Caller {
     /// Executes a call. The `memory` permit counts the call against the connection's memory limit until it is handled.
     pub(super) async fn execute(&mut self, call: Call, memory: OwnedSemaphorePermit) {
         if self.connection.is_closed()
-            && !matches!(call, Call::Leave { .. } | Call::LeaveQueue { .. } | Call::RoomMessage(_))
+            && !matches!(call, Call::Leave { .. } | Call::LeaveQueue { .. } | Call::RoomMessage(..))
         {
             // The player has disconnected, so skip calls that take a seat or only produce a response.
             return;
@@ -153,7 +153,9 @@ impl Caller {
             Call::FindMatch { id, input, .. } => self.find_match(id, input.into_inner()).await,
             Call::LeaveQueue { id } => self.leave_queue(id),
             Call::Authenticate { id, input } => self.authenticate(id, &input).await,
-            Call::RoomMessage(message) => self.forward_to_room(message, memory).await,
+            Call::RoomMessage(message, send) => {
+                self.forward_to_room(PlayerMessage::new(message, Some(memory)).numbered(send)).await
+            }
         }
     }
 
@@ -279,9 +281,9 @@ impl Caller {
         self.respond(id, &output);
     }
 
-    async fn forward_to_room(&mut self, message: RoomMessage, memory: OwnedSemaphorePermit) {
+    async fn forward_to_room(&mut self, message: PlayerMessage) {
         let in_room = match &mut self.seat {
-            Some(seat) => seat.send(PlayerMessage::new(message, Some(memory)), &self.shared.manager).await,
+            Some(seat) => seat.send(message, &self.shared.manager).await,
             None => false,
         };
         if !in_room {

@@ -11,7 +11,10 @@ use crate::{
     model::ServerId,
     registry::MOVE_GRACE_MS,
     relay::RelayHost,
-    room::{Ending, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, JoinedRoom, SeatEnd, left_message},
+    room::{
+        Arrival, Connection, Ending, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, JoinedRoom, PlayerMessage,
+        SeatEnd, left_message, uncertain_message,
+    },
 };
 
 /// How long to wait for a room's new owner before closing the connection. The seat is kept equally long, because a
@@ -47,6 +50,11 @@ impl Caller {
         let moved_from = lost.is_none().then(|| owner.clone());
         let unhandled = former.end_session();
         connection.defer_disconnect();
+        let last_doubtful =
+            unhandled.iter().filter(|message| message.may_be_handled).filter_map(|message| message.send).max();
+        let last_send = last_doubtful.or(connection.handled_sends()).unwrap_or(former.arrival.last_send);
+        connection.set_arrival(Arrival { last_send, ..former.arrival.clone().returning() });
+        connection.set_handled_sends(None);
         // The player may disconnect while the gateway is reconnecting to the room. Give the reconnect attempt time to
         // finish, and only then forward the player's unhandled messages. In the opposite order, a successful reconnect
         // would make the room's new owner drop the forwarded messages.
@@ -72,7 +80,7 @@ impl Caller {
         match found {
             Ok(Ok(())) => {
                 if let Some(seat) = &mut self.seat {
-                    seat.resend(unhandled, &manager).await;
+                    seat.resend(report_uncertain(&connection, unhandled), &manager).await;
                 }
                 self.kick_if_banned().await;
             }
@@ -119,4 +127,16 @@ impl Caller {
         }
         Ok(())
     }
+}
+
+/// Tells the player of the sends that a lost server may have handled, unless the room knows which. Returns the others.
+fn report_uncertain(connection: &Connection, unhandled: Vec<PlayerMessage>) -> Vec<PlayerMessage> {
+    let is_counted = connection.handled_sends().is_some();
+    let (uncertain, rest): (Vec<_>, _) = unhandled.into_iter().partition(|one| one.may_be_handled && !is_counted);
+    if let Some(last) = uncertain.last() {
+        connection.send(uncertain_message(uncertain.iter().map(|message| &message.content)));
+        // The client must not report them again.
+        connection.set_handled_sends(last.send);
+    }
+    rest
 }

@@ -82,7 +82,7 @@ impl<'c> Route<'c> {
         let bound =
             (host.is_none() && caller.connection.gateway_reconnects()).then(|| caller.shared.bound_here.token());
         caller.player_id = joined.player_id.clone();
-        caller.seat = Some(Seat::new(joined, session, host, bound));
+        caller.seat = Some(Seat::new(joined, session, host, caller.connection.arrival(), bound));
         Ok(None)
     }
 

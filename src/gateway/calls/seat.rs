@@ -7,9 +7,8 @@ use tokio::time::timeout;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::{
-    protocol::RoomMessage,
     relay::RelayHost,
-    room::{DistributedRoomManager, Forwarded, JoinedRoom, PlayerMessage, SeatEnd, Session},
+    room::{Arrival, DistributedRoomManager, Forwarded, JoinedRoom, PlayerMessage, SeatEnd, Session},
     util::task::spawn,
 };
 
@@ -24,6 +23,7 @@ pub(in crate::gateway) struct Seat {
     pub(in crate::gateway) session: Option<Arc<dyn Session>>,
     /// The room's server, if the player is relayed.
     pub(in crate::gateway) host: Option<RelayHost>,
+    pub(super) arrival: Arrival,
     /// While this token exists, a draining server waits for the gateway to reconnect the player to the room's new
     /// owner.
     _bound: Option<TaskTrackerToken>,
@@ -37,11 +37,20 @@ impl Seat {
         joined: JoinedRoom,
         session: Arc<dyn Session>,
         host: Option<RelayHost>,
+        arrival: Arrival,
         bound: Option<TaskTrackerToken>,
     ) -> Self {
         let gauge = gauge!("roomraft_gateway_players", "way" => if host.is_some() { "relayed" } else { "direct" });
         gauge.increment(1);
-        Self { joined, session: Some(session), host, _bound: bound, has_dropped: false, counted: Some(Counted(gauge)) }
+        Self {
+            joined,
+            session: Some(session),
+            host,
+            arrival,
+            _bound: bound,
+            has_dropped: false,
+            counted: Some(Counted(gauge)),
+        }
     }
 
     /// Whether the player is relayed or spectating, in which case the local manager does not track this seat.
@@ -52,9 +61,10 @@ impl Seat {
     /// Sends a message to the room. Returns `false` if the session has ended.
     pub(in crate::gateway) async fn send(&mut self, message: PlayerMessage, manager: &DistributedRoomManager) -> bool {
         let Some(session) = &self.session else {
-            let player_id = self.joined.player_id.clone();
-            let RoomMessage { message_type, data } = message.content;
-            self.forward(Forwarded::Message { player_id, message_type, data }, manager).await;
+            // Nobody has told this gateway whether the next owner would know a repetition.
+            if !message.may_be_handled {
+                self.forward(message.forwarded(self.joined.player_id.clone()), manager).await;
+            }
             return true;
         };
         let sent = session.send(message).await;
@@ -66,7 +76,7 @@ impl Seat {
     /// Sends the messages that the room's former owner has not handled.
     pub(super) async fn resend(&mut self, unhandled: Vec<PlayerMessage>, manager: &DistributedRoomManager) {
         for message in unhandled {
-            self.send(PlayerMessage::new(message.content, message.memory), manager).await;
+            self.send(message.again(), manager).await;
         }
     }
 

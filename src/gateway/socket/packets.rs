@@ -7,10 +7,10 @@ use crate::{
     gateway::{DuplicateJoinPolicy, User},
     model::{InternalName, Names, PlayerId, Preferences, Public, ServerEpoch},
     protocol::{
-        AuthenticateInput, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput, JoinRoomInput, ListRoomsInput, Packet,
-        PacketError, ROOM_KEY, ReconnectRoomInput, RequestId, RoomMessage, WANTS_ADDRESSES, WANTS_LIST_SHIFTS,
-        WANTS_REASONS, call, call_id, is_message, is_step, lenient, message, normalize_names, not_handled,
-        resolve_room_key, take_relay_offer,
+        AuthenticateInput, COUNTS, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput, JoinRoomInput, LAST_SEND,
+        ListRoomsInput, PLAYER_DATA, Packet, PacketError, REMEMBERS, ROOM_KEY, ReconnectRoomInput, RequestId,
+        RoomMessage, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call, call_id, is_message, is_step, lenient,
+        message, normalize_names, not_handled, resolve_room_key, split_send_number, take_relay_offer,
     },
 };
 
@@ -30,16 +30,48 @@ pub(in crate::gateway) enum Action {
 /// A request from a player, or a message from the player to the room.
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::gateway) enum Call {
-    Join { id: CallId, input: Box<Public<JoinRoomInput>>, wants_addresses: bool, extras: EntryExtras },
-    Reconnect { id: CallId, input: ReconnectRoomInput, wants_addresses: bool, extras: EntryExtras },
-    Leave { id: CallId },
-    List { id: CallId, input: Public<ListRoomsInput> },
-    WatchRooms { id: CallId, input: Public<ListRoomsInput>, wants_addresses: bool },
-    Info { id: CallId, input: Public<GetRoomInfoInput> },
-    FindMatch { id: CallId, input: Box<Public<FindMatchInput>>, wants_addresses: bool },
-    LeaveQueue { id: CallId },
-    Authenticate { id: CallId, input: AuthenticateInput },
-    RoomMessage(RoomMessage),
+    Join {
+        id: CallId,
+        input: Box<Public<JoinRoomInput>>,
+        wants_addresses: bool,
+        extras: EntryExtras,
+    },
+    Reconnect {
+        id: CallId,
+        input: ReconnectRoomInput,
+        wants_addresses: bool,
+        extras: EntryExtras,
+    },
+    Leave {
+        id: CallId,
+    },
+    List {
+        id: CallId,
+        input: Public<ListRoomsInput>,
+    },
+    WatchRooms {
+        id: CallId,
+        input: Public<ListRoomsInput>,
+        wants_addresses: bool,
+    },
+    Info {
+        id: CallId,
+        input: Public<GetRoomInfoInput>,
+    },
+    FindMatch {
+        id: CallId,
+        input: Box<Public<FindMatchInput>>,
+        wants_addresses: bool,
+    },
+    LeaveQueue {
+        id: CallId,
+    },
+    Authenticate {
+        id: CallId,
+        input: AuthenticateInput,
+    },
+    /// With the number of a `send`.
+    RoomMessage(RoomMessage, Option<u64>),
 }
 
 /// The fields of `JoinRoom` and `ReconnectRoom` that their public input structs lack.
@@ -48,12 +80,25 @@ pub(in crate::gateway) struct EntryExtras {
     /// The offer to relay that the client accepts.
     pub(in crate::gateway) offer: Option<ServerEpoch>,
     pub(in crate::gateway) list_shifts: bool,
+    pub(in crate::gateway) counts: bool,
+    pub(in crate::gateway) remembers: bool,
+    pub(in crate::gateway) last_send: u64,
+    /// That of a `ReconnectRoom`.
+    pub(in crate::gateway) player_data: Value,
 }
 
 impl EntryExtras {
-    fn take(input: &mut Value) -> Self {
-        let list_shifts = input.as_object_mut().and_then(|fields| fields.remove(WANTS_LIST_SHIFTS));
-        Self { offer: take_relay_offer(input), list_shifts: list_shifts == Some(Value::Bool(true)) }
+    fn take(input: &mut Value, is_reconnect: bool) -> Self {
+        let offer = take_relay_offer(input);
+        let mut take = |name| input.as_object_mut().and_then(|fields| fields.remove(name)).unwrap_or_default();
+        Self {
+            offer,
+            list_shifts: take(WANTS_LIST_SHIFTS) == true,
+            counts: take(COUNTS) == true,
+            remembers: is_reconnect && take(REMEMBERS) == true,
+            last_send: lenient::read(&mut take(LAST_SEND)).unwrap_or(0),
+            player_data: if is_reconnect { take(PLAYER_DATA) } else { Value::Null },
+        }
     }
 }
 
@@ -71,10 +116,8 @@ impl Sorter {
 
     /// Decides what to do with a message from the player.
     pub(in crate::gateway) fn sort(&mut self, text: &[u8]) -> Action {
-        if let Some(message) = parse_message_fast(text).or_else(|| step(text)) {
-            return Action::Call(Call::RoomMessage(message));
-        }
-        self.decode(text)
+        let call = parse_message_fast(text).or_else(|| step(text));
+        call.map_or_else(|| self.decode(text), Action::Call)
     }
 
     fn decode(&mut self, text: &[u8]) -> Action {
@@ -84,7 +127,7 @@ impl Sorter {
                 parse_call(id, &name, input).map_or_else(Action::Reply, Action::Call)
             }
             Ok(Packet::Message { name, data }) if name == message::ROOM_MESSAGE => match serde_json::from_value(data) {
-                Ok(content) => Action::Call(Call::RoomMessage(content)),
+                Ok(content) => Action::Call(Call::RoomMessage(content, split_send_number(text).map(|(_, send)| send))),
                 Err(_) => self.refuse(text, "a RoomMessage is {type, data}, and its type is a string"),
             },
             // Ignore unknown messages and unexpected responses: the client may use another protocol version.
@@ -121,18 +164,23 @@ impl Sorter {
 }
 
 /// Fast path: parses a `RoomMessage` in the form that the clients send, without building a `Packet`.
-fn parse_message_fast(text: &[u8]) -> Option<RoomMessage> {
-    serde_json::from_slice(text.strip_prefix(br#"[3,"RoomMessage","#)?.strip_suffix(b"]")?).ok()
+fn parse_message_fast(text: &[u8]) -> Option<Call> {
+    let rest = text.strip_prefix(br#"[3,"RoomMessage","#)?;
+    let (content, send) = match split_send_number(rest) {
+        Some((content, send)) => (content, Some(send)),
+        None => (rest.strip_suffix(b"]")?, None),
+    };
+    Some(Call::RoomMessage(serde_json::from_slice(content).ok()?, send))
 }
 
 /// Reads `[8, …]`, which is short for a `$step` with the data `[…]`.
-fn step(text: &[u8]) -> Option<RoomMessage> {
+fn step(text: &[u8]) -> Option<Call> {
     if !is_step(text) {
         return None;
     }
     let Ok(Value::Array(mut parts)) = lenient::parse(text) else { return None };
     parts.remove(0);
-    Some(RoomMessage { message_type: message::STEP.to_owned(), data: parts.into() })
+    Some(Call::RoomMessage(RoomMessage { message_type: message::STEP.to_owned(), data: parts.into() }, None))
 }
 
 fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
@@ -143,7 +191,8 @@ fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
     let wants_reason = input.as_object_mut().and_then(|fields| fields.remove(WANTS_REASONS)) == Some(Value::Bool(true));
     let key = input.as_object_mut().filter(|_| name == call::JOIN_ROOM).and_then(|fields| fields.remove(ROOM_KEY));
     let is_entry = matches!(name, call::JOIN_ROOM | call::RECONNECT_ROOM);
-    let extras = if is_entry { EntryExtras::take(&mut input) } else { EntryExtras::default() };
+    let extras =
+        if is_entry { EntryExtras::take(&mut input, name == call::RECONNECT_ROOM) } else { EntryExtras::default() };
     let id = CallId { id, unknown_fields: normalize_names(name, &mut input), wants_reason };
     Ok(match name {
         call::JOIN_ROOM => {
@@ -252,7 +301,7 @@ mod tests {
                 r#""type":"a"|"type":1|"data":(1|-0|1e3|0.1|null|"\\ud800"|\[\{\}\]|\{"a":1,"a":2\})|"other":\[\]"#,
                 0..4,
             ),
-            around in r#"\{_\}| \{_\} |\{_\},1|\{_\}\]|\["a"\]|\["a",\{_\}\]"#,
+            around in r#"\{_\}| \{_\} |\{_\},(1|01|-1|2\.0| 3 |4\.5|5,6)|\{_\}\]|\["a"\]|\["a",\{_\}\]"#,
         ) {
             let text = format!(r#"[3,"RoomMessage",{}]"#, around.replace('_', &parts.join(",")));
             prop_assert_eq!(Sorter::new(1).sort(text.as_bytes()), Sorter::new(1).decode(text.as_bytes()));

@@ -28,7 +28,7 @@ use super::{
 };
 use crate::{
     gateway::shared::Shared,
-    protocol::{MESSAGE_BYTES_MAX, Packet, check_message, encode_heartbeat, heartbeat_number, message},
+    protocol::{MESSAGE_BYTES_MAX, Packet, check_message, encode_echo, heartbeat_number, message},
     room::{Connection, Outgoing, PROOF_MAX, write_after},
 };
 
@@ -172,7 +172,8 @@ impl Reader {
                 self.connection.send(busy(json!({})));
             }
             Action::Reply(Packet::Heartbeat) => {
-                write_after(|| self.connection.send(Outgoing::Text(encode_heartbeat(heartbeat_number(bytes)).into())));
+                let echo = encode_echo(heartbeat_number(bytes), self.connection.handled_sends());
+                write_after(|| self.connection.send(Outgoing::Text(echo.into())));
             }
             Action::Reply(packet) => {
                 if matches!(packet, Packet::Message { .. }) {
@@ -227,10 +228,10 @@ impl Reader {
 
     /// Passes a message directly to the room if possible.
     fn dispatch(&self, call: Call, cost: u32) -> Next {
-        let Call::RoomMessage(message) = call else { return Next::Queue { call, cost } };
+        let Call::RoomMessage(message, send) = call else { return Next::Queue { call, cost } };
         let memory = Arc::clone(&self.memory).try_acquire_many_owned(cost).ok();
-        let refused = self.state.say(message, memory);
-        refused.map_or(Next::Read, |message| Next::Queue { call: Call::RoomMessage(message), cost })
+        let refused = self.state.say(message, send, memory);
+        refused.map_or(Next::Read, |message| Next::Queue { call: Call::RoomMessage(message, send), cost })
     }
 
     /// Queues a call for the connection's task. Returns a close reason if the queue is closed.

@@ -429,10 +429,6 @@ var MISSED = "$missed", SeenMessages = class {
     return this.#binary = binary, this.#plain = plain, this.#hasCaughtUp = !0, hasGap && !isBeginning;
   }
 };
-function recentMessages({ dropped, messages = [] }) {
-  let missed = { ...dropped, type: MISSED, data: {} };
-  return dropped ? [missed].concat(messages) : messages;
-}
 
 // src/sdk/js/src/inbox.js
 var EARLY_MAX = 1e3, ANY_TYPE = "*", OWN = "$own", ERROR = "$error", Inbox = class {
@@ -548,6 +544,8 @@ var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {
   #connection = 0;
   /** Empty for a spectator. */
   #token = "";
+  /** @type {unknown} */
+  #playerData;
   #lastStep = 0;
   #lastRequest = 0;
   /** @type {Map<number, object>} The requests without an answer, by their ids. A return repeats them, as the client does. */
@@ -634,7 +632,7 @@ var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {
     if (this.status !== "left") {
       await this.#close(), await this.#connect();
       try {
-        await (this.#token ? this.#takeSeat("ReconnectRoom", { sessionToken: this.#token }) : this.#takeSeat("JoinRoom", { roomId: this.id, watch: !0 }));
+        await (this.#token ? this.#takeSeat("ReconnectRoom", { sessionToken: this.#token, remembers: !0, playerData: this.#playerData }) : this.#takeSeat("JoinRoom", { roomId: this.id, watch: !0 }));
       } catch (error) {
         if (!(error instanceof RoomraftError) || error.code !== "NOT_FOUND") throw error;
         this.#mayBeLost && (this.state = this.own = void 0), this.#endSeat(error.message);
@@ -667,9 +665,9 @@ var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {
       this.#openRequests.delete(id);
     }
   }
-  /** @param {string} call @param {object} input */
+  /** @param {string} call @param {Record<string, unknown>} input */
   async #enter(call, input) {
-    if (await this.#takeSeat(call, input), this.status === "left" && this.state === void 0) throw new RoomraftError("REMOVED", String(this.reason));
+    if (this.#playerData = input.playerData, await this.#takeSeat(call, input), this.status === "left" && this.state === void 0) throw new RoomraftError("REMOVED", String(this.reason));
     return this;
   }
   async #close() {
@@ -683,7 +681,7 @@ var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {
    * @param {string} call @param {object} input
    */
   async #takeSeat(call, input) {
-    let refusal, attempt = () => this.#call(call, input).catch((error) => {
+    let refusal, attempt = () => this.#call(call, { ...input, counts: !0 }).catch((error) => {
       if (!TEMPORARY.includes(error.code)) throw error;
       refusal = error;
     });
@@ -713,12 +711,12 @@ var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {
     if (kind !== PACKET.message) {
       if (this.#answers.set(`the answer to call ${name}`, packet), data?.sessionToken === void 0) return;
       this.#token = data.sessionToken, this.#mayBeLost = !1, this.#returns.delete(this), Object.assign(this, { id: data.roomId, playerId: data.playerId, status: "playing" });
-    } else if (name === "$match" || name === "$unmatched") this.#answers.set("a match", data);
-    else if (name === "$timers") this.#deadlines = new Map(Object.entries(data).map(([timer, ms]) => [timer, at + ms]));
-    else if (name === "$tick" && data.length > 2) this.#lastStep = data[2] + data[3];
-    else if (name === "$redirect") this.#onSentAway();
-    else if (name === "$recent") for (let message of recentMessages(data)) this.#takeMessage(message);
-    else name === "RoomMessage" && this.#takeMessage(data);
+    } else name === "$match" || name === "$unmatched" ? this.#answers.set("a match", data) : name === "$timers" ? this.#deadlines = new Map(Object.entries(data).map(([timer, ms]) => [timer, at + ms])) : name === "$tick" && data.length > 2 ? this.#lastStep = data[2] + data[3] : name === "$redirect" ? this.#onSentAway() : name === "$recent" ? this.#takeRecent(data) : name === "RoomMessage" && this.#takeMessage(data);
+  }
+  /** @param {import("../src/reliable.js").Recent} recent */
+  #takeRecent(recent) {
+    this.#seen.catchUp(recent, !this.#token) && this.#takeMessage({ type: MISSED, data: {} });
+    for (let message of recent.messages ?? []) this.#takeMessage(message);
   }
   /** @param {import("../src/reliable.js").RoomMessage} message */
   #takeMessage(message) {

@@ -47,7 +47,7 @@ push(s),this.#restart()),s.number}onPacket(){this.#hasReceived=!0,this.#download
 #restart()}onReply(e,t){this.#echoesNumbers=typeof t=="number";let i=this.#echoesNumbers?this.#unanswered.find(a=>a.number===t):this.#pending[0];if((!i||i.isCheck||
 this.#pending.length)&&this.onPacket(),!i)return 0;this.#unanswered=this.#unanswered.filter(a=>a.number>i.number),this.ping=e-i.at;let r=i.isCheck&&this.#pending.shift();
 return r&&(this.#checkedCount=r.sentCount),r===i&&(this.clockPing=this.ping),i.sentCount}#restart(){this.age=0,this.#hasReceived=!1}},PACKET={request:0,response:1,error:2,message:3,
-step:8,heartbeat:9},STEP_TYPE="$step",BINARY=Symbol("binary"),HANDSHAKE=0,CLOSE_TOO_LARGE=1009,UNKNOWN_CAPABILITY=/; unknown fields: ((addresses|counts|listShifts|playerData|reasons|remembers)(, |$))+$/,
+step:8,heartbeat:9},STEP_TYPE="$step",BINARY=Symbol("binary"),HANDSHAKE=0,CLOSE_TOO_LARGE=1009,UNKNOWN_CAPABILITY=/; unknown fields: ((addresses|counts|lastSend|listShifts|playerData|reasons|remembers)(, |$))+$/,
 Link=class{heartbeat=new Heartbeat;hasOpened=!1;messageBytesMax=1/0;isSilent=!1;hasRejectedPacket=!1;hasLeft=!1;onEcho;unconfirmed=[];error;#readsSteps=!1;#addresses;#socket;#label;#timeoutMs;#sentCount=0;#lastId=HANDSHAKE;#requests=new Map;#ticker;#lap=stopwatch();#backlog=[];#onMessage;#onClose;constructor({
 Socket:e,attemptMs:t,addresses:i},r){this.url=r,this.#addresses=i,this.#label=withoutQuery(r),this.#timeoutMs=t;let a=this.#socket=openSocket(e,r);links.add(this),watchPageCache(),
 a.binaryType="arraybuffer",a.onopen=()=>{if(this.error)return a.close();this.hasOpened=!0,this.#requests.get(HANDSHAKE)?.resolve(this),this.#startTicker()},a.onmessage=({data:s})=>{try{
@@ -73,24 +73,24 @@ clearInterval(this.#ticker),this.#lap=stopwatch(),this.#ticker=setInterval(()=>t
 heartbeat},${t}]`)}};function totalLength(e){return e.reduce((t,{length:i})=>t+i,0)}function openSocket(e,t){try{return new e(t)}catch(i){let{name:r,message:a}=i,s=r==="SecurityError"&&t.startsWith("w\
 s:")?" (an https: page needs wss:)":"",$=`cannot connect to ${t}${s}: ${a}`;throw new BlockedAddressError("INVALID_REQUEST",$.split(t).join(withoutQuery(t)))}}var Moments=class{#isPairAnnounced=!1;#held;observe(e){
 e==="$both"&&(this.#isPairAnnounced=!0),e==="$restored"&&this.reset()}reset(){this.#isPairAnnounced=!1,this.#held=void 0}receive(e,t){let i=this.#held?[this.#held]:
-[],r=this.#isPairAnnounced&&!e;this.reset(),r?this.#held=t:i.push(t);for(let a of i.map(s=>s()))a()}},NumberedSends=class{#lastNumber=0;#kept=[];withNumber(e){return`${e.
-slice(0,-1)},${this.#lastNumber+1}]`}keep(e){this.#kept.push({number:++this.#lastNumber,packet:e})}onEcho(e,t){this.#acknowledge(e??0);let[i,r]=[0,0];for(let{packet:a}of this.
-#kept.slice().reverse())r+=a.length,(i<t||i<4e3&&r<=8388608)&&i++;return this.giveUp(i)}onSeated(e){if(typeof e!="number")return this.giveUp();let t=e>this.#lastNumber?this.giveUp():[];
-return this.#lastNumber=Math.max(this.#lastNumber,e),this.#acknowledge(e),t}repeat(e){this.#kept=this.#kept.filter(({packet:t})=>e(t))}giveUp(e=0){return this.#kept.
-splice(0,this.#kept.length-e).map(({packet:t})=>t)}#acknowledge(e){this.#kept=this.#kept.filter(({number:t})=>t>e)}};function decodeUtf8(e,t,i){if(i-t>4096&&globalThis.
-TextDecoder)return new globalThis.TextDecoder("utf-8",{ignoreBOM:!0}).decode(e.subarray(t,i));let r="";for(let a=t;a<i;){let s=[];for(;a<i&&s.length<4096;){let $=e[a++],n=$<128?0:$<224?1:$<240?2:3,o=n?
-$&63>>n:$;for(;n--;)o=o<<6|e[a++]&63;s.push(o)}r+=String.fromCodePoint(...s)}return r}function utf8Length(e){let t=0;for(let i=0;i<e.length;i++){let r=e.charCodeAt(i),a=r>=55296&&r<57344;t+=r<128?1:r<
-2048||a?2:3}return t}var REQUEST="$request",QUEUED_MAX=200,QUEUED_KIB_MAX=64,Outbox=class{#queue=[];#numbered=new NumberedSends;#isCounted=!1;#hasReportedOverflow=!1;#reportLimit;constructor(e){
+[],r=this.#isPairAnnounced&&!e;this.reset(),r?this.#held=t:i.push(t);for(let a of i.map(s=>s()))a()}},NumberedSends=class{#lastNumber=0;#kept=[];get lastNumber(){return this.
+#lastNumber}withNumber(e){return`${e.slice(0,-1)},${this.#lastNumber+1}]`}keep(e){this.#kept.push({number:++this.#lastNumber,packet:e})}onEcho(e,t){this.#acknowledge(
+e??0);let[i,r]=[0,0];for(let{packet:a}of this.#kept.slice().reverse())r+=a.length,(i<t||i<4e3&&r<=8388608)&&i++;return this.giveUp(i)}onSeated(e){if(typeof e!="number")return this.giveUp();let t=e>
+this.#lastNumber?this.giveUp():[];return this.#lastNumber=Math.max(this.#lastNumber,e),this.#acknowledge(e),t}repeat(e){this.#kept=this.#kept.filter(({packet:t})=>e(
+t))}giveUp(e=0){return this.#kept.splice(0,this.#kept.length-e).map(({packet:t})=>t)}#acknowledge(e){this.#kept=this.#kept.filter(({number:t})=>t>e)}};function decodeUtf8(e,t,i){
+if(i-t>4096&&globalThis.TextDecoder)return new globalThis.TextDecoder("utf-8",{ignoreBOM:!0}).decode(e.subarray(t,i));let r="";for(let a=t;a<i;){let s=[];for(;a<i&&s.length<4096;){let $=e[a++],n=$<128?
+0:$<224?1:$<240?2:3,o=n?$&63>>n:$;for(;n--;)o=o<<6|e[a++]&63;s.push(o)}r+=String.fromCodePoint(...s)}return r}function utf8Length(e){let t=0;for(let i=0;i<e.length;i++){let r=e.charCodeAt(i),a=r>=55296&&
+r<57344;t+=r<128?1:r<2048||a?2:3}return t}var REQUEST="$request",QUEUED_MAX=200,QUEUED_KIB_MAX=64,Outbox=class{#queue=[];#numbered=new NumberedSends;#isCounted=!1;#hasReportedOverflow=!1;#reportLimit;constructor(e){
 this.#reportLimit=e}send(e,t){if(e.type===STEP_TYPE)return t?.sendStep(e.data)??!1;let i=JSON.stringify([PACKET.message,"RoomMessage",e]);return t?this.#sendFirst(i,e.type,t):this.#enqueue(
 i)}resume(e,t){let i=this.#numbered.onSeated(e);if(!t)return i;this.#isCounted=e!==void 0,this.#numbered.repeat(r=>this.#transmit(r,t));for(let r of this.drain())this.#sendFirst(
 r,toMessages([r])[0].type,t);return i}onEcho(e,t){return this.#numbered.onEcho(e,t.unconfirmed.length)}onClosed({unconfirmed:e,hasLeft:t,hasRejectedPacket:i}){let r=this.#isCounted;if(this.
-#isCounted=!1,!r)return e;let a=this.#numbered.giveUp(t||i?0:200);return t?e:a}giveUp(){return this.#numbered.giveUp()}drain(){return this.#hasReportedOverflow=!1,this.
-#queue.splice(0)}#sendFirst(e,t,i){if(!this.#isCounted||t===REQUEST)return this.#transmit(e,i);let r=this.#numbered.withNumber(e),a=this.#transmit(r,i);
-return a&&this.#numbered.keep(r),a}#transmit(e,t){if(fits(e,t))return t.send(e),!0;let[{type:i}]=toMessages([e]);return this.#reportLimit(`"${i}" was not sent: it exceeds the s\
-erver's message size limit of ${t.messageBytesMax} bytes`),!1}#enqueue(e){return this.#queue.length<QUEUED_MAX&&totalLength(this.#queue)+e.length<=QUEUED_KIB_MAX*1024?(this.#queue.
-push(e),!0):(this.#hasReportedOverflow||this.#reportLimit(`a message was not sent: the reconnect queue holds ${QUEUED_MAX} messages and ${QUEUED_KIB_MAX} KiB`),this.#hasReportedOverflow=
-!0,!1)}};function fits(e,{messageBytesMax:t}){return e.length*3<=t||utf8Length(e)<=t}function withoutRequests(e){return e.filter(({type:t})=>t!==REQUEST&&t!==STEP_TYPE)}function toMessages(e){return e.
-map(t=>JSON.parse(t)[2])}var PENDING_MAX=100,REPEAT_MS=2e3,Requests=class{#client=Math.random().toString(36).slice(2);#lastId=0;#pending=new Map;#link;#onIdle=()=>{};constructor(e){
+#isCounted=!1,!r)return e;let a=this.#numbered.giveUp(t||i?0:200);return t?e:a}get lastNumber(){return this.#numbered.lastNumber}giveUp(){return this.#numbered.giveUp()}drain(){
+return this.#hasReportedOverflow=!1,this.#queue.splice(0)}#sendFirst(e,t,i){if(!this.#isCounted||t===REQUEST)return this.#transmit(e,i);let r=this.#numbered.
+withNumber(e),a=this.#transmit(r,i);return a&&this.#numbered.keep(r),a}#transmit(e,t){if(fits(e,t))return t.send(e),!0;let[{type:i}]=toMessages([e]);return this.#reportLimit(
+`"${i}" was not sent: it exceeds the server's message size limit of ${t.messageBytesMax} bytes`),!1}#enqueue(e){return this.#queue.length<QUEUED_MAX&&totalLength(this.#queue)+e.
+length<=QUEUED_KIB_MAX*1024?(this.#queue.push(e),!0):(this.#hasReportedOverflow||this.#reportLimit(`a message was not sent: the reconnect queue holds ${QUEUED_MAX} messages and\
+ ${QUEUED_KIB_MAX} KiB`),this.#hasReportedOverflow=!0,!1)}};function fits(e,{messageBytesMax:t}){return e.length*3<=t||utf8Length(e)<=t}function withoutRequests(e){return e.filter(({type:t})=>t!==
+REQUEST&&t!==STEP_TYPE)}function toMessages(e){return e.map(t=>JSON.parse(t)[2])}var PENDING_MAX=100,REPEAT_MS=2e3,Requests=class{#client=Math.random().toString(36).slice(2);#lastId=0;#pending=new Map;#link;#onIdle=()=>{};constructor(e){
 this.#link=e}get isIdle(){return!this.#pending.size}untilIdle(){return new Promise(e=>this.#onIdle=e)}async request(e,t,i){if(typeof e!="string")throw new TypeError("the type o\
 f a request must be a string");if(!(i>0))throw new TypeError("timeoutMs must be a positive number");if(this.#pending.size>=PENDING_MAX)throw new RoomraftError("RATE_LIMITED",`"${e}" was not se\
 nt: ${PENDING_MAX} requests are unanswered already`);let r=JSON.stringify({type:e,data:t}),a=++this.#lastId,s=countdown(i,()=>this.#giveUp(a,`no answer within ${i/1e3} s`),()=>this.#link()?.
@@ -197,22 +197,22 @@ ping!==void 0&&(this.#tolerance=s.heartbeat.tolerance=1),this.#receive(p,h))},p=
 this.#requests.isIdle)return this.#finish();if(!this.#link)return;let{url:i,isSilent:r,error:a}=this.#link;r&&(this.#tolerance=Math.min(this.#tolerance*
 2,4));let{addresses:s,capabilities:$}=this.#config;a&&s.onFailed(i);let n=Array.from(new Set([t??[],a?[]:i,s.ordered(),i].flat())),o=!t&&Date.now()-this.#connectedAt<SHORT_LIVED_MS;if(this.
 #shortLivedCount=o?this.#shortLivedCount+1:0,this.#setStatus("reconnecting",e,this.#disconnect()),this.status!=="reconnecting")return;let p=this.#search=new Search(
-this.#config,r?[i]:[],this.#relayedPast),h=this.token?{name:"ReconnectRoom",input:{sessionToken:this.token,remembers:!0,playerData:this.#playerData,...$}}:{name:"JoinRoom",input:{
-roomId:this.id,watch:!0,...$}},v=Date.now(),l=()=>globalThis.document?.hidden&&Date.now()-v<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>1&&await p.backOff(this.#shortLivedCount*1e3),await this.
-#takeSeat(p,h,n,RECONNECT_TIMEOUT_MS,l)}catch(c){this.#finish(c)}}#finish(e){if(this.#status!=="left"){for(let t of WAKE_EVENTS)globalThis.removeEventListener?.(t,this.
-#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.id,e),this.#settleFirstState(e),this.#requests.giveUpAll(e?.message??"the player has left the room"),this.
-#setStatus("left",e,this.#disconnect().concat(this.#outbox.giveUp()),this.#outbox.drain())}}#disconnect(){let e=this.#link;return this.#link=void 0,
-this.#moments.reset(),e?.close(),e?this.#outbox.onClosed(e):[]}#setStatus(e,t,i=[],r=[]){this.#status=e,notify(this.#statusHandlers,e,{error:t,uncertain:withoutRequests(
-toMessages(i)),unsent:toMessages(r)})}#abandon(){this.#search?.abandon(),this.#search=void 0,this.#link&&giveUpSeat(this.#link),this.#finish()}#wake=()=>{
-this.#search?.wake(),this.#link?.check()}};function giveUpSeat(e){e.request("LeaveRoom",{}).catch(()=>{})}var RELOAD_KEY="roomraft seats",DISCARD_KEY="roomraft seats of a hidden page",
-KEPT_MAX=16,PRIVATE_ID=/^[^:]+-([A-Z2-9]{8})$/,ofPage;function keptSeats(){return ofPage??=new KeptSeats}function canKeepSeats(){try{return!!(globalThis.sessionStorage&&globalThis.addEventListener)}catch{
-return!1}}var KeptSeats=class{#seats=new Set;#inUse=new WeakSet;#givingUp;constructor(){try{let e=globalThis.sessionStorage,t=globalThis.document?.wasDiscarded,i=e.getItem(RELOAD_KEY)??
-(t?e.getItem(DISCARD_KEY):null);this.#store(RELOAD_KEY,!1),globalThis.addEventListener("pageshow",()=>this.#store(RELOAD_KEY,!1)),globalThis.addEventListener("pagehide",()=>this.#store(
-RELOAD_KEY,!0)),globalThis.addEventListener("visibilitychange",()=>this.#storeIfHidden()),this.#seats=new Set(JSON.parse(i??"[]")),this.#storeIfHidden()}catch{warn("keepSeat ne\
-eds sessionStorage")}}async take({urls:e,book:t,call:i,signal:r,newSeat:a,resume:s,enter:$}){if(r&&(await r).aborted)return $();let n=l=>JSON.stringify([e,l]),o=[i,{code:normalized(i.roomId??"")}].map(
-n),p=Array.from(this.#seats).find(l=>!this.#inUse.has(l)&&o.some(c=>l.keys.includes(c)));a&&await(this.#givingUp=Promise.all([this.#givingUp,p&&this.#giveUp(p,s)]));
-let h=(p&&!a?await this.#resume(p,s):void 0)??await $(),v=Array.from(PRIVATE_ID.exec(h.id)??[],l=>n({code:normalized(l)}));return this.#add(h,{keys:v.concat(n(i),n({roomId:h.id})),token:h.
-token,team:h.team,get memory(){return h[MEMORY]},get addresses(){return t.remember(h.address)}}),h}#add(e,t){this.#seats.add(t),this.#inUse.add(t),this.#storeIfHidden(),
+this.#config,r?[i]:[],this.#relayedPast),h={remembers:!0,lastSend:this.#outbox.lastNumber,playerData:this.#playerData},v=this.token?{name:"ReconnectRoom",input:{sessionToken:this.
+token,...h,...$}}:{name:"JoinRoom",input:{roomId:this.id,watch:!0,...$}},l=Date.now(),c=()=>globalThis.document?.hidden&&Date.now()-l<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>1&&await p.backOff(
+this.#shortLivedCount*1e3),await this.#takeSeat(p,v,n,RECONNECT_TIMEOUT_MS,c)}catch(d){this.#finish(d)}}#finish(e){if(this.#status!=="left"){for(let t of WAKE_EVENTS)
+globalThis.removeEventListener?.(t,this.#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.id,e),this.#settleFirstState(e),this.#requests.giveUpAll(e?.message??
+"the player has left the room"),this.#setStatus("left",e,this.#disconnect().concat(this.#outbox.giveUp()),this.#outbox.drain())}}#disconnect(){let e=this.#link;
+return this.#link=void 0,this.#moments.reset(),e?.close(),e?this.#outbox.onClosed(e):[]}#setStatus(e,t,i=[],r=[]){this.#status=e,notify(this.#statusHandlers,
+e,{error:t,uncertain:withoutRequests(toMessages(i)),unsent:toMessages(r)})}#abandon(){this.#search?.abandon(),this.#search=void 0,this.#link&&giveUpSeat(this.#link),
+this.#finish()}#wake=()=>{this.#search?.wake(),this.#link?.check()}};function giveUpSeat(e){e.request("LeaveRoom",{}).catch(()=>{})}var RELOAD_KEY="roomraft seats",DISCARD_KEY="\
+roomraft seats of a hidden page",KEPT_MAX=16,PRIVATE_ID=/^[^:]+-([A-Z2-9]{8})$/,ofPage;function keptSeats(){return ofPage??=new KeptSeats}function canKeepSeats(){try{return!!(globalThis.sessionStorage&&
+globalThis.addEventListener)}catch{return!1}}var KeptSeats=class{#seats=new Set;#inUse=new WeakSet;#givingUp;constructor(){try{let e=globalThis.sessionStorage,t=globalThis.document?.
+wasDiscarded,i=e.getItem(RELOAD_KEY)??(t?e.getItem(DISCARD_KEY):null);this.#store(RELOAD_KEY,!1),globalThis.addEventListener("pageshow",()=>this.#store(RELOAD_KEY,!1)),globalThis.addEventListener(
+"pagehide",()=>this.#store(RELOAD_KEY,!0)),globalThis.addEventListener("visibilitychange",()=>this.#storeIfHidden()),this.#seats=new Set(JSON.parse(i??"[]")),this.#storeIfHidden()}catch{
+warn("keepSeat needs sessionStorage")}}async take({urls:e,book:t,call:i,signal:r,newSeat:a,resume:s,enter:$}){if(r&&(await r).aborted)return $();let n=l=>JSON.stringify([e,l]),o=[i,{code:normalized(i.
+roomId??"")}].map(n),p=Array.from(this.#seats).find(l=>!this.#inUse.has(l)&&o.some(c=>l.keys.includes(c)));a&&await(this.#givingUp=Promise.all([this.#givingUp,p&&this.#giveUp(
+p,s)]));let h=(p&&!a?await this.#resume(p,s):void 0)??await $(),v=Array.from(PRIVATE_ID.exec(h.id)??[],l=>n({code:normalized(l)}));return this.#add(h,{keys:v.concat(n(i),n({roomId:h.id})),
+token:h.token,team:h.team,get memory(){return h[MEMORY]},get addresses(){return t.remember(h.address)}}),h}#add(e,t){this.#seats.add(t),this.#inUse.add(t),this.#storeIfHidden(),
 e.onStatus((i,{error:r})=>{i==="left"&&(isTemporary(r)?this.#inUse:this.#seats).delete(t),this.#storeIfHidden()})}async #resume(e,t){let i;this.#inUse.add(e);try{
 i=Object.assign(await t(e),{team:e.team})}catch(r){if(this.#inUse.delete(e),isTemporary(r))throw r}return this.#seats.delete(e),i}async #giveUp(e,t){this.#seats.delete(
 e),this.#storeIfHidden(),await t(e).then(i=>i.leave(),()=>{})}#storeIfHidden(){this.#store(DISCARD_KEY,globalThis.document?.hidden)}#store(e,t){try{if(globalThis.sessionStorage.

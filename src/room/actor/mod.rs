@@ -82,7 +82,7 @@ use players::rollback::Rollback;
 use storage::{copying::Copying, record::Record};
 
 use super::{
-    RoomContext, RoomError, RoomHandle, RoomHooks, SaveConfig, Way,
+    Player, RoomContext, RoomError, RoomHandle, RoomHooks, SaveConfig, Way,
     core::{Ended, RoomCore},
     error::is_loss,
     faults::watchdog::WatchedRoom,
@@ -554,7 +554,11 @@ impl RoomActor {
             }
             RoomCommand::Message { player_id, mut message } => {
                 let RoomMessage { message_type, data } = std::mem::take(&mut message.content);
-                self.deliver(&player_id, &message_type, data).await;
+                if let Some(player) = self.core().player(&player_id)
+                    && message.send.is_none_or(|number| player.count_send(number, message.connection))
+                {
+                    self.deliver(&player, &message_type, data).await;
+                }
                 message.set_handled();
             }
             RoomCommand::Forwarded(item) => Box::pin(self.handle_forwarded(item)).await,
@@ -577,12 +581,11 @@ impl RoomActor {
         }
     }
 
-    async fn deliver(&mut self, player_id: &PlayerId, message_type: &str, data: serde_json::Value) {
-        let Some(player) = self.core().player(player_id) else { return };
+    async fn deliver(&mut self, player: &Player, message_type: &str, data: serde_json::Value) {
         if message_type == REQUEST && !self.room.takes_requests() {
-            return RoomContext::reject_request(&player, &data);
+            return RoomContext::reject_request(player, &data);
         }
-        self.call_hook(Hook::Message(&player, message_type, data)).await;
+        self.call_hook(Hook::Message(player, message_type, data)).await;
     }
 
     /// Applies all effects of the last hook. On success the room is still running and the lease is valid.

@@ -23,11 +23,12 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::{
-    Connection, Outgoing, Player, RoomContext, SessionToken,
+    Connection, Outgoing, Player, SessionToken,
     core::RoomCore,
     output::{
         outbox::Outbox,
         packets::{left_message, state_message},
+        recent::without_sent,
     },
     shared::Shared,
 };
@@ -176,9 +177,8 @@ impl Endings {
 }
 
 /// Returns the packets that follow the views: `$recent`, if there is any, and `$left`.
-pub(crate) fn last_messages(ctx: &RoomContext, player: &Player, reason: &str) -> (Option<Outgoing>, Outgoing) {
-    let recent = ctx.recent().lock().and_then(|log| log.packet(player.id(), player.seat_id(), false));
-    (recent, left_message(player.room_id(), reason, false))
+pub(crate) fn last_messages(player: &Player, reason: &str) -> (Option<Outgoing>, Outgoing) {
+    (player.last_recent(), left_message(player.room_id(), reason, false))
 }
 
 /// Tells the gateways that endings of this room may still come. Call before the room leaves this server.
@@ -211,8 +211,9 @@ impl Ending {
     }
 
     pub(crate) fn send_to(self, connection: &Connection) {
+        let remembers = connection.arrival().remembers;
         for packet in self.packets {
-            connection.send(packet);
+            connection.send(if remembers { packet } else { without_sent(&packet).unwrap_or(packet) });
         }
     }
 }

@@ -10,10 +10,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     adapter::DistributedAdapter,
     model::RoomId,
-    protocol::{
-        RoomMessage,
-        message::{ERROR, REQUEST},
-    },
+    protocol::message::{ERROR, REQUEST},
     room::{
         Connection, ConnectionId, Forwarded, JoinedRoom, Player, RoomHandle,
         actor::Leaver,
@@ -107,7 +104,7 @@ impl Session for LocalSession {
         let Some(place) = self.place.as_ref().filter(|place| !place.unseated.is_cancelled()) else {
             return Some(message);
         };
-        let message = place.unless_watching(message.tracked_by(self.unhandled.clone()))?;
+        let message = place.accept(message.tracked_by(self.unhandled.clone()))?;
         place.room.try_send_message(place.player.id().clone(), message)
     }
 
@@ -118,7 +115,7 @@ impl Session for LocalSession {
         if place.unseated.is_cancelled() && place.end() == SeatEnd::Left {
             return Err(SeatEnd::Left);
         }
-        let Some(message) = place.unless_watching(message.tracked_by(self.unhandled.clone())) else { return Ok(()) };
+        let Some(message) = place.accept(message.tracked_by(self.unhandled.clone())) else { return Ok(()) };
         let Some(refused) = place.room.send_message(place.player.id().clone(), message).await else { return Ok(()) };
         // Wait until the room has returned its queued messages, to preserve their order.
         place.out_of_room().await;
@@ -178,18 +175,17 @@ impl Place {
     }
 
     /// Sends a message to the room's new owner, if the room has moved while this connection had the seat.
-    async fn forward(&self, RoomMessage { message_type, data }: RoomMessage) {
+    async fn forward(&self, message: PlayerMessage) {
         if matches!(self.room.core().ended.get(), Some(Ended::Moved(_))) && self.player.is_on(self.connection) {
-            let player_id = self.player.id().clone();
-            forward(self.shared.adapter.as_ref(), self.room.id(), Forwarded::Message { player_id, message_type, data })
-                .await;
+            forward(self.shared.adapter.as_ref(), self.room.id(), message.forwarded(self.player.id().clone())).await;
         }
     }
 
-    /// Returns a player's message unchanged, but rejects a spectator's. Otherwise the room could attribute the
+    /// Returns a player's message for its room, but rejects a spectator's. Otherwise the room could attribute the
     /// spectator's message to a seated player with the same id.
-    fn unless_watching(&self, message: PlayerMessage) -> Option<PlayerMessage> {
+    fn accept(&self, mut message: PlayerMessage) -> Option<PlayerMessage> {
         if !self.player.is_watching() {
+            message.connection = Some(self.connection);
             return Some(message);
         }
         let problem = "you are watching: join the room to play";

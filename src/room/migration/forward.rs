@@ -12,7 +12,14 @@ use crate::model::PlayerId;
 pub(crate) enum Forwarded {
     /// A player's message.
     #[serde(rename_all = "camelCase")]
-    Message { player_id: PlayerId, message_type: String, data: Value },
+    Message {
+        player_id: PlayerId,
+        message_type: String,
+        data: Value,
+        /// The number that the client has given it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        send: Option<u64>,
+    },
     /// A player has left.
     #[serde(rename_all = "camelCase")]
     Leave { player_id: PlayerId, reason: String },
@@ -35,7 +42,12 @@ mod tests {
     #[test]
     fn forwarded_item_round_trips_through_json() {
         let player_id = PlayerId::new("ann").expect("a valid id");
-        let message = Forwarded::Message { player_id, message_type: "$set".to_owned(), data: json!({ "key": "a" }) };
+        let message = Forwarded::Message {
+            player_id,
+            message_type: "$set".to_owned(),
+            data: json!({ "key": "a" }),
+            send: Some(7),
+        };
         let wire = serde_json::to_value(&message).expect("JSON");
         assert_eq!(wire["kind"], "message");
         assert_eq!(serde_json::from_value::<Forwarded>(wire).expect("its own form"), message);

@@ -22,7 +22,10 @@ use tokio::sync::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::write_batch::{self, Flush};
+use super::{
+    arrival::Arrival,
+    write_batch::{self, Flush},
+};
 use crate::{
     model::{KeptLogin, ServerId},
     protocol::Packet,
@@ -84,6 +87,9 @@ struct Inner {
     reads_compact: AtomicBool,
     reads_list_shifts: AtomicBool,
     login: Mutex<KeptLogin>,
+    arrival: Mutex<Arrival>,
+    /// The number of the player's last `send` that its room has handled; `None` if that is unknown.
+    handled_sends: Mutex<Option<u64>>,
     /// Empty if the player cannot be pinged.
     pinger: OnceLock<Weak<dyn Pinger>>,
     /// Whether the player has read its last `$left` before the connection closed.
@@ -243,6 +249,8 @@ impl Connection {
             reads_compact,
             reads_list_shifts: AtomicBool::new(false),
             login: Mutex::default(),
+            arrival: Mutex::default(),
+            handled_sends: Mutex::default(),
             pinger: OnceLock::new(),
             has_read_all: AtomicBool::new(false),
         }))
@@ -350,6 +358,23 @@ impl Connection {
 
     pub(crate) fn login(&self) -> KeptLogin {
         self.0.login.lock().clone()
+    }
+
+    /// Call before each join or reconnect.
+    pub(crate) fn set_arrival(&self, arrival: Arrival) {
+        *self.0.arrival.lock() = arrival;
+    }
+
+    pub(crate) fn arrival(&self) -> Arrival {
+        self.0.arrival.lock().clone()
+    }
+
+    pub(crate) fn set_handled_sends(&self, number: Option<u64>) {
+        *self.0.handled_sends.lock() = number;
+    }
+
+    pub(crate) fn handled_sends(&self) -> Option<u64> {
+        *self.0.handled_sends.lock()
     }
 
     pub(crate) fn set_pinger(&self, pinger: Weak<dyn Pinger>) {

@@ -9,11 +9,11 @@ use crate::room::JoinedRoom;
 use crate::{
     model::{RoomId, RoomRegistration},
     protocol::{
-        RedirectMessage,
-        message::{LEFT, REDIRECT, ROOM_MESSAGE},
+        HANDLED, RedirectMessage, RoomMessage,
+        message::{LEFT, REDIRECT, ROOM_MESSAGE, UNCERTAIN},
     },
     room::{
-        Outgoing,
+        Connection, Outgoing,
         effect::{Effects, Problem},
     },
     state::Patch,
@@ -99,10 +99,19 @@ pub(crate) fn is_left_message(message: &Outgoing) -> bool {
     matches!(message, Outgoing::Text(text) if text.starts_with(r#"[3,"RoomMessage",{"type":"$left""#))
 }
 
+/// Builds the notice that lists a player's messages whose delivery is unknown.
+pub(crate) fn uncertain_message<'a>(messages: impl Iterator<Item = &'a RoomMessage>) -> Outgoing {
+    Outgoing::message(UNCERTAIN, json!({ "messages": messages.collect::<Vec<_>>() }))
+}
+
 /// Builds the success response to `JoinRoom` or `ReconnectRoom`.
-pub(crate) fn joined_response(call: CallId, joined: &JoinedRoom, relayed: bool) -> Outgoing {
+pub(crate) fn joined_response(call: CallId, joined: &JoinedRoom, connection: &Connection) -> Outgoing {
     let JoinedRoom { room_id, player_id, session_token, shows_state: state } = joined.clone();
-    let output = json!(JoinRoomOutput::Joined { room_id, player_id, session_token, relayed, state });
+    let relayed = !connection.has_own_queue();
+    let mut output = json!(JoinRoomOutput::Joined { room_id, player_id, session_token, relayed, state });
+    if connection.arrival().counts && !joined.is_watching() {
+        output[HANDLED] = connection.handled_sends().into();
+    }
     Outgoing::Text(call.response(output).encode().into())
 }
 

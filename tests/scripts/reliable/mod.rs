@@ -1,20 +1,21 @@
 //! Reliable messages on real nodes. Single rules are in `tests/rooms/reliable.rs`.
 
 mod phone;
+mod returns;
 mod sequences;
 
 use nix::sys::signal::Signal;
 use roomraft::model::RoomId;
-use serde_json::{Value, json};
-use test_support::{player::Player, process::Cluster, releases::Release, wait::until};
+use serde_json::json;
+use test_support::{process::Cluster, releases::Release, wait::until};
 
 use self::phone::{Line, Phone};
-use crate::fixture::{Guest, MEMORY, new_room, nodes, operate};
+use crate::fixture::{MEMORY, nodes, operate};
 
 /// Gateways relay, so that a player stays on its own line.
 fn post_nodes(count: usize, arguments: &[&str]) -> Cluster {
     let arguments = [&["--redirect", "never"], arguments].concat();
-    nodes(count, include_str!("post.js"), ",reliable_messages=post", &arguments)
+    nodes(count, include_str!("post.js"), ";bare=game.js,copy_rate=0", &arguments)
 }
 
 async fn move_room(cluster: &Cluster, room: &RoomId, to: usize) {
@@ -30,13 +31,12 @@ async fn move_room(cluster: &Cluster, room: &RoomId, to: usize) {
 
 /// Returns two players who have read all their messages, in a room that is saved on the first node.
 async fn pair(cluster: &Cluster, gateway: usize) -> [Phone; 2] {
-    let join = || Phone::join(vec![cluster.nodes[gateway].gateway.clone()], "table");
+    let join = || Phone::join(vec![cluster.nodes[gateway].gateway.clone()], "game", "table");
     let mut phones = [join().await, join().await];
     move_room(cluster, &phones[0].guest.seat.room_id, 0).await;
-    let due = phones[0].ask("finish", Value::Null).await;
+    phones[0].ask("post", json!({ "id": "saved", "saves": true })).await;
     for phone in &mut phones {
-        let last = due[phone.id()].as_array().and_then(|ids| ids.last()?.as_str()).expect("an id");
-        phone.hears_until(last).await;
+        phone.hears_until("saved").await;
     }
     phones
 }
@@ -46,7 +46,7 @@ async fn pair(cluster: &Cluster, gateway: usize) -> [Phone; 2] {
 async fn server_whose_clock_is_behind_takes_over_without_a_loss() {
     let mut cluster = post_nodes(3, &[]);
     for node in &mut cluster.nodes {
-        node.set_variable("ROOMRAFT_ROOM", "game=game.js,reliable_messages=post,copy_rate=0");
+        node.set_variable("ROOMRAFT_ROOM", "game=game.js,copy_rate=0");
     }
     cluster.nodes[0].set_clock_ahead(10);
     cluster.start().await;
@@ -66,7 +66,9 @@ async fn server_whose_clock_is_behind_takes_over_without_a_loss() {
 async fn last_release_relays_them_and_restores_their_room() {
     let mut cluster = post_nodes(3, &[]);
     cluster.nodes[2].set_variable("ROOMRAFT_ROOM", "relay=relay");
-    cluster.nodes[1].set_variable("ROOMRAFT_ROOM", "game=game.js");
+    for node in &mut cluster.nodes[..2] {
+        node.set_variable("ROOMRAFT_ROOM", "game=game.js,reliable_messages=post");
+    }
     cluster.nodes[1].program = Some(Release::Last.program());
     // With different releases of the game, the room would avoid the older one.
     for node in &mut cluster.nodes {
@@ -84,10 +86,12 @@ async fn last_release_relays_them_and_restores_their_room() {
     };
     misses_nothing(&mut bob).await;
 
+    bob.set_line(Line::Silent);
+    let posted = ada.post().await;
     cluster.nodes[0].signal(Signal::SIGTERM);
     cluster.nodes[0].exit().await;
-    bob.ask("seated", Value::Null).await;
-    bob.hears_until(&ada.post().await).await;
+    bob.set_line(Line::Up);
+    assert_eq!(bob.hears_until(&posted).await, [posted]);
 
     cluster.start().await;
     move_room(&cluster, &room, 0).await;
@@ -112,27 +116,4 @@ async fn import_keeps_the_messages_of_a_player_who_is_away() {
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
     bob.set_line(Line::Up);
     assert_eq!(bob.hears_until(&posted).await, [posted]);
-}
-
-#[tokio::test]
-async fn script_and_sync_list_their_types() {
-    let script = r#"export default {
-        settings: { reliableMessages: ["chat"] },
-        inputs: { emit: (room, player, { type }) => room.broadcast(type) },
-    }"#;
-    for rooms in ["game=game.js", "game=sync,reliable_messages=move+chat"] {
-        let mut cluster = nodes(1, script, "", &MEMORY);
-        cluster.nodes[0].set_variable("ROOMRAFT_ROOM", rooms);
-        cluster.start().await;
-        let ada = Guest::join(&cluster, "ada", new_room()).await;
-        for message_type in ["shot", "chat"] {
-            ada.ask("emit", json!({ "type": message_type, "to": "all" })).await.expect("an answer");
-        }
-        let mut reloaded = Player::connect(&cluster.any().gateway).await.expect("a connection");
-        reloaded.call("ReconnectRoom", json!({ "sessionToken": ada.seat.session_token })).await.expect("the seat");
-        reloaded.heard("$state").await.expect("the state comes first");
-        let recent = reloaded.message("$recent").await.expect("the kept messages");
-        let kept = recent["messages"].as_array().expect("a list");
-        assert_eq!(kept.iter().map(|message| &message["type"]).collect::<Vec<_>>(), ["chat"], "{rooms}");
-    }
 }

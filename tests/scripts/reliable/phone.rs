@@ -12,7 +12,7 @@ use tokio::{
 };
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::fixture::{Guest, game};
+use crate::fixture::Guest;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Line {
@@ -32,7 +32,7 @@ pub(super) struct Phone {
 }
 
 impl Phone {
-    pub(super) async fn join(gateways: Vec<String>, key: &str) -> Self {
+    pub(super) async fn join(gateways: Vec<String>, room_type: &str, key: &str) -> Self {
         let balancer = Balancer::start(gateways).await;
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
@@ -48,12 +48,17 @@ impl Phone {
         let backoff_max = Duration::from_millis(100);
         let config = ClientConfig { call_timeout: DEADLINE, backoff_max, ..ClientConfig::default() };
         let (client, events) = Client::connect([address], config).await.expect("a connection");
-        let seat = client.join(JoinOptions::named(game(), key)).await.expect("a seat");
+        let options = JoinOptions::named(room_type.parse().expect("a type"), key).player_data(json!({ "name": "Ada" }));
+        let seat = client.join(options).await.expect("a seat");
         Self { guest: Guest { client, events, seat }, line, known: BTreeSet::new(), _carrying: (balancer, carrying) }
     }
 
     pub(super) fn id(&self) -> &str {
         self.guest.seat.player_id.as_str()
+    }
+
+    pub(super) fn line(&self) -> Line {
+        *self.line.borrow()
     }
 
     pub(super) fn set_line(&self, line: Line) {
@@ -81,10 +86,8 @@ impl Phone {
                 heard.push(message_type);
                 continue;
             };
-            assert!(
-                data["receivers"].as_array().is_some_and(|ids| ids.contains(&json!(self.id()))),
-                "{id} is for others"
-            );
+            let is_receiver = data["except"] != self.id() && data.get("to").is_none_or(|to| to == self.id());
+            assert!(is_receiver && data["isRefused"] != true, "{id} is for others");
             assert!(self.known.insert(id.to_owned()), "{id} has come twice");
             heard.push(id.to_owned());
         }

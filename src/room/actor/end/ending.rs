@@ -56,7 +56,7 @@ impl RoomActor {
             && let Some(mut log) = self.context.recent().lock()
         {
             // The endings must not have the messages of the hook that has failed.
-            log.shrink_to(0);
+            log.drop_all();
         }
         // Confirm ownership first: if the room has a new owner, the final hooks must run there.
         if matches!(ended, Ended::Disposed(_))

@@ -19,13 +19,14 @@ use super::{
 use crate::{
     adapter::{RawSnapshot, Sealed, SnapshotContent, retry_for},
     health::{HealthProblem, ProblemKind},
-    model::{PlayerSnapshot, RoomFailure, RoomState, RoomUpdate, SavedLogins},
+    model::{RoomFailure, RoomState, RoomUpdate, SavedLogins},
     registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
     room::{
         Fallback, RoomError,
         actor::{Countdown, Hook, Purpose, RoomActor, Stop, hooks::hook::BEGIN_LIMIT, is_loss},
         core::Ended,
         migration::OtherReleases,
+        saved_player::SavedPlayer,
         shared::{
             memory::Stage,
             restore_queue::{RestorePermit, bytes_for},
@@ -315,15 +316,16 @@ impl RoomActor {
 
     /// Adds the saved players and marks them as away.
     fn expect_players(&self, content: &SnapshotContent, logins: &SavedLogins) -> Result<(), Ended> {
-        let players: Vec<PlayerSnapshot> = serde_json::from_str(&content.players)
+        let players: Vec<SavedPlayer> = serde_json::from_str(&content.players)
             .map_err(|error| Ended::Failed(format!("its saved players cannot be read: {error}")))?;
         let core = self.handle.core();
         if content.was_joined || !players.is_empty() {
             core.set_joined();
         }
-        for PlayerSnapshot { id, seat_id, data } in players {
+        for SavedPlayer { id, seat_id, data, counts } in players {
             let player = core.new_player(id, seat_id, data);
             player.set_login(logins.on_seat(seat_id));
+            player.set_counts(counts.unwrap_or_default());
             player.await_return();
             core.insert(player);
         }

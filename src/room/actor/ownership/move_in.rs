@@ -36,11 +36,13 @@ pub(crate) struct FormerOwner {
 impl RoomActor {
     /// Handles an item forwarded by the room's former owner.
     pub(in crate::room::actor) async fn handle_forwarded(&mut self, item: Forwarded) {
-        if self.core().player(item.player_id()).is_none_or(|player| player.connected()) {
-            return;
-        }
+        let Some(player) = self.core().player(item.player_id()).filter(|player| !player.connected()) else { return };
         match item {
-            Forwarded::Message { player_id, message_type, data } => self.deliver(&player_id, &message_type, data).await,
+            Forwarded::Message { message_type, data, send, .. } => {
+                if send.is_none_or(|number| player.count_send(number, None)) {
+                    self.deliver(&player, &message_type, data).await;
+                }
+            }
             Forwarded::Leave { player_id, reason } => self.remove(&player_id, &reason).await,
         }
     }

@@ -17,7 +17,6 @@ use crate::{
     bounds::HOLD_MS_MAX,
     clock::millis,
     model::{MigrationStage, RoomClaim, RoomEpoch, RoomOffer, RoomRegistration, RoomUpdate, SeatConfirmation},
-    protocol::RoomMessage,
     registry::Rejection,
     room::{
         MigrationError, RoomError,
@@ -327,7 +326,7 @@ impl RoomActor {
     async fn forward(&mut self, command: RoomCommand) {
         let forwarded = match command {
             RoomCommand::Message { player_id, message } => match message.give_back() {
-                Some(RoomMessage { message_type, data }) => Forwarded::Message { player_id, message_type, data },
+                Some(message) => message.forwarded(player_id),
                 // The player's gateway resends the message to the new owner.
                 None => return,
             },

@@ -78,7 +78,7 @@ impl RoomActor {
         let (player_id, seat_id) = (player.id().clone(), player.seat_id());
         // A game that kicks a player as it joins must not show it the state.
         let own = Some(self.last_view(Some(player))).filter(|own| own.received != Received::Nothing);
-        let (recent, left) = endings::last_messages(&self.context, player, reason);
+        let (recent, left) = endings::last_messages(player, reason);
         PlayerEnding { player_id, seat_id, token, connection: player.connection(), own, recent, left }
     }
 

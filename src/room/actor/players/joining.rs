@@ -16,7 +16,7 @@ use crate::{
         },
         core::Ended,
         error::session_over,
-        output::packets::left_message,
+        output::{counts::Counts, packets::left_message},
     },
 };
 
@@ -79,7 +79,9 @@ impl RoomActor {
             // The seat is reserved, or the player joined after the last snapshot and is missing from the restored room.
             (Ok(grant), None) if !was_here => {
                 self.include_in_rollback(entry.seat_id);
-                self.admit(PlayerJoin { player_id: grant.seat.player_id, data: Value::Null, entry }, Way::Token).await;
+                let data = entry.connection.arrival().player_data.filter(|_| self.is_undone_join(&entry));
+                let data = data.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
+                self.admit(PlayerJoin { player_id: grant.seat.player_id, data, entry }, Way::Token).await;
             }
             (Ok(_), None) => {
                 self.free(entry.seat_id);
@@ -152,10 +154,24 @@ impl RoomActor {
     fn add_player(&mut self, player_id: PlayerId, data: Value, entry: &SeatEntry) -> Player {
         let core = self.handle.core();
         let player = core.new_player(player_id, entry.seat_id, data);
-        player.connect(entry.connection.clone(), entry.token.text(&core.room_id));
         core.insert(player.clone());
+        if self.is_undone_join(entry) {
+            player.set_counts(Counts::default());
+            if let Some(mut log) = self.context.recent().lock() {
+                log.backdate_seat(player.id());
+            }
+        }
+        // Its kept messages must follow the response.
+        self.gate.close();
+        player.connect(entry.connection.clone(), entry.token.text(&core.room_id));
         self.shared.sessions.enter_room(player.id(), self.handle.clone());
         player
+    }
+
+    /// Whether a player that the room lacks has joined before, and not only had its seat reserved.
+    fn is_undone_join(&self, entry: &SeatEntry) -> bool {
+        entry.connection.arrival().remembers
+            && (self.context.is_rolled_back || self.context.recent().lock().is_some_and(|log| log.has_rollback()))
     }
 
     /// Sends the join or reconnect response to an admitted player, ahead of the messages that the hook sent.

@@ -24,6 +24,7 @@ pub(in crate::room::actor) struct Rollback {
 impl RoomActor {
     /// Marks all current players for a rollback notification. Call once the restored players are in the room.
     pub(in crate::room::actor) fn note_rollback(&mut self) {
+        self.context.is_rolled_back = true;
         let untold = self.core().players().iter().map(Player::seat_id).collect();
         self.absent.rollback = Some(Rollback { at: Instant::now(), untold });
     }

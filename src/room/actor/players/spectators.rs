@@ -15,7 +15,7 @@ impl RoomActor {
         let core = self.handle.core();
         let spectator = core.new_player(player_id.clone(), seat_id, data);
         spectator.connect(connection.clone(), String::new());
-        if !core.insert_spectator(connection.id(), spectator.clone()) {
+        if !core.insert_spectator(&connection, spectator.clone()) {
             let refusal = match core.config.spectators {
                 0 => JoinError::NotFound("nobody can watch this room".to_owned()),
                 // Return a retryable error: this spectator's own dead connection may still count toward the limit.

@@ -1,6 +1,11 @@
 //! Executes the steps from [`Saves`](crate::room::saves::Saves): takes and writes snapshots, and controls the gate.
 
-use std::{collections::VecDeque, pin::pin, sync::Arc, time::Duration};
+use std::{
+    collections::VecDeque,
+    pin::pin,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
@@ -25,6 +30,7 @@ use crate::{
         },
         core::{Ended, RoomCore},
         effect::{Effect, Problem},
+        saved_player::SavedPlayer,
         saves::{Awaited, Reason, Step, Unsaved, health::SaveFailure},
         services::{PendingCall, Risk},
         shared::{
@@ -54,7 +60,7 @@ impl RoomActor {
                     if permit.is_none() {
                         return;
                     }
-                    let snapshot = self.take_snapshot(Risk::Answer);
+                    let snapshot = self.take_snapshot(Purpose::Plain);
                     let next = self.context.saves.taken(reason, snapshot, Instant::now());
                     if next.iter().all(|step| matches!(step, Step::Release | Step::Report(Ok(())))) {
                         // The state needs no write.
@@ -107,9 +113,13 @@ impl RoomActor {
         }
     }
 
-    /// Takes a snapshot. Refuses or leaves out calls of services, up to `risk_max`, if only they make it too large.
-    fn take_snapshot(&mut self, risk_max: Risk) -> Result<RawSnapshot, RoomError> {
-        let (snapshot, refused) = self.fitting_snapshot(risk_max)?;
+    /// Takes a snapshot. Refuses or leaves out calls of services, as far as `purpose` allows, if only they make it too large.
+    fn take_snapshot(&mut self, purpose: Purpose) -> Result<RawSnapshot, RoomError> {
+        let risk_max = if purpose == Purpose::Handover { Risk::Nothing } else { Risk::Answer };
+        let (snapshot, refused) = match self.last_snapshot(purpose)? {
+            Some(last) => (last, Some(Vec::new())),
+            None => self.fitting_snapshot(risk_max)?,
+        };
         if let Some(refused) = refused {
             self.context.with_calls(|calls| calls.accept_all_but(&refused));
             if !refused.is_empty() {
@@ -118,6 +128,17 @@ impl RoomActor {
             }
         }
         Ok(snapshot)
+    }
+
+    /// Returns a snapshot with all kept messages and the seats' counts, if the room leaves and has the space for them.
+    fn last_snapshot(&self, purpose: Purpose) -> Result<Option<RawSnapshot>, RoomError> {
+        if purpose == Purpose::Plain {
+            return Ok(None);
+        }
+        let last = self.context.as_last_save(|| self.next_snapshot())?;
+        let logins = serde_json::to_vec(&Player::logins(&self.core().players()))?;
+        let limit = self.core().save_health.lock().bytes_max();
+        Ok(limit.is_none_or(|limit| last.encoded_bytes() + logins.len() + SPARE_BYTES <= limit).then_some(last))
     }
 
     /// Returns the snapshot that `take_snapshot` would take, and the calls that it would refuse: `None` if refusing them
@@ -190,7 +211,7 @@ impl RoomActor {
     /// Writes a snapshot and waits until the backend has stored it.
     pub(in crate::room::actor) async fn save_now(&mut self, purpose: Purpose) -> Result<u64, RoomError> {
         let permit = self.wait_for_permit("save").await.ok_or(RoomError::Ended)?;
-        let snapshot = self.take_snapshot(if purpose == Purpose::Handover { Risk::Nothing } else { Risk::Answer });
+        let snapshot = self.take_snapshot(purpose);
         drop(permit);
         let paced_by = (purpose == Purpose::Stop).then_some(&*self.shared);
         let version = self.context.save_snapshot(snapshot, paced_by).await?;
@@ -322,7 +343,8 @@ impl RoomContext {
 /// Builds a snapshot of the room. The version is assigned later.
 fn snapshot(core: &RoomCore, state: Option<String>) -> Result<RawSnapshot, RoomError> {
     let state = state.ok_or(RoomError::NothingToSave)?.into();
-    let players: Vec<_> = core.players().iter().map(Player::snapshot).collect();
+    let has_counts = core.takes_last_save.load(Ordering::Relaxed);
+    let players: Vec<_> = core.players().iter().map(|player| SavedPlayer::of(player, has_counts)).collect();
     let players = serde_json::to_string(&players)?.into();
     Ok(snapshot_with(core, SnapshotContent { state, players, was_joined: core.was_joined() }, 0))
 }

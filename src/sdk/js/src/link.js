@@ -16,7 +16,7 @@ export const BINARY = Symbol("binary")
 const HANDSHAKE = 0
 const CLOSE_TOO_LARGE = 1009
 /** Older servers add this to each refusal. It is not the page's mistake. */
-const UNKNOWN_CAPABILITY = /; unknown fields: ((addresses|counts|listShifts|playerData|reasons|remembers)(, |$))+$/
+const UNKNOWN_CAPABILITY = /; unknown fields: ((addresses|counts|lastSend|listShifts|playerData|reasons|remembers)(, |$))+$/
 
 /** One WebSocket and its pending requests. It closes once, whatever the reason. */
 export class Link {

@@ -11,6 +11,10 @@ export class NumberedSends {
   /** @type {{ number: number, packet: string }[]} */
   #kept = []
 
+  get lastNumber() {
+    return this.#lastNumber
+  }
+
   /**
    * Returns the packet with the next number, which `keep` uses up.
    * @param {string} packet

@@ -67,6 +67,10 @@ export class Outbox {
     return hasLeft ? unconfirmed : givenUp
   }
 
+  get lastNumber() {
+    return this.#numbered.lastNumber
+  }
+
   /** Returns the packets that were sent and not acknowledged. */
   giveUp() {
     return this.#numbered.giveUp()

@@ -55,14 +55,3 @@ export class SeenMessages {
     return hasGap && !isBeginning
   }
 }
-
-/**
- * The messages of a `$recent`. `$missed` takes the number of the last dropped one, so a client that has had that skips it.
- * @param {Recent} recent
- * @returns {RoomMessage[]}
- */
-export function recentMessages({ dropped, messages = [] }) {
-  /** @type {RoomMessage} */
-  const missed = { ...dropped, type: MISSED, data: {} }
-  return dropped ? [missed].concat(messages) : messages
-}

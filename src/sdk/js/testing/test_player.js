@@ -2,7 +2,7 @@
 import { RoomraftError } from "../src/error.js"
 import { Inbox } from "../src/inbox.js"
 import { PACKET } from "../src/link.js"
-import { recentMessages, SeenMessages } from "../src/reliable.js"
+import { MISSED, SeenMessages } from "../src/reliable.js"
 import { updated } from "../src/state.js"
 
 const TEMPORARY = ["UNAVAILABLE", "TIMEOUT"]
@@ -29,6 +29,8 @@ export class TestPlayer {
   #connection = 0
   /** Empty for a spectator. */
   #token = ""
+  /** @type {unknown} */
+  #playerData
   #lastStep = 0
   #lastRequest = 0
   /** @type {Map<number, object>} The requests without an answer, by their ids. A return repeats them, as the client does. */
@@ -138,7 +140,7 @@ export class TestPlayer {
     await this.#close()
     await this.#connect()
     try {
-      await (this.#token ? this.#takeSeat("ReconnectRoom", { sessionToken: this.#token }) : this.#takeSeat("JoinRoom", { roomId: this.id, watch: true }))
+      await (this.#token ? this.#takeSeat("ReconnectRoom", { sessionToken: this.#token, remembers: true, playerData: this.#playerData }) : this.#takeSeat("JoinRoom", { roomId: this.id, watch: true }))
     } catch (error) {
       if (!(error instanceof RoomraftError) || error.code !== "NOT_FOUND") throw error
       // Or a test would take the last view for what the room has kept.
@@ -180,8 +182,9 @@ export class TestPlayer {
     }
   }
 
-  /** @param {string} call @param {object} input */
+  /** @param {string} call @param {Record<string, unknown>} input */
   async #enter(call, input) {
+    this.#playerData = input.playerData
     await this.#takeSeat(call, input)
     if (this.status === "left" && this.state === undefined) throw new RoomraftError("REMOVED", String(this.reason))
     return this
@@ -206,7 +209,7 @@ export class TestPlayer {
   async #takeSeat(call, input) {
     /** @type {Error | undefined} */
     let refusal
-    const attempt = () => this.#call(call, input).catch((error) => {
+    const attempt = () => this.#call(call, { ...input, counts: true }).catch((error) => {
       if (!TEMPORARY.includes(error.code)) throw error
       refusal = error
     })
@@ -250,8 +253,14 @@ export class TestPlayer {
     else if (name === "$timers") this.#deadlines = new Map(Object.entries(data).map(([timer, ms]) => [timer, at + ms]))
     else if (name === "$tick" && data.length > 2) this.#lastStep = data[2] + data[3]
     else if (name === "$redirect") this.#onSentAway()
-    else if (name === "$recent") for (const message of recentMessages(data)) this.#takeMessage(message)
+    else if (name === "$recent") this.#takeRecent(data)
     else if (name === "RoomMessage") this.#takeMessage(data)
+  }
+
+  /** @param {import("../src/reliable.js").Recent} recent */
+  #takeRecent(recent) {
+    if (this.#seen.catchUp(recent, !this.#token)) this.#takeMessage({ type: MISSED, data: {} })
+    for (const message of recent.messages ?? []) this.#takeMessage(message)
   }
 
   /** @param {import("../src/reliable.js").RoomMessage} message */

@@ -24,7 +24,8 @@ namespace Roomraft.Internal
         const int HandshakeId = 0;
         const int CloseTooLarge = 1009;
         /// <summary>Older servers add this to each refusal of a join. It is not the game's mistake.</summary>
-        const string UnknownCapabilities = "; unknown fields: ((addresses|counts|listShifts|playerData|reasons|remembers)(, |$))+$";
+        const string UnknownCapabilities =
+            "; unknown fields: ((addresses|counts|lastSend|listShifts|playerData|reasons|remembers)(, |$))+$";
 
         public readonly string Url;
         public readonly Task Opened;

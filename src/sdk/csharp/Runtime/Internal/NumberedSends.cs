@@ -16,12 +16,13 @@ namespace Roomraft.Internal
         const long KeptLengthMax = 8 << 20;
 
         readonly List<KeyValuePair<long, string>> _kept = new List<KeyValuePair<long, string>>();
-        long _lastNumber;
+
+        public long LastNumber { get; private set; }
 
         /// <summary>The packet with the next number, which <see cref="Keep"/> uses up.</summary>
-        public string WithNumber(string packet) => $"{packet.Substring(0, packet.Length - 1)},{_lastNumber + 1}]";
+        public string WithNumber(string packet) => $"{packet.Substring(0, packet.Length - 1)},{LastNumber + 1}]";
 
-        public void Keep(string packet) => _kept.Add(new KeyValuePair<long, string>(++_lastNumber, packet));
+        public void Keep(string packet) => _kept.Add(new KeyValuePair<long, string>(++LastNumber, packet));
 
         /// <summary>Returns the packets that are given up. The connection holds <paramref name="unreadCount"/> anyway.</summary>
         public string[] OnEcho(long? handled, int unreadCount)
@@ -39,13 +40,13 @@ namespace Roomraft.Internal
         /// <summary>Returns the packets of which the room cannot say whether it has handled them.</summary>
         public string[] OnSeated(long? handled)
         {
-            if (handled <= _lastNumber)
+            if (handled <= LastNumber)
             {
                 Acknowledge(handled.Value);
                 return new string[0];
             }
             // With a higher number, another client has used the seat, and perhaps the same numbers.
-            _lastNumber = handled ?? _lastNumber;
+            LastNumber = handled ?? LastNumber;
             return GiveUp();
         }
 

@@ -67,6 +67,8 @@ namespace Roomraft.Internal
         /// <summary>Returns the packets that were sent and not acknowledged.</summary>
         public string[] GiveUp() => _numbered.GiveUp();
 
+        public long LastNumber => _numbered.LastNumber;
+
         public string[] Drain()
         {
             var packets = _queue.ToArray();

@@ -29,8 +29,9 @@ namespace Roomraft.Internal
             new Call("ReconnectRoom", WithCapabilities(JsonValue.EmptyObject.With("sessionToken", token)), mayBeReserved);
 
         /// <summary>The reconnect of a client that has had the seat.</summary>
-        public static Call Return(string token, JsonValue playerData) => new Call("ReconnectRoom",
-            Reconnect(token).Input.With("remembers", true).With("playerData", playerData.IsNull ? null : playerData));
+        public static Call Return(string token, long lastSend, JsonValue playerData) => new Call("ReconnectRoom",
+            Reconnect(token).Input.With("remembers", true).With("lastSend", lastSend)
+                .With("playerData", playerData.IsNull ? null : playerData));
 
         /// <summary>The request that also asks for patches in which the items of a list may shift.</summary>
         public Call WithListShifts() => new Call(Name, Input.With("listShifts", true), MayBeReserved);

@@ -244,7 +244,8 @@ namespace Roomraft.Internal
             try
             {
                 // Spectators have no seat, and so no token.
-                await Take(Token != "" ? Call.Return(Token, _playerData) : Call.Spectate(Id), ReconnectTimeoutMs, target);
+                var call = Token != "" ? Call.Return(Token, _outbox.LastNumber, _playerData) : Call.Spectate(Id);
+                await Take(call, ReconnectTimeoutMs, target);
             }
             catch (RoomraftException error)
             {

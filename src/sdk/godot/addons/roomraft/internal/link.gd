@@ -29,7 +29,9 @@ const CLOSE_TAKEN_OVER := "1000 closed"
 const TICK_MS := 1_000.0
 const DEFAULT_PACKET_RATE := 200
 # Older servers list these as unknown. That is not the game's mistake.
-const ADDED_FIELDS := ["addresses", "counts", "listShifts", "playerData", "reasons", "remembers"]
+const ADDED_FIELDS := [
+	"addresses", "counts", "lastSend", "listShifts", "playerData", "reasons", "remembers"
+]
 
 var url: String
 var heartbeat := _Heartbeat.new()

@@ -8,19 +8,19 @@ const REPEATED_MAX := 200
 const KEPT_MAX := 4_000
 const KEPT_LENGTH_MAX := 8 << 20
 
-var _last_number := 0
+var last_number := 0
 # The packets by their numbers, oldest first.
 var _kept: Dictionary[int, String] = {}
 
 
 # Returns the packet with the next number, which `keep` uses up.
 func with_number(packet: String) -> String:
-	return "%s,%d]" % [packet.left(-1), _last_number + 1]
+	return "%s,%d]" % [packet.left(-1), last_number + 1]
 
 
 func keep(packet: String) -> void:
-	_last_number += 1
-	_kept[_last_number] = packet
+	last_number += 1
+	_kept[last_number] = packet
 
 
 # Returns the packets that are given up. The connection holds `unread_count` anyway.
@@ -41,9 +41,9 @@ func on_echo(handled: int, unread_count: int) -> Array[String]:
 func on_seated(handled: Variant) -> Array[String]:
 	if handled is not int:
 		return give_up()
-	if handled > _last_number:
+	if handled > last_number:
 		# Another client has used the seat, and perhaps the same numbers.
-		_last_number = handled
+		last_number = handled
 		return give_up()
 	_acknowledge(handled)
 	return []

@@ -87,6 +87,10 @@ func give_up() -> Array[String]:
 	return _numbered.give_up()
 
 
+func last_number() -> int:
+	return _numbered.last_number
+
+
 func drain() -> Array[String]:
 	var packets := _queue
 	_queue = []

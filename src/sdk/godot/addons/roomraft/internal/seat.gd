@@ -282,7 +282,7 @@ func _reconnect(cause: RoomraftError, target := "") -> void:
 		return
 	# Spectators have no seat, and so no token.
 	var call_name := "ReconnectRoom" if token else "JoinRoom"
-	var resuming := _remembered.merged({"sessionToken": token})
+	var resuming := _remembered.merged({"sessionToken": token, "lastSend": _outbox.last_number()})
 	var input := resuming if token else {"roomId": room_id, "watch": true}
 	_search = _Search.new(_context, call_name, input.merged(CAPABILITIES), RECONNECT_TIMEOUT_MS)
 	_search.logs_in = token.is_empty()

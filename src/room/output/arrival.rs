@@ -1,0 +1,24 @@
+//! What a client has said of itself when it asked for its seat.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Arrival {
+    /// Whether it numbers its sends, and counts the messages that have no id.
+    pub(crate) counts: bool,
+    /// Whether it has had this seat, and still knows which messages it got.
+    pub(crate) remembers: bool,
+    /// The number of the last send that may have reached the room. A room that has lost its count continues from it.
+    pub(crate) last_send: u64,
+    /// The JSON of its `playerData`, in case a rollback has undone its join.
+    pub(crate) player_data: Option<Arc<str>>,
+}
+
+impl Arrival {
+    /// That of the same client when it comes back.
+    pub(crate) fn returning(self) -> Self {
+        Self { remembers: true, ..self }
+    }
+}

@@ -1,0 +1,66 @@
+//! Counts what passes between a room and a seat without being kept, so that a returning client learns what is missing.
+//!
+//! Only a room's last save on a server has the counts. After a crash they are unknown.
+
+use rand::Rng;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    connection::Outgoing,
+    recent::{Log, RecentPacket},
+};
+use crate::util::test_mode::NodeRng;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Counts {
+    /// The number of the last `send` that the room has handled; `None` if that is unknown.
+    pub(in crate::room) sends: Option<u64>,
+    pub(in crate::room) live: LiveCounts,
+}
+
+/// The game's messages without an id that were meant for a client, which counts those that it gets.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LiveCounts {
+    binary: u64,
+    plain: u64,
+    /// Whether they include all since the client's join.
+    is_complete: bool,
+}
+
+impl Counts {
+    pub(in crate::room) const NEW: Self = Self { sends: Some(0), live: LiveCounts::NEW };
+
+    /// Returns whether the room has yet to handle this `send`. Gaps are those that a gateway has refused.
+    pub(in crate::room) fn add_send(&mut self, number: u64) -> bool {
+        let is_new = self.sends < Some(number);
+        self.sends = self.sends.max(Some(number));
+        is_new
+    }
+}
+
+impl LiveCounts {
+    pub(in crate::room) const NEW: Self = Self { binary: 0, plain: 0, is_complete: true };
+
+    pub(in crate::room) fn add(&mut self, message: &Outgoing) {
+        match message {
+            Outgoing::Binary(_) => self.binary += 1,
+            Outgoing::Text(text) => {
+                let message_type = text.strip_prefix(r#"[3,"RoomMessage",{"type":""#);
+                self.plain += u64::from(message_type.is_some_and(|name| !name.starts_with('$')));
+            }
+        }
+    }
+
+    /// Adds the counts to `$recent`, without the messages that are `still_coming`. A room with a `log` has chosen which
+    /// of its plain messages matter.
+    pub(in crate::room) fn tell(&mut self, packet: &mut RecentPacket, still_coming: Self, log: Option<&Log>) {
+        if !std::mem::replace(&mut self.is_complete, true) && log.is_none_or(Log::has_binary) {
+            // No client has this count, so each reports `$missed`, even if the first `$recent` is lost.
+            let offset = (NodeRng.random::<u64>() >> 24) + (1 << 32);
+            self.binary += offset;
+        }
+        packet.binary = Some(self.binary - still_coming.binary);
+        packet.plain = log.is_none().then(|| self.plain - still_coming.plain);
+    }
+}

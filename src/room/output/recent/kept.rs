@@ -1,0 +1,230 @@
+//! The messages that a room keeps within its limits, and which seats lack the dropped ones.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use serde::{Deserialize, Deserializer, Serialize, de::IgnoredAny};
+
+use super::packet::{RecentPacket, message_json};
+use crate::{
+    model::{PlayerId, SeatId},
+    protocol::MessageId,
+};
+
+/// The limit of the small messages in bytes, and that of the large ones, so that those displace no small one.
+const BYTES_MAX: usize = 16 * 1024;
+/// Also the longest text that a copy can have in its cheap form.
+const SMALL_BYTES_MAX: usize = 1024;
+/// What a message counts for its id.
+const ID_BYTES: usize = 32;
+/// Stands in the place of a large message that is not kept.
+pub(super) const MISSED_FIELDS: &str = r#""type":"$missed","data":{}"#;
+
+/// Reads what [`SavedLog`](super::SavedLog) writes.
+#[derive(Debug, Default, Clone, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Kept {
+    /// The number of the last message. It continues across runs, so that it can be compared with `Seat::joined`.
+    pub(super) last: u64,
+    pub(super) messages: VecDeque<Message>,
+    pub(super) dropped: Option<DroppedBroadcasts>,
+    /// A saved log leaves out the seats that are equal to the default one.
+    #[serde(deserialize_with = "read_pairs")]
+    pub(super) seats: BTreeMap<PlayerId, Seat>,
+    pub(super) rollback: Option<Rollback>,
+    /// Whether the room has ever sent a binary message.
+    #[serde(default)]
+    pub(super) has_binary: bool,
+    #[serde(skip)]
+    small_bytes: usize,
+    #[serde(skip)]
+    large_bytes: usize,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+pub(super) struct Message {
+    pub(super) id: MessageId,
+    pub(super) to: Receivers,
+    /// The JSON of `type` and `data`, without braces.
+    pub(super) fields: Box<str>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Receivers {
+    AllBut(Option<PlayerId>),
+    Only(PlayerId),
+}
+
+/// Gives the last dropped broadcast of every seat.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct DroppedBroadcasts {
+    pub(super) last: MessageId,
+    /// The player that `last` has left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    except: Option<PlayerId>,
+    /// The last one that was for `except`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) earlier: Option<MessageId>,
+}
+
+#[derive(Debug, Default, Clone, Serialize, Deserialize)]
+pub(super) struct Seat {
+    /// Tells the player from a spectator or a former player with the same id.
+    #[serde(skip)]
+    pub(super) id: Option<SeatId>,
+    /// No message up to this number is given to the player.
+    pub(super) joined: u64,
+    /// The last of the player's messages that the log no longer has, apart from the [`DroppedBroadcasts`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) dropped: Option<MessageId>,
+    /// While the player is away: the last number that one of its connections may have had.
+    #[serde(skip)]
+    pub(super) away_after: Option<u64>,
+}
+
+/// The room's latest return to a copy or a snapshot, which may have undone joins.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Rollback {
+    /// The last number of the restored log.
+    pub(super) last: u64,
+    /// The last broadcast that a player lacks whose join an earlier rollback has undone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) missed: Option<MessageId>,
+}
+
+impl Kept {
+    /// Refuses a log that an operator has broken, since clients could not read its `$recent`.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let is_broken = |message: &&Message| serde_json::from_str::<IgnoredAny>(&message_json(message)).is_err();
+        self.messages
+            .iter()
+            .find(is_broken)
+            .map_or(Ok(()), |message| Err(format!("message {} is not JSON", message.id.n)))
+    }
+
+    pub(super) fn is_used(&self) -> bool {
+        (self.last > 0 || self.has_binary) && !self.seats.is_empty()
+    }
+
+    pub(super) fn push(&mut self, id: MessageId, to: Receivers, fields: &str) {
+        let fields = if fields.len() + ID_BYTES > BYTES_MAX { MISSED_FIELDS } else { fields };
+        let message = Message { id, to, fields: fields.into() };
+        *self.bytes_like(&message) += message.bytes();
+        self.messages.push_back(message);
+    }
+
+    /// Drops the oldest messages beyond the limits.
+    pub(super) fn shrink(&mut self) {
+        while self.large_bytes > BYTES_MAX
+            && let Some(oldest) = self.messages.iter_mut().find(|message| message.is_large())
+        {
+            self.large_bytes -= oldest.bytes();
+            oldest.fields = MISSED_FIELDS.into();
+            self.small_bytes += oldest.bytes();
+        }
+        while self.small_bytes > BYTES_MAX {
+            self.drop_oldest();
+        }
+    }
+
+    pub(super) fn drop_all(&mut self) {
+        while !self.messages.is_empty() {
+            self.drop_oldest();
+        }
+    }
+
+    /// Keeps only these messages. Nobody counts as lacking the others.
+    pub(super) fn retain(&mut self, is_kept: impl Fn(&Message) -> bool) {
+        self.messages.retain(is_kept);
+        self.count_bytes();
+    }
+
+    pub(super) fn count_bytes(&mut self) {
+        let bytes = |is_large| self.messages.iter().filter(|one| one.is_large() == is_large).map(Message::bytes).sum();
+        (self.small_bytes, self.large_bytes) = (bytes(false), bytes(true));
+    }
+
+    /// Counts the messages that the seat's connections may have had as dropped.
+    pub(super) fn drop_sent(&mut self, id: &PlayerId) {
+        let Some(seat) = self.seats.get(id) else { return };
+        let sent = seat.away_after.unwrap_or(self.last).max(seat.joined);
+        let last_sent = self.messages.iter().rfind(|message| message.id.n <= sent && message.is_for(id, seat));
+        let dropped = later(last_sent.map(|message| &message.id), self.dropped_for(id, seat)).cloned();
+        self.seats.insert(id.clone(), Seat { joined: sent, dropped, ..seat.clone() });
+    }
+
+    pub(super) fn packet(&self, id: &PlayerId) -> RecentPacket {
+        let Some(seat) = self.seats.get(id) else { return RecentPacket::default() };
+        RecentPacket::new(self.dropped_for(id, seat), self.messages.iter().filter(|message| message.is_for(id, seat)))
+    }
+
+    pub(super) fn last_broadcast(&self) -> Option<&MessageId> {
+        let kept = self.messages.iter().rfind(|message| matches!(message.to, Receivers::AllBut(_)));
+        kept.map(|message| &message.id).or(self.dropped.as_ref().map(|dropped| &dropped.last))
+    }
+
+    fn dropped_for<'a>(&'a self, id: &PlayerId, seat: &'a Seat) -> Option<&'a MessageId> {
+        later(seat.dropped.as_ref(), self.dropped.as_ref().and_then(|dropped| dropped.last_for(id, seat)))
+    }
+
+    fn drop_oldest(&mut self) {
+        let Some(oldest) = self.messages.pop_front() else { return };
+        *self.bytes_like(&oldest) -= oldest.bytes();
+        match oldest.to {
+            Receivers::AllBut(except) => {
+                self.dropped = Some(DroppedBroadcasts::after(self.dropped.take(), oldest.id, except));
+            }
+            Receivers::Only(id) => {
+                if let Some(seat) = self.seats.get_mut(&id).filter(|seat| oldest.id.n > seat.joined) {
+                    seat.dropped = Some(oldest.id);
+                }
+            }
+        }
+    }
+
+    fn bytes_like(&mut self, message: &Message) -> &mut usize {
+        if message.is_large() { &mut self.large_bytes } else { &mut self.small_bytes }
+    }
+}
+
+impl Message {
+    pub(super) fn is_large(&self) -> bool {
+        self.fields.len() > SMALL_BYTES_MAX
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.fields.len() + ID_BYTES
+    }
+
+    fn is_for(&self, id: &PlayerId, seat: &Seat) -> bool {
+        self.id.n > seat.joined
+            && match &self.to {
+                Receivers::AllBut(other) => other.as_ref() != Some(id),
+                Receivers::Only(receiver) => receiver == id,
+            }
+    }
+}
+
+impl DroppedBroadcasts {
+    /// Adds a broadcast to those that were dropped `before`.
+    pub(super) fn after(before: Option<Self>, last: MessageId, except: Option<PlayerId>) -> Self {
+        let before = before.filter(|_| except.is_some());
+        let earlier =
+            before.and_then(|before| if before.except == except { before.earlier } else { Some(before.last) });
+        Self { last, except, earlier }
+    }
+
+    pub(super) fn last_for(&self, id: &PlayerId, seat: &Seat) -> Option<&MessageId> {
+        let last = if self.except.as_ref() == Some(id) { self.earlier.as_ref() } else { Some(&self.last) };
+        last.filter(|last| last.n > seat.joined)
+    }
+}
+
+pub(super) fn later<'a>(one: Option<&'a MessageId>, other: Option<&'a MessageId>) -> Option<&'a MessageId> {
+    one.into_iter().chain(other).max_by_key(|id| id.n)
+}
+
+/// A player's id is no safe key: `serde_json` reserves some.
+fn read_pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<PlayerId, Seat>, D::Error> {
+    Vec::<(PlayerId, Seat)>::deserialize(deserializer).map(BTreeMap::from_iter)
+}

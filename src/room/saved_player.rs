@@ -1,0 +1,30 @@
+//! A player's entry in a snapshot.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{Player, output::counts::Counts};
+use crate::model::{PlayerId, PlayerSnapshot, SeatId};
+
+/// Has the JSON of a [`PlayerSnapshot`], whose readers ignore the counts.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct SavedPlayer {
+    pub(crate) id: PlayerId,
+    pub(crate) seat_id: SeatId,
+    pub(crate) data: Value,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) counts: Option<Counts>,
+}
+
+impl SavedPlayer {
+    pub(crate) fn of(player: &Player, has_counts: bool) -> Self {
+        Self { counts: has_counts.then(|| player.counts()), ..player.snapshot().into() }
+    }
+}
+
+impl From<PlayerSnapshot> for SavedPlayer {
+    fn from(PlayerSnapshot { id, seat_id, data }: PlayerSnapshot) -> Self {
+        Self { id, seat_id, data, counts: None }
+    }
+}
