@@ -71,6 +71,8 @@ impl Room for Shooter {
     type Input = Input;
     const CONFIG: RoomConfig = RoomConfig::new().max_players(50).spectators(20).tick_rate(RATE).patch_rate(RATE);
     const STEPS: bool = true;
+    /// A returning player needs no old shots.
+    const RELIABLE_MESSAGES: &[&str] = &[];
     const VIEW_FOR_SPECTATORS: bool = true;
 
     fn on_create(&mut self, _: &mut RoomContext, options: Value) -> Result<(), RoomError> {

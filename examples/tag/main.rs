@@ -141,8 +141,6 @@ impl Room for Tag {
     const CONFIG: RoomConfig = RoomConfig::new().max_players(8).tick_rate(20);
     /// Shows players the `phase` timer, which counts down to the end of the current round or break.
     const SHOWN_TIMERS: &[&str] = &["phase"];
-    /// A player who is reconnecting at the end of a round still learns who has won it.
-    const RELIABLE_MESSAGES: &[&str] = &["won"];
 
     fn on_join(&mut self, ctx: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
         // Start a new player with the worst score so far, so that joining late gives no advantage.

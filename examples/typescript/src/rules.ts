@@ -27,8 +27,6 @@ export default defineRoom({
   onJoin(room, { id, data }) {
     if (typeof data.name !== "string") return room.refuse("Enter a name.")
     room.state.seats.push({ id, name: data.name.slice(0, 20), isAway: false, hand: [] })
-    // A player whose join a crash has undone would return without its data.
-    room.save()
   },
   onDisconnect: (room, player) => (seatOf(room.state, player.id).isAway = true),
   onReconnect: (room, player) => (seatOf(room.state, player.id).isAway = false),
