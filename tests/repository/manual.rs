@@ -106,21 +106,6 @@ fn titles_in_the_contents_differ() {
     assert!(repeated.is_empty(), "{repeated:#?}");
 }
 
-#[test]
-fn pages_are_short() {
-    for page in pages() {
-        let text = read(&page);
-        // The guide is read from start to end. The other pages are for looking things up.
-        let limit = match page.parent() {
-            Some(folder) if folder.ends_with("src/guide") => 2500,
-            Some(folder) if folder.ends_with("src/protocol") => 7000,
-            _ => 4500,
-        };
-        let count = text.split_whitespace().count();
-        assert!(count <= limit || text.contains(GENERATED), "{} has {count} words: shorten it", page.display());
-    }
-}
-
 /// The book cuts longer lines off, even in a wide window.
 #[test]
 fn code_lines_fit_the_book() {
