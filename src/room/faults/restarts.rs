@@ -15,8 +15,8 @@ use super::{
 };
 use crate::{
     health::{HealthProblem, ProblemKind},
-    model::{Epoch, RoomEpoch, RoomId},
-    room::Player,
+    model::{Epoch, RoomEpoch, RoomId, SeatId},
+    room::{Player, output::counts::Counts},
 };
 
 /// Tracks which rooms this server has restarted within the last `PERIOD`.
@@ -36,6 +36,8 @@ struct Restart {
     epoch: Epoch,
     /// The version of the stored snapshot, and a copy that is newer.
     copy: Option<(u64, Bytes)>,
+    /// As they were at the panic, so that no client repeats the send that has caused it.
+    counts: BTreeMap<SeatId, Counts>,
 }
 
 impl Restarts {
@@ -52,20 +54,28 @@ impl Restarts {
         let mut recent = self.0.lock();
         let now = Instant::now();
         recent.forget_until(now);
+        let counts = players.iter().map(|player| (player.seat_id(), player.counts())).collect();
         let players: Vec<_> = players.iter().map(|player| player.id().clone()).collect();
         let first = || PanicHistory::new(players.iter().cloned().collect());
         let history = recent.by_room.entry(room_id.clone()).or_insert_with(first);
         let verdict = history.judge(blame.panic(history, retried_for), &players, now)?;
         let charged = history.last_charged();
         recent.in_order.push_back((now, room_id.clone()));
-        recent.admitted.insert(room_id, Restart { epoch, copy: None });
+        recent.admitted.insert(room_id, Restart { epoch, copy: None, counts });
         Some((verdict, charged))
     }
 
     /// Lets an admitted room restart from a copy, as long as its snapshot has this version.
     pub(in crate::room) fn keep_copy(&self, room: RoomEpoch, snapshot_version: u64, content: Bytes) {
-        let restart = Restart { epoch: room.epoch, copy: Some((snapshot_version, content)) };
-        self.0.lock().admitted.insert(room.room_id, restart);
+        let mut recent = self.0.lock();
+        let counts = recent.admitted.remove(&room.room_id).map(|restart| restart.counts).unwrap_or_default();
+        let restart = Restart { epoch: room.epoch, copy: Some((snapshot_version, content)), counts };
+        recent.admitted.insert(room.room_id, restart);
+    }
+
+    pub(in crate::room) fn counts(&self, room: &RoomEpoch, seat_id: SeatId) -> Option<Counts> {
+        let recent = self.0.lock();
+        recent.admitted.get(&room.room_id).filter(|restart| restart.epoch == room.epoch)?.counts.get(&seat_id).copied()
     }
 
     /// Whether the room starts because of a panic. Under a later epoch, it may have run elsewhere since.

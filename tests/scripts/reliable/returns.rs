@@ -9,6 +9,7 @@ const EMITTER: &str = r#"export default {
     settings: { spectators: 1 },
     inputs: {
         emit: (room, player, { type }) => room.broadcast(type),
+        bug() { for (;;) {} },
         end: (room) => room.dispose("over"),
         connected: (room) => room.players.filter((player) => player.connected).length,
     },
@@ -109,6 +110,17 @@ async fn ending_repeats_nothing_to_a_new_client() {
         let recent = recent(&cluster, "ReconnectRoom", json!({ "sessionToken": token, "remembers": remembers })).await;
         assert_eq!((types(&recent).as_slice(), recent["dropped"].is_null()), (expected, remembers));
     }
+}
+
+#[tokio::test]
+async fn send_that_has_restarted_its_room_counts_as_handled() {
+    let (cluster, host) = start("game=game.js").await;
+    let (mut ada, token) = join(&cluster, &host).await;
+    ada.send_text(r#"[3,"RoomMessage",{"type":"bug"},7]"#).await.expect("sent");
+    until("the restart", async || cluster.any().log().contains("charged").then_some(()).ok_or("no panic yet")).await;
+    emit(&host, "after the restart").await;
+    let input = json!({ "sessionToken": token, "counts": true, "remembers": true, "lastSend": 8 });
+    assert_eq!(enter(&cluster, "ReconnectRoom", input).await.1["handled"], 7);
 }
 
 #[tokio::test]

@@ -325,7 +325,7 @@ impl RoomActor {
         for SavedPlayer { id, seat_id, data, counts } in players {
             let player = core.new_player(id, seat_id, data);
             player.set_login(logins.on_seat(seat_id));
-            player.set_counts(counts.unwrap_or_default());
+            player.set_counts(self.shared.restarts.counts(&core.room_epoch(), seat_id).or(counts).unwrap_or_default());
             player.await_return();
             core.insert(player);
         }
