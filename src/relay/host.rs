@@ -107,7 +107,7 @@ impl RemotePlayers<'_> {
                     self.let_in(player, entry, call, (KeptLogin::Unknown, None), version);
                 }
                 ToHost::EnterAs { player, entry, call, login } => {
-                    self.let_in(player, entry, call, (login, None), version)
+                    self.let_in(player, entry, call, (login, None), version);
                 }
                 ToHost::Arrive { player, entry, call, login, arrival } => {
                     self.let_in(player, entry, call, (login, Some(arrival)), version);

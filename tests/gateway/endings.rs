@@ -430,7 +430,7 @@ async fn end_with_absent(players: usize, padding: usize, end: End) -> (Screen, u
 #[tokio::test]
 async fn state_and_broadcasts_are_stored_once_for_all() {
     for end in [End::Dispose, End::KickOthers] {
-        let (screen, bytes) = end_with_absent(100, 200_000, end).await;
+        let (screen, bytes) = Box::pin(end_with_absent(100, 200_000, end)).await;
         assert_eq!((screen.state["padding"].as_str().map(str::len), screen.messages.len()), (Some(200_000), 51));
         assert!(bytes < 200_000 + 100 * 600, "{end:?}: {bytes}");
     }
@@ -438,7 +438,7 @@ async fn state_and_broadcasts_are_stored_once_for_all() {
 
 #[tokio::test]
 async fn ending_with_too_large_a_state_keeps_messages_and_reason() {
-    let (screen, bytes) = end_with_absent(1, 1 << 20, End::Dispose).await;
+    let (screen, bytes) = Box::pin(end_with_absent(1, 1 << 20, End::Dispose)).await;
     assert_eq!((screen.state, screen.own, screen.messages.len()), (Value::Null, Value::Null, 51));
     assert!(bytes < 10_000, "{bytes}");
 }

@@ -94,7 +94,7 @@ async fn unsaved<R: Room, const N: usize>(servers: usize) -> (TestCluster, [Test
     for number in 0..N {
         players.push(cluster.join(&format!("player{number}")).await);
     }
-    (cluster, players.try_into().ok().expect("N players"))
+    (cluster, players.try_into().expect("N players"))
 }
 
 /// The snapshot has one move, and the last player has made two more.

@@ -167,7 +167,9 @@ fn large_message_displaces_no_small_one() {
         room.disconnect(&ada);
         room.disconnect(&bob);
         let small: Vec<String> = (0..100).map(|number| number.to_string()).collect();
-        small.iter().for_each(|text| room.say(&ada, chat(text)));
+        for text in &small {
+            room.say(&ada, chat(text));
+        }
         room.say(&ada, Input::Whisper(ada.clone(), format!("{:bytes$}", "map")));
         room.say(&ada, chat("last"));
         room.restart();

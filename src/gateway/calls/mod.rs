@@ -134,9 +134,9 @@ impl Caller {
                         Err(failure) => return self.fail(id, ErrorCode::Unavailable, &failure.to_string()),
                     }
                 }
-                self.join(id, input, extras).await;
+                self.join(id, input, *extras).await;
             }
-            Call::Reconnect { id, input, extras, .. } => self.reconnect(id, input, extras).await,
+            Call::Reconnect { id, input, extras, .. } => self.reconnect(id, input, *extras).await,
             Call::Leave { id } => self.leave_room(id).await,
             Call::List { id, input } => match list(&self.shared.manager, input.into_inner()).await {
                 Ok(page) => {
@@ -154,7 +154,7 @@ impl Caller {
             Call::LeaveQueue { id } => self.leave_queue(id),
             Call::Authenticate { id, input } => self.authenticate(id, &input).await,
             Call::RoomMessage(message, send) => {
-                self.forward_to_room(PlayerMessage::new(message, Some(memory)).numbered(send)).await
+                self.forward_to_room(PlayerMessage::new(message, Some(memory)).numbered(send)).await;
             }
         }
     }

@@ -34,13 +34,13 @@ pub(in crate::gateway) enum Call {
         id: CallId,
         input: Box<Public<JoinRoomInput>>,
         wants_addresses: bool,
-        extras: EntryExtras,
+        extras: Box<EntryExtras>,
     },
     Reconnect {
         id: CallId,
         input: ReconnectRoomInput,
         wants_addresses: bool,
-        extras: EntryExtras,
+        extras: Box<EntryExtras>,
     },
     Leave {
         id: CallId,
@@ -204,9 +204,11 @@ fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
             if input.room_id.is_none() && input.room_type.is_none() {
                 return Err(id.error(ErrorCode::InvalidRequest, "JoinRoom needs a roomType or a roomId"));
             }
-            Call::Join { id, input: Box::new(input), wants_addresses, extras }
+            Call::Join { id, input: Box::new(input), wants_addresses, extras: Box::new(extras) }
         }
-        call::RECONNECT_ROOM => Call::Reconnect { input: parse(&id, &mut input)?, id, wants_addresses, extras },
+        call::RECONNECT_ROOM => {
+            Call::Reconnect { input: parse(&id, &mut input)?, id, wants_addresses, extras: Box::new(extras) }
+        }
         call::LEAVE_ROOM => Call::Leave { id },
         call::LIST_ROOMS => Call::List { input: parse_public(&id, &mut input)?, id },
         call::WATCH_ROOMS => Call::WatchRooms { input: parse_public(&id, &mut input)?, id, wants_addresses },

@@ -258,8 +258,8 @@ impl Seat {
             }
             let place = due.iter().position(|due| due.id == *id).unwrap_or_else(|| panic!("{id} is not due"));
             assert!(place >= next, "{id} is late");
-            let lost: Vec<_> = due[next..place].iter().filter(|due| !due.may_be_undone).map(|due| &due.id).collect();
-            assert!(lost.is_empty() || is_told, "{lost:?} are lost without $missed");
+            let gap: Vec<_> = due[next..place].iter().filter(|due| !due.may_be_undone).map(|due| &due.id).collect();
+            assert!(gap.is_empty() || is_told, "{gap:?} are lost without $missed");
             next = place + 1;
             is_told = false;
         }

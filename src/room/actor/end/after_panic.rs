@@ -75,17 +75,19 @@ impl RoomActor {
         if let Some((content, follows)) = copy.clone().zip(voiding) {
             self.send_kept_copy(content, follows);
         }
-        tokio::select! {
-                    biased;
-                    stop = wait_for_stop(&mut self.receivers.stop) => return match stop {
-                        Stop::Park => {
-        self.store_copy(copy.as_ref()).await;
-        self.release_ownership().await
+        let stop = tokio::select! {
+            biased;
+            stop = wait_for_stop(&mut self.receivers.stop) => Some(stop),
+            () = sleep(pause) => None,
+        };
+        match stop {
+            Some(Stop::Park) => {
+                self.store_copy(copy.as_ref()).await;
+                return self.release_ownership().await;
+            }
+            Some(stop) => return stop.into(),
+            None => {}
         }
-                        stop => stop.into(),
-                    },
-                    () = sleep(pause) => {}
-                }
         // Update the room's registry record to match the saved state. If the write fails, the changes are lost, as in a
         // crash.
         let is_locked = Some(self.core().is_locked());

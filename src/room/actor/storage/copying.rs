@@ -116,9 +116,9 @@ impl Copying {
         // On a busy machine, the elapsed time alone would make a small state look costly.
         let cost = self.writer.cost().min(thread_cpu_time().saturating_sub(began));
         self.pace.copied(Instant::now(), context.hooks_begun, cost, self.writer.json_bytes());
-        let content = written.ok()?;
+        let copy = written.ok()?;
         self.core.stats.lock().state_bytes = Some(self.writer.json_bytes());
-        (content.len() <= SNAPSHOT_BYTES_MAX).then(|| content.into())
+        (copy.len() <= SNAPSHOT_BYTES_MAX).then(|| copy.into())
     }
 }
 

@@ -113,7 +113,8 @@ impl RoomActor {
         }
     }
 
-    /// Takes a snapshot. Refuses or leaves out calls of services, as far as `purpose` allows, if only they make it too large.
+    /// Takes a snapshot. Refuses or leaves out calls of services, as far as `purpose` allows, if only they make it too
+    /// large.
     fn take_snapshot(&mut self, purpose: Purpose) -> Result<RawSnapshot, RoomError> {
         let risk_max = if purpose == Purpose::Handover { Risk::Nothing } else { Risk::Answer };
         let (snapshot, refused) = match self.last_snapshot(purpose)? {
@@ -242,7 +243,9 @@ impl RoomActor {
         let core = self.handle.core();
         let logins = Player::logins(&core.players());
         tokio::select! {
-            written = retry(|| write(adapter, core, &snapshot, &logins)) => Ok(written.ok().map(|()| SnapshotId::of(&snapshot))),
+            written = retry(|| write(adapter, core, &snapshot, &logins)) => {
+                Ok(written.ok().map(|()| SnapshotId::of(&snapshot)))
+            }
             stop = wait_for_abandon(&mut self.receivers.stop) => Err(stop.into()),
         }
     }

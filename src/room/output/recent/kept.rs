@@ -147,10 +147,10 @@ impl Kept {
     /// Counts the messages that the seat's connections may have had as dropped.
     pub(super) fn drop_sent(&mut self, id: &PlayerId) {
         let Some(seat) = self.seats.get(id) else { return };
-        let sent = seat.away_after.unwrap_or(self.last).max(seat.joined);
-        let last_sent = self.messages.iter().rfind(|message| message.id.n <= sent && message.is_for(id, seat));
+        let had = seat.away_after.unwrap_or(self.last).max(seat.joined);
+        let last_sent = self.messages.iter().rfind(|message| message.id.n <= had && message.is_for(id, seat));
         let dropped = later(last_sent.map(|message| &message.id), self.dropped_for(id, seat)).cloned();
-        self.seats.insert(id.clone(), Seat { joined: sent, dropped, ..seat.clone() });
+        self.seats.insert(id.clone(), Seat { joined: had, dropped, ..seat.clone() });
     }
 
     pub(super) fn packet(&self, id: &PlayerId) -> RecentPacket {

@@ -119,7 +119,9 @@ proptest! {
                 Step::Restore { is_last } => {
                     let saved = recent.saved(is_last).map(|saved| serde_json::from_value(json!(saved)).unwrap());
                     recent = start(saved.unwrap_or_default());
-                    clients.iter_mut().for_each(|client| client.is_listening = false);
+                    for client in &mut clients {
+                        client.is_listening = false;
+                    }
                 }
             }
         }
