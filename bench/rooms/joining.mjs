@@ -36,7 +36,7 @@ async function joinRoomraft(server, roomId) {
   const socket = new Counting(`ws://${server.address}`)
   await once(socket, "open")
   const room = roomId ? { roomId } : { roomType, options, private: true, preferredServerId: server.id }
-  socket.send(JSON.stringify([0, 1, "JoinRoom", { ...room, compactState: true }]))
+  socket.send(JSON.stringify([0, 1, "JoinRoom", { ...room, compactState: true, counts: true }]))
   const answer = await new Promise((resolve, reject) => {
     socket.on("close", (code) => reject(new Error(`closed with ${code}`)))
     socket.on("message", (data, isBinary) => {
@@ -51,7 +51,7 @@ async function joinRoomraft(server, roomId) {
     roomId: answer.roomId,
     send(type, data) {
       sentCount++
-      socket.send(JSON.stringify([3, "RoomMessage", { type, data }]))
+      socket.send(JSON.stringify([3, "RoomMessage", { type, data }].concat("handled" in answer ? sentCount : [])))
     },
   }
 }
