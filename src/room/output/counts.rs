@@ -12,9 +12,12 @@ use super::{
 use crate::util::test_mode::NodeRng;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct Counts {
     /// The number of the last `send` that the room has handled; `None` if that is unknown.
     pub(in crate::room) sends: Option<u64>,
+    /// Whether that number is only the client's last one, and no later send has come.
+    is_assumed: bool,
     pub(in crate::room) live: LiveCounts,
 }
 
@@ -29,13 +32,22 @@ pub(crate) struct LiveCounts {
 }
 
 impl Counts {
-    pub(in crate::room) const NEW: Self = Self { sends: Some(0), live: LiveCounts::NEW };
+    pub(in crate::room) const NEW: Self = Self { sends: Some(0), is_assumed: false, live: LiveCounts::NEW };
 
     /// Returns whether the room has yet to handle this `send`. Gaps are those that a gateway has refused.
     pub(in crate::room) fn add_send(&mut self, number: u64) -> bool {
         let is_new = self.sends < Some(number);
         self.sends = self.sends.max(Some(number));
+        self.is_assumed &= !is_new;
         is_new
+    }
+
+    /// Returns the count that a returning client is told. An unknown one continues from that client's `last_send`, but
+    /// stays unknown to a client that has sent nothing since: it may have lost the first answer.
+    pub(in crate::room) fn resume_sends(&mut self, last_send: u64) -> Option<u64> {
+        self.is_assumed |= self.sends.is_none();
+        let sends = *self.sends.get_or_insert(last_send);
+        (!self.is_assumed || sends != last_send).then_some(sends)
     }
 }
 
@@ -62,5 +74,20 @@ impl LiveCounts {
         }
         packet.binary = Some(self.binary - still_coming.binary);
         packet.plain = log.is_none().then(|| self.plain - still_coming.plain);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lost_count_is_unknown_until_the_client_has_sent_again() {
+        let mut counts = Counts::default();
+        assert_eq!([5, 5].map(|last_send| counts.resume_sends(last_send)), [None, None], "the first answer was lost");
+        assert_eq!(counts.resume_sends(6), Some(5), "the next send was lost");
+        assert_eq!(counts.resume_sends(0), Some(5), "a new client numbers above it");
+        assert_eq!([5, 6].map(|number| counts.add_send(number)), [false, true]);
+        assert_eq!(counts.resume_sends(6), Some(6));
     }
 }
