@@ -146,7 +146,7 @@ impl Client {
     }
 
     /// Sends a message to the player's room, which handles it once and in order. After a lost connection, the client
-    /// repeats those of its last 200 messages that the room lacks. It does not report those that a crash of the room's
+    /// repeats those of its last 600 messages that the room lacks. It does not report those that a crash of the room's
     /// server or a longer outage loses: use a [request](Self::request) to learn the outcome.
     ///
     /// # Errors

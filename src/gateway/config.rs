@@ -98,7 +98,7 @@ pub struct GatewayConfig {
     /// Packets per second that a player may send on average. Default 200. A player's bandwidth is limited to the same
     /// number of KiB per second, with bursts of up to half of [`send_queue_bytes`](Self::send_queue_bytes).
     pub packets_per_second: u32,
-    /// Packets that a player may send in one burst. Default 800, which holds all that a client repeats when it
+    /// Packets that a player may send in one burst. Default 1,200, which holds all that a client repeats when it
     /// returns.
     pub packets_burst: u32,
     /// The maximum number of malformed packets from a player; one more closes the connection. Default 32.
@@ -147,7 +147,7 @@ impl Default for GatewayConfig {
             send_queue: 65_536,
             send_queue_bytes: SEND_QUEUE_BYTES,
             packets_per_second: 200,
-            packets_burst: 800,
+            packets_burst: 1200,
             malformed_max: 32,
             ping_interval: Duration::from_secs(10),
             connections_max: 10_000,

@@ -40,7 +40,7 @@ pub enum SeatEvent {
     Reconnected,
     /// The room has lost its server, and continues from a copy or snapshot. Its state may be older than before.
     RolledBack,
-    /// The room may or may not have handled these messages: its server has crashed, more than 200 were unacknowledged
+    /// The room may or may not have handled these messages: its server has crashed, more than 600 were unacknowledged
     /// when the connection was lost, or the seat has ended. They are not sent again.
     Uncertain(Vec<Message>),
     /// These messages still waited for a connection when the seat ended.

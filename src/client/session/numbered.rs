@@ -6,7 +6,7 @@ use crate::client::{ClientError, connection::link::Link, message::Message};
 
 /// How many are repeated after a lost connection. With the queue, they must fit into a burst of the server's rate
 /// limit.
-pub(super) const REPEATED_MAX: usize = 200;
+pub(super) const REPEATED_MAX: usize = 600;
 /// Limits what is kept for a server that reads messages and does not acknowledge them.
 pub(super) const KEPT_MAX: usize = 4_000;
 const KEPT_BYTES_MAX: usize = 8 << 20;

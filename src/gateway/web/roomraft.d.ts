@@ -383,7 +383,7 @@ export interface StatusDetail {
   /** The cause; `undefined` after a successful reconnect or {@link Room.leave}. */
   error: RoomraftError | undefined
   /**
-   * Messages that the room may or may not have handled: its server has crashed, more than 200 were unacknowledged when the
+   * Messages that the room may or may not have handled: its server has crashed, more than 600 were unacknowledged when the
    * connection was lost, or the seat has ended. The client does not send them again.
    */
   uncertain: Message[]

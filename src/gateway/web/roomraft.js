@@ -84,7 +84,7 @@ r<57344;t+=r<128?1:r<2048||a?2:3}return t}var REQUEST="$request",QUEUED_MAX=200,
 this.#reportLimit=e}send(e,t){if(e.type===STEP_TYPE)return t?.sendStep(e.data)??!1;let i=JSON.stringify([PACKET.message,"RoomMessage",e]);return t?this.#sendFirst(i,e.type,t):this.#enqueue(
 i)}resume(e,t){let i=this.#numbered.onSeated(e);if(!t)return i;this.#isCounted=e!==void 0,this.#numbered.repeat(r=>this.#transmit(r,t));for(let r of this.drain())this.#sendFirst(
 r,toMessages([r])[0].type,t);return i}onEcho(e,t){return this.#numbered.onEcho(e,t.unconfirmed.length)}onClosed({unconfirmed:e,hasLeft:t,hasRejectedPacket:i}){let r=this.#isCounted;if(this.
-#isCounted=!1,!r)return e;let a=this.#numbered.giveUp(t||i?0:200);return t?e:a}get lastNumber(){return this.#numbered.lastNumber}giveUp(){return this.#numbered.giveUp()}drain(){
+#isCounted=!1,!r)return e;let a=this.#numbered.giveUp(t||i?0:600);return t?e:a}get lastNumber(){return this.#numbered.lastNumber}giveUp(){return this.#numbered.giveUp()}drain(){
 return this.#hasReportedOverflow=!1,this.#queue.splice(0)}#sendFirst(e,t,i){if(!this.#isCounted||t===REQUEST)return this.#transmit(e,i);let r=this.#numbered.
 withNumber(e),a=this.#transmit(r,i);return a&&this.#numbered.keep(r),a}#transmit(e,t){if(fits(e,t))return t.send(e),!0;let[{type:i}]=toMessages([e]);return this.#reportLimit(
 `"${i}" was not sent: it exceeds the server's message size limit of ${t.messageBytesMax} bytes`),!1}#enqueue(e){return this.#queue.length<QUEUED_MAX&&totalLength(this.#queue)+e.

@@ -246,7 +246,7 @@ pub(crate) struct NodeArguments {
     /// Maximum average packet rate of one player; also limits its bandwidth to this many KiB per second [default: 200]
     #[arg(long, help_heading = "Players", env = "ROOMRAFT_PACKETS_PER_SECOND", value_name = "N", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) packets_per_second: Option<i64>,
-    /// Maximum packets from one player in a burst [default: 800]
+    /// Maximum packets from one player in a burst [default: 1200]
     #[arg(long, help_heading = "Players", env = "ROOMRAFT_PACKETS_BURST", value_name = "N", value_parser = whole_number, allow_negative_numbers = true)]
     pub(crate) packets_burst: Option<i64>,
     /// Maximum messages queued for a slow player before it is disconnected [default: 65536]

@@ -31,7 +31,7 @@ namespace Roomraft
         public RoomraftException Error { get; }
 
         /// <summary>
-        /// Messages that the room may or may not have handled: its server has crashed, more than 200 were unacknowledged when
+        /// Messages that the room may or may not have handled: its server has crashed, more than 600 were unacknowledged when
         /// the connection was lost, or the seat has ended. The client does not send them again.
         /// </summary>
         public IReadOnlyList<Message> Uncertain { get; }

@@ -1,7 +1,7 @@
 // Numbers a seat's messages, and keeps each until the room has handled it. No timers or I/O.
 
 /** How many are repeated after a lost connection. With the queue, they must fit into a burst of the server's rate limit. */
-export const REPEATED_MAX = 200
+export const REPEATED_MAX = 600
 /** Limits what is kept for a server that reads messages and does not acknowledge them. */
 const KEPT_MAX = 4_000
 const KEPT_LENGTH_MAX = 8 * 1024 * 1024

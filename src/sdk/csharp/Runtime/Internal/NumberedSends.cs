@@ -10,7 +10,7 @@ namespace Roomraft.Internal
         /// <summary>
         /// How many are repeated after a lost connection. With the queue, they must fit into a burst of the server's rate limit.
         /// </summary>
-        public const int RepeatedMax = 200;
+        public const int RepeatedMax = 600;
         /// <summary>Limits what is kept for a server that reads messages and does not acknowledge them.</summary>
         const int KeptMax = 4000;
         const long KeptLengthMax = 8 << 20;

@@ -27,7 +27,7 @@ signal error_received(error: RoomraftError)
 ## [member status] has changed. [member error] says why.
 signal status_changed(status: RoomraftRoom.Status)
 ## The room may or may not have handled these messages, each with [code]type[/code] and
-## [code]data[/code]: its server has crashed, more than 200 were unacknowledged when the connection
+## [code]data[/code]: its server has crashed, more than 600 were unacknowledged when the connection
 ## was lost, or the seat has ended. They are not sent again.
 signal messages_uncertain(messages: Array[Dictionary])
 ## The seat has ended, and these messages were still waiting for a connection.

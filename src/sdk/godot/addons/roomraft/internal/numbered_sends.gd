@@ -3,7 +3,7 @@ extends RefCounted
 
 # How many are repeated after a lost connection. With the queue, they must fit into a burst of the
 # server's rate limit.
-const REPEATED_MAX := 200
+const REPEATED_MAX := 600
 # Limits what is kept for a server that reads messages and does not acknowledge them.
 const KEPT_MAX := 4_000
 const KEPT_LENGTH_MAX := 8 << 20
