@@ -15,6 +15,7 @@ pub mod crowd;
 pub mod guest;
 pub mod hosts;
 pub mod lan;
+pub mod line;
 pub mod managers;
 pub mod manual;
 pub mod network;

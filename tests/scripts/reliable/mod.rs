@@ -7,9 +7,9 @@ mod sequences;
 use nix::sys::signal::Signal;
 use roomraft::model::RoomId;
 use serde_json::json;
-use test_support::{process::Cluster, releases::Release, wait::until};
+use test_support::{line::Line, process::Cluster, releases::Release, wait::until};
 
-use self::phone::{Line, Phone};
+use self::phone::Phone;
 use crate::fixture::{MEMORY, nodes, operate};
 
 /// Gateways relay, so that a player stays on its own line.

@@ -4,53 +4,32 @@ use std::{collections::BTreeSet, time::Duration};
 
 use roomraft::client::{Client, ClientConfig, Event, JoinOptions};
 use serde_json::{Value, json};
-use test_support::{balancer::Balancer, wait::DEADLINE};
-use tokio::{
-    io::copy_bidirectional,
-    net::{TcpListener, TcpStream},
-    sync::watch,
+use test_support::{
+    balancer::Balancer,
+    line::{Line, Wire},
+    wait::DEADLINE,
 };
-use tokio_util::task::AbortOnDropHandle;
 
 use crate::fixture::Guest;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Line {
-    Up,
-    /// Both ends learn of it, and new connections fail.
-    Broken,
-    /// Nothing passes. The client learns of it when the line is up again, and the server never does.
-    Silent,
-}
-
 pub(super) struct Phone {
     pub(super) guest: Guest,
-    line: watch::Sender<Line>,
+    wire: Wire,
     /// The ids of all messages so far.
     known: BTreeSet<String>,
-    _carrying: (Balancer, AbortOnDropHandle<()>),
+    _balancer: Balancer,
 }
 
 impl Phone {
     pub(super) async fn join(gateways: Vec<String>, room_type: &str, key: &str) -> Self {
         let balancer = Balancer::start(gateways).await;
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let address = listener.local_addr().expect("an address").to_string();
-        let (line, watched) = watch::channel(Line::Up);
-        let server = balancer.address.clone();
-        let carrying = AbortOnDropHandle::new(tokio::spawn(async move {
-            while let Ok((phone, _)) = listener.accept().await {
-                if *watched.borrow() == Line::Up {
-                    tokio::spawn(carry(phone, server.clone(), watched.clone()));
-                }
-            }
-        }));
+        let wire = Wire::to(balancer.address.clone()).await;
         let backoff_max = Duration::from_millis(100);
         let config = ClientConfig { call_timeout: DEADLINE, backoff_max, ..ClientConfig::default() };
-        let (client, events) = Client::connect([address], config).await.expect("a connection");
+        let (client, events) = Client::connect([wire.address.clone()], config).await.expect("a connection");
         let options = JoinOptions::named(room_type.parse().expect("a type"), key).player_data(json!({ "name": "Ada" }));
         let seat = client.join(options).await.expect("a seat");
-        Self { guest: Guest { client, events, seat }, line, known: BTreeSet::new(), _carrying: (balancer, carrying) }
+        Self { guest: Guest { client, events, seat }, wire, known: BTreeSet::new(), _balancer: balancer }
     }
 
     pub(super) fn id(&self) -> &str {
@@ -58,11 +37,11 @@ impl Phone {
     }
 
     pub(super) fn line(&self) -> Line {
-        *self.line.borrow()
+        self.wire.line()
     }
 
     pub(super) fn set_line(&self, line: Line) {
-        self.line.send_replace(line);
+        self.wire.set_line(line);
     }
 
     pub(super) async fn ask(&self, input: &str, data: Value) -> Value {
@@ -92,20 +71,5 @@ impl Phone {
             heard.push(id.to_owned());
         }
         heard
-    }
-}
-
-async fn carry(mut phone: TcpStream, server: String, mut line: watch::Receiver<Line>) {
-    let Ok(mut server) = TcpStream::connect(server).await else { return };
-    tokio::select! {
-        biased;
-        _ = line.wait_for(|line| *line != Line::Up) => {}
-        _ = copy_bidirectional(&mut phone, &mut server) => return,
-    }
-    if *line.borrow() == Line::Silent {
-        drop(line.wait_for(|line| *line != Line::Silent).await);
-        drop(phone);
-        // Only the end of the test closes the server's side.
-        drop(line.wait_for(|_| false).await);
     }
 }

@@ -7,13 +7,9 @@ use rand::{
     seq::{IndexedMutRandom, IndexedRandom, SliceRandom},
 };
 use serde_json::{Value, json};
-use test_support::{command::number_variable, process::Cluster, redis::RedisServer, wait::until};
+use test_support::{command::number_variable, line::Line, process::Cluster, redis::RedisServer, wait::until};
 
-use super::{
-    move_room,
-    phone::{Line, Phone},
-    post_nodes,
-};
+use super::{move_room, phone::Phone, post_nodes};
 use crate::fixture::{Guest, owner};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

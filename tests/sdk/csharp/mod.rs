@@ -242,7 +242,7 @@ async fn run(runtime: Runtime, arguments: &[&str]) {
     assert_eq!(scenarios(runtime).await.start(arguments).line().await, None);
 }
 
-async fn scenarios(runtime: Runtime) -> Program {
+pub(crate) async fn scenarios(runtime: Runtime) -> Program {
     with_client(runtime, entries(&Path::new(ROOT).join("tests/csharp")), &[]).await
 }
 

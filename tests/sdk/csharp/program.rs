@@ -4,23 +4,17 @@ use std::{
     fs::{self, File},
     hash::{DefaultHasher, Hash, Hasher},
     path::{Path, PathBuf},
-    process::Stdio,
-    time::Duration,
 };
 
-use tokio::{
-    io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines},
-    process::{Child, ChildStdout, Command},
-    time::timeout,
-};
+use tokio::process::Command;
+
+use crate::running::Running;
 
 const RUNTIME_CONFIG: &str =
     r#"{"runtimeOptions":{"rollForward":"Major","framework":{"name":"Microsoft.NETCore.App","version":"6.0.0"}}}"#;
 /// Invariant globalization removes the need for the ICU library.
 const DOTNET_SETTINGS: [(&str, &str); 2] =
     [("DOTNET_CLI_TELEMETRY_OPTOUT", "1"), ("DOTNET_SYSTEM_GLOBALIZATION_INVARIANT", "1")];
-/// Timeout for a C# program's next output line. Exceeds the program's own timeouts, which give better error messages.
-const SILENCE_MAX: Duration = Duration::from_mins(2);
 
 #[derive(Debug, Clone, Copy, Hash)]
 pub(crate) enum Runtime {
@@ -71,34 +65,7 @@ impl Program {
     /// Like [`start`](Self::start), through a command that runs its arguments.
     pub(crate) fn start_by(&self, mut command: Command, arguments: &[&str]) -> Running {
         command.arg(if matches!(self.runtime, Runtime::Mono) { "mono" } else { "dotnet" }).envs(DOTNET_SETTINGS);
-        command.arg(&self.path).args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
-        let mut child = command.spawn().expect("the runtime starts");
-        let lines = BufReader::new(child.stdout.take().expect("a pipe")).lines();
-        Running { child, lines }
-    }
-}
-
-/// A running program that exchanges lines with the test over stdin and stdout.
-pub(crate) struct Running {
-    child: Child,
-    lines: Lines<BufReader<ChildStdout>>,
-}
-
-impl Running {
-    /// Returns the next line of output, or `None` after a successful exit. Panics if the program fails.
-    pub(crate) async fn line(&mut self) -> Option<String> {
-        let line = timeout(SILENCE_MAX, self.lines.next_line()).await.expect("the program goes on").expect("text");
-        if line.is_none() {
-            let status = self.child.wait().await.expect("its exit");
-            assert!(status.success(), "the C# program has failed with {status}: see its standard error");
-        }
-        line
-    }
-
-    /// Writes a line to the program's stdin.
-    pub(crate) async fn tell(&mut self, line: &str) {
-        let input = self.child.stdin.as_mut().expect("a pipe");
-        input.write_all(format!("{line}\n").as_bytes()).await.expect("the program reads");
+        Running::start(command.arg(&self.path).args(arguments))
     }
 }
 

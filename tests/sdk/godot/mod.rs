@@ -4,7 +4,7 @@ mod coins;
 mod game;
 mod host_names;
 mod peer;
-mod project;
+pub(crate) mod project;
 
 use std::{fs, path::PathBuf};
 

@@ -16,6 +16,8 @@ use tokio::{
     time::timeout,
 };
 
+use crate::running::Running;
+
 pub(super) const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const DEADLINE: Duration = Duration::from_mins(3);
 /// Warnings fail a test only on this version, since any other may add some.
@@ -29,14 +31,14 @@ const WITH_HOSTS: &str = r#"exec unshare --map-root-user --mount \
 /// Classes that games are likely to have. Godot prefers them to an addon's constants and enums of the same name.
 const COMMON_NAMES: [&str; 6] = ["Clock", "Context", "Link", "Seat", "Status", "Task"];
 
-pub(super) struct Project {
+pub(crate) struct Project {
     folder: TempDir,
     /// Parts of the errors and warnings that do not fail a test.
     pub(super) expected: &'static [&'static str],
 }
 
 impl Project {
-    pub(super) async fn new() -> Self {
+    pub(crate) async fn new() -> Self {
         // An import takes several seconds.
         static IMPORTED: OnceCell<String> = OnceCell::const_new();
         let project = Self { folder: tempfile::tempdir().expect("a throwaway folder"), expected: &[] };
@@ -98,6 +100,11 @@ impl Project {
             }
         }
         if has_failed || !output.lines().any(|line| line == "finished") { Err(output) } else { Ok(()) }
+    }
+
+    /// Starts `scripts/main.gd` for a test that talks to it.
+    pub(crate) fn start(&self, arguments: &[&str]) -> Running {
+        Running::start(self.godot().args(["--script", "tests/main.gd", "--"]).args(arguments))
     }
 
     async fn import(&self) -> String {

@@ -29,10 +29,17 @@ fn kit_and_real_node_agree_on_generated_plays() {
 }
 
 fn run(file: &str) {
+    let mut node = node_with_roomraft();
+    node.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sdk/testing")).arg(file);
+    let ended = ended(node.output().expect("node"));
+    assert_eq!(ended.code, Some(0), "{}{}", ended.stdout, ended.stderr);
+}
+
+/// Node, with this build of `roomraft` in its `PATH`.
+pub(crate) fn node_with_roomraft() -> Command {
     let paths = env::var_os("PATH").expect("a PATH");
     let paths = once(binary().with_file_name("")).chain(env::split_paths(&paths));
     let mut node = Command::new("node");
-    node.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sdk/testing")).arg(file);
-    let ended = ended(node.env("PATH", env::join_paths(paths).expect("a PATH")).output().expect("node"));
-    assert_eq!(ended.code, Some(0), "{}{}", ended.stdout, ended.stderr);
+    node.env("PATH", env::join_paths(paths).expect("a PATH"));
+    node
 }

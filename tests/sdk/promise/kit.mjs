@@ -1,0 +1,31 @@
+// Both players in the test kit for scripts.
+import assert from "node:assert"
+import { testGame } from "../../../src/gateway/web/roomraft-testing.js"
+import { obey } from "./orders.mjs"
+
+const game = await testGame(["--room", "game=game.js"])
+const players = { Ben: await game.client("Ben").joinOrCreate("game", { playerData: { name: "Ben" } }) }
+
+await obey({
+  async join({ playerData }) {
+    players.Ada = await game.client("Ada").join(players.Ben.id, { playerData })
+  },
+  async send({ who, type, data, panics }) {
+    const sent = players[who].send(type, data)
+    await (panics ? assert.rejects(sent, /memory/) : sent)
+  },
+  ask: ({ who, type, data }) => players[who].request(type, data),
+  async line({ line }) {
+    await (line === "up" ? players.Ada.reconnect() : players.Ada.disconnect())
+  },
+  snapshot: () => game.advance(2_000),
+  async crash() {
+    await players.Ada.disconnect()
+    await game.restart({ crash: true })
+  },
+  async expect() {
+    await game.advance(100)
+    const { state, reason } = players.Ada
+    return { heard: players.Ada.heard(), givenBack: [], state, reason }
+  },
+})
