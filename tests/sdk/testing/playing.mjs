@@ -140,10 +140,11 @@ test("players and spectators are back after each hook that has exceeded a limit"
     onJoin: (room) => room.save(),
     inputs: { add: (room) => ++room.state.count, hog: () => new ArrayBuffer(1e9) }`)
   const watcher = await game.client("cy").watch(ada.id)
-  for (let time = 0; time < 2; time++) {
-    assert.equal(await ada.request("add"), 1)
+  // A second panic of the only player counts as a spoiled state, so the room returns to its snapshot.
+  for (const [answer, count] of [[1, 1], [2, 0]]) {
+    assert.equal(await ada.request("add"), answer)
     await assert.rejects(ada.send("hog"), /used up its memory/)
-    assert.deepEqual([ada.status, watcher.status, watcher.state], ["playing", "playing", { count: 0 }])
+    assert.deepEqual([ada.status, watcher.status, watcher.state], ["playing", "playing", { count }])
   }
 })
 
