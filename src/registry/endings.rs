@@ -19,8 +19,8 @@ use crate::model::RoomId;
 
 /// The name of a room's mark. It has no bytes.
 pub(crate) const ENDING_MARK: &str = "";
-/// How long a mark is kept.
-pub(crate) const ENDING_MARK_MS: u64 = 3_000;
+/// How long a mark is kept. It must outlast an election, or a failover of Redis.
+pub(crate) const ENDING_MARK_MS: u64 = 10_000;
 /// Size limit of all records, unless the quota leaves less.
 const BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// What each record counts for, besides its bytes.

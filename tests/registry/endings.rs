@@ -53,7 +53,7 @@ fn only_a_room_with_seats_leaves_a_mark_for_three_seconds() {
         }
         world.apply(Operation::UnregisterRoom { room: room.room_epoch(), reason: String::new() });
         world.registry = Registry::restore(world.registry.records()).unwrap();
-        for (ms, left) in [(2_999, marks), (1, 0)] {
+        for (ms, left) in [(9_999, marks), (1, 0)] {
             world.time_ms += ms;
             world.apply(Operation::Tick);
             assert_eq!(endings(&world), left, "{format:?}");
