@@ -137,7 +137,7 @@ fn overflow_is_reported_once_and_only_to_who_has_missed_something() {
     let [ada, bob] = ["ada", "bob"].map(|name| room.join(name));
     room.disconnect(&ada);
     for text in ["a", "b", "c", "d"] {
-        room.say(&bob, chat(&format!("{text:7000}")));
+        room.say(&bob, chat(&format!("{text:14000}")));
     }
     room.restart();
     room.restart();
@@ -160,7 +160,7 @@ fn sender_does_not_miss_the_broadcasts_that_have_left_it_out() {
 }
 
 #[test]
-fn large_message_displaces_no_small_one() {
+fn large_message_displaces_no_other() {
     for bytes in [15_000, 17_000] {
         let mut room = TestRoom::<Table>::new().strict();
         let [ada, bob] = ["ada", "bob"].map(|name| room.join(name));
@@ -170,10 +170,11 @@ fn large_message_displaces_no_small_one() {
         for text in &small {
             room.say(&ada, chat(text));
         }
+        room.say(&ada, Input::Whisper(bob.clone(), format!("{:2000}", "hand")));
         room.say(&ada, Input::Whisper(ada.clone(), format!("{:bytes$}", "map")));
         room.say(&ada, chat("last"));
         room.restart();
-        assert_eq!(lines(&mut room, &bob), [&small[..], &["last".to_owned()]].concat());
+        assert_eq!(lines(&mut room, &bob), [&small[..], &["hand", "last"].map(str::to_owned)].concat());
         assert_eq!(lines(&mut room, &ada)[99..], ["99", if bytes < 16_000 { "map" } else { "$missed" }, "last"]);
     }
 }

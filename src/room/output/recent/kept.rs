@@ -10,8 +10,10 @@ use crate::{
     protocol::MessageId,
 };
 
-/// The limit of the small messages in bytes, and that of the large ones, so that those displace no small one.
+/// The limit of the small messages in bytes, and that of one large message.
 const BYTES_MAX: usize = 16 * 1024;
+/// Large messages have a limit of their own. So one displaces no small one, and none of the latest `BYTES_MAX` of large.
+const LARGE_BYTES_MAX: usize = 2 * BYTES_MAX;
 /// Also the longest text that a copy can have in its cheap form.
 const SMALL_BYTES_MAX: usize = 1024;
 /// What a message counts for its id.
@@ -115,7 +117,7 @@ impl Kept {
 
     /// Drops the oldest messages beyond the limits.
     pub(super) fn shrink(&mut self) {
-        while self.large_bytes > BYTES_MAX
+        while self.large_bytes > LARGE_BYTES_MAX
             && let Some(oldest) = self.messages.iter_mut().find(|message| message.is_large())
         {
             self.large_bytes -= oldest.bytes();
