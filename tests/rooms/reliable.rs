@@ -284,6 +284,18 @@ async fn test_player_gets_each_once_across_a_kill() {
     assert_eq!([ada.hears("chat").await, ada.hears("chat").await], ["on its way", "after the kill"]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn test_player_that_only_listens_returns_to_a_restarted_server() {
+    let mut cluster = TestCluster::start::<Table>("table", 1).await;
+    let mut ada = cluster.join("ada").await;
+    let mut bob = cluster.join("bob").await;
+    bob.request("save", ()).await.expect("an answer");
+    cluster.kill(0).await;
+    cluster.deploy::<Table>(0).await;
+    bob.say("chat", "after the start").await;
+    assert_eq!(ada.hears("chat").await, "after the start");
+}
+
 /// A player who follows the protocol's page, in a room whose clock stands still.
 struct Listener {
     manager: DistributedRoomManager,

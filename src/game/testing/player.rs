@@ -5,6 +5,7 @@ use std::{fmt, time::Duration};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 use super::{
     seen::Seen,
@@ -31,6 +32,8 @@ pub struct TestPlayer {
     joined: JoinedRoom,
     /// The index of the server that runs the player's room.
     server: usize,
+    /// That server's death. A deploy may have put another server at its index since.
+    dead: CancellationToken,
     connection: Connection,
     seen: Seen,
     last_request: u64,
@@ -69,7 +72,17 @@ impl TestPlayer {
             match all[server].manager.join(JoinRequest { reservation, player_data: data.clone(), ..request }).await {
                 Ok(JoinOutcome::Joined(joined)) => {
                     let seen = Seen::new(queue);
-                    return Ok(Self { servers, joined, server, connection, seen, last_request: 0, has_ending: false });
+                    let dead = all[server].dead.clone();
+                    return Ok(Self {
+                        servers,
+                        joined,
+                        server,
+                        dead,
+                        connection,
+                        seen,
+                        last_request: 0,
+                        has_ending: false,
+                    });
                 }
                 Ok(JoinOutcome::Redirect(redirect)) => {
                     let owner = redirect.server_id.as_ref();
@@ -189,10 +202,9 @@ impl TestPlayer {
         if self.seen.has_moved {
             return self.reconnect().await;
         }
-        let dead = self.current_server().map(|server| server.dead).unwrap_or_default();
         let message = tokio::select! {
             Some(message) = self.seen.queue.recv() => Some(message),
-            () = dead.cancelled() => None,
+            () = self.dead.cancelled() => None,
         };
         match message {
             Some(message) => self.seen.take(message),
@@ -219,6 +231,7 @@ impl TestPlayer {
                     {
                         Ok(JoinOutcome::Joined(joined)) => {
                             self.server = place;
+                            self.dead = server.dead.clone();
                             self.connection = connection;
                             self.seen.reconnect(queue);
                             self.joined = joined;
@@ -231,6 +244,7 @@ impl TestPlayer {
                                 ending.send_to(&connection);
                                 self.has_ending = true;
                                 self.server = place;
+                                self.dead = server.dead.clone();
                                 self.connection = connection;
                                 return self.seen.reconnect(queue);
                             }
