@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use serde::{Deserialize, Deserializer, Serialize, de::IgnoredAny};
+use serde::{Deserialize, Deserializer, Serialize};
 
-use super::packet::{RecentPacket, message_json};
 use crate::{
     model::{PlayerId, SeatId},
     protocol::MessageId,
@@ -95,15 +94,6 @@ pub(super) struct Rollback {
 }
 
 impl Kept {
-    /// Refuses a log that an operator has broken, since clients could not read its `$recent`.
-    pub(crate) fn check(&self) -> Result<(), String> {
-        let is_broken = |message: &&Message| serde_json::from_str::<IgnoredAny>(&message_json(message)).is_err();
-        self.messages
-            .iter()
-            .find(is_broken)
-            .map_or(Ok(()), |message| Err(format!("message {} is not JSON", message.id.n)))
-    }
-
     pub(super) fn is_used(&self) -> bool {
         (self.last > 0 || self.has_binary) && !self.seats.is_empty()
     }
@@ -155,17 +145,12 @@ impl Kept {
         self.seats.insert(id.clone(), Seat { joined: had, dropped, ..seat.clone() });
     }
 
-    pub(super) fn packet(&self, id: &PlayerId) -> RecentPacket {
-        let Some(seat) = self.seats.get(id) else { return RecentPacket::default() };
-        RecentPacket::new(self.dropped_for(id, seat), self.messages.iter().filter(|message| message.is_for(id, seat)))
-    }
-
     pub(super) fn last_broadcast(&self) -> Option<&MessageId> {
         let kept = self.messages.iter().rfind(|message| matches!(message.to, Receivers::AllBut(_)));
         kept.map(|message| &message.id).or(self.dropped.as_ref().map(|dropped| &dropped.last))
     }
 
-    fn dropped_for<'a>(&'a self, id: &PlayerId, seat: &'a Seat) -> Option<&'a MessageId> {
+    pub(super) fn dropped_for<'a>(&'a self, id: &PlayerId, seat: &'a Seat) -> Option<&'a MessageId> {
         later(seat.dropped.as_ref(), self.dropped.as_ref().and_then(|dropped| dropped.last_for(id, seat)))
     }
 
@@ -198,7 +183,7 @@ impl Message {
         self.fields.len() + ID_BYTES
     }
 
-    fn is_for(&self, id: &PlayerId, seat: &Seat) -> bool {
+    pub(super) fn is_for(&self, id: &PlayerId, seat: &Seat) -> bool {
         self.id.n > seat.joined
             && match &self.to {
                 Receivers::AllBut(other) => other.as_ref() != Some(id),

@@ -3,8 +3,9 @@
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{json, value::RawValue};
 
-use super::kept::{MISSED_FIELDS, Message};
+use super::kept::{Kept, MISSED_FIELDS, Message};
 use crate::{
+    model::PlayerId,
     protocol::{MessageId, message::RECENT},
     room::Outgoing,
 };
@@ -32,6 +33,22 @@ struct Written<'a> {
     binary: Option<u64>,
     plain: Option<u64>,
     sent: u64,
+}
+
+impl Kept {
+    /// Refuses a log that an operator has broken, since clients could not read its `$recent`.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let is_broken = |message: &&Message| serde_json::from_str::<IgnoredAny>(&message_json(message)).is_err();
+        self.messages
+            .iter()
+            .find(is_broken)
+            .map_or(Ok(()), |message| Err(format!("message {} is not JSON", message.id.n)))
+    }
+
+    pub(super) fn packet(&self, id: &PlayerId) -> RecentPacket {
+        let Some(seat) = self.seats.get(id) else { return RecentPacket::default() };
+        RecentPacket::new(self.dropped_for(id, seat), self.messages.iter().filter(|message| message.is_for(id, seat)))
+    }
 }
 
 impl RecentPacket {
@@ -88,7 +105,7 @@ pub(crate) fn without_sent(packet: &Outgoing) -> Option<Outgoing> {
     Some(packet.write())
 }
 
-pub(super) fn message_json(Message { id, fields, .. }: &Message) -> String {
+fn message_json(Message { id, fields, .. }: &Message) -> String {
     format!(r#"{{"n":{},"run":"{}",{fields}}}"#, id.n, id.run)
 }
 
