@@ -19,7 +19,7 @@ pub(crate) struct SavedPlayer {
 
 impl SavedPlayer {
     pub(crate) fn of(player: &Player, has_counts: bool) -> Self {
-        Self { counts: has_counts.then(|| player.counts()), ..player.snapshot().into() }
+        Self { counts: Some(player.counts()).filter(|counts| has_counts && counts.is_used), ..player.snapshot().into() }
     }
 }
 

@@ -18,6 +18,8 @@ pub(crate) struct Counts {
     pub(in crate::room) sends: Option<u64>,
     /// Whether that number is only the client's last one, and no later send has come.
     is_assumed: bool,
+    /// Whether a client of this seat has counted too.
+    pub(in crate::room) is_used: bool,
     pub(in crate::room) live: LiveCounts,
 }
 
@@ -32,7 +34,8 @@ pub(crate) struct LiveCounts {
 }
 
 impl Counts {
-    pub(in crate::room) const NEW: Self = Self { sends: Some(0), is_assumed: false, live: LiveCounts::NEW };
+    pub(in crate::room) const NEW: Self =
+        Self { sends: Some(0), is_assumed: false, is_used: false, live: LiveCounts::NEW };
 
     /// Returns whether the room has yet to handle this `send`. Gaps are those that a gateway has refused.
     pub(in crate::room) fn add_send(&mut self, number: u64) -> bool {
@@ -45,6 +48,7 @@ impl Counts {
     /// Returns the count that a returning client is told. An unknown one continues from that client's `last_send`, but
     /// stays unknown to a client that has sent nothing since: it may have lost the first answer.
     pub(in crate::room) fn resume_sends(&mut self, last_send: u64) -> Option<u64> {
+        self.is_used = true;
         self.is_assumed |= self.sends.is_none();
         let sends = *self.sends.get_or_insert(last_send);
         (!self.is_assumed || sends != last_send).then_some(sends)
