@@ -207,7 +207,10 @@ impl Phone {
     /// Returns the response. The former line stays open and silent.
     async fn reconnect(&mut self, server: &Server) -> (Value, Raw) {
         let former = std::mem::replace(&mut self.line, Raw::to(server).await);
-        let response = self.line.call("ReconnectRoom", json!({ "sessionToken": self.seat["sessionToken"] })).await;
+        let response = self
+            .line
+            .call("ReconnectRoom", json!({ "sessionToken": self.seat["sessionToken"], "remembers": true }))
+            .await;
         self.has_ending = response[2]["ended"] == true;
         (response, former)
     }

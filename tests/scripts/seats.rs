@@ -43,7 +43,7 @@ async fn newcomer_replaces_the_player_who_has_left_on_redis() {
 
 #[tokio::test]
 async fn newcomer_does_not_enter_a_room_that_ends_with_the_player_who_has_left() {
-    let cluster = in_memory(PROBE, ",max_players=2,snapshot_interval_ms=0").await;
+    let cluster = in_memory(PROBE, ",max_players=2,snapshot_interval_ms=0,copy_rate=0").await;
     let mut ada = Guest::join(&cluster, "ada", new_room()).await;
     let bob = Guest::join(&cluster, "bob", ada.room()).await;
     ada.run("state.on.onRestore = `state.on.onLeave = 'room.dispose()'`; room.save()").await;

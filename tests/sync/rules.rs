@@ -184,7 +184,7 @@ async fn events_reach_their_receivers_once_and_name_their_sender() {
         assert_eq!(heard, counts.map(|count| vec![event.clone(); count]), "{to}");
     }
     table.drop_line("zoe").await;
-    assert_eq!(table.ask("max", "emit", json!({ "type": "hi", "to": "host" })).await, NO);
+    assert_eq!(table.ask("max", "emit", json!({ "type": "hi", "to": "host" })).await, YES, "it is kept");
 }
 
 #[tokio::test(start_paused = true)]
