@@ -37,7 +37,7 @@ impl Support {
 }
 
 /// The features that not every adapter has: whether a wrapper, a `RegistryBackend` and a `DistributedAdapter` lack each.
-const FEATURES: [(&str, [bool; 3]); 15] = [
+const FEATURES: [(&str, [bool; 3]); 16] = [
     ("removal of rooms that nobody has entered", [true, true, true]),
     ("recovery of rooms after Redis has lost data", [true, false, false]),
     ("seat releases past a stalled shard of Redis", [true, false, false]),
@@ -45,6 +45,7 @@ const FEATURES: [(&str, [bool; 3]); 15] = [
     ("parking of rooms that crash servers", [false, true, true]),
     ("the stored backlog of services", [false, true, true]),
     ("idempotency keys", [false, true, true]),
+    ("the result for a player who is away at a room's end", [false, true, true]),
     ("scripts' requests to rooms", [false, true, true]),
     ("imports", [false, true, true]),
     ("the check of a server's clock", [false, true, true]),

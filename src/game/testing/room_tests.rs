@@ -53,7 +53,7 @@ fn kicked_player_gets_reason_and_can_rejoin() {
     assert_ne!(club.sees(&ada), &Value::Null);
     club.say(&ada, Word::Out);
     assert_eq!(club.heard(&ada), [left("rude")]);
-    assert_eq!(club.sees(&ada), &Value::Null, "nothing is shown to one who has left");
+    assert_eq!(club.sees(&ada)["said"], json!([]), "its last state is from before `on_leave`");
     assert_eq!(club.said, ["ada left: rude"]);
     let again = club.join("ada");
     assert_eq!(club.sees(&again)["said"], json!(["ada left: rude"]));
