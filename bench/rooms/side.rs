@@ -46,7 +46,7 @@ impl Side<'_> {
             }
             Self::Alone(name, copy_rate) => {
                 let room = format!("world={}/bench/rooms/{name}.js,copy_rate={copy_rate}", env!("CARGO_MANIFEST_DIR"));
-                players.on_nodes(1, |node| node.with(&["--room", &room]), time)
+                players.on_nodes(1, |node| node.with(&["--room", &room, "--bootstrap-expect", "1"]), time)
             }
             Self::Colyseus(name) => {
                 let address = free_address();
