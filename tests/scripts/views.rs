@@ -87,7 +87,11 @@ async fn the_canary_shows_a_view_that_throws_and_new_players_go_elsewhere() {
 }
 
 async fn roll_back(program: Option<Release>) {
-    let (mut cluster, mut ada) = canary(nodes(3, OLD, "", &[])).await;
+    let mut cluster = nodes(3, OLD, "", &[]);
+    for node in &mut cluster.nodes {
+        node.set_variable("ROOMRAFT_FORMAT_MAX", Release::Last.format());
+    }
+    let (mut cluster, mut ada) = canary(cluster).await;
     until("the problem", async || failing_view(&cluster.nodes[2]).await).await;
     for node in [1, 2, 0] {
         cluster.nodes[node].program = program.map(Release::program);
