@@ -252,10 +252,10 @@ test("reliable messages arrive once and in order, or after $missed", async (cont
   assert.deepEqual(handled, ["live", "before a restart", "saved"])
 
   await ada.disconnect()
-  const lines = ["a", "b"].map((letter) => letter.repeat(10_000))
+  const lines = ["a", "b", "c", "d"].map((letter) => letter.repeat(10_000))
   for (const line of lines) await bob.request("say", line)
   await ada.reconnect()
-  assert.deepEqual(heard(), ["$missed", lines[1]])
+  assert.deepEqual(heard(), ["$missed", ...lines.slice(1)])
 })
 
 test("a misspelled send prints a warning", async (context) => {
