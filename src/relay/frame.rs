@@ -51,7 +51,7 @@ pub(crate) enum Entry {
     },
     /// Reconnect to an existing seat.
     Return { session_token: String },
-    /// Enter as a spectator.
+    /// Enter as a spectator. Its `playerData` is in the [`Arrival`].
     Watch { room_id: RoomId, player_id: PlayerId },
 }
 

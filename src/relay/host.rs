@@ -304,7 +304,8 @@ async fn enter(
         Entry::Return { session_token } => EntryRequest::reconnect(session_token, None, connection.clone(), respond),
         Entry::Watch { room_id, player_id } => {
             let request = JoinRequest::new(JoinTarget::Room(room_id), player_id, connection.clone());
-            EntryRequest::join(Join::parse(JoinRequest { respond, watches: true, ..request })?)
+            let player_data = connection.arrival().parsed_player_data();
+            EntryRequest::join(Join::parse(JoinRequest { respond, watches: true, player_data, ..request })?)
         }
         Entry::Join { room_id, reservation, player_id, player_data, address_hash } => {
             let may_rejoin = leaves_first && !connection.is_closed();

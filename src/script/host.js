@@ -22,18 +22,21 @@ const unhandled = new Set()
 /** A class, so that a player with its login cannot get into the state or into a message by mistake. */
 class Player {
   #isConnected
+  #isWatching
 
   /** @param {string} id @param {unknown} data @param {number | null} team @param {() => boolean} isConnected */
-  constructor(id, data, team, isConnected) {
+  constructor(id, data, team, isConnected, isWatching = false) {
     this.id = id
     this.data = frozen(data ?? {})
     this.team = team ?? undefined
     this.#isConnected = isConnected
+    this.#isWatching = isWatching
     Object.freeze(this)
   }
 
   get login() { return logins.get(this) ?? undefined }
   get connected() { return this.#isConnected() }
+  get watching() { return this.#isWatching }
 }
 
 const METHODS = ["send", "lock", "unlock", "setMetadata", "setTimer", "cancelTimer", "timeLeft", "save", "sendToRoom", "sendToService", "request"]
@@ -110,6 +113,13 @@ export function addPlayer(id, data, login, team, isConnected) {
   const player = new Player(id, data, team, isConnected)
   players.set(id, player)
   logins.set(player, frozen(login))
+}
+
+/** @param {string} id @param {unknown} data @param {Data | null} login */
+export function checkSpectator(id, data, login) {
+  const spectator = new Player(id, data, null, () => true, true)
+  logins.set(spectator, frozen(login))
+  hook("checkJoin", spectator)
 }
 
 /** @param {string} id */

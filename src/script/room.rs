@@ -207,6 +207,16 @@ impl ScriptRoom {
         self.run(ctx, hook.into(), |engine| engine.run("addPlayer", &arguments))
     }
 
+    pub(super) fn check_spectator(&mut self, ctx: &mut RoomContext, spectator: &Player) -> Result<(), RoomError> {
+        if !self.has(Hook::CheckJoin) {
+            return Ok(());
+        }
+        let data = from_player("playerData", &spectator.data())?;
+        let login = claims(&spectator.login());
+        let arguments = [id(spectator), Json(&data), Json(&login)];
+        self.run(ctx, Hook::CheckJoin.into(), |engine| engine.run("checkSpectator", &arguments))
+    }
+
     fn on_answer(&mut self, ctx: &mut RoomContext, outcome: &str) {
         self.hook(ctx, Hook::OnAnswer, &[Json(outcome)]);
         // Also without the hook, because a restore repeats each request that the snapshot lists.

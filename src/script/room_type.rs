@@ -21,7 +21,7 @@ use super::{
 use crate::{
     game::definition::{Admit, Definition, DirectWriter, Settings},
     model::{Login, PlayerId},
-    room::{AdmissionCheck, Applicant, RoomError},
+    room::{AdmissionCheck, Applicant, Player, RoomContext, RoomError},
 };
 
 #[derive(Debug)]
@@ -46,6 +46,10 @@ impl Definition<ScriptRoom> for ScriptType {
         let has_threads = Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread;
         let checked = if has_threads { block_in_place(check) } else { check() };
         checked.map_err(|fault| self.rules.report(None, Hook::CheckCreate.into(), fault))
+    }
+
+    fn check_spectator(&self, room: &mut ScriptRoom, ctx: &mut RoomContext, who: &Player) -> Result<(), RoomError> {
+        room.check_spectator(ctx, who)
     }
 
     fn admit(&self, applicant: Applicant) -> Option<AdmissionCheck> {

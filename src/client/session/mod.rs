@@ -441,8 +441,8 @@ impl Session {
     }
 
     fn return_call(&self, context: &Context) -> Call {
-        match &self.seat {
-            None => connect_call(),
+        let mut call = match &self.seat {
+            None => return connect_call(),
             // Spectators have no seat, and so no token.
             Some(seat) if seat.session_token.is_empty() => {
                 join_call(json!({ "roomId": seat.room_id, "watch": true }), context)
@@ -453,12 +453,13 @@ impl Session {
                 let mut call = resume_call(&seat.session_token, login, context);
                 call.input[REMEMBERS] = true.into();
                 call.input[LAST_SEND] = self.outbox.last_number().into();
-                if !self.player_data.is_null() {
-                    call.input[PLAYER_DATA] = self.player_data.clone();
-                }
                 call
             }
+        };
+        if !self.player_data.is_null() {
+            call.input[PLAYER_DATA] = self.player_data.clone();
         }
+        call
     }
 }
 

@@ -112,7 +112,8 @@ impl Caller {
         let JoinedRoom { room_id, player_id, session_token, .. } = joined.clone();
         let mut request = if joined.is_watching() {
             let request = JoinRequest::new(JoinTarget::Room(room_id), player_id, self.connection.clone());
-            EntryRequest::join(Join::parse(JoinRequest { watches: true, ..request })?)
+            let player_data = self.connection.arrival().parsed_player_data();
+            EntryRequest::join(Join::parse(JoinRequest { watches: true, player_data, ..request })?)
         } else {
             EntryRequest::reconnect(session_token, None, self.connection.clone(), Box::new(|_| None))
         };

@@ -47,8 +47,8 @@ export class Client<Rooms = any> {
     options?: Pick<JoinOptions, "playerData" | "signal" | "newSeat">,
   ): Promise<RoomOf<Rooms, Type>>
 
-  /** Joins as a spectator, who takes no seat and receives the state and broadcasts. */
-  watch<Type extends keyof Rooms>(roomId: string): Promise<RoomOf<Rooms, Type>>
+  /** Joins as a spectator, who takes no seat and receives the state and broadcasts. The room's `checkJoin` may refuse it. */
+  watch<Type extends keyof Rooms>(roomId: string, options?: Pick<JoinOptions, "playerData">): Promise<RoomOf<Rooms, Type>>
 
   /**
    * Waits in a queue, without a time limit, and joins the match that it finds. The player keeps its waiting time when a

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Arrival {
@@ -12,7 +13,7 @@ pub(crate) struct Arrival {
     pub(crate) remembers: bool,
     /// The number of the last send that may have reached the room. A room that has lost its count continues from it.
     pub(crate) last_send: u64,
-    /// The JSON of its `playerData`, in case a rollback has undone its join.
+    /// The JSON of its `playerData`, for a spectator, or in case a rollback has undone its join.
     pub(crate) player_data: Option<Arc<str>>,
 }
 
@@ -20,5 +21,9 @@ impl Arrival {
     /// That of the same client when it comes back.
     pub(crate) fn returning(self) -> Self {
         Self { remembers: true, ..self }
+    }
+
+    pub(crate) fn parsed_player_data(&self) -> Value {
+        self.player_data.as_ref().and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
     }
 }

@@ -27,7 +27,7 @@ impl RoomActor {
             | Hook::RemoteMessage(REMOTE_REQUEST, ..)
             | Hook::WorkDone(_)
             | Hook::Error(_) => None,
-            Hook::Join(player) => {
+            Hook::Join(player) | Hook::Watch(player) => {
                 let input = || Input::new(JOIN, player.data());
                 blame.screen(Origin::Player(Player::clone(player)), "", Refusal::Everything, &input).err().map(Err)
             }

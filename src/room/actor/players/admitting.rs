@@ -115,7 +115,7 @@ impl RoomActor {
     async fn enter(&mut self, join: PlayerJoin, way: Way, admission: Value) {
         let seat_id = join.entry.seat_id;
         if way == Way::Watch {
-            self.add_spectator(join);
+            self.add_spectator(join, admission).await;
         } else {
             self.free_former_seat(&join.player_id, &join.entry.connection).await;
             if self.needs_seat_check() {

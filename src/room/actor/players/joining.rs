@@ -79,8 +79,8 @@ impl RoomActor {
             // The seat is reserved, or the player joined after the last snapshot and is missing from the restored room.
             (Ok(grant), None) if !was_here => {
                 self.include_in_rollback(entry.seat_id);
-                let data = entry.connection.arrival().player_data.filter(|_| self.is_undone_join(&entry));
-                let data = data.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
+                let arrival = entry.connection.arrival();
+                let data = if self.is_undone_join(&entry) { arrival.parsed_player_data() } else { Value::Null };
                 self.admit(PlayerJoin { player_id: grant.seat.player_id, data, entry }, Way::Token).await;
             }
             (Ok(_), None) => {

@@ -1,20 +1,36 @@
-//! Adds and dismisses spectators. A spectator has no seat, is not in the registry and triggers no hook but `admit`.
+//! Adds and dismisses spectators. A spectator has no seat, is not in the registry and triggers only the checks of an entry.
+
+use serde_json::Value;
 
 use crate::room::{
     JoinError, JoinedRoom,
-    actor::{PlayerJoin, RoomActor, SeatEntry},
+    actor::{Hook, PlayerJoin, RoomActor, SeatEntry},
     core::Ended,
     output::packets::left_message,
 };
 
 impl RoomActor {
-    /// Adds a spectator unless the limit is reached.
-    pub(super) fn add_spectator(&mut self, join: PlayerJoin) {
+    /// Adds a spectator unless the game refuses it or the limit is reached.
+    pub(super) async fn add_spectator(&mut self, join: PlayerJoin, admission: Value) {
         let PlayerJoin { player_id, data, entry } = join;
         let SeatEntry { seat_id, connection, respond, reply, .. } = entry;
-        let core = self.handle.core();
-        let spectator = core.new_player(player_id.clone(), seat_id, data);
+        let spectator = self.core().new_player(player_id.clone(), seat_id, data);
         spectator.connect(connection.clone(), String::new());
+        if self.core().config.spectators > 0 {
+            spectator.set_admission(Some(admission));
+            let Some(checked) = self.run_hook(Hook::Watch(&spectator)).await else { return };
+            spectator.set_admission(None);
+            match checked {
+                Ok(()) => {}
+                Err(error) if error.is_fatal() => {
+                    let _ = reply.send(Err(JoinError::Internal("the room failed during the join".to_owned())));
+                    return self.check(Err(error)).await;
+                }
+                // After `JoinError::Refused`, a call by type would create a room.
+                Err(refusal) => return drop(reply.send(Err(JoinError::Invalid(refusal.to_string())))),
+            }
+        }
+        let core = self.handle.core();
         if !core.insert_spectator(&connection, spectator.clone()) {
             let refusal = match core.config.spectators {
                 0 => JoinError::NotFound("nobody can watch this room".to_owned()),

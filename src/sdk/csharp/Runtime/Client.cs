@@ -77,7 +77,14 @@ namespace Roomraft
 
         /// <summary>Joins as a spectator, who takes no seat and receives the state and broadcasts.</summary>
         public Task<Room> SpectateAsync(string roomId, CancellationToken cancellationToken = default(CancellationToken)) =>
-            Room.Enter(_context, Call.Spectate(roomId ?? throw new ArgumentNullException(nameof(roomId))), cancellationToken);
+            SpectateAsync(roomId, null, cancellationToken);
+
+        /// <summary>Joins as a spectator, with data for the room's check of joins, such as a password.</summary>
+        public Task<Room> SpectateAsync(
+            string roomId, object playerData, CancellationToken cancellationToken = default(CancellationToken))
+        {
+            return Join(Input("roomId", roomId).With("watch", true), playerData, "second", cancellationToken);
+        }
 
         /// <summary>Resumes a session with its <see cref="Room.Token"/>, or takes a reserved seat. Logs in first if it can.</summary>
         public Task<Room> ReconnectAsync(string token, CancellationToken cancellationToken = default(CancellationToken)) =>

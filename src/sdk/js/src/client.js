@@ -109,8 +109,8 @@ export class Client {
   }
 
   /** @type {PublicClient["watch"]} */
-  watch(roomId) {
-    return this.#join({ roomId, watch: true })
+  watch(roomId, options = {}) {
+    return this.#join({ roomId, watch: true, playerData: options.playerData })
   }
 
   /** @type {PublicClient["findMatch"]} */

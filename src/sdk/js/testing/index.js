@@ -53,7 +53,7 @@ class TestGame {
       joinOrCreate: (roomType, options) => newPlayer().join({ roomType, ...options }),
       join: (roomId, options) => newPlayer().join({ roomId, ...options }, this.#restoredRooms.has(roomId)),
       joinNamed: (roomType, roomKey, options) => newPlayer().join({ roomType, roomKey, ...options }),
-      watch: (roomId) => newPlayer().join({ roomId, watch: true }),
+      watch: (roomId, options) => newPlayer().join({ roomId, watch: true, playerData: options?.playerData }),
       findMatch: (queue, options) => newPlayer().findMatch({ queue, ...options }),
     }
     return calls

@@ -140,7 +140,7 @@ export class TestPlayer {
     await this.#close()
     await this.#connect()
     try {
-      await (this.#token ? this.#takeSeat("ReconnectRoom", { sessionToken: this.#token, remembers: true, playerData: this.#playerData }) : this.#takeSeat("JoinRoom", { roomId: this.id, watch: true }))
+      await (this.#token ? this.#takeSeat("ReconnectRoom", { sessionToken: this.#token, remembers: true, playerData: this.#playerData }) : this.#takeSeat("JoinRoom", { roomId: this.id, watch: true, playerData: this.#playerData }))
     } catch (error) {
       if (!(error instanceof RoomraftError) || error.code !== "NOT_FOUND") throw error
       // Or a test would take the last view for what the room has kept.

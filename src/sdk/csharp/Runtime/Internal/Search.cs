@@ -23,7 +23,9 @@ namespace Roomraft.Internal
 
         public static Call Join(JsonValue input) => new Call("JoinRoom", WithCapabilities(input));
 
-        public static Call Spectate(string roomId) => Join(JsonValue.EmptyObject.With("roomId", roomId).With("watch", true));
+        public static Call Spectate(string roomId, JsonValue playerData) => Join(
+            JsonValue.EmptyObject.With("roomId", roomId).With("watch", true)
+                .With("playerData", playerData.IsNull ? null : playerData));
 
         public static Call Reconnect(string token, bool mayBeReserved = false) =>
             new Call("ReconnectRoom", WithCapabilities(JsonValue.EmptyObject.With("sessionToken", token)), mayBeReserved);

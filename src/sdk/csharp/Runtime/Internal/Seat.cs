@@ -244,7 +244,7 @@ namespace Roomraft.Internal
             try
             {
                 // Spectators have no seat, and so no token.
-                var call = Token != "" ? Call.Return(Token, _outbox.LastNumber, _playerData) : Call.Spectate(Id);
+                var call = Token != "" ? Call.Return(Token, _outbox.LastNumber, _playerData) : Call.Spectate(Id, _playerData);
                 await Take(call, ReconnectTimeoutMs, target);
             }
             catch (RoomraftException error)

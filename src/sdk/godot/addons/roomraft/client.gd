@@ -81,9 +81,10 @@ func join_named(room_type: String, key: String, options := {}) -> RoomraftRoom:
 	return await _join({"roomType": room_type, "roomKey": key}, options)
 
 
-## Watches a room without a seat, if the room allows spectators.
-func spectate(room_id: String) -> RoomraftRoom:
-	return await _join({"roomId": room_id, "watch": true}, {})
+## Watches a room without a seat, if the room allows spectators. [param options] may have
+## [code]player_data[/code].
+func spectate(room_id: String, options := {}) -> RoomraftRoom:
+	return await _join({"roomId": room_id, "watch": true}, options)
 
 
 ## Takes the seat of a [member RoomraftRoom.token]: after a restart of the game, or one that a

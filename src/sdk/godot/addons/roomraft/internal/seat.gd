@@ -284,6 +284,8 @@ func _reconnect(cause: RoomraftError, target := "") -> void:
 	var call_name := "ReconnectRoom" if token else "JoinRoom"
 	var resuming := _remembered.merged({"sessionToken": token, "lastSend": _outbox.last_number()})
 	var input := resuming if token else {"roomId": room_id, "watch": true}
+	if "playerData" in _remembered:
+		input["playerData"] = _remembered.playerData
 	_search = _Search.new(_context, call_name, input.merged(CAPABILITIES), RECONNECT_TIMEOUT_MS)
 	_search.logs_in = token.is_empty()
 	_search.failed_before = _relayed_past
