@@ -2,9 +2,11 @@
 //!
 //! | saved by | unknown fields |
 //! |---|---|
-//! | an older release | were removed, and are dropped |
+//! | an older `state_version` | were removed, and are dropped |
 //! | a newer release | defer the restore, so that the room's task can pass the room to a newer server |
-//! | the same release, or a newer one that cannot take the room | are carried into every save if they are top-level |
+//! | any other release, or a newer one that cannot take the room | are carried into every save if they are top-level |
+//!
+//! A later release proves no removal: it may be a rollback that was built again.
 //!
 //! Nested fields cannot be carried: once a list has changed, a field would return to the wrong item.
 
@@ -56,10 +58,13 @@ pub(super) fn restore<R: Room>(
     if may_defer && (keeps_unknown || !unknown.is_empty()) {
         return defer(saved, !unknown.nested.is_empty());
     }
-    let dropped = if is_older(origin, own, versions.state_version) {
+    // A script keeps the data of all fields anyway. It carries only their names.
+    if keeps_unknown && !is_older(origin, own, versions.state_version) {
+        ctx.release.carried = Some(Box::new(CarriedFields { fields: Map::new(), release }));
+    }
+    let dropped = if origin.state_version < versions.state_version {
         unknown.into_pointers()
     } else {
-        ctx.release.carried = keeps_unknown.then(|| Box::new(CarriedFields { fields: Map::new(), release }));
         carry(ctx, &room, versions, unknown, release)
     };
     report_dropped(ctx, &dropped, origin);

@@ -98,7 +98,7 @@ pub(crate) fn read_with<T>(
 }
 
 /// Whether a value is `null`, `[]` or `{}`.
-pub(super) fn is_empty(value: &Value) -> bool {
+pub(crate) fn is_empty(value: &Value) -> bool {
     value.is_null() || value.as_array().is_some_and(Vec::is_empty) || value.as_object().is_some_and(Map::is_empty)
 }
 

@@ -25,6 +25,8 @@ const STATE_BYTES_MAX: usize = 64 * 1024;
 const SET: &str = "$set";
 /// Prefix of the message types that are reserved for the server.
 const OWN: char = '$';
+/// The fields that every state of a script, of `sync` and of a `game::Room` has.
+const OF_OTHER_KINDS: [&str; 3] = ["stateVersion", "readableBy", "state"];
 
 /// A room that relays: a player's message `{type, data}` goes to the other players as
 /// `{type, data: {from, data}}`.
@@ -68,8 +70,15 @@ impl RelayRoom {
         Ok(())
     }
 
+    fn looks_like_other_kind(&self, new_key: Option<&str>) -> bool {
+        OF_OTHER_KINDS.iter().all(|key| new_key == Some(key) || self.state.contains_key(*key))
+    }
+
     fn set(&mut self, setting: Setting) -> Result<Value, String> {
         let Setting { key, value } = setting;
+        if !value.is_null() && self.looks_like_other_kind(Some(&key)) {
+            return Err(format!("a room cannot have all of the keys {}: rename one", OF_OTHER_KINDS.join(", ")));
+        }
         let text = to_raw_value(&value).map_err(|error| error.to_string())?;
         let freed = self.state.get(&key).map_or(0, |present| pair_bytes(&key, present));
         let added = if value.is_null() { 0 } else { pair_bytes(&key, &text) };
@@ -163,6 +172,12 @@ impl RoomHooks for RelayRoom {
 
     async fn roomraft_restore_text(&mut self, _: Sealed, _ctx: &mut RoomContext, text: &str) -> Result<(), RoomError> {
         self.state = serde_json::from_str(text)?;
+        if self.looks_like_other_kind(None) {
+            self.state.clear();
+            return Err("it was saved by another kind of room, whose hidden state a relay would show: give the type \
+                        its former kind again, and the relay a new name"
+                .into());
+        }
         self.bytes = self.state.iter().map(|(key, value)| pair_bytes(key, value)).sum();
         Ok(())
     }

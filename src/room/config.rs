@@ -30,7 +30,7 @@ pub struct RoomConfig {
     /// A public room that was created without a player waits for its first one indefinitely. Default true.
     pub auto_dispose: bool,
     /// How long a disconnected player's seat is kept, from zero to [`RECONNECT_GRACE_LIMIT`]. After a failover or
-    /// migration, a seat is kept for at least 15 s. [`new`](Self::new) sets 20 s; `default()` sets zero, as
+    /// migration, a seat is kept for at least 15 s. [`new`](Self::new) sets 60 s, as long as clients try; `default()` sets zero, as
     /// `@esengine/server` does.
     pub reconnect_grace: Duration,
     /// Attributes of each new room. Default none.
@@ -69,13 +69,13 @@ pub struct InvalidRoomType {
 }
 
 impl RoomConfig {
-    /// Returns the default options, but with a `reconnect_grace` of 20 s.
+    /// Returns the default options, but with a `reconnect_grace` of 60 s.
     pub const fn new() -> Self {
         Self {
             max_players: 16,
             tick_rate: 0,
             auto_dispose: true,
-            reconnect_grace: Duration::from_secs(20),
+            reconnect_grace: Duration::from_mins(1),
             metadata: Metadata::EMPTY,
             spectators: 0,
             patch_rate: 20,

@@ -96,6 +96,10 @@ impl Caller {
         let manager = &self.shared.manager;
         let config = &self.shared.config;
         check_size(input, config.player_data_bytes_max).map_err(|problem| (ErrorCode::InvalidRequest, problem))?;
+        if input.options.get("queue").is_some() {
+            let problem = "only a queue can give a room the option `queue`: choose another name";
+            return Err((ErrorCode::InvalidRequest, problem.to_owned()));
+        }
         let room_id = input.room_id.as_ref();
         let room_type = input.room_type.as_ref();
         let refusal = |error: JoinError| (code_of(&error), error.to_string());

@@ -19,8 +19,8 @@ use crate::{
 
 impl DistributedRoomManager {
     /// Sets whether a player may hold a seat in this room type in addition to other seats: see
-    /// [`Room::BESIDE_OTHER_SEATS`](crate::game::Room::BESIDE_OTHER_SEATS). `room_type` may also be the name of a
-    /// single room. Call this on every server.
+    /// [`Room::BESIDE_OTHER_SEATS`](crate::game::Room::BESIDE_OTHER_SEATS). Single and named rooms always allow
+    /// it. Call this on every server.
     pub fn set_beside_other_seats(&self, room_type: RoomType, is_beside: bool) {
         self.sessions().set_side_type(room_type, is_beside);
     }

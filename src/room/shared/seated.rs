@@ -17,7 +17,8 @@ use crate::{
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
     players: Mutex<HashMap<PlayerId, PlayerState>>,
-    /// Room types with side seats, which a player holds in addition to its other seats.
+    /// Room types with side seats, which a player holds in addition to its other seats. Single and named
+    /// rooms give them without being listed.
     side_types: RwLock<BTreeSet<RoomType>>,
     side_seats: Mutex<HashMap<PlayerId, Vec<RoomHandle>>>,
 }
@@ -60,7 +61,7 @@ impl Sessions {
 
     /// Records that the player is in this room now.
     pub(crate) fn enter_room(&self, player_id: &PlayerId, room: RoomHandle) {
-        if self.is_side_type(room.room_type()) {
+        if room.core().saved_type.kind().has_fixed_id() || self.is_side_type(room.room_type()) {
             let mut side_seats = self.side_seats.lock();
             let rooms = side_seats.entry(player_id.clone()).or_default();
             rooms.retain(|other| other.id() != room.id());

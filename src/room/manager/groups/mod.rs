@@ -21,7 +21,7 @@ use super::{
     refusal::{is_room_closed, refusal},
     seats::{Seats, is_joined_here},
 };
-use crate::{
+use crate::{protocol::lenient, 
     adapter::{AdapterError, Creator},
     clock::millis,
     model::{
@@ -143,6 +143,13 @@ impl Groups {
         };
         if request.private {
             return Ok(None);
+        }
+        if !lenient::is_empty(&request.options) && self.local.types.check_creation(&request.room_type).is_ok() {
+            return Err(JoinError::Invalid(format!(
+                "an open room may have a client's options instead of these: reserve a private room, or do not let \
+                 clients create rooms of type {}",
+                request.room_type
+            )));
         }
         self.hosting.claim_open_if_sharing(&request.room_type, &request.metadata).await;
         self.placement.room_for(request, is_near).await

@@ -381,13 +381,20 @@ impl Joins {
     }
 
     async fn gives_side_seat(&self, room_id: Option<&RoomId>, room_type: Option<&RoomType>) -> Result<bool, JoinError> {
+        let types = &self.local.types;
+        let is_single_or_named = match room_id {
+            Some(room_id) => room_id.type_and_key().is_some() || types.defines_single(room_id),
+            None => room_type.is_some_and(|room_type| types.defines_single(&room_type.as_room_id())),
+        };
+        // Players do not choose where such a room runs, so its seat must not depend on that.
+        if is_single_or_named {
+            return Ok(true);
+        }
         let sessions = &self.local.shared.sessions;
         let room_type = match room_id {
             _ if !sessions.has_side_types() => None,
             None => room_type.cloned(),
             Some(room_id) if let Some(room) = self.hosting.table.room(room_id) => Some(room.room_type().clone()),
-            // A single or named room may not exist yet.
-            Some(room_id) if let Some(room_type) = self.local.types.type_by_name(room_id) => Some(room_type),
             Some(room_id) => {
                 let record = self.local.adapter.room(room_id, Consistency::Linearizable).await;
                 record.map_err(refusal)?.map(|record| record.room_type)
