@@ -30,6 +30,7 @@ pub use crate::{
         sleep_rules::SleepRule,
     },
     room::shared::health_finding::HealthFinding,
+    util::key_order::KeyOrder,
     util::threads::do_everything_here,
 };
 #[cfg(feature = "gateway")]
@@ -54,7 +55,7 @@ pub async fn exported_state(
     manager: &crate::room::DistributedRoomManager,
     room_id: &crate::model::RoomId,
 ) -> crate::adapter::AdapterResult<serde_json::Value> {
-    Ok(manager.export_room(room_id, false).await?.saved)
+    Ok(manager.export_room(room_id, false).await?.saved.value)
 }
 
 /// Returns every decoder of untrusted input, for fuzz tests: a name, and a function that decodes and re-encodes.

@@ -11,8 +11,8 @@ use crate::{
     clock::{Clock, ClockReading},
     health::HealthProblem,
     model::{
-        Epoch, NewRoom, NodeId, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins,
-        Seat, SeatId, ServerEpoch, ServerId, ServerRegistration,
+        Epoch, NewRoom, NodeId, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomType, SavedLogins, Seat, SeatId,
+        ServerEpoch, ServerId, ServerRegistration,
     },
     registry::{
         BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, NewEndings, RoomDetails,
@@ -152,7 +152,7 @@ pub trait InternalRegistry: Send + Sync {
     async fn ending(&self, room_id: &RoomId, name: &str) -> AdapterResult<Option<Bytes>>;
 
     /// Parks a new or an existing room with this snapshot. Only for `save_snapshot`: see `adapter::import`.
-    async fn import_room(&self, import: RoomImport, snapshot: &RoomSnapshot) -> AdapterResult<()>;
+    async fn import_room(&self, import: RoomImport, snapshot: &RawSnapshot) -> AdapterResult<()>;
     /// Saves a snapshot without parsing it. Works on every format and backend, but bypasses wrappers.
     async fn save_raw(&self, epoch: Epoch, snapshot: &RawSnapshot, logins: &SavedLogins) -> AdapterResult<()>;
     /// Loads a room's last snapshot as it is stored. Bypasses wrappers.

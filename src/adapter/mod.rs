@@ -60,7 +60,9 @@ pub(crate) use leases::LeaseTable;
 pub(crate) use lost_room::{LeaseGap, RunOrigin};
 pub(crate) use lost_room::{LostRoom, Recovery};
 pub use memory::{MemoryAdapter, MemoryOptions};
-pub(crate) use raw_snapshot::{RawSnapshot, SnapshotContent, decode_snapshot, decode_with_logins, encode_snapshot};
+pub(crate) use raw_snapshot::{
+    RawSnapshot, SnapshotContent, decode_snapshot, decode_with_logins, decode_with_order, encode_snapshot,
+};
 pub(crate) use recipients::{Recipient, Recipients, owner_of};
 pub use registry_backend::{RegistryBackend, SnapshotTerms};
 pub(crate) use remote::{

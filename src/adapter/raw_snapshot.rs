@@ -13,7 +13,7 @@ use crate::{
     model::{RoomId, RoomSnapshot, RoomType, SavedLogins},
     protocol::check_readable,
     registry::{Rejection, SNAPSHOT_BYTES_MAX},
-    util::json_nesting::cut_after,
+    util::{json_nesting::cut_after, key_order::KeyOrder},
 };
 
 /// A [`RoomSnapshot`] that is not parsed. Not exported.
@@ -60,16 +60,26 @@ struct Stored<'a> {
 
 impl RawSnapshot {
     pub(crate) fn of(snapshot: &RoomSnapshot) -> AdapterResult<Self> {
+        Self::in_order(snapshot, &KeyOrder::Unknown)
+    }
+
+    /// Gives the keys of the state this `order`.
+    pub(crate) fn in_order(snapshot: &RoomSnapshot, order: &KeyOrder) -> AdapterResult<Self> {
         let RoomSnapshot { was_joined, version, timestamp, .. } = *snapshot;
         let room_id = snapshot.room_id.clone();
         let room_type = snapshot.room_type.clone();
-        let state = text(&snapshot.state)?.into();
+        let state = text(&order.apply(&snapshot.state))?.into();
         let players = text(&snapshot.players)?.into();
         Ok(Self { room_id, room_type, content: SnapshotContent { state, players, was_joined }, version, timestamp })
     }
 
     pub(crate) fn parse(&self) -> AdapterResult<RoomSnapshot> {
         serde_json::from_slice(&self.encode(&SavedLogins::default(), usize::MAX)?).map_err(unsavable)
+    }
+
+    /// Like [`parse`](Self::parse), with the order of the keys in the state.
+    pub(crate) fn parse_with_order(&self) -> AdapterResult<(RoomSnapshot, KeyOrder)> {
+        Ok((self.parse()?, KeyOrder::of(self.content.state.as_bytes())))
     }
 
     /// How long the snapshot of a parked room is kept, given the backend's setting. Zero means forever.
@@ -97,6 +107,12 @@ impl RawSnapshot {
         let encoded = Bytes::from([head.as_str(), state, &tail, &logins, "}"].concat());
         check_readable(&encoded[..bytes]).map_err(unsavable)?;
         Ok(encoded)
+    }
+
+    /// The JSON of a [`RoomSnapshot`], even if no backend would accept it.
+    pub(crate) fn to_json(&self) -> String {
+        let (head, tail) = self.around_state();
+        [head.as_str(), &self.content.state, &tail, "}"].concat()
     }
 
     /// The size that [`encode`](Self::encode) compares with its limit.
@@ -156,6 +172,11 @@ fn decode_logins(bytes: &[u8]) -> SavedLogins {
         logins: SavedLogins,
     }
     serde_json::from_slice::<Encoded>(bytes).map(|encoded| encoded.logins).unwrap_or_default()
+}
+
+/// Like [`decode_snapshot`], with the order of the keys in the state.
+pub(crate) fn decode_with_order(room_id: &RoomId, bytes: &[u8]) -> AdapterResult<(RoomSnapshot, KeyOrder)> {
+    Ok((decode_snapshot(room_id, bytes)?, KeyOrder::of(bytes).into_member("state")))
 }
 
 /// Decodes a snapshot from JSON.

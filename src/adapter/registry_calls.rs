@@ -8,14 +8,14 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{
     AdapterError, AdapterResult, ClaimDetails, ClockRequest, Consistency, InternalRegistry, RawSnapshot, Recipients,
-    RegistryBackend, Sealed, StoreStatus, Support, outcome, raw_snapshot::encode_snapshot,
+    RegistryBackend, Sealed, StoreStatus, Support, outcome,
 };
 use crate::{
     clock::{Clock, millis},
     health::HealthProblem,
     model::{
-        Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, Seat, SeatId,
-        ServerEpoch, ServerId, ServerRegistration, ServerStatus,
+        Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomType, SavedLogins, Seat, SeatId, ServerEpoch,
+        ServerId, ServerRegistration, ServerStatus,
     },
     registry::{
         BacklogSummary, CALL_PAGE, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence, Format,
@@ -67,8 +67,8 @@ impl<B: RegistryBackend> InternalRegistry for B {
         (self.roomraft_backend_support(Sealed) == Support::BuiltIn).then(|| self.hub().recipients())
     }
 
-    async fn import_room(&self, import: RoomImport, snapshot: &RoomSnapshot) -> AdapterResult<()> {
-        let bytes = encode_snapshot(snapshot, &SavedLogins::default(), self.snapshot_terms().bytes_max)?;
+    async fn import_room(&self, import: RoomImport, snapshot: &RawSnapshot) -> AdapterResult<()> {
+        let bytes = snapshot.encode(&SavedLogins::default(), self.snapshot_terms().bytes_max)?;
         outcome::done(propose(self, InternalOperation::ImportRoom { import, version: snapshot.version, bytes }).await?)
     }
 

@@ -7,6 +7,7 @@
 use std::{
     cell::RefCell,
     collections::{BTreeMap, btree_map::Entry},
+    sync::Arc,
 };
 
 use parking_lot::Mutex;
@@ -15,6 +16,7 @@ use super::DistributedAdapter;
 use crate::{
     model::{DistributedEvent, Epoch, EventKind, RoomId, RoomSnapshot, SavedLogins, ServerId},
     registry::RoomImport,
+    util::key_order::KeyOrder,
 };
 
 /// Identifies a save by the backend's address, the room, its epoch and the snapshot's version.
@@ -33,7 +35,8 @@ tokio::task_local! {
 #[derive(Clone)]
 pub(crate) enum SaveArguments {
     Logins(SavedLogins),
-    Import(Box<RoomImport>),
+    /// With the order of the keys in the state.
+    Import(Box<RoomImport>, Arc<KeyOrder>),
 }
 
 /// Makes arguments available to a backend's `save_snapshot` until dropped.

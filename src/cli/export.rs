@@ -1,7 +1,7 @@
 //! `roomraft export`: writes one room as JSON, from a cluster or from a backup.
 
 use std::{
-    io::{self, Write},
+    io::{self, BufReader, Write},
     path::{Path, PathBuf},
 };
 
@@ -15,7 +15,7 @@ use super::{
     query::{ChangeRequest, query_string},
 };
 use crate::{
-    adapter::decode_snapshot,
+    adapter::decode_with_order,
     model::{RoomFile, RoomId},
     util::printable,
 };
@@ -62,7 +62,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
 
 fn from_node(Arguments { room, saved, request, .. }: &Arguments) -> Result<RoomFile, Failure> {
     let query = query_string(&[("id", room)]) + if *saved { "&saved=true" } else { "" };
-    serde_json::from_value(request.send(&format!("/admin/export?{query}"))?)
+    serde_json::from_reader(BufReader::new(request.download(&format!("/admin/export?{query}"))?))
         .map_err(|error| Failure::Fault(format!("the answer of {} is not a room ({error})", request.query.ops)))
 }
 
@@ -71,7 +71,7 @@ fn from_backup(backup: &Path, typed: &str) -> Result<RoomFile, Failure> {
     let Some((record, bytes)) = Source::open(backup)?.room(&[vec![first], others].concat())? else {
         return Err(Failure::Fault(format!("the backup has no saved state of room {typed}")));
     };
-    let snapshot = decode_snapshot(&record.room_id, &bytes).map_err(|error| Failure::Fault(error.to_string()))?;
+    let snapshot = decode_with_order(&record.room_id, &bytes).map_err(|error| Failure::Fault(error.to_string()))?;
     Ok(RoomFile::new(&record, snapshot))
 }
 

@@ -53,7 +53,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     for field in answer["unknownFields"].as_array().into_iter().flatten() {
         output::error(&format!("warning: the game ignores {}", output::cell(field)));
     }
-    output::warnings(misspelling_warning(&file.saved["state"]).as_slice());
+    output::warnings(misspelling_warning(&file.saved.value["state"]).as_slice());
     if let Some(reason) = answer["notRunning"].as_str() {
         output::error(&format!("warning: the room is stored, but does not run yet: {reason}"));
     }

@@ -195,7 +195,7 @@ impl Client {
             answer.await.ok()
         };
         let cause = match self.timeout(limit, answered).await {
-            Some(Some(answer)) => return read_answer(answer?),
+            Some(Some(answer)) => return read_answer(&answer?),
             Some(None) => ClientError::Closed.to_string(),
             None => format!("no answer within {limit:?}"),
         };

@@ -1,15 +1,18 @@
 //! A message between a player and its room.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::OnceLock};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json, value::RawValue};
 use serde_path_to_error::Segment;
 
 use super::ClientError;
-use crate::protocol::{
-    lenient,
-    message::{MISSED, ROOM_MESSAGE},
+use crate::{
+    protocol::{
+        lenient,
+        message::{MISSED, ROOM_MESSAGE},
+    },
+    util::key_order::KeyOrder,
 };
 
 /// A message from the room, or one that the player has sent. [`Seat::send`](super::Seat::send) takes it too.
@@ -20,6 +23,9 @@ pub struct Message {
     /// Kept as text, which takes a tenth of the memory of a `Value`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) data: Option<Box<RawValue>>,
+    /// Set if the text does not fit a type, which may have integers where the text has strings.
+    #[serde(skip)]
+    parsed: OnceLock<Box<(Value, KeyOrder)>>,
 }
 
 impl Message {
@@ -33,12 +39,21 @@ impl Message {
     /// # Errors
     /// [`ClientError::Json`] if the data is no `T`.
     pub fn data<'a, T: Deserialize<'a>>(&'a self) -> Result<T, ClientError> {
-        serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(self.text()))
+        serde_json::from_str(self.text())
+            .or_else(|_| {
+                let parse = || Box::new((self.value(), KeyOrder::of(self.text().as_bytes())));
+                let (value, order) = &**self.parsed.get_or_init(parse);
+                order.apply(value).read(serde_path_to_error::deserialize)
+            })
             .map_err(|error| ClientError::json(&format!("the message `{}`", self.name), &error))
     }
 
     pub(super) fn new(name: impl Into<String>, data: &impl Serialize) -> Self {
-        Self { name: name.into(), data: serde_json::value::to_raw_value(data).ok() }
+        Self::of_text(name.into(), serde_json::value::to_raw_value(data).ok())
+    }
+
+    pub(super) fn of_text(name: String, data: Option<Box<RawValue>>) -> Self {
+        Self { name, data, parsed: OnceLock::new() }
     }
 
     pub(super) fn missed() -> Self {
@@ -54,7 +69,7 @@ impl Message {
 
     fn of_json(text: &str, is_variant: impl FnOnce() -> bool) -> Option<Self> {
         if let Ok(name) = serde_json::from_str(text) {
-            return Some(Self { name, data: None });
+            return Some(Self::of_text(name, None));
         }
         let mut fields: BTreeMap<String, Box<RawValue>> = serde_json::from_str(text).ok()?;
         let (name, data) = if fields.contains_key("type") && (fields.len() > 1 || !is_variant()) {
@@ -62,7 +77,7 @@ impl Message {
         } else {
             fields.pop_first().map(|(name, data)| (name, Some(data)))?
         };
-        fields.is_empty().then_some(Self { name, data })
+        fields.is_empty().then(|| Self::of_text(name, data))
     }
 
     pub(super) fn value(&self) -> Value {

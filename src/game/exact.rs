@@ -1,4 +1,4 @@
-//! Serializes large integers as strings, so that JavaScript clients do not round them.
+//! Serializes integers of any size as strings.
 
 use std::{fmt, marker::PhantomData, str::FromStr};
 
@@ -7,7 +7,8 @@ use serde::{
     de::{Error, Visitor},
 };
 
-/// An integer that is serialized as a string, such as an account id. JavaScript rounds numbers from 2^53 on.
+/// An integer that is serialized as a string, such as an account id. Players get a plain integer as a string only from
+/// 2^53 on, and a state cannot save one above 64 bits.
 ///
 /// Use it in the state, in messages and in the `Input`. It is read from a string or an integer, so snapshots with the
 /// plain integer still load.

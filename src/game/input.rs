@@ -9,8 +9,8 @@
 use serde::{
     Deserializer,
     de::{
-        DeserializeOwned, DeserializeSeed, EnumAccess, Error as _, IntoDeserializer, VariantAccess, Visitor,
-        value::{MapDeserializer, StrDeserializer},
+        DeserializeOwned, DeserializeSeed, EnumAccess, Error as _, IntoDeserializer, MapAccess, VariantAccess, Visitor,
+        value::StrDeserializer,
     },
     forward_to_deserialize_any,
 };
@@ -19,7 +19,10 @@ use serde_json::{Error, Value};
 use crate::{
     protocol::lenient,
     room::{RoomError, RoomRequest, ServiceRequest},
-    util::ignored_fields::ignored_fields,
+    util::{
+        ignored_fields::ignored_fields,
+        key_order::{InOrder, KeyOrder},
+    },
 };
 
 impl RoomRequest {
@@ -41,8 +44,9 @@ impl ServiceRequest {
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, RoomError> {
         let message_type = self.request_type();
         let mut data = self.data().clone();
-        let read = read_from(message_type, &mut data)?;
-        if self.dropped.add(ignored_fields::<T>(MessageDeserializer { message_type, data: &data, known: &[] })) {
+        let read = read_from(message_type, &mut data, &KeyOrder::Unknown)?;
+        if self.dropped.add(ignored_fields::<T>(MessageDeserializer { message_type, data: (&data).into(), known: &[] }))
+        {
             return Err(RoomError::Malformed(
                 "the request has unknown fields, and is left to a newer release".to_owned(),
             ));
@@ -53,16 +57,21 @@ impl ServiceRequest {
 
 /// Deserializes a message. The error text is meant for the sender.
 pub(super) fn read<T: DeserializeOwned>(message_type: &str, mut data: Value) -> Result<T, RoomError> {
-    read_from(message_type, &mut data)
+    read_from(message_type, &mut data, &KeyOrder::Unknown)
 }
 
 /// Like [`read`], but leaves the data to the caller.
-pub(super) fn read_from<T: DeserializeOwned>(message_type: &str, data: &mut Value) -> Result<T, RoomError> {
+pub(super) fn read_from<T: DeserializeOwned>(
+    message_type: &str,
+    data: &mut Value,
+    order: &KeyOrder,
+) -> Result<T, RoomError> {
     let read = if is_in_range(data) {
-        T::deserialize(MessageDeserializer { message_type, data, known: &[] }).or_else(|_| {
+        T::deserialize(MessageDeserializer { message_type, data: order.apply(data), known: &[] }).or_else(|_| {
             // Retry leniently. The `1` skips the first segment of error paths, which is the variant name or `data`.
             lenient::read_with(data, 1, |data| {
-                serde_path_to_error::deserialize(MessageDeserializer { message_type, data, known: &[] })
+                let message = |data| MessageDeserializer { message_type, data, known: &[] };
+                order.apply(data).read(|data| serde_path_to_error::deserialize(message(data)))
             })
         })
     } else {
@@ -85,7 +94,7 @@ pub(super) fn is_in_range(data: &Value) -> bool {
 
 struct MessageDeserializer<'a> {
     message_type: &'a str,
-    data: &'a Value,
+    data: InOrder<'a>,
     /// The variant names, if the target type is an enum.
     known: &'static [&'static str],
 }
@@ -94,8 +103,7 @@ impl<'de> Deserializer<'de> for MessageDeserializer<'de> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let pairs = [("type", Value::from(self.message_type)), ("data", self.data.clone())];
-        visitor.visit_map(MapDeserializer::new(pairs.into_iter()))
+        visitor.visit_map(Fields { message: self, keys: ["type", "data"].into_iter() })
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -117,6 +125,27 @@ impl<'de> Deserializer<'de> for MessageDeserializer<'de> {
     forward_to_deserialize_any! {
         bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf option unit_struct
         newtype_struct seq tuple tuple_struct map struct identifier ignored_any
+    }
+}
+
+/// A message as a map.
+struct Fields<'a> {
+    message: MessageDeserializer<'a>,
+    keys: std::array::IntoIter<&'static str, 2>,
+}
+
+impl<'de> MapAccess<'de> for Fields<'de> {
+    type Error = Error;
+
+    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
+        self.keys.next().map(|key| seed.deserialize(key.into_deserializer())).transpose()
+    }
+
+    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Error> {
+        match self.keys.len() {
+            0 => seed.deserialize(self.message.data),
+            _ => seed.deserialize(Value::from(self.message.message_type)),
+        }
     }
 }
 
@@ -153,7 +182,7 @@ fn as_type(variant: &str) -> String {
 }
 
 /// The `data` of a message.
-struct Content<'a>(&'a Value);
+struct Content<'a>(InOrder<'a>);
 
 impl<'de> VariantAccess<'de> for Content<'de> {
     type Error = Error;

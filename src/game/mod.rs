@@ -56,7 +56,6 @@ mod history;
 mod hosted;
 mod import;
 mod input;
-mod key_order;
 mod other_release;
 mod room;
 pub(crate) mod saved;

@@ -15,13 +15,12 @@ use serde_json::{Map, Value};
 use super::{
     Room,
     definition::{Definition, Versions},
-    key_order::KeyOrder,
     saved::{self, Origin},
     unknown_fields::UnknownFields,
 };
 use crate::{
     room::{CarriedFields, NewerState, RoomContext, RoomError},
-    util::log_limit::log_limited,
+    util::{key_order::KeyOrder, log_limit::log_limited},
 };
 
 /// Maximum number of fields that a log line names.

@@ -1,6 +1,10 @@
 //! Writes a room's views to tapes.
 
-use super::{Room, definition::DirectWriter, saved::with_field};
+use super::{
+    Room,
+    definition::{Definition, DirectWriter},
+    saved::with_field,
+};
 use crate::{
     model::PlayerId,
     state::{Tape, Unwritable},
@@ -8,10 +12,15 @@ use crate::{
 
 pub(super) struct Views<'a, R> {
     pub(super) room: &'a R,
-    pub(super) direct: Option<&'a dyn DirectWriter<R>>,
+    direct: Option<&'a dyn DirectWriter<R>>,
+    quotes_integers: bool,
 }
 
-impl<R: Room> Views<'_, R> {
+impl<'a, R: Room> Views<'a, R> {
+    pub(super) fn new(room: &'a R, definition: &'a dyn Definition<R>) -> Self {
+        Self { room, direct: definition.direct_writer(), quotes_integers: definition.settings().quotes_integers }
+    }
+
     /// A script reaches nothing outside its engine but the clock. A Rust view can read data that it shares with others.
     pub(super) fn change_only_in_hooks(&self) -> bool {
         self.direct.is_some()
@@ -19,6 +28,7 @@ impl<R: Room> Views<'_, R> {
 
     /// Writes the private view of a `player`, or the shared one.
     pub(super) fn write(&self, player: Option<&PlayerId>, tape: &mut Tape) -> Result<(), Unwritable> {
+        tape.quotes_integers = self.quotes_integers;
         match (self.direct, player) {
             (Some(direct), _) => direct.write_view(self.room, player, tape),
             (None, Some(player)) => tape.write_view(|| self.room.view_for(player)),

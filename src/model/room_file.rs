@@ -6,9 +6,9 @@ use serde::{
     Deserialize, Deserializer, Serialize,
     de::{Error, MapAccess, SeqAccess, Visitor},
 };
-use serde_json::Value;
 
 use super::{InvalidId, Metadata, PlayerSnapshot, RoomId, RoomKind, RoomRegistration, RoomSnapshot, RoomType};
+use crate::util::key_order::{KeyOrder, Ordered};
 
 /// An exported room. A named room has a `key`, a single room only its type, and any other room a `room_id`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -30,17 +30,22 @@ pub(crate) struct RoomFile {
     pub(crate) was_joined: bool,
     pub(crate) players: Vec<PlayerSnapshot>,
     /// The `state` of the room's snapshot.
-    pub(crate) saved: Value,
+    pub(crate) saved: Ordered,
 }
 
 impl RoomFile {
-    pub(crate) fn new(record: &RoomRegistration, snapshot: RoomSnapshot) -> Self {
+    pub(crate) fn new(record: &RoomRegistration, (snapshot, order): (RoomSnapshot, KeyOrder)) -> Self {
         let snapshot = RoomSnapshot { room_id: record.room_id.clone(), ..snapshot };
-        Self::of_parts(&record.room_type, record.is_locked, record.metadata.clone(), snapshot)
+        Self::of_parts(&record.room_type, record.is_locked, record.metadata.clone(), (snapshot, order))
     }
 
-    /// `room_type` is the registered form.
-    pub(crate) fn of_parts(room_type: &RoomType, is_locked: bool, metadata: Metadata, snapshot: RoomSnapshot) -> Self {
+    /// `room_type` is the registered form. `order` is that of the keys in the snapshot's state.
+    pub(crate) fn of_parts(
+        room_type: &RoomType,
+        is_locked: bool,
+        metadata: Metadata,
+        (snapshot, order): (RoomSnapshot, KeyOrder),
+    ) -> Self {
         let kind = room_type.kind();
         Self {
             room_type: room_type.defined(),
@@ -52,7 +57,7 @@ impl RoomFile {
             metadata,
             was_joined: snapshot.was_joined,
             players: snapshot.players,
-            saved: snapshot.state,
+            saved: Ordered { value: snapshot.state, order },
         }
     }
 
@@ -89,7 +94,7 @@ impl RoomFile {
     }
 }
 
-/// Any JSON in which no object repeats a key. [`Value`] would silently keep the last one.
+/// Any JSON in which no object repeats a key. A `Value` would silently keep the last one.
 struct UniqueKeys;
 
 impl<'de> Deserialize<'de> for UniqueKeys {

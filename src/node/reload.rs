@@ -144,7 +144,7 @@ async fn restart(
 /// Restores, ticks, shows and saves a copy of the room, whose output goes nowhere. The room itself would end if one of
 /// these kept failing.
 async fn try_restore(room: &RoomHandle, spec: &RoomSpec, mut copy: impl RoomHooks) -> Result<(), RoomError> {
-    let mut saved = room.inspect().await?.state;
+    let mut saved: serde_json::Value = serde_json::from_str(&room.inspect().await?.content.state)?;
     // The copy has no services, and would log their requests as lost.
     saved.as_object_mut().and_then(|saved| saved.remove("requests"));
     let mut stage = Stage::like(room, spec.config.clone()).map_err(|error| error.to_string())?;

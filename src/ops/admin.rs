@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     adapter::{AdapterError, Consistency},
-    model::{PlayerId, RoomId, RoomType, ServerId, ServerStatus},
+    model::{PlayerId, RoomFile, RoomId, RoomType, ServerId, ServerStatus},
     room::{DrainReport, ImportOptions, OrderError, RoomOrder},
     util::task::spawn_detached,
 };
@@ -57,6 +57,8 @@ type Refused = (StatusCode, String);
 /// The response to an action that was accepted.
 enum Reply {
     Json(Value, Outcome),
+    /// Not a `Value`, which would sort its keys.
+    Room(Box<RoomFile>),
     Download(mpsc::Receiver<io::Result<Bytes>>),
 }
 
@@ -105,6 +107,10 @@ fn respond(reply: Result<Reply, Refused>, audit: Audit) -> Response {
             audit.finish(outcome);
             Json(value).into_response()
         }
+        Ok(Reply::Room(file)) => {
+            audit.finish(Outcome::Done(None));
+            Json(file).into_response()
+        }
         Ok(Reply::Download(pieces)) => Body::from_stream(audit.follow(pieces)).into_response(),
         Err((status, problem)) => {
             audit.finish(Outcome::Failed(problem.clone()));
@@ -149,7 +155,7 @@ async fn act(state: &OpsState, action: &str, details: Details, body: Body) -> Re
         "panic" => panic_report(state, &room(state, name).await?),
         "export" => {
             let file = state.manager.export_room(&room(state, name).await?, details.saved).await;
-            Ok(done(json!(file.map_err(|error| room_files::refusal(&error))?), None))
+            Ok(Reply::Room(Box::new(file.map_err(|error| room_files::refusal(&error))?)))
         }
         "import" => import(state, action.contains('/').then_some(name), details, body).await,
         "kick" => kick(state, name, &reason, Duration::from_millis(details.ban_ms.unwrap_or(0))).await,

@@ -6,7 +6,10 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use serde_path_to_error::{Error, Segment};
 
-use crate::model::safe_integer;
+use crate::{
+    model::safe_integer,
+    util::key_order::{InOrder, KeyOrder},
+};
 
 /// Maximum number of repairs to one input. Bounds the work, because the input is parsed again after each repair.
 const REPAIRS_MAX: usize = 16;
@@ -18,6 +21,11 @@ const ESCAPE_BYTES: usize = 6;
 /// Parses a JSON text. Ignores a byte order mark and trailing zero bytes, and reads unpaired surrogates as U+FFFD.
 pub(crate) fn parse(text: &[u8]) -> serde_json::Result<Value> {
     serde_json::from_slice(text).or_else(|_| serde_json::from_slice(&without_lone_surrogates(trim(text))))
+}
+
+/// The order of the keys in a text that [`parse`] reads.
+pub(crate) fn key_order(text: &[u8]) -> KeyOrder {
+    KeyOrder::of(&without_lone_surrogates(trim(text)))
 }
 
 /// The text without a byte order mark and trailing zero bytes.
@@ -51,12 +59,14 @@ fn without_lone_surrogates(text: &[u8]) -> Vec<u8> {
 }
 
 /// Deserializes `value` as `T`, repairing it in place where `T` requires: `3.0` becomes an integer, also as a map's
-/// key, `[]` and `{}` are interchangeable, and a field that is `null`, `[]` or `{}` counts as omitted.
+/// key, `[]` and `{}` are interchangeable, and a field that is `null`, `[]` or `{}` counts as omitted. A large
+/// integer may be a string.
 ///
 /// # Errors
 /// Returns an error message that includes the path of the invalid field.
 pub(crate) fn read<T: DeserializeOwned>(value: &mut Value) -> Result<T, String> {
-    T::deserialize(&*value).or_else(|_| read_with(value, 0, |value| serde_path_to_error::deserialize(value)))
+    T::deserialize(&*value)
+        .or_else(|_| read_with(value, 0, |value| InOrder::from(value).read(serde_path_to_error::deserialize)))
 }
 
 /// Like [`read`], but with a custom deserializer. If `deserialize` wraps `value` in outer JSON values, `depth` is their

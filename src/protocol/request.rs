@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
+use crate::util::key_order::InOrder;
+
 /// The content of a `$request`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct RequestMessage {
@@ -55,8 +57,10 @@ pub(crate) fn not_handled(client: &str, id: &Value, problem: &str) -> Value {
 }
 
 /// Reads an answer as the type that the caller expects.
-pub(crate) fn read_answer<T: DeserializeOwned>(answer: Value) -> Result<T, RequestError> {
-    serde_path_to_error::deserialize(answer).map_err(|error| RequestError::BadAnswer(error.to_string()))
+pub(crate) fn read_answer<T: DeserializeOwned>(answer: &Value) -> Result<T, RequestError> {
+    InOrder::from(answer)
+        .read(serde_path_to_error::deserialize)
+        .map_err(|error| RequestError::BadAnswer(error.to_string()))
 }
 
 /// Extracts the result from the data of a `$response`.

@@ -17,13 +17,13 @@ use super::{
 use crate::{
     adapter::{
         AdapterError, AdapterResult, ClaimDetails, ClockRequest, Consistency, Creator, InternalRegistry, RawSnapshot,
-        ShardedRegistry, encode_snapshot,
+        ShardedRegistry,
     },
     clock::{Clock, ClockReading},
     health::{HealthProblem, ProblemKind},
     model::{
-        Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomSnapshot, RoomType, SavedLogins, Seat, SeatId,
-        ServerEpoch, ServerId, ServerRegistration,
+        Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomType, SavedLogins, Seat, SeatId, ServerEpoch,
+        ServerId, ServerRegistration,
     },
     registry::{
         BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, NewEndings, Rejection, RoomDetails,
@@ -94,8 +94,8 @@ impl InternalRegistry for Core {
         async fn takes_writes(&self) -> AdapterResult<bool> {
             Ok(true)
         },
-        async fn import_room(&self, import: RoomImport, snapshot: &RoomSnapshot) -> AdapterResult<()> {
-            let bytes = encode_snapshot(snapshot, &SavedLogins::default(), self.options.snapshots.bytes_max)?;
+        async fn import_room(&self, import: RoomImport, snapshot: &RawSnapshot) -> AdapterResult<()> {
+            let bytes = snapshot.encode(&SavedLogins::default(), self.options.snapshots.bytes_max)?;
             self.store_import(&import, snapshot.version, &bytes).await
         },
         async fn survey(&self) -> AdapterResult<Vec<RoomSurvey>> {

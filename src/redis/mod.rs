@@ -464,7 +464,9 @@ impl DistributedAdapter for RedisAdapter {
         },
         async fn save_snapshot(&self, epoch: Epoch, snapshot: &RoomSnapshot) -> AdapterResult<()> {
             match save_arguments(self, epoch, snapshot) {
-                SaveArguments::Import(import) => self.core.import_room(*import, snapshot).await,
+                SaveArguments::Import(import, order) => {
+                    self.core.import_room(*import, &RawSnapshot::in_order(snapshot, &order)?).await
+                }
                 SaveArguments::Logins(logins) => self.save_with_logins(epoch, snapshot, &logins).await,
             }
         },

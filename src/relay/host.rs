@@ -21,7 +21,7 @@ use super::{
 use crate::{
     model::{KeptLogin, RoomId, ServerId},
     partners::{Kind, Partners},
-    protocol::CallId,
+    protocol::{CallId, PlayerInput},
     quic::{Hello, QuicError, StreamHandler, read_message},
     room::{
         Arrival, Connection, DisconnectCause, DistributedRoomManager, Entered, EntryRequest, Join, JoinError,
@@ -221,7 +221,7 @@ impl RemotePlayers<'_> {
         // arrive first.
         let Some(session) = remote.session.wait().await else { return };
         // Skip a malformed message instead of failing the stream, which other players share.
-        let Ok(content) = serde_json::from_slice(message) else { return remote.queue.report_handled(number) };
+        let Some(content) = PlayerInput::parse(message) else { return remote.queue.report_handled(number) };
         let mut message = PlayerMessage::new(content, None).numbered(send);
         message.number = number;
         if let Some(message) = session.try_send(message) {

@@ -11,6 +11,7 @@ use super::{
     room_stream::{Answer, RelayedPlayer, RoomStream, SentMessage},
 };
 use crate::{
+    protocol::PlayerInput,
     room::{PROOF_MAX, PlayerMessage, SeatEnd, Session},
     util::task::spawn,
 };
@@ -58,7 +59,7 @@ impl RelayedSession {
 #[async_trait]
 impl Session for RelayedSession {
     fn try_send(&self, message: PlayerMessage) -> Option<PlayerMessage> {
-        let text = Bytes::from(serde_json::to_vec(&message.content).ok()?);
+        let text = Bytes::from(message.content.to_json()?);
         let mut backlog = self.player.backlog.lock();
         let number = backlog.say(SentMessage { text: text.clone(), send: message.send, memory: message.memory })?;
         self.player.timing.said(number);
@@ -100,7 +101,7 @@ impl Session for RelayedSession {
 
     fn take_unhandled(&self) -> Vec<PlayerMessage> {
         let parse = |(SentMessage { text, send, memory }, may_be_handled)| {
-            let mut message = PlayerMessage::new(serde_json::from_slice(&text).ok()?, memory).numbered(send);
+            let mut message = PlayerMessage::new(PlayerInput::parse(&text)?, memory).numbered(send);
             message.may_be_handled = may_be_handled;
             Some(message)
         };

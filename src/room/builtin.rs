@@ -11,12 +11,13 @@ use serde_json::{
 
 use super::{
     LastView, Player, RoomContext, RoomError, RoomHooks, SaveConfig,
-    output::packets::{room_message, short_name, state_message},
+    output::packets::{short_name, state_message, written_message},
 };
 use crate::{
     adapter::Sealed,
     model::PlayerId,
     protocol::message::{ERROR, STATE},
+    util::key_order::{InOrder, KeyOrder},
 };
 
 /// Size limit of the state's JSON text, in bytes.
@@ -54,7 +55,7 @@ struct Setting {
 /// A player's message as the other players receive it.
 #[derive(Serialize)]
 struct Relayed<'a> {
-    data: Value,
+    data: InOrder<'a>,
     from: &'a PlayerId,
 }
 
@@ -74,12 +75,13 @@ impl RelayRoom {
         OF_OTHER_KINDS.iter().all(|key| new_key == Some(key) || self.state.contains_key(*key))
     }
 
-    fn set(&mut self, setting: Setting) -> Result<Value, String> {
+    /// Returns the change as JSON. `order` is that of the keys in the value.
+    fn set(&mut self, setting: Setting, order: &KeyOrder) -> Result<String, String> {
         let Setting { key, value } = setting;
         if !value.is_null() && self.looks_like_other_kind(Some(&key)) {
             return Err(format!("a room cannot have all of the keys {}: rename one", OF_OTHER_KINDS.join(", ")));
         }
-        let text = to_raw_value(&value).map_err(|error| error.to_string())?;
+        let text = to_raw_value(&order.apply(&value)).map_err(|error| error.to_string())?;
         let freed = self.state.get(&key).map_or(0, |present| pair_bytes(&key, present));
         let added = if value.is_null() { 0 } else { pair_bytes(&key, &text) };
         let bytes = self.bytes - freed + added;
@@ -91,12 +93,13 @@ impl RelayRoom {
             ));
         }
         self.bytes = bytes;
+        let change = format!("{{{}:{text}}}", json!(key));
         if value.is_null() {
             self.state.remove(&key);
         } else {
-            self.state.insert(key.clone(), text);
+            self.state.insert(key, text);
         }
-        Ok(Value::from_iter([(key, value)]))
+        Ok(change)
     }
 }
 
@@ -129,16 +132,19 @@ impl RoomHooks for RelayRoom {
             return Ok(());
         }
         if message_type != SET {
-            ctx.broadcast(message_type, &Relayed { data, from: player.id() }, Some(player.id()));
+            // As text, its numbers stay as the sender has written them.
+            let relayed = to_raw_value(&Relayed { data: ctx.key_order.apply(&data), from: player.id() })?;
+            ctx.broadcast(message_type, &relayed, Some(player.id()));
             return Ok(());
         }
         let setting = serde_json::from_value(data)
             .map_err(|error| format!("$set needs {{key, value}} with a string as key: {error}"));
-        match setting.and_then(|setting| self.set(setting)) {
+        let order = std::mem::take(&mut ctx.key_order).into_member("value");
+        match setting.and_then(|setting| self.set(setting, &order)) {
             // Disconnected players get the full state when they reconnect.
             Ok(change) => {
                 let connections = ctx.audience().into_iter().map(|member| member.connection).collect();
-                ctx.send_to(connections, &room_message(STATE, &change));
+                ctx.send_to(connections, &written_message(STATE, &change, ""));
             }
             Err(message) => player.send(ERROR, &json!({ "message": message })),
         }
@@ -187,8 +193,8 @@ impl RoomHooks for RelayRoom {
 mod tests {
     use super::*;
 
-    fn set(room: &mut RelayRoom, key: &str, value: Value) -> Result<Value, String> {
-        room.set(Setting { key: key.to_owned(), value })
+    fn set(room: &mut RelayRoom, key: &str, value: Value) -> Result<String, String> {
+        room.set(Setting { key: key.to_owned(), value }, &KeyOrder::Unknown)
     }
 
     #[test]
@@ -198,7 +204,7 @@ mod tests {
         assert!(set(&mut room, "a", json!(half)).is_ok());
         let refused = set(&mut room, "b", json!(half)).expect_err("twice the half and the keys");
         assert!(refused.contains("65536"), "{refused}");
-        assert_eq!(set(&mut room, "a", Value::Null), Ok(json!({ "a": null })));
+        assert_eq!(set(&mut room, "a", Value::Null), Ok(json!({ "a": null }).to_string()));
         assert!(set(&mut room, "b", json!(half)).is_ok());
         assert!(room.save().unwrap().to_string().len() <= STATE_BYTES_MAX);
         assert_eq!(room.bytes, pair_bytes("b", &to_raw_value(&half).unwrap()));

@@ -5,7 +5,7 @@ use std::{
     fmt,
     sync::{
         Arc,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
 };
 
@@ -17,7 +17,10 @@ use super::{
     HookWork, RoomError,
     requests::{OpenRequest, RemoteAnswer},
 };
-use crate::model::{PlayerId, RoomId, RoomSnapshot, RoomUpdate};
+use crate::{
+    adapter::RawSnapshot,
+    model::{PlayerId, RoomId, RoomUpdate},
+};
 
 /// Maximum number of reported problems kept for deduplication. A limit is needed because a [`Problem`] may contain a
 /// message type chosen by a player.
@@ -49,7 +52,7 @@ pub(crate) enum Effect {
     /// Copy the state, because the server now has a standby.
     Copy,
     /// Reply with the current state. Unlike a command, this reaches a room that is paused for a save.
-    Inspect(oneshot::Sender<Result<RoomSnapshot, RoomError>>),
+    Inspect(oneshot::Sender<Result<RawSnapshot, RoomError>>),
 }
 
 impl Effect {
@@ -89,8 +92,6 @@ pub(crate) enum Problem {
     View,
     Snapshot,
     NonFinite,
-    /// The room sent an integer that JavaScript would round. Only logged, because other clients read it exactly.
-    UnsafeInteger,
 }
 
 /// Sends effects to a room's task.
@@ -104,6 +105,7 @@ pub(crate) struct Effects {
 struct Sent {
     reported: Mutex<BTreeSet<Problem>>,
     removal_count: AtomicUsize,
+    keeps_numbers: AtomicBool,
 }
 
 impl Effects {
@@ -133,10 +135,14 @@ impl Effects {
         }
     }
 
-    pub(crate) fn report_unsafe_integer(&self, location: impl FnOnce() -> String) {
-        self.report(Problem::UnsafeInteger, || {
-            format!("{} has an integer of 2^53 or more, which browsers round: wrap it in `game::Exact`", location())
-        });
+    /// Sends players all integers as numbers, for a room whose numbers come from JavaScript or from its players.
+    pub(crate) fn keep_numbers(&self) {
+        self.sent.keeps_numbers.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether players get integers from 2^53 on as strings.
+    pub(crate) fn quotes_integers(&self) -> bool {
+        !self.sent.keeps_numbers.load(Ordering::Relaxed)
     }
 
     pub(crate) fn resolve(&self, problem: &Problem) {

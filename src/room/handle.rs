@@ -145,7 +145,7 @@ impl RoomHandle {
     }
 
     /// Returns the snapshot that a save would write now, whatever its size.
-    pub(crate) async fn inspect(&self) -> Result<crate::model::RoomSnapshot, RoomError> {
+    pub(crate) async fn inspect(&self) -> Result<crate::adapter::RawSnapshot, RoomError> {
         // A room that is starting applies effects too, but may still fail or move on.
         self.begun().await.map_err(|_| RoomError::Ended)?;
         let (reply, answer) = oneshot::channel();

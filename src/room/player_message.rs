@@ -6,12 +6,12 @@ use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Connection, ConnectionId, Forwarded, sampling::Sampling};
-use crate::{model::PlayerId, protocol::RoomMessage};
+use crate::{model::PlayerId, protocol::PlayerInput};
 
 static SAMPLING: Sampling = Sampling::new();
 
 pub(crate) struct PlayerMessage {
-    pub(crate) content: RoomMessage,
+    pub(crate) content: PlayerInput,
     /// Sequence number, starting at 1. Only set for relayed players.
     pub(crate) number: u64,
     /// The number that the client has given its `send`.
@@ -31,7 +31,7 @@ pub(crate) struct PlayerMessage {
 }
 
 impl PlayerMessage {
-    pub(crate) fn new(content: RoomMessage, memory: Option<OwnedSemaphorePermit>) -> Self {
+    pub(crate) fn new(content: PlayerInput, memory: Option<OwnedSemaphorePermit>) -> Self {
         let came = SAMPLING.begin();
         Self { content, number: 0, send: None, may_be_handled: false, connection: None, memory, tracker: None, came }
     }
@@ -50,8 +50,8 @@ impl PlayerMessage {
     }
 
     pub(crate) fn forwarded(self, player_id: PlayerId) -> Forwarded {
-        let RoomMessage { message_type, data } = self.content;
-        Forwarded::Message { player_id, message_type, data, send: self.send }
+        let PlayerInput { message_type, data, text } = self.content;
+        Forwarded::Message { player_id, message_type, data, text, send: self.send }
     }
 
     /// Records the latency and acknowledges the message to the gateway.
@@ -135,8 +135,8 @@ mod tests {
         }
     }
 
-    fn give_back(unhandled: &Arc<Unhandled>) -> Option<RoomMessage> {
-        let content = RoomMessage { message_type: "sell".to_owned(), data: Value::Null };
+    fn give_back(unhandled: &Arc<Unhandled>) -> Option<PlayerInput> {
+        let content = PlayerInput::new("sell", Value::Null);
         PlayerMessage::new(content, None)
             .tracked_by(Some(Arc::clone(unhandled)))
             .give_back()

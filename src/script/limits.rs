@@ -11,7 +11,7 @@ use super::long_restores::{LongRestorePermit, LongRestores, Refusal};
 use crate::{
     platform::process::thread_cpu_time,
     room::{Fallback, RoomError},
-    util::json_nesting::depth_of,
+    util::{json_nesting::depth_of, key_order::InOrder},
 };
 
 pub(super) const MEMORY_BYTES_MAX: usize = 32 << 20;
@@ -36,9 +36,12 @@ const INPUT_VALUES_MAX: usize = 1000;
 const INPUT_BYTES_MAX: usize = 16 << 10;
 
 /// Returns what a player has sent as JSON, unless it is too large.
-pub(super) fn from_player(name: &str, data: &Value) -> Result<String, RoomError> {
-    let json = data.to_string();
-    if json.len() > INPUT_BYTES_MAX || values_in(data) > INPUT_VALUES_MAX || depth_of(json.as_bytes()) > INPUT_DEPTH_MAX
+pub(super) fn from_player<'a>(name: &str, data: impl Into<InOrder<'a>>) -> Result<String, RoomError> {
+    let data = data.into();
+    let json = serde_json::to_string(&data)?;
+    if json.len() > INPUT_BYTES_MAX
+        || values_in(data.value) > INPUT_VALUES_MAX
+        || depth_of(json.as_bytes()) > INPUT_DEPTH_MAX
     {
         let limits = format!("{INPUT_BYTES_MAX} bytes, {INPUT_VALUES_MAX} values and {INPUT_DEPTH_MAX} levels");
         return Err(format!("{name} is too large for a script: it may have {limits}").into());
@@ -47,12 +50,12 @@ pub(super) fn from_player(name: &str, data: &Value) -> Result<String, RoomError>
 }
 
 /// Returns the data of an input as JSON. The setting `maxInputBytes` replaces the limits of bytes and values.
-pub(super) fn input(data: &Value, max_input_bytes: Option<usize>) -> Result<String, RoomError> {
+pub(super) fn input(data: InOrder<'_>, max_input_bytes: Option<usize>) -> Result<String, RoomError> {
     let Some(bytes_max) = max_input_bytes else {
         let advice = "the setting maxInputBytes allows more bytes and values";
         return from_player("data", data).map_err(|error| format!("{error}; {advice}").into());
     };
-    let json = data.to_string();
+    let json = serde_json::to_string(&data)?;
     if json.len() > bytes_max || depth_of(json.as_bytes()) > INPUT_DEPTH_MAX {
         let limits = format!("{bytes_max} bytes (maxInputBytes) and {INPUT_DEPTH_MAX} levels");
         return Err(format!("data is too large for this script: it may have {limits}").into());

@@ -71,7 +71,8 @@ impl Room for ScriptRoom {
 
     fn on_create(&mut self, ctx: &mut RoomContext, options: Value) -> Result<(), RoomError> {
         self.start(ctx, Hook::OnCreate)?;
-        self.run(ctx, Hook::OnCreate.into(), |engine| engine.run("create", &[Json(&options.to_string())]))
+        let options = ctx.key_order.write(&options)?;
+        self.run(ctx, Hook::OnCreate.into(), |engine| engine.run("create", &[Json(&options)]))
     }
 
     fn on_restore(&mut self, ctx: &mut RoomContext) -> Result<(), RoomError> {
@@ -115,12 +116,12 @@ impl Room for ScriptRoom {
     }
 
     fn on_input(&mut self, ctx: &mut RoomContext, player: &Player, input: Input) -> Result<(), RoomError> {
-        let arguments = [id(player), Text(&input.name), Json(&self.input_json(&input)?)];
+        let arguments = [id(player), Text(&input.name), Json(&self.input_json(ctx, &input)?)];
         self.run(ctx, Entry::Input(&input.name), |engine| engine.run("input", &arguments))
     }
 
     fn on_request(&mut self, ctx: &mut RoomContext, player: &Player, input: Input) -> Result<Value, RoomError> {
-        let arguments = [id(player), Text(&input.name), Json(&self.input_json(&input)?)];
+        let arguments = [id(player), Text(&input.name), Json(&self.input_json(ctx, &input)?)];
         self.run(ctx, Entry::Input(&input.name), |engine| engine.answer("input", &arguments, "answer"))
     }
 
@@ -146,7 +147,7 @@ impl Room for ScriptRoom {
     }
 
     fn on_step(&mut self, ctx: &mut RoomContext, player: &Player, step: Step) -> Result<(), RoomError> {
-        let input = from_player("step", &step.read()?)?;
+        let input = from_player("step", &step.read::<Value>()?)?;
         let arguments = [id(player), Json(&input), Number(step.seen()), Flag(step.is_repeated())];
         self.run(ctx, Hook::OnStep.into(), |engine| engine.run("step", &arguments))
     }
@@ -223,8 +224,8 @@ impl ScriptRoom {
         ctx.save();
     }
 
-    fn input_json(&self, input: &Input) -> Result<String, RoomError> {
-        limits::input(&input.data, self.rules.as_ref().and_then(|rules| rules.max_input_bytes))
+    fn input_json(&self, ctx: &RoomContext, input: &Input) -> Result<String, RoomError> {
+        limits::input(ctx.key_order.apply(&input.data), self.rules.as_ref().and_then(|rules| rules.max_input_bytes))
     }
 
     fn has(&self, hook: Hook) -> bool {

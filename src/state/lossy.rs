@@ -1,21 +1,8 @@
-//! Locates the numbers that JSON or JavaScript cannot represent. Locations are JSON pointers (RFC 6901).
+//! Locates the numbers that JSON cannot represent. Locations are JSON pointers (RFC 6901).
 
 use super::tape::{Node, Tape};
 
-/// The largest integer that JavaScript holds exactly.
-pub(super) const SAFE_INTEGER_MAX: u128 = crate::model::SAFE_INTEGER_MAX as u128;
-
 impl Tape {
-    /// Whether the tape has an integer that JavaScript would round.
-    pub(crate) fn has_unsafe_integer(&self) -> bool {
-        self.unsafe_integer.is_some()
-    }
-
-    /// The location of the first integer that JavaScript would round.
-    pub(crate) fn unsafe_integer(&self) -> Option<String> {
-        self.pointers(self.unsafe_integer.as_slice()).pop()
-    }
-
     /// Every NaN and infinity, with its location.
     pub(crate) fn non_finite(&self) -> Vec<(String, f64)> {
         let (positions, numbers): (Vec<usize>, Vec<f64>) = self.non_finite.iter().copied().unzip();

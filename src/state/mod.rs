@@ -17,7 +17,6 @@ mod changes;
 mod compact;
 mod compact_reader;
 mod json;
-mod key;
 mod lossy;
 mod pattern;
 mod rounding;
@@ -31,7 +30,6 @@ mod tree_reader;
 
 pub(crate) use compact_reader::Compact;
 pub(crate) use json::{NullFields, Patch};
-pub(crate) use key::Key;
 pub use rounding::{hundredths, rounded, tenths};
 pub use tape::{Tape, Unwritable};
 pub(crate) use tree::Tree;

@@ -91,8 +91,8 @@ pub struct Tape {
     pub(super) text: Vec<u8>,
     /// The NaNs and infinities that were written as null, with their node positions.
     pub(super) non_finite: Vec<(usize, f64)>,
-    /// The position of the first integer that JavaScript rounds.
-    pub(super) unsafe_integer: Option<usize>,
+    /// Whether serde's integers from 2^53 on are written as strings.
+    pub(crate) quotes_integers: bool,
 }
 
 impl Node {
@@ -117,7 +117,7 @@ impl Node {
 impl Default for Tape {
     /// A tape that holds null.
     fn default() -> Self {
-        Self { nodes: vec![Node::Null], text: Vec::new(), non_finite: Vec::new(), unsafe_integer: None }
+        Self { nodes: vec![Node::Null], text: Vec::new(), non_finite: Vec::new(), quotes_integers: false }
     }
 }
 
@@ -138,7 +138,6 @@ impl Tape {
         self.nodes.clear();
         self.text.clear();
         self.non_finite.clear();
-        self.unsafe_integer = None;
         let written = append(self).and_then(|()| {
             // Text offsets and node counts are 32-bit.
             let fits = u32::try_from(self.text.len().max(self.nodes.len())).is_ok();

@@ -14,10 +14,10 @@ use serde::{
 };
 
 use super::{
-    lossy::SAFE_INTEGER_MAX,
     rounding::{HUNDREDTHS, Rounding, TENTHS},
     tape::{INT, LARGE, Node, Number, Tape, Unwritable},
 };
+use crate::util::json_text::is_large;
 
 impl Error for Unwritable {
     fn custom<T: Display>(problem: T) -> Self {
@@ -42,12 +42,9 @@ impl Tape {
         self.push(Node::Null);
     }
 
-    /// Records the position of the next node if it is the first integer that JavaScript would round.
     #[inline]
-    fn check_integer(&mut self, magnitude: u128) {
-        if magnitude > SAFE_INTEGER_MAX {
-            self.unsafe_integer.get_or_insert(self.nodes.len());
-        }
+    fn quotes(&self, magnitude: u128) -> bool {
+        is_large(magnitude) && self.quotes_integers
     }
 
     #[inline]
@@ -92,8 +89,6 @@ impl Tape {
         };
         written.map_err(Unwritable::custom)?;
         self.nodes.truncate(at);
-        // An integer key is sent as a string, so JavaScript does not round it.
-        self.unsafe_integer.take_if(|position| *position == at);
         let bytes = place(self.text.len()) - start;
         self.push(Node::Text { start, bytes });
         Ok(())
@@ -210,14 +205,18 @@ impl<'a> Serializer for &'a mut Tape {
 
     #[inline]
     fn serialize_i64(self, number: i64) -> Result<(), Unwritable> {
-        self.check_integer(number.unsigned_abs().into());
+        if self.quotes(number.unsigned_abs().into()) {
+            return self.collect_str(&number);
+        }
         self.push_number(Number::whole(INT, number));
         Ok(())
     }
 
     #[inline]
     fn serialize_u64(self, number: u64) -> Result<(), Unwritable> {
-        self.check_integer(number.into());
+        if self.quotes(number.into()) {
+            return self.collect_str(&number);
+        }
         let large = Number { kind: LARGE, bits: number };
         self.push_number(i64::try_from(number).map_or(large, |number| Number::whole(INT, number)));
         Ok(())
@@ -225,7 +224,9 @@ impl<'a> Serializer for &'a mut Tape {
 
     #[expect(clippy::cast_precision_loss, reason = "clients have no whole numbers of this size")]
     fn serialize_i128(self, number: i128) -> Result<(), Unwritable> {
-        self.check_integer(number.unsigned_abs());
+        if self.quotes(number.unsigned_abs()) {
+            return self.collect_str(&number);
+        }
         match i64::try_from(number) {
             Ok(number) => self.serialize_i64(number),
             Err(_) => self.serialize_f64(number as f64),
@@ -234,7 +235,9 @@ impl<'a> Serializer for &'a mut Tape {
 
     #[expect(clippy::cast_precision_loss, reason = "clients have no whole numbers of this size")]
     fn serialize_u128(self, number: u128) -> Result<(), Unwritable> {
-        self.check_integer(number);
+        if self.quotes(number) {
+            return self.collect_str(&number);
+        }
         match u64::try_from(number) {
             Ok(number) => self.serialize_u64(number),
             Err(_) => self.serialize_f64(number as f64),

@@ -12,10 +12,8 @@ use serde::{
 };
 use serde_json::{Error, Number};
 
-use super::{
-    key::Key,
-    tree::{Fields, Tree},
-};
+use super::tree::{Fields, Tree};
+use crate::util::{json_key::Key, large_integer::LargeInteger};
 
 /// Enough for a report. A state may have thousands.
 const NOTES_MAX: usize = 8;
@@ -55,12 +53,18 @@ impl Notes {
 pub(crate) struct TreeReader<'de> {
     tree: &'de Tree,
     inexact: &'de Inexact,
+    guesses_integers: bool,
 }
 
 impl<'de> TreeReader<'de> {
     #[inline]
     pub(crate) fn new(tree: &'de Tree, inexact: &'de Inexact) -> Self {
-        Self { tree, inexact }
+        Self { tree, inexact, guesses_integers: false }
+    }
+
+    /// Also takes a string of digits for an integer where the type does not say what it expects, as in a tagged enum.
+    pub(crate) fn guessing_integers(self) -> Self {
+        Self { guesses_integers: true, ..self }
     }
 
     #[inline]
@@ -94,7 +98,7 @@ macro_rules! integers {
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
             match self.tree {
                 Tree::Number(number) if let Some(float) = float(number) => self.visit_rounded(float, visitor),
-                _ => self.deserialize_any(visitor),
+                _ => self.guessing_integers().deserialize_any(visitor),
             }
         }
     )*};
@@ -111,6 +115,12 @@ impl<'de> Deserializer<'de> for TreeReader<'de> {
                 Some(float) if may_be_integer(float) => self.visit_rounded(float, visitor),
                 _ => number.deserialize_any(visitor),
             },
+            Tree::Text(text)
+                if self.guesses_integers
+                    && let Some(integer) = LargeInteger::parse(text) =>
+            {
+                integer.visit(visitor)
+            }
             Tree::Text(text) => visitor.visit_borrowed_str(text),
             Tree::List(items) => {
                 SeqDeserializer::new(items.iter().map(|tree| Self { tree, ..self })).deserialize_any(visitor)
@@ -148,12 +158,20 @@ impl<'de> Deserializer<'de> for TreeReader<'de> {
                 visitor.visit_f64(f64::NAN)
             }
             Tree::Number(number) => number.deserialize_any(visitor),
-            _ => self.deserialize_any(visitor),
+            _ => self.guessing_integers().deserialize_any(visitor),
         }
     }
 
     fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         self.deserialize_f64(visitor)
+    }
+
+    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        Self { guesses_integers: false, ..self }.deserialize_any(visitor)
+    }
+
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_str(visitor)
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -166,7 +184,7 @@ impl<'de> Deserializer<'de> for TreeReader<'de> {
     }
 
     forward_to_deserialize_any! {
-        bool char str string bytes byte_buf unit unit_struct seq tuple tuple_struct map struct identifier
+        bool char bytes byte_buf unit unit_struct seq tuple tuple_struct map struct identifier
     }
 }
 

@@ -1,6 +1,7 @@
 //! Writes and compares JSON text without building a `Value`, which can take twenty times the memory of its text.
 
 use std::{
+    fmt::Display,
     hash::{DefaultHasher, Hasher},
     io::{self, Write},
     ops::Range,
@@ -14,6 +15,12 @@ pub(crate) const SAFE_INTEGER_MAX: u64 = (1 << 53) - 1;
 /// The only `f32`, with its negative, whose shortest text gives another number if it is read through an `f64`.
 const ROUNDED_TWICE: f32 = 7.038_531e-26;
 
+/// Whether JavaScript may round an integer of this size.
+#[inline]
+pub(crate) fn is_large(magnitude: u128) -> bool {
+    magnitude > SAFE_INTEGER_MAX.into()
+}
+
 /// What [`write_json`] has seen.
 #[derive(Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
@@ -22,8 +29,8 @@ pub(crate) struct Written {
     pub(crate) has_null: bool,
     /// Whether the text has raw JSON or an integer above 64 bits, which a `Value` would change or refuse.
     pub(crate) differs_from_value: bool,
-    /// Whether the text has an integer that JavaScript would round. Keys do not count, since they are strings.
-    has_unsafe_integer: bool,
+    /// Whether integers from 2^53 on are written as strings.
+    quotes_integers: bool,
     is_in_key: bool,
     f32_text: F32Text,
 }
@@ -51,11 +58,11 @@ pub(crate) fn write_short_json(value: &impl Serialize, bytes: &mut Vec<u8>) -> s
     write(value, bytes, Written { f32_text: F32Text::Restorable, ..Written::default() })
 }
 
-/// Returns the text that `serde_json::to_string` would, and whether it has an integer that JavaScript would round.
-pub(crate) fn message_json(value: &(impl Serialize + ?Sized)) -> serde_json::Result<(String, bool)> {
+/// Returns the text that `serde_json::to_string` would. With `quotes_integers`, those from 2^53 on become strings.
+pub(crate) fn message_json(value: &(impl Serialize + ?Sized), quotes_integers: bool) -> serde_json::Result<String> {
     let mut bytes = Vec::with_capacity(128);
-    let written = write(value, &mut bytes, Written { f32_text: F32Text::Shortest, ..Written::default() })?;
-    Ok((String::from_utf8(bytes).map_err(serde_json::Error::custom)?, written.has_unsafe_integer))
+    write(value, &mut bytes, Written { f32_text: F32Text::Shortest, quotes_integers, ..Written::default() })?;
+    String::from_utf8(bytes).map_err(serde_json::Error::custom)
 }
 
 fn write(value: &(impl Serialize + ?Sized), bytes: &mut Vec<u8>, mut written: Written) -> serde_json::Result<Written> {
@@ -65,9 +72,15 @@ fn write(value: &(impl Serialize + ?Sized), bytes: &mut Vec<u8>, mut written: Wr
 
 impl Written {
     #[inline]
-    fn note_integer(&mut self, magnitude: u128) {
-        self.has_unsafe_integer |= !self.is_in_key && magnitude > SAFE_INTEGER_MAX.into();
+    fn quotes(&self, magnitude: u128) -> bool {
+        // A key has its quotes already.
+        is_large(magnitude) && self.quotes_integers && !self.is_in_key
     }
+}
+
+#[cold]
+fn quote<W: ?Sized + Write>(writer: &mut W, integer: &dyn Display) -> io::Result<()> {
+    write!(writer, "\"{integer}\"")
 }
 
 impl Formatter for &mut Written {
@@ -101,23 +114,31 @@ impl Formatter for &mut Written {
     }
 
     fn write_i64<W: ?Sized + Write>(&mut self, writer: &mut W, value: i64) -> io::Result<()> {
-        self.note_integer(value.unsigned_abs().into());
+        if self.quotes(value.unsigned_abs().into()) {
+            return quote(writer, &value);
+        }
         CompactFormatter.write_i64(writer, value)
     }
 
     fn write_u64<W: ?Sized + Write>(&mut self, writer: &mut W, value: u64) -> io::Result<()> {
-        self.note_integer(value.into());
+        if self.quotes(value.into()) {
+            return quote(writer, &value);
+        }
         CompactFormatter.write_u64(writer, value)
     }
 
     fn write_i128<W: ?Sized + Write>(&mut self, writer: &mut W, value: i128) -> io::Result<()> {
-        self.note_integer(value.unsigned_abs());
+        if self.quotes(value.unsigned_abs()) {
+            return quote(writer, &value);
+        }
         self.differs_from_value |= i64::try_from(value).is_err();
         write!(writer, "{value}")
     }
 
     fn write_u128<W: ?Sized + Write>(&mut self, writer: &mut W, value: u128) -> io::Result<()> {
-        self.note_integer(value);
+        if self.quotes(value) {
+            return quote(writer, &value);
+        }
         self.differs_from_value |= u64::try_from(value).is_err();
         write!(writer, "{value}")
     }
@@ -245,16 +266,14 @@ mod tests {
     }
 
     #[test]
-    fn message_has_the_usual_text_and_reports_unsafe_integers() {
-        fn check(value: &impl Serialize, is_unsafe: bool) {
-            assert_eq!(message_json(value).unwrap(), (serde_json::to_string(value).unwrap(), is_unsafe));
-        }
-        check(&(0.1_f32, ROUNDED_TWICE, SAFE_INTEGER_MAX, -i128::from(SAFE_INTEGER_MAX)), false);
-        check(&std::collections::BTreeMap::from([(u64::MAX, 1)]), false);
-        check(&(SAFE_INTEGER_MAX + 1), true);
-        check(&i64::MIN, true);
-        check(&i128::MIN, true);
-        check(&u128::MAX, true);
+    fn message_has_the_usual_text_but_large_integers_as_strings() {
+        let keys = std::collections::BTreeMap::from([(u64::MAX, 1)]);
+        let usual = (0.1_f32, ROUNDED_TWICE, SAFE_INTEGER_MAX, -i128::from(SAFE_INTEGER_MAX), keys);
+        assert_eq!(message_json(&usual, true).unwrap(), serde_json::to_string(&usual).unwrap());
+        let large = (SAFE_INTEGER_MAX + 1, i64::MIN, i128::MIN, u128::MAX);
+        let strings = [large.0.to_string(), large.1.to_string(), large.2.to_string(), large.3.to_string()];
+        assert_eq!(message_json(&large, true).unwrap(), json!(strings).to_string());
+        assert_eq!(message_json(&large, false).unwrap(), serde_json::to_string(&large).unwrap());
     }
 
     #[test]

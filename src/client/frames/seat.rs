@@ -172,7 +172,7 @@ impl<S, O> Seat<S, O> {
 
     /// The state that all players see. If a later one is no `S`, this stays and an event says why.
     ///
-    /// Integers from 2^53 on arrive rounded unless they are [`Exact`](crate::game::Exact), and infinity is read as NaN.
+    /// Infinity is read as NaN.
     /// An event names the first such fields, once for each of the two kinds.
     pub fn state(&self) -> Option<&S> {
         self.state.value.as_ref()
@@ -243,7 +243,7 @@ impl<S, O> Seat<S, O> {
             Err(error) => drop(reply.send(Err(RequestError::NotHandled(error.to_string())))),
         }
         let unsent = |_| RequestError::NotHandled(ClientError::NotInRoom.to_string());
-        Pending::new(async move { read_answer(answer.await.map_err(unsent)??) })
+        Pending::new(async move { read_answer(&answer.await.map_err(unsent)??) })
     }
 
     /// Leaves the room once the open requests have ended, or gives up the join or the queue. [`SeatEvent::Left`]

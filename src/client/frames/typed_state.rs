@@ -44,7 +44,7 @@ impl<T: DeserializeOwned> TypedState<T> {
             return;
         };
         let reader = TreeReader::new(tree, &inexact);
-        match T::deserialize(reader) {
+        match T::deserialize(reader).or_else(|_| T::deserialize(reader.guessing_integers())) {
             Ok(value) => {
                 self.value = Some(value);
                 self.reports.on_read(tree, &inexact, events);

@@ -181,7 +181,7 @@ impl From<RoomContent> for FromRoom {
             _ => StateUpdate::Fields,
         };
         let id = n.zip(run).map(|(n, run)| MessageId { n, run });
-        Self { message: Message { name, data }, update, id }
+        Self { message: Message::of_text(name, data), update, id }
     }
 }
 

@@ -500,11 +500,9 @@ impl<R: Room> TestRoom<R> {
                 // A test need not define every service of its game.
                 Effect::Report(problem, error) if problem != Problem::MissingService => {
                     self.warnings.add(error.to_string());
-                    if problem != Problem::UnsafeInteger {
-                        self.stage.context.writes.begin_hook(true);
-                        self.hosted.room.on_error(&mut self.stage.context, &error);
-                        self.stage.context.writes.begin_hook(false);
-                    }
+                    self.stage.context.writes.begin_hook(true);
+                    self.hosted.room.on_error(&mut self.stage.context, &error);
+                    self.stage.context.writes.begin_hook(false);
                 }
                 // Nothing to do: updates are already applied to the context, and a test has no other room to send to.
                 Effect::Report(..)

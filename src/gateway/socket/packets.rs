@@ -8,10 +8,11 @@ use crate::{
     model::{InternalName, Names, PlayerId, Preferences, Public, ServerEpoch},
     protocol::{
         AuthenticateInput, COUNTS, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput, JoinRoomInput, LAST_SEND,
-        ListRoomsInput, PLAYER_DATA, Packet, PacketError, REMEMBERS, ROOM_KEY, ReconnectRoomInput, RequestId,
-        RoomMessage, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call, call_id, is_message, is_step, lenient,
+        ListRoomsInput, PLAYER_DATA, Packet, PacketError, PlayerInput, REMEMBERS, ROOM_KEY, ReconnectRoomInput,
+        RequestId, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call, call_id, is_message, is_step, lenient,
         message, normalize_names, not_handled, resolve_room_key, split_send_number, take_relay_offer,
     },
+    util::key_order::KeyOrder,
 };
 
 /// The action to take for an incoming packet.
@@ -71,7 +72,7 @@ pub(in crate::gateway) enum Call {
         input: AuthenticateInput,
     },
     /// With the number of a `send`.
-    RoomMessage(RoomMessage, Option<u64>),
+    RoomMessage(PlayerInput, Option<u64>),
 }
 
 /// The fields of `JoinRoom` and `ReconnectRoom` that their public input structs lack.
@@ -85,6 +86,7 @@ pub(in crate::gateway) struct EntryExtras {
     pub(in crate::gateway) last_send: u64,
     /// That of a `ReconnectRoom`.
     pub(in crate::gateway) player_data: Value,
+    pub(in crate::gateway) options_order: KeyOrder,
 }
 
 impl EntryExtras {
@@ -98,6 +100,7 @@ impl EntryExtras {
             remembers: is_reconnect && take(REMEMBERS) == true,
             last_send: lenient::read(&mut take(LAST_SEND)).unwrap_or(0),
             player_data: if is_reconnect { take(PLAYER_DATA) } else { Value::Null },
+            options_order: KeyOrder::Unknown,
         }
     }
 }
@@ -124,11 +127,13 @@ impl Sorter {
         match Packet::decode(text) {
             Ok(Packet::Heartbeat) => Action::Reply(Packet::Heartbeat),
             Ok(Packet::Request { id, name, input }) => {
-                parse_call(id, &name, input).map_or_else(Action::Reply, Action::Call)
+                parse_call(text, id, &name, input).map_or_else(Action::Reply, Action::Call)
             }
-            Ok(Packet::Message { name, data }) if name == message::ROOM_MESSAGE => match serde_json::from_value(data) {
-                Ok(content) => Action::Call(Call::RoomMessage(content, split_send_number(text).map(|(_, send)| send))),
-                Err(_) => self.refuse(text, "a RoomMessage is {type, data}, and its type is a string"),
+            Ok(Packet::Message { name, data }) if name == message::ROOM_MESSAGE => match parse_message(text, &data) {
+                Some(content) => {
+                    Action::Call(Call::RoomMessage(content, split_send_number(text).map(|(_, send)| send)))
+                }
+                None => self.refuse(text, "a RoomMessage is {type, data}, and its type is a string"),
             },
             // Ignore unknown messages and unexpected responses: the client may use another protocol version.
             Ok(_) => Action::Ignore("no use"),
@@ -170,7 +175,11 @@ fn parse_message_fast(text: &[u8]) -> Option<Call> {
         Some((content, send)) => (content, Some(send)),
         None => (rest.strip_suffix(b"]")?, None),
     };
-    Some(Call::RoomMessage(serde_json::from_slice(content).ok()?, send))
+    Some(Call::RoomMessage(PlayerInput::parse(content)?, send))
+}
+
+fn parse_message(packet: &[u8], content: &Value) -> Option<PlayerInput> {
+    PlayerInput::parse(lenient::key_order(packet).into_item(2).write(content).ok()?.as_bytes())
 }
 
 /// Reads `[8, …]`, which is short for a `$step` with the data `[…]`.
@@ -180,10 +189,10 @@ fn step(text: &[u8]) -> Option<Call> {
     }
     let Ok(Value::Array(mut parts)) = lenient::parse(text) else { return None };
     parts.remove(0);
-    Some(Call::RoomMessage(RoomMessage { message_type: message::STEP.to_owned(), data: parts.into() }, None))
+    Some(Call::RoomMessage(PlayerInput::new(message::STEP, parts.into()), None))
 }
 
-fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
+fn parse_call(packet: &[u8], id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
     let fields = input
         .as_object_mut()
         .filter(|_| matches!(name, call::JOIN_ROOM | call::RECONNECT_ROOM | call::WATCH_ROOMS | call::FIND_MATCH));
@@ -191,7 +200,7 @@ fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
     let wants_reason = input.as_object_mut().and_then(|fields| fields.remove(WANTS_REASONS)) == Some(Value::Bool(true));
     let key = input.as_object_mut().filter(|_| name == call::JOIN_ROOM).and_then(|fields| fields.remove(ROOM_KEY));
     let is_entry = matches!(name, call::JOIN_ROOM | call::RECONNECT_ROOM);
-    let extras =
+    let mut extras =
         if is_entry { EntryExtras::take(&mut input, name == call::RECONNECT_ROOM) } else { EntryExtras::default() };
     let id = CallId { id, unknown_fields: normalize_names(name, &mut input), wants_reason };
     Ok(match name {
@@ -203,6 +212,9 @@ fn parse_call(id: Value, name: &str, mut input: Value) -> Result<Call, Packet> {
             let input: Public<JoinRoomInput> = parse_public(&id, &mut input)?;
             if input.room_id.is_none() && input.room_type.is_none() {
                 return Err(id.error(ErrorCode::InvalidRequest, "JoinRoom needs a roomType or a roomId"));
+            }
+            if KeyOrder::matters_for(&input.options) {
+                extras.options_order = lenient::key_order(packet).into_item(3).into_member("options");
             }
             Call::Join { id, input: Box::new(input), wants_addresses, extras: Box::new(extras) }
         }
@@ -306,7 +318,14 @@ mod tests {
             around in r#"\{_\}| \{_\} |\{_\},(1|01|-1|2\.0| 3 |4\.5|5,6)|\{_\}\]|\["a"\]|\["a",\{_\}\]"#,
         ) {
             let text = format!(r#"[3,"RoomMessage",{}]"#, around.replace('_', &parts.join(",")));
-            prop_assert_eq!(Sorter::new(1).sort(text.as_bytes()), Sorter::new(1).decode(text.as_bytes()));
+            // Only the fast path keeps white space and repeated keys in the text.
+            let parts = |mut action| {
+                let Action::Call(Call::RoomMessage(input, _)) = &mut action else { return (action, None) };
+                let ordered = input.key_order().write(&input.data).ok();
+                input.text = None;
+                (action, ordered)
+            };
+            prop_assert_eq!(parts(Sorter::new(1).sort(text.as_bytes())), parts(Sorter::new(1).decode(text.as_bytes())));
         }
     }
 

@@ -632,7 +632,7 @@ var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {
     if (this.status !== "left") {
       await this.#close(), await this.#connect();
       try {
-        await (this.#token ? this.#takeSeat("ReconnectRoom", { sessionToken: this.#token, remembers: !0, playerData: this.#playerData }) : this.#takeSeat("JoinRoom", { roomId: this.id, watch: !0 }));
+        await (this.#token ? this.#takeSeat("ReconnectRoom", { sessionToken: this.#token, remembers: !0, playerData: this.#playerData }) : this.#takeSeat("JoinRoom", { roomId: this.id, watch: !0, playerData: this.#playerData }));
       } catch (error) {
         if (!(error instanceof RoomraftError) || error.code !== "NOT_FOUND") throw error;
         this.#mayBeLost && (this.state = this.own = void 0), this.#endSeat(error.message);
@@ -769,7 +769,7 @@ var TestGame = class {
       joinOrCreate: (roomType, options) => newPlayer().join({ roomType, ...options }),
       join: (roomId, options) => newPlayer().join({ roomId, ...options }, this.#restoredRooms.has(roomId)),
       joinNamed: (roomType, roomKey, options) => newPlayer().join({ roomType, roomKey, ...options }),
-      watch: (roomId) => newPlayer().join({ roomId, watch: !0 }),
+      watch: (roomId, options) => newPlayer().join({ roomId, watch: !0, playerData: options?.playerData }),
       findMatch: (queue, options) => newPlayer().findMatch({ queue, ...options })
     };
   }

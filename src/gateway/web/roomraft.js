@@ -198,41 +198,41 @@ this.#requests.isIdle)return this.#finish();if(!this.#link)return;let{url:i,isSi
 2,4));let{addresses:s,capabilities:$}=this.#config;a&&s.onFailed(i);let n=Array.from(new Set([t??[],a?[]:i,s.ordered(),i].flat())),o=!t&&Date.now()-this.#connectedAt<SHORT_LIVED_MS;if(this.
 #shortLivedCount=o?this.#shortLivedCount+1:0,this.#setStatus("reconnecting",e,this.#disconnect()),this.status!=="reconnecting")return;let p=this.#search=new Search(
 this.#config,r?[i]:[],this.#relayedPast),h={remembers:!0,lastSend:this.#outbox.lastNumber,playerData:this.#playerData},v=this.token?{name:"ReconnectRoom",input:{sessionToken:this.
-token,...h,...$}}:{name:"JoinRoom",input:{roomId:this.id,watch:!0,...$}},l=Date.now(),c=()=>globalThis.document?.hidden&&Date.now()-l<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>1&&await p.backOff(
-this.#shortLivedCount*1e3),await this.#takeSeat(p,v,n,RECONNECT_TIMEOUT_MS,c)}catch(d){this.#finish(d)}}#finish(e){if(this.#status!=="left"){for(let t of WAKE_EVENTS)
-globalThis.removeEventListener?.(t,this.#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.id,e),this.#settleFirstState(e),this.#requests.giveUpAll(e?.message??
-"the player has left the room"),this.#setStatus("left",e,this.#disconnect().concat(this.#outbox.giveUp()),this.#outbox.drain())}}#disconnect(){let e=this.#link;
-return this.#link=void 0,this.#moments.reset(),e?.close(),e?this.#outbox.onClosed(e):[]}#setStatus(e,t,i=[],r=[]){this.#status=e,notify(this.#statusHandlers,
-e,{error:t,uncertain:withoutRequests(toMessages(i)),unsent:toMessages(r)})}#abandon(){this.#search?.abandon(),this.#search=void 0,this.#link&&giveUpSeat(this.#link),
-this.#finish()}#wake=()=>{this.#search?.wake(),this.#link?.check()}};function giveUpSeat(e){e.request("LeaveRoom",{}).catch(()=>{})}var RELOAD_KEY="roomraft seats",DISCARD_KEY="\
-roomraft seats of a hidden page",KEPT_MAX=16,PRIVATE_ID=/^[^:]+-([A-Z2-9]{8})$/,ofPage;function keptSeats(){return ofPage??=new KeptSeats}function canKeepSeats(){try{return!!(globalThis.sessionStorage&&
-globalThis.addEventListener)}catch{return!1}}var KeptSeats=class{#seats=new Set;#inUse=new WeakSet;#givingUp;constructor(){try{let e=globalThis.sessionStorage,t=globalThis.document?.
-wasDiscarded,i=e.getItem(RELOAD_KEY)??(t?e.getItem(DISCARD_KEY):null);this.#store(RELOAD_KEY,!1),globalThis.addEventListener("pageshow",()=>this.#store(RELOAD_KEY,!1)),globalThis.addEventListener(
-"pagehide",()=>this.#store(RELOAD_KEY,!0)),globalThis.addEventListener("visibilitychange",()=>this.#storeIfHidden()),this.#seats=new Set(JSON.parse(i??"[]")),this.#storeIfHidden()}catch{
-warn("keepSeat needs sessionStorage")}}async take({urls:e,book:t,call:i,signal:r,newSeat:a,resume:s,enter:$}){if(r&&(await r).aborted)return $();let n=l=>JSON.stringify([e,l]),o=[i,{code:normalized(i.
-roomId??"")}].map(n),p=Array.from(this.#seats).find(l=>!this.#inUse.has(l)&&o.some(c=>l.keys.includes(c)));a&&await(this.#givingUp=Promise.all([this.#givingUp,p&&this.#giveUp(
-p,s)]));let h=(p&&!a?await this.#resume(p,s):void 0)??await $(),v=Array.from(PRIVATE_ID.exec(h.id)??[],l=>n({code:normalized(l)}));return this.#add(h,{keys:v.concat(n(i),n({roomId:h.id})),
-token:h.token,team:h.team,get memory(){return h[MEMORY]},get addresses(){return t.remember(h.address)}}),h}#add(e,t){this.#seats.add(t),this.#inUse.add(t),this.#storeIfHidden(),
-e.onStatus((i,{error:r})=>{i==="left"&&(isTemporary(r)?this.#inUse:this.#seats).delete(t),this.#storeIfHidden()})}async #resume(e,t){let i;this.#inUse.add(e);try{
-i=Object.assign(await t(e),{team:e.team})}catch(r){if(this.#inUse.delete(e),isTemporary(r))throw r}return this.#seats.delete(e),i}async #giveUp(e,t){this.#seats.delete(
-e),this.#storeIfHidden(),await t(e).then(i=>i.leave(),()=>{})}#storeIfHidden(){this.#store(DISCARD_KEY,globalThis.document?.hidden)}#store(e,t){try{if(globalThis.sessionStorage.
-removeItem(e),!t)return;let i=Array.from(this.#seats).slice(-KEPT_MAX),r=e===DISCARD_KEY?i.map(a=>({...a,memory:void 0})):i;globalThis.sessionStorage.setItem(e,JSON.stringify(r))}catch{}}};function normalized(e){
-return String(e).replace(/[\s\u2010-\u2015-]/g,"").toUpperCase()}var PastMatches=class{roomIds;#waits=[];add(e){this.roomIds=(this.roomIds??[]).filter(t=>t!==e).concat(e).slice(-8)}keepWait(e,t){
-this.#waits=this.#waits.concat({queue:e,resume:t}).slice(-8)}takeWait(e){let t=this.#waits.findIndex(i=>i.queue===e);return t<0?void 0:this.#waits.splice(t,1)[0].resume}},
-PROBE_TIMEOUT_MS=3e3,PROBE_ONLY_MS=1e4,Probe=class{#works;#failedAt=new Map;async onConnected(e){this.#failedAt.delete(e),this.#works===void 0&&(this.#works=!1,
-this.#works=await answersHttp(e))}onFailed(e){this.#failedAt.set(e,Date.now())}async isStillDown(e){let t=Date.now()-(this.#failedAt.get(e)??-1/0);if(!this.#works||t>=PROBE_ONLY_MS)
-return!1;let i=await answersHttp(e);return i===void 0&&this.#failedAt.delete(e),!i}};async function answersHttp(e){let t=withoutQuery(e).replace(/^ws/,"http").replace(/\/?$/,"/roomraft.js"),i=new globalThis.
-AbortController,r=setTimeout(()=>i.abort(),PROBE_TIMEOUT_MS);try{return(await globalThis.fetch(t,{method:"HEAD",cache:"no-store",signal:i.signal})).ok}catch{return i.signal.aborted?void 0:!1}finally{clearTimeout(
-r)}}var RoomList=class{#config;#call;#handler;#rooms=new Map;#search;#link;#isStopped=!1;constructor(e,t,i){this.#config=e,this.#call=
-{name:"WatchRooms",input:{...t,addresses:!0}},this.#handler=i}async start(){return await this.#connect(),new Promise((e,t)=>{let{timeoutMs:i}=this.#config,r=countdown(i,()=>{this.
-#stop(),t(new RoomraftError("TIMEOUT",`no server sent the list within ${i/1e3} s`))},()=>!this.#link?.error&&this.#link?.heartbeat.isTransferring);this.#follow(()=>{r(),
-e(()=>this.#stop())})})}#stop(){this.#isStopped=!0,this.#search?.stop()}async #connect(){let{addresses:e,timeoutMs:t}=this.#config;this.#link=void 0,
-this.#search=new Search(this.#config),this.#link=(await this.#search.run(this.#call,e.ordered(),t)).link}async #follow(e){for(let t=Date.now();!this.#isStopped;){
-let i=this.#link;i&&(await this.#read(i,e),this.#config.addresses.onFailed(i.url),t=Date.now()),this.#isStopped||await this.#search?.backOff(Date.now()-t),this.
-#isStopped||await this.#connect().catch(()=>{})}}#read(e,t){return new Promise(i=>{e.listen((r,a)=>{if(r==="$rooms"){if(a.stale)return e.close();this.#apply(a),t()}},i)})}#apply({
-whole:e,rooms:t,removed:i=[],positions:r}){e&&this.#rooms.clear();for(let a of i)this.#rooms.delete(a);for(let a of t)this.#rooms.set(a.roomId,a);if(r){let a=new Set(t),s=Array.
-from(this.#rooms.values()).filter($=>!a.has($));t.forEach(($,n)=>s.splice(r[n],0,$)),this.#rooms=new Map(s.map($=>[$.roomId,$]))}notify([this.#handler],Array.from(this.#rooms.
-values()))}},REQUEUE_TIMEOUT_MS=6e4,SEAT_LOST_OUTAGE_MS=4e3,LINGER_MS=1e3,Ticket=class{#config;#input;#playerData;#key;#onWait;#signal;#resume;#search;#link;#replaced;#joining;#caller;constructor(e,t,i){
+token,...h,...$}}:{name:"JoinRoom",input:{roomId:this.id,watch:!0,playerData:this.#playerData,...$}},l=Date.now(),c=()=>globalThis.document?.hidden&&Date.now()-l<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>
+1&&await p.backOff(this.#shortLivedCount*1e3),await this.#takeSeat(p,v,n,RECONNECT_TIMEOUT_MS,c)}catch(d){this.#finish(d)}}#finish(e){if(this.#status!=="left"){
+for(let t of WAKE_EVENTS)globalThis.removeEventListener?.(t,this.#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.id,e),this.#settleFirstState(e),this.#requests.
+giveUpAll(e?.message??"the player has left the room"),this.#setStatus("left",e,this.#disconnect().concat(this.#outbox.giveUp()),this.#outbox.drain())}}#disconnect(){
+let e=this.#link;return this.#link=void 0,this.#moments.reset(),e?.close(),e?this.#outbox.onClosed(e):[]}#setStatus(e,t,i=[],r=[]){this.#status=e,notify(
+this.#statusHandlers,e,{error:t,uncertain:withoutRequests(toMessages(i)),unsent:toMessages(r)})}#abandon(){this.#search?.abandon(),this.#search=void 0,this.#link&&
+giveUpSeat(this.#link),this.#finish()}#wake=()=>{this.#search?.wake(),this.#link?.check()}};function giveUpSeat(e){e.request("LeaveRoom",{}).catch(()=>{})}var RELOAD_KEY="\
+roomraft seats",DISCARD_KEY="roomraft seats of a hidden page",KEPT_MAX=16,PRIVATE_ID=/^[^:]+-([A-Z2-9]{8})$/,ofPage;function keptSeats(){return ofPage??=new KeptSeats}function canKeepSeats(){try{return!!(globalThis.
+sessionStorage&&globalThis.addEventListener)}catch{return!1}}var KeptSeats=class{#seats=new Set;#inUse=new WeakSet;#givingUp;constructor(){try{let e=globalThis.sessionStorage,t=globalThis.
+document?.wasDiscarded,i=e.getItem(RELOAD_KEY)??(t?e.getItem(DISCARD_KEY):null);this.#store(RELOAD_KEY,!1),globalThis.addEventListener("pageshow",()=>this.#store(RELOAD_KEY,!1)),globalThis.
+addEventListener("pagehide",()=>this.#store(RELOAD_KEY,!0)),globalThis.addEventListener("visibilitychange",()=>this.#storeIfHidden()),this.#seats=new Set(JSON.parse(i??"[]")),this.
+#storeIfHidden()}catch{warn("keepSeat needs sessionStorage")}}async take({urls:e,book:t,call:i,signal:r,newSeat:a,resume:s,enter:$}){if(r&&(await r).aborted)return $();let n=l=>JSON.stringify(
+[e,l]),o=[i,{code:normalized(i.roomId??"")}].map(n),p=Array.from(this.#seats).find(l=>!this.#inUse.has(l)&&o.some(c=>l.keys.includes(c)));a&&await(this.#givingUp=Promise.all([this.
+#givingUp,p&&this.#giveUp(p,s)]));let h=(p&&!a?await this.#resume(p,s):void 0)??await $(),v=Array.from(PRIVATE_ID.exec(h.id)??[],l=>n({code:normalized(l)}));return this.#add(
+h,{keys:v.concat(n(i),n({roomId:h.id})),token:h.token,team:h.team,get memory(){return h[MEMORY]},get addresses(){return t.remember(h.address)}}),h}#add(e,t){this.#seats.add(t),this.#inUse.
+add(t),this.#storeIfHidden(),e.onStatus((i,{error:r})=>{i==="left"&&(isTemporary(r)?this.#inUse:this.#seats).delete(t),this.#storeIfHidden()})}async #resume(e,t){
+let i;this.#inUse.add(e);try{i=Object.assign(await t(e),{team:e.team})}catch(r){if(this.#inUse.delete(e),isTemporary(r))throw r}return this.#seats.delete(e),i}async #giveUp(e,t){
+this.#seats.delete(e),this.#storeIfHidden(),await t(e).then(i=>i.leave(),()=>{})}#storeIfHidden(){this.#store(DISCARD_KEY,globalThis.document?.hidden)}#store(e,t){
+try{if(globalThis.sessionStorage.removeItem(e),!t)return;let i=Array.from(this.#seats).slice(-KEPT_MAX),r=e===DISCARD_KEY?i.map(a=>({...a,memory:void 0})):i;globalThis.sessionStorage.setItem(e,
+JSON.stringify(r))}catch{}}};function normalized(e){return String(e).replace(/[\s\u2010-\u2015-]/g,"").toUpperCase()}var PastMatches=class{roomIds;#waits=[];add(e){this.roomIds=(this.roomIds??
+[]).filter(t=>t!==e).concat(e).slice(-8)}keepWait(e,t){this.#waits=this.#waits.concat({queue:e,resume:t}).slice(-8)}takeWait(e){let t=this.#waits.findIndex(i=>i.queue===e);return t<
+0?void 0:this.#waits.splice(t,1)[0].resume}},PROBE_TIMEOUT_MS=3e3,PROBE_ONLY_MS=1e4,Probe=class{#works;#failedAt=new Map;async onConnected(e){this.#failedAt.delete(e),this.
+#works===void 0&&(this.#works=!1,this.#works=await answersHttp(e))}onFailed(e){this.#failedAt.set(e,Date.now())}async isStillDown(e){let t=Date.now()-(this.#failedAt.
+get(e)??-1/0);if(!this.#works||t>=PROBE_ONLY_MS)return!1;let i=await answersHttp(e);return i===void 0&&this.#failedAt.delete(e),!i}};async function answersHttp(e){let t=withoutQuery(e).
+replace(/^ws/,"http").replace(/\/?$/,"/roomraft.js"),i=new globalThis.AbortController,r=setTimeout(()=>i.abort(),PROBE_TIMEOUT_MS);try{return(await globalThis.fetch(t,{method:"HEAD",cache:"no-store",signal:i.
+signal})).ok}catch{return i.signal.aborted?void 0:!1}finally{clearTimeout(r)}}var RoomList=class{#config;#call;#handler;#rooms=new Map;#search;#link;#isStopped=!1;constructor(e,t,i){
+this.#config=e,this.#call={name:"WatchRooms",input:{...t,addresses:!0}},this.#handler=i}async start(){return await this.#connect(),new Promise((e,t)=>{let{timeoutMs:i}=this.
+#config,r=countdown(i,()=>{this.#stop(),t(new RoomraftError("TIMEOUT",`no server sent the list within ${i/1e3} s`))},()=>!this.#link?.error&&this.#link?.heartbeat.isTransferring);
+this.#follow(()=>{r(),e(()=>this.#stop())})})}#stop(){this.#isStopped=!0,this.#search?.stop()}async #connect(){let{addresses:e,timeoutMs:t}=this.#config;
+this.#link=void 0,this.#search=new Search(this.#config),this.#link=(await this.#search.run(this.#call,e.ordered(),t)).link}async #follow(e){for(let t=Date.
+now();!this.#isStopped;){let i=this.#link;i&&(await this.#read(i,e),this.#config.addresses.onFailed(i.url),t=Date.now()),this.#isStopped||await this.#search?.
+backOff(Date.now()-t),this.#isStopped||await this.#connect().catch(()=>{})}}#read(e,t){return new Promise(i=>{e.listen((r,a)=>{if(r==="$rooms"){if(a.stale)return e.close();this.
+#apply(a),t()}},i)})}#apply({whole:e,rooms:t,removed:i=[],positions:r}){e&&this.#rooms.clear();for(let a of i)this.#rooms.delete(a);for(let a of t)this.#rooms.set(
+a.roomId,a);if(r){let a=new Set(t),s=Array.from(this.#rooms.values()).filter($=>!a.has($));t.forEach(($,n)=>s.splice(r[n],0,$)),this.#rooms=new Map(s.map($=>[$.roomId,$]))}notify([this.
+#handler],Array.from(this.#rooms.values()))}},REQUEUE_TIMEOUT_MS=6e4,SEAT_LOST_OUTAGE_MS=4e3,LINGER_MS=1e3,Ticket=class{#config;#input;#playerData;#key;#onWait;#signal;#resume;#search;#link;#replaced;#joining;#caller;constructor(e,t,i){
 this.#config=e,this.#input=t,this.#playerData=i,this.#key=e.singleSearches&&JSON.stringify([t,i])}static async findMatch(e,t,{playerData:i,onWait:r,signal:a,...s}){let $=new this(
 e,{queue:t,...s},i),n=$.#others().find(o=>o.#key===$.#key&&!o.#isEnded&&!a?.aborted)??$;return n.#signal?.removeEventListener("abort",n.#stop),n.#caller?.
 reject(replaced()),n.#onWait=r,n.#signal=a,a?.addEventListener("abort",n.#stop),new Promise((o,p)=>{n.#caller={resolve:o,reject:p},n===$&&$.#run().then(h=>$.#caller?.
@@ -259,16 +259,16 @@ test(globalThis.navigator?.userAgent),o=n?new Probe:void 0;t.keepSeat&&(this.#ke
 singleSearches:t.singleSearch?new Set:void 0},{freezeState:v,keepMessages:l=!0}=t,c={...CAPABILITIES,listShifts:t.listShifts?!0:void 0},d={immutableState:t.immutableState||v,freezeState:v,keepMessages:l,
 capabilities:c};this.#config={Socket:i,token:r,addresses:p,...d,timeoutMs:a,attemptMs:$,handshakeMs:0,isFirefox:n,probe:o,...h}}get[Symbol.toStringTag](){return"Client"}joinOrCreate(e,t={}){let{
 metadata:i,signal:r,newSeat:a,...s}=t;return this.#checkFilter(i),this.#join({roomType:e,...s,query:i&&{metadata:i}},{signal:r,newSeat:a})}join(e,t={}){return this.#join({roomId:e,
-playerData:t.playerData},t)}joinNamed(e,t,i={}){return this.#join({roomType:e,roomKey:t??"",playerData:i.playerData},i)}watch(e){return this.#join({roomId:e,watch:!0})}findMatch(e,t={}){
-let{newSeat:i,...r}=t;return this.#keep({queue:e},()=>Ticket.findMatch(this.#config,e,r),{signal:r.signal,newSeat:i})}reconnect(e){return this.#reconnect(e)}async list(e={}){this.
-#checkFilter(e?.metadata);let t=e?.limit??1/0,i=new Map;for(let r=e;;){let{rooms:a,nextOffset:s}=await this.#request("ListRooms",r);for(let $ of a)i.set($.roomId,$);if(!s||i.size>=t)return Array.
-from(i.values());r={...e,offset:s,limit:e?.limit&&t-i.size}}}watchRooms(e,t){if(typeof t!="function")throw new TypeError("watchRooms takes a query and a function: watchRooms({ type }, (rooms) => \u2026)");
-return this.#checkFilter(e?.metadata),new RoomList(this.#config,e,t).start()}info(e){return this.#request("GetRoomInfo",{roomId:e})}#reconnect(e,t){let{addresses:i,capabilities:r,
-pastMatches:a}=this.#config,s=t?.memory,$={name:"ReconnectRoom",input:{sessionToken:e,...r,...s&&{remembers:!0,playerData:s.playerData}},mayBeReserved:!t},n=t&&i.recall(t.addresses??[]);return Room.
-enter(this.#config,$,{onEnd:o=>a.add(o),urls:n,kept:t})}#join(e,{signal:t,newSeat:i}={}){let r=()=>Room.enter(this.#config,{name:"JoinRoom",input:{...e,...this.#config.
-capabilities}},{signal:t});return e.watch?r():this.#keep({...e,playerData:void 0,options:void 0},r,{signal:t,newSeat:i})}#keep(e,t,{signal:i,newSeat:r}){let{addresses:a}=this.#config,
-s=async $=>{let n=await this.#reconnect($.token,$);if(!i?.aborted)return n;throw await n.leave(),i.reason};return this.#keptSeats?.take({urls:this.#urls,book:a,call:e,signal:i,
-newSeat:r,resume:s,enter:t})??t()}async #request(e,t){let{addresses:i,timeoutMs:r}=this.#config,{link:a,response:s}=await new Search(this.#config).run({name:e,input:t},i.ordered(),
-r);return a.close(),s}#checkFilter(e){for(let[t,i]of Object.entries(e??{}))i!==void 0||this.#warnedFilters.has(t)||(this.#warnedFilters.add(t),warn(`the filter metadata.${t} is\
- undefined, so it matches every room`))}};
+playerData:t.playerData},t)}joinNamed(e,t,i={}){return this.#join({roomType:e,roomKey:t??"",playerData:i.playerData},i)}watch(e,t={}){return this.#join({roomId:e,watch:!0,playerData:t.
+playerData})}findMatch(e,t={}){let{newSeat:i,...r}=t;return this.#keep({queue:e},()=>Ticket.findMatch(this.#config,e,r),{signal:r.signal,newSeat:i})}reconnect(e){return this.#reconnect(
+e)}async list(e={}){this.#checkFilter(e?.metadata);let t=e?.limit??1/0,i=new Map;for(let r=e;;){let{rooms:a,nextOffset:s}=await this.#request("ListRooms",r);for(let $ of a)i.set($.roomId,
+$);if(!s||i.size>=t)return Array.from(i.values());r={...e,offset:s,limit:e?.limit&&t-i.size}}}watchRooms(e,t){if(typeof t!="function")throw new TypeError("watchRooms takes a query and a function: watc\
+hRooms({ type }, (rooms) => \u2026)");return this.#checkFilter(e?.metadata),new RoomList(this.#config,e,t).start()}info(e){return this.#request("GetRoomInfo",{roomId:e})}#reconnect(e,t){
+let{addresses:i,capabilities:r,pastMatches:a}=this.#config,s=t?.memory,$={name:"ReconnectRoom",input:{sessionToken:e,...r,...s&&{remembers:!0,playerData:s.playerData}},mayBeReserved:!t},n=t&&i.
+recall(t.addresses??[]);return Room.enter(this.#config,$,{onEnd:o=>a.add(o),urls:n,kept:t})}#join(e,{signal:t,newSeat:i}={}){let r=()=>Room.enter(this.#config,{name:"JoinRoom",
+input:{...e,...this.#config.capabilities}},{signal:t});return e.watch?r():this.#keep({...e,playerData:void 0,options:void 0},r,{signal:t,newSeat:i})}#keep(e,t,{signal:i,newSeat:r}){
+let{addresses:a}=this.#config,s=async $=>{let n=await this.#reconnect($.token,$);if(!i?.aborted)return n;throw await n.leave(),i.reason};return this.#keptSeats?.take({urls:this.
+#urls,book:a,call:e,signal:i,newSeat:r,resume:s,enter:t})??t()}async #request(e,t){let{addresses:i,timeoutMs:r}=this.#config,{link:a,response:s}=await new Search(this.#config).
+run({name:e,input:t},i.ordered(),r);return a.close(),s}#checkFilter(e){for(let[t,i]of Object.entries(e??{}))i!==void 0||this.#warnedFilters.has(t)||(this.#warnedFilters.add(t),
+warn(`the filter metadata.${t} is undefined, so it matches every room`))}};
 export { Client, RoomraftError, createClient };

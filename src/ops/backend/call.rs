@@ -20,7 +20,7 @@ use crate::{
     },
     protocol::lenient,
     room::{Begun, CallKey, Seed},
-    util::{crash_point::crash_point, ignored_fields::ignored_fields},
+    util::{crash_point::crash_point, ignored_fields::ignored_fields, key_order::KeyOrder},
 };
 
 const KEY_BYTES_MAX: usize = 255;
@@ -28,6 +28,8 @@ const KEY_BYTES_MAX: usize = 255;
 pub(in crate::ops) struct Call {
     pub(super) state: OpsState,
     body: Value,
+    /// The order of the keys in `options`.
+    pub(super) options_order: KeyOrder,
     key: Option<CallKey>,
     /// The seed that this attempt proposes.
     pub(super) seed: Seed,
@@ -49,12 +51,12 @@ impl FromRequest<OpsState> for Call {
         let path = request.uri().path().to_owned();
         // Read the body only after authorization, and with a timeout.
         let late = |_| Reply::error(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time: send it again");
-        let mut body = timeout(ANSWER_TIME, read_body(request)).await.map_err(late)?.map_err(bad)?;
+        let (mut body, options_order) = timeout(ANSWER_TIME, read_body(request)).await.map_err(late)?.map_err(bad)?;
         let key = key.map_err(bad)?.map(|key| {
             body.sort_all_objects();
             CallKey::new(key.as_bytes(), Some(&format!("{path} {body}")))
         });
-        Ok(Self { state: state.clone(), body, key, seed: Seed::random() })
+        Ok(Self { state: state.clone(), body, options_order, key, seed: Seed::random() })
     }
 }
 
@@ -107,7 +109,7 @@ fn read_key(headers: &HeaderMap) -> Result<Option<HeaderValue>, String> {
     Ok(Some(key.clone()))
 }
 
-async fn read_body(request: Request) -> Result<Value, String> {
+async fn read_body(request: Request) -> Result<(Value, KeyOrder), String> {
     // Require JSON to prevent CSRF: other sites can send form content types without a CORS preflight.
     let content_type = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
     if !content_type.is_some_and(|name| name.trim().to_ascii_lowercase().ends_with("json")) {
@@ -115,10 +117,12 @@ async fn read_body(request: Request) -> Result<Value, String> {
     }
     let encoding = request.headers().get(CONTENT_ENCODING).filter(|encoding| *encoding != "identity").cloned();
     let body = Bytes::from_request(request, &()).await.map_err(|problem| problem.body_text())?;
-    lenient::parse(&body).map_err(|error| match encoding {
+    let value = lenient::parse(&body).map_err(|error| match encoding {
         Some(encoding) => format!("Content-Encoding {encoding:?} is not supported: send the JSON uncompressed"),
         None => format!("the body is not JSON: {error}"),
-    })
+    })?;
+    let order = KeyOrder::matters_for(&value["options"]).then(|| lenient::key_order(&body).into_member("options"));
+    Ok((value, order.unwrap_or_default()))
 }
 
 fn bad(problem: String) -> Reply {

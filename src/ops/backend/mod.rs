@@ -67,7 +67,7 @@ pub(super) async fn openapi() -> impl IntoResponse {
 
 pub(super) async fn reserve(mut call: Call) -> Reply {
     detached(async move {
-        let request = call.read::<GroupRequest>()?;
+        let request = GroupRequest { options_order: call.options_order.clone(), ..call.read()? };
         let Destination { room_id, preferences } = call.read()?;
         let not_in_request = call.ignored_by::<GroupRequest>();
         let is_unknown =
@@ -95,7 +95,9 @@ pub(super) async fn create(mut call: Call) -> Reply {
     detached(async move {
         let Create { room_type, options, metadata, private, preferences } = call.read()?;
         log_ignored("create", &call.ignored_by::<Create>());
-        let request = GroupRequest { options, metadata, private, ..GroupRequest::new(room_type, Vec::new()) };
+        let options_order = call.options_order.clone();
+        let request =
+            GroupRequest { options, options_order, metadata, private, ..GroupRequest::new(room_type, Vec::new()) };
         let request = Public::parse(request).map_err(JoinError::from)?;
         let preferences = preferences.unwrap_or_default();
         let manager = &call.state.manager;

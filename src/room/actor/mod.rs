@@ -99,9 +99,9 @@ use crate::{
     adapter::RunOrigin,
     health::ProblemGuard,
     model::{PlayerId, SeatId},
-    protocol::{RoomMessage, message::REQUEST},
-    room::effect::{Effect, Problem},
-    util::{lifo_slot, log_limit::log_limited},
+    protocol::{PlayerInput, message::REQUEST},
+    room::effect::Effect,
+    util::{key_order::KeyOrder, lifo_slot, log_limit::log_limited},
 };
 
 /// How long a room keeps its thread while commands wait. Tokio alone would let it handle over a hundred slow ones.
@@ -553,11 +553,11 @@ impl RoomActor {
                 let _ = done.send(());
             }
             RoomCommand::Message { player_id, mut message } => {
-                let RoomMessage { message_type, data } = std::mem::take(&mut message.content);
+                let input = std::mem::take(&mut message.content);
                 if let Some(player) = self.core().player(&player_id)
                     && message.send.is_none_or(|number| player.count_send(number, message.connection))
                 {
-                    self.deliver(&player, &message_type, data).await;
+                    self.deliver(&player, input).await;
                 }
                 message.set_handled();
             }
@@ -581,11 +581,13 @@ impl RoomActor {
         }
     }
 
-    async fn deliver(&mut self, player: &Player, message_type: &str, data: serde_json::Value) {
-        if message_type == REQUEST && !self.room.takes_requests() {
-            return RoomContext::reject_request(player, &data);
+    async fn deliver(&mut self, player: &Player, input: PlayerInput) {
+        if input.message_type == REQUEST && !self.room.takes_requests() {
+            return RoomContext::reject_request(player, &input.data);
         }
-        self.call_hook(Hook::Message(player, message_type, data)).await;
+        self.context.key_order = input.key_order();
+        self.call_hook(Hook::Message(player, &input.message_type, input.data)).await;
+        self.context.key_order = KeyOrder::Unknown;
     }
 
     /// Applies all effects of the last hook. On success the room is still running and the lease is valid.
@@ -615,7 +617,6 @@ impl RoomActor {
             }
             Effect::Dispose { reason } => self.ending.set(Ended::Disposed(reason)),
             Effect::Save => self.context.saves.request(),
-            Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
             Effect::Report(_, error) => self.check(Err(error)).await,
             Effect::SaveAgain => Box::pin(self.save_again()).await,
             Effect::Copy => self.copy_soon(),

@@ -14,6 +14,7 @@ use super::{
 use crate::{
     model::{Names, Public, RoomId, SeatId, ServerId},
     room::{Connection, JoinError, JoinRequest, JoinTarget, JoinedRoom, Redirect, Responder, RoomBudget},
+    util::key_order::KeyOrder,
 };
 
 /// A player's request to join, watch or reconnect.
@@ -55,6 +56,8 @@ pub(crate) struct Join {
     pub(crate) budget: RoomBudget,
     /// The fallback target if the first room refuses the player or is lost with its server.
     pub(crate) wanted: Option<Public<JoinTarget>>,
+    /// The order of the keys in the options of its targets.
+    pub(crate) options_order: KeyOrder,
     names_room: bool,
 }
 
@@ -117,6 +120,7 @@ impl Join {
             held_seats: None,
             budget: RoomBudget::Unlimited,
             wanted: None,
+            options_order: KeyOrder::Unknown,
             names_room,
         })
     }

@@ -12,8 +12,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Connection, JoinError, Outgoing};
-use crate::model::{
-    InternalName, Metadata, Names, PlayerId, Preferences, RoomId, RoomRegistration, RoomType, SeatId, ServerId,
+use crate::{
+    model::{
+        InternalName, Metadata, Names, PlayerId, Preferences, RoomId, RoomRegistration, RoomType, SeatId, ServerId,
+    },
+    util::key_order::{InOrder, KeyOrder},
 };
 
 /// A player's request to join a room.
@@ -139,6 +142,9 @@ pub struct GroupRequest {
     /// How long the seats are kept for players who have not come yet, in milliseconds; up to 10 minutes. Default 30 s.
     #[serde(default = "default_hold_ms")]
     pub hold_ms: u64,
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub options_order: KeyOrder,
 }
 
 fn default_hold_ms() -> u64 {
@@ -150,7 +156,19 @@ impl GroupRequest {
     pub fn new(room_type: RoomType, players: Vec<PlayerId>) -> Self {
         let options = Value::Null;
         let metadata = Metadata::default();
-        Self { room_type, players, options, metadata, private: false, hold_ms: default_hold_ms() }
+        Self {
+            room_type,
+            players,
+            options,
+            metadata,
+            private: false,
+            hold_ms: default_hold_ms(),
+            options_order: KeyOrder::Unknown,
+        }
+    }
+
+    pub(crate) fn ordered_options(&self) -> InOrder<'_> {
+        self.options_order.apply(&self.options)
     }
 }
 

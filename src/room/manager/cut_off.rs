@@ -12,6 +12,8 @@ use crate::{
 
 /// The least time that players have to return to a restored room.
 const GRACE_MIN: Duration = Duration::from_millis(MOVE_GRACE_MS);
+/// However long the grace is, players wait no longer than this for a room that runs elsewhere.
+const WAIT_MAX: Duration = Duration::from_secs(10);
 
 impl DistributedRoomManager {
     /// Zero while the lease is valid.
@@ -24,14 +26,15 @@ impl DistributedRoomManager {
         self.parts.local.is_cut_off.store(is_cut_off, Ordering::Relaxed);
     }
 
-    /// Returns the open connections to the local rooms that have paused for half of their players' grace. Until then
-    /// they may still follow their room without a reconnect, which not every client can do.
+    /// Returns the open connections to the local rooms that have paused for half of their players' grace, or for
+    /// [`WAIT_MAX`]. Until then they may still follow their room without a reconnect, which not every client can do.
     pub(crate) fn stranded_connections(&self) -> Vec<Connection> {
         let paused = self.time_without_lease();
         if paused < GRACE_MIN / 2 {
             return Vec::new();
         }
-        let rooms = self.rooms().into_iter().filter(|room| paused >= room.core().config.reconnect_grace / 2);
+        let rooms =
+            self.rooms().into_iter().filter(|room| paused >= WAIT_MAX.min(room.core().config.reconnect_grace / 2));
         let players = rooms.flat_map(|room| [room.core().players(), room.core().spectators()].concat());
         players.filter_map(|player: Player| player.connection()).filter(|connection| !connection.is_closed()).collect()
     }

@@ -17,7 +17,7 @@ impl DistributedRoomManager {
 
     /// Returns the state that a local room would save now.
     pub(crate) async fn live_state(&self, room_id: &RoomId) -> Result<Value, RoomError> {
-        Ok(self.room(room_id).ok_or(RoomError::Ended)?.inspect().await?.state)
+        Ok(serde_json::from_str(&self.room(room_id).ok_or(RoomError::Ended)?.inspect().await?.content.state)?)
     }
 
     /// Saves a local room, and starts it again with the current definition of its type. Its players reconnect, and

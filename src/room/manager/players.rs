@@ -9,7 +9,7 @@ use crate::{
 };
 use crate::{
     model::{PlayerId, RoomType},
-    protocol::RoomMessage,
+    protocol::PlayerInput,
     room::{
         ConnectionId, RoomError,
         actor::{Leaver, RoomCommand},
@@ -92,7 +92,7 @@ impl DistributedRoomManager {
     /// [`RoomError::NotInRoom`], [`RoomError::Ended`]. Errors of the room's own hooks go to its `on_error`.
     pub async fn handle_message(&self, player_id: &PlayerId, message_type: &str, data: Value) -> Result<(), RoomError> {
         let room = self.player_room(player_id).ok_or(RoomError::NotInRoom)?;
-        let message = PlayerMessage::new(RoomMessage { message_type: message_type.to_owned(), data }, None);
+        let message = PlayerMessage::new(PlayerInput::new(message_type, data), None);
         room.command(RoomCommand::Message { player_id: player_id.clone(), message: Box::new(message) }).await
     }
 

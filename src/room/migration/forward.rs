@@ -16,6 +16,9 @@ pub(crate) enum Forwarded {
         player_id: PlayerId,
         message_type: String,
         data: Value,
+        /// As in [`PlayerInput`](crate::protocol::PlayerInput).
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        text: Option<Box<str>>,
         /// The number that the client has given it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         send: Option<u64>,
@@ -46,6 +49,7 @@ mod tests {
             player_id,
             message_type: "$set".to_owned(),
             data: json!({ "key": "a" }),
+            text: None,
             send: Some(7),
         };
         let wire = serde_json::to_value(&message).expect("JSON");

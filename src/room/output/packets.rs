@@ -9,7 +9,7 @@ use crate::room::JoinedRoom;
 use crate::{
     model::{RoomId, RoomRegistration},
     protocol::{
-        HANDLED, RedirectMessage, RoomMessage,
+        HANDLED, PlayerInput, RedirectMessage,
         message::{LEFT, REDIRECT, ROOM_MESSAGE, UNCERTAIN},
     },
     room::{
@@ -29,13 +29,10 @@ pub(crate) fn game_message(effects: &Effects, message_type: &str, data: &(impl S
         let name = short_name(message_type);
         effects.report(Problem::Message(name.clone()), || format!("message {name:?} {problem}"));
     };
-    let (data, has_unsafe_integer) = message_json(data).unwrap_or_else(|error| {
+    let data = message_json(data, effects.quotes_integers()).unwrap_or_else(|error| {
         report(format!("is sent with null, since its data cannot be written as JSON: {error}"));
-        ("null".to_owned(), false)
+        "null".to_owned()
     });
-    if has_unsafe_integer {
-        effects.report_unsafe_integer(|| format!("message {:?}", short_name(message_type)));
-    }
     let message = written_message(message_type, &data, "");
     check_relayable(&message).unwrap_or_else(report);
     message
@@ -100,7 +97,7 @@ pub(crate) fn is_left_message(message: &Outgoing) -> bool {
 }
 
 /// Builds the notice that lists a player's messages whose delivery is unknown.
-pub(crate) fn uncertain_message<'a>(messages: impl Iterator<Item = &'a RoomMessage>) -> Outgoing {
+pub(crate) fn uncertain_message<'a>(messages: impl Iterator<Item = &'a PlayerInput>) -> Outgoing {
     Outgoing::message(UNCERTAIN, json!({ "messages": messages.collect::<Vec<_>>() }))
 }
 

@@ -80,6 +80,7 @@ impl RoomContext {
         hook: impl FnOnce(&mut Self, &str, Value) -> Result<Value, RoomError>,
     ) {
         let data = message.get_mut("data").map(Value::take).unwrap_or_default();
+        self.key_order = std::mem::take(&mut self.key_order).into_member("data");
         let RequestMessage { client, id, oldest, request_type, .. } = match read_request(&mut message) {
             Ok(request) => request,
             Err(problem) => return reject(player, &message, &problem),
@@ -292,12 +293,8 @@ impl RoomContext {
             }
             error => RequestError::Refused(error.to_string()),
         })?;
-        let (text, has_unsafe_integer) =
-            message_json(&answer).map_err(|error| RequestError::BadAnswer(error.to_string()))?;
-        if has_unsafe_integer && key.sender.0.is_some() {
-            self.effects().report_unsafe_integer(|| "the answer to a request".to_owned());
-        }
-        Ok(text)
+        let quotes_integers = key.sender.0.is_some() && self.effects().quotes_integers();
+        message_json(&answer, quotes_integers).map_err(|error| RequestError::BadAnswer(error.to_string()))
     }
 
     fn respond(&self, key: &RequestKey, address: Option<ReturnAddress>, outcome: Outcome) {

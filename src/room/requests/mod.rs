@@ -162,5 +162,5 @@ impl RoomContext {
 
 /// Reads an outcome as the type that the caller expects.
 pub(crate) fn read_outcome<T: DeserializeOwned>(outcome: Outcome) -> Result<T, RequestError> {
-    read_answer(serde_json::from_str(&outcome?).map_err(|error| RequestError::BadAnswer(error.to_string()))?)
+    read_answer(&serde_json::from_str(&outcome?).map_err(|error| RequestError::BadAnswer(error.to_string()))?)
 }

@@ -128,7 +128,7 @@ fn file_name(lost: &LostRoom) -> String {
 }
 
 fn exported(lost: LostRoom) -> io::Result<Vec<u8>> {
-    let snapshot = lost.snapshot.parse().map_err(io::Error::other)?;
+    let snapshot = lost.snapshot.parse_with_order().map_err(io::Error::other)?;
     let file = RoomFile::of_parts(&lost.record.room_type, lost.is_locked, lost.record.spec.metadata, snapshot);
     Ok(serde_json::to_vec(&file)?)
 }

@@ -8,7 +8,7 @@ use std::{pin::pin, sync::Arc};
 use crate::{
     adapter::{Pauses, retry},
     room::{
-        Effect, Problem, RoomError,
+        Effect, RoomError,
         actor::{Hook, Purpose, RoomActor, is_loss, wait_for_abandon},
         core::{Ended, RoomCore},
         output::packets::left_message,
@@ -111,7 +111,6 @@ impl RoomActor {
         while let Ok(effect) = self.receivers.effects.try_recv() {
             match effect {
                 Effect::Save => self.context.saves.request(),
-                Effect::Report(Problem::UnsafeInteger, warning) => self.warn_once(&warning),
                 Effect::Report(_, error) => {
                     log_limited!(warn, room = %self.core().room_id, %error, "a room's last hooks failed");
                 }

@@ -1,12 +1,9 @@
 //! Reports room errors through `on_error` or the log.
 
-use std::{collections::BTreeSet, fmt::Display};
-
-use parking_lot::Mutex;
+use std::fmt::Display;
 
 use super::hook::Hook;
 use crate::{
-    model::RoomType,
     room::{Problem, RoomError, actor::RoomActor, core::RoomCore},
     util::log_limit::log_limited,
 };
@@ -46,15 +43,6 @@ impl RoomActor {
             Ok(()) => self.core().effects.resolve(&problem),
             Err(error) if error.is_fatal() => self.check(Err(error)).await,
             Err(error) => self.core().effects.report(problem, || error),
-        }
-    }
-
-    /// Logs the first warning of each room type in this process.
-    pub(in crate::room::actor) fn warn_once(&self, warning: &RoomError) {
-        static WARNED: Mutex<BTreeSet<RoomType>> = Mutex::new(BTreeSet::new());
-        let room_type = self.handle.room_type();
-        if WARNED.lock().insert(room_type.clone()) {
-            tracing::warn!(%room_type, "{warning}");
         }
     }
 }

@@ -33,7 +33,7 @@ use crate::{
             standby::copy_as_json,
         },
     },
-    util::{crash_point::crash_point, log_limit::log_limited, task::spawn},
+    util::{crash_point::crash_point, key_order::KeyOrder, log_limit::log_limited, task::spawn},
 };
 
 /// A start that takes longer is a health problem.
@@ -50,7 +50,7 @@ const REPAIRED_WAIT: Duration = Duration::from_millis(REPAIRED_GRACE_MS);
 #[derive(Debug)]
 pub(crate) enum Start {
     /// Creates the room with `on_create`. If `keeps_empty` is set, the empty room waits for its first player.
-    Create { options: Value, keeps_empty: bool },
+    Create { options: Value, order: KeyOrder, keeps_empty: bool },
     /// Restores the room from its last snapshot.
     Restore {
         /// The snapshot and its logins, if they are already loaded.
@@ -164,9 +164,12 @@ impl RoomActor {
 
     async fn create_or_restore(&mut self, start: Start) -> Result<(), Ended> {
         match start {
-            Start::Create { options, keeps_empty } => {
+            Start::Create { options, order, keeps_empty } => {
                 self.keep_while_empty(keeps_empty);
-                self.run_first_hook(Hook::Create(options)).await
+                self.context.key_order = order;
+                let created = self.run_first_hook(Hook::Create(options)).await;
+                self.context.key_order = KeyOrder::Unknown;
+                created
             }
             Start::Restore { snapshot, former_owner, failure, is_waking, keeps_empty } => {
                 self.transfer.former_owner = former_owner;

@@ -8,6 +8,7 @@ use crate::{
     adapter::{AdapterError, Consistency, retry, retry_for},
     clock::millis,
     model::{RoomOffer, ServerId},
+    protocol::PlayerInput,
     registry::Rejection,
     room::{
         actor::RoomActor,
@@ -38,9 +39,9 @@ impl RoomActor {
     pub(in crate::room::actor) async fn handle_forwarded(&mut self, item: Forwarded) {
         let Some(player) = self.core().player(item.player_id()).filter(|player| !player.connected()) else { return };
         match item {
-            Forwarded::Message { message_type, data, send, .. } => {
+            Forwarded::Message { message_type, data, text, send, .. } => {
                 if send.is_none_or(|number| player.count_send(number, None)) {
-                    self.deliver(&player, &message_type, data).await;
+                    self.deliver(&player, PlayerInput { message_type, data, text }).await;
                 }
             }
             Forwarded::Leave { player_id, reason } => self.remove(&player_id, &reason).await,

@@ -96,8 +96,8 @@ impl RoomActor {
     }
 
     /// Returns the snapshot that a save would write, even if no backend would accept it.
-    pub(in crate::room::actor) fn inspect(&self) -> Result<RoomSnapshot, RoomError> {
-        Ok(self.snapshot_of(self.call_save(|| self.room.try_save(&self.context))?.ok_or(RoomError::NothingToSave)?))
+    pub(in crate::room::actor) fn inspect(&self) -> Result<RawSnapshot, RoomError> {
+        self.next_snapshot()
     }
 
     pub(in crate::room::actor) fn snapshot_of(&self, state: serde_json::Value) -> RoomSnapshot {

@@ -43,7 +43,14 @@ impl DistributedRoomManager {
         let room = self
             .parts
             .placement
-            .place_room(&preferring(&servers), &new.room_type, &new.options, &new.metadata, true, Creator::Game)
+            .place_room(
+                &preferring(&servers),
+                &new.room_type,
+                (&new.options).into(),
+                &new.metadata,
+                true,
+                Creator::Game,
+            )
             .await?;
         let outcome = self.hold_seats(&room.room_id, seats, hold).await;
         if outcome.is_err() {

@@ -21,12 +21,13 @@ use super::{
     refusal::{is_room_closed, refusal},
     seats::{Seats, is_joined_here},
 };
-use crate::{protocol::lenient, 
+use crate::{
     adapter::{AdapterError, Creator},
     clock::millis,
     model::{
         PlayerId, Preferences, Public, RoomId, RoomRegistration, SeatId, SeatRequest, SeatTarget, ServerEpoch, ServerId,
     },
+    protocol::lenient,
     registry::Rejection,
     room::{
         GroupRequest, GroupSeats, JoinError,
@@ -107,7 +108,8 @@ impl Groups {
             let room = if let Some(room) = open {
                 room
             } else {
-                let GroupRequest { room_type, options, metadata, private, .. } = request;
+                let GroupRequest { room_type, metadata, private, .. } = request;
+                let options = request.ordered_options();
                 self.placement
                     .place_room(&preferring(&servers), room_type, options, metadata, *private, Creator::Game)
                     .await?

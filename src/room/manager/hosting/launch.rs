@@ -26,7 +26,10 @@ use crate::{
         saves::health::SaveHealth,
         shared::Shared,
     },
-    util::log_limit::log_limited,
+    util::{
+        key_order::{InOrder, KeyOrder},
+        log_limit::log_limited,
+    },
 };
 
 /// How long a starting room tries to read its private record.
@@ -211,12 +214,12 @@ fn how_to_start(record: &RoomRegistration, snapshot: Option<(RawSnapshot, SavedL
         };
     }
     let options = serde_json::from_str(&record.options).unwrap_or(Value::Null);
-    Start::Create { options, keeps_empty }
+    Start::Create { options, order: KeyOrder::of(record.options.as_bytes()), keeps_empty }
 }
 
 /// Serializes a new room's options, which its record stores until the room is created.
-pub(crate) fn options_text(options: &Value) -> String {
-    if options.is_null() { String::new() } else { options.to_string() }
+pub(crate) fn options_text(options: InOrder<'_>) -> String {
+    if options.value.is_null() { String::new() } else { serde_json::to_string(&options).unwrap_or_default() }
 }
 
 /// The server that a migrating room comes from; `None` if the room is not migrating.

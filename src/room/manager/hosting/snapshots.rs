@@ -35,7 +35,7 @@ impl DistributedRoomManager {
         if self.parts.hosting.is_reserving() && !room_type.kind().has_fixed_id() {
             return Err(refusal(Rejection::ServerFull(server.server_id).into()));
         }
-        let options = options_text(&options);
+        let options = options_text((&options).into());
         let room = NewRoom { options, ..NewRoom::new(room_type.clone(), config.spec()) };
         let record = self.parts.local.adapter.register_room(&server, room).await.map_err(refusal)?;
         self.parts.hosting.start_and_wait(&server, &record).await

@@ -107,7 +107,7 @@ impl Joins {
         let seat = SeatRequest {
             seat_id: token.seat_id(),
             player_id: join.request.player_id.clone(),
-            target: seat_target(&join.request.target),
+            target: seat_target(&join.request.target, &join.options_order),
             caller: round.server.clone(),
             token: token.hash(),
             hold_ms: millis(self.local.options.seat_hold),
@@ -217,7 +217,14 @@ impl Joins {
         join.budget.check().ok()?;
         let room = self
             .placement
-            .place_room(&Preferences::default(), room_type, options, metadata, false, Creator::Join)
+            .place_room(
+                &Preferences::default(),
+                room_type,
+                join.options_order.apply(options),
+                metadata,
+                false,
+                Creator::Join,
+            )
             .await
             .ok()?;
         join.budget.record(&room.room_id);

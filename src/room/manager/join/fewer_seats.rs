@@ -28,6 +28,7 @@ use crate::{
             seats::Found,
         },
     },
+    util::key_order::KeyOrder,
 };
 
 /// Other players may fill a new room before its creator has a seat.
@@ -48,6 +49,7 @@ pub(super) struct SeatChoice<'a> {
     target: &'a JoinTarget,
     room_type: &'a RoomType,
     options: &'a Value,
+    options_order: &'a KeyOrder,
     metadata: &'a Metadata,
     preferences: &'a Preferences,
     budget: &'a RoomBudget,
@@ -80,12 +82,12 @@ struct LockGuard {
 
 impl Joins {
     pub(super) fn seat_choice<'a>(&self, join: &'a Join) -> Option<SeatChoice<'a>> {
-        let Join { request: JoinRequest { target, preferences, .. }, wanted, budget, .. } = join;
+        let Join { request: JoinRequest { target, preferences, .. }, wanted, budget, options_order, .. } = join;
         // After a redirect, only the fallback has the options.
         let target = wanted.as_deref().unwrap_or(target);
         let JoinTarget::Type { room_type, options, metadata } = target else { return None };
         let seats = self.local.types.chosen_seats(room_type, options)?;
-        Some(SeatChoice { seats, target, room_type, options, metadata, preferences, budget })
+        Some(SeatChoice { seats, target, room_type, options, options_order, metadata, preferences, budget })
     }
 
     /// Takes a seat in an open room, or in a new one.
@@ -143,7 +145,8 @@ impl Search<'_> {
     /// Lets the registry search. It has an index of the open rooms, whereas a read goes through all rooms of the type.
     async fn take_any_seat(&self) -> Result<Option<Found>, JoinError> {
         // Without candidate servers the registry finds an open room, but creates none.
-        let request = SeatRequest { target: seat_target(self.choice.target), ..self.seat.clone() };
+        let request =
+            SeatRequest { target: seat_target(self.choice.target, self.choice.options_order), ..self.seat.clone() };
         match self.joins.seats.reserve(request).await {
             Err(AdapterError::Rejected(Rejection::NoCapacity(_))) => Ok(None),
             outcome => outcome.map(|grant| Some(Found::of(grant, &self.seat.caller))).map_err(refusal),
@@ -218,7 +221,7 @@ impl Search<'_> {
 
     async fn create(&self) -> Result<RoomId, JoinError> {
         let SeatChoice { seats, room_type, options, metadata, preferences, budget, .. } = self.choice;
-        let wanted = Wanted::by_join(room_type, options, metadata);
+        let wanted = Wanted::by_join(room_type, self.choice.options_order.apply(options), metadata);
         let room = self.joins.placement.place_with_seats(preferences, &wanted, Some(seats)).await?;
         budget.record(&room.room_id);
         Ok(room.room_id)

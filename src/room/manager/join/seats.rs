@@ -17,6 +17,7 @@ use crate::{
         },
     },
     routing::Plan,
+    util::key_order::KeyOrder,
 };
 
 impl Joins {
@@ -44,7 +45,12 @@ impl Joins {
                         options: Value::Null,
                         metadata: Metadata::default(),
                     };
-                    self.reserve_any(&SeatRequest { target: seat_target(&any), ..seat.clone() }, room_type, join).await
+                    self.reserve_any(
+                        &SeatRequest { target: seat_target(&any, &KeyOrder::Unknown), ..seat.clone() },
+                        room_type,
+                        join,
+                    )
+                    .await
                 }
             },
             (JoinTarget::Room(room_id), None) => {
@@ -64,7 +70,14 @@ impl Joins {
                 join.budget.check()?;
                 let room = self
                     .placement
-                    .place_room(&join.request.preferences, room_type, options, metadata, true, Creator::Join)
+                    .place_room(
+                        &join.request.preferences,
+                        room_type,
+                        join.options_order.apply(options),
+                        metadata,
+                        true,
+                        Creator::Join,
+                    )
                     .await?;
                 join.budget.record(&room.room_id);
                 let found = self.reserve_in(seat, &room.room_id, join).await;
@@ -182,13 +195,13 @@ impl Joins {
 }
 
 /// Converts a join target for the registry. The router adds the candidate servers later.
-pub(super) fn seat_target(target: &JoinTarget) -> SeatTarget {
+pub(super) fn seat_target(target: &JoinTarget, order: &KeyOrder) -> SeatTarget {
     match target {
         JoinTarget::Room(room_id) => SeatTarget::Room(room_id.clone()),
         JoinTarget::Type { room_type, options, metadata } | JoinTarget::Private { room_type, options, metadata } => {
             let room_type = room_type.clone();
             let metadata = metadata.clone();
-            let options = options_text(options);
+            let options = options_text(order.apply(options));
             SeatTarget::Type { room_type, metadata, candidates: Vec::new(), options }
         }
     }

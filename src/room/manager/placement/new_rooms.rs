@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use serde_json::Value;
-
 use super::{Placement, codes::private_id};
 use crate::{
     adapter::{AdapterError, AdapterResult, Consistency, Creator, Freshness, ServerList, retry},
@@ -17,7 +15,7 @@ use crate::{
         manager::{hosting::launch::options_text, refusal::refusal},
     },
     routing::{Plan, best_for_group},
-    util::task::join_all,
+    util::{key_order::InOrder, task::join_all},
 };
 
 /// Maximum number of open rooms considered for a group.
@@ -26,7 +24,7 @@ const ROOMS_MAX: usize = 1_000;
 /// Describes a new room.
 pub(crate) struct Wanted<'a> {
     room_type: &'a RoomType,
-    options: &'a Value,
+    options: InOrder<'a>,
     metadata: &'a Metadata,
     is_private: bool,
     creator: Creator,
@@ -36,13 +34,14 @@ pub(crate) struct Wanted<'a> {
 
 impl<'a> Wanted<'a> {
     /// Describes the public room that a join by type creates.
-    pub(crate) fn by_join(room_type: &'a RoomType, options: &'a Value, metadata: &'a Metadata) -> Self {
+    pub(crate) fn by_join(room_type: &'a RoomType, options: InOrder<'a>, metadata: &'a Metadata) -> Self {
         Self { room_type, options, metadata, is_private: false, creator: Creator::Join, room_id: None }
     }
 
     /// Describes a group's room, whose id follows from a random number.
     pub(crate) fn numbered(request: &'a GroupRequest, number: u128) -> Result<Self, JoinError> {
-        let GroupRequest { room_type, options, metadata, private, .. } = request;
+        let GroupRequest { room_type, metadata, private, .. } = request;
+        let options = request.ordered_options();
         let room_id = super::codes::numbered_id(room_type, *private, number);
         let room_id = Some(room_id.map_err(|error| JoinError::Invalid(error.to_string()))?);
         Ok(Self { room_type, options, metadata, is_private: *private, creator: Creator::Game, room_id })
@@ -111,7 +110,7 @@ impl Placement {
         &self,
         preferences: &Preferences,
         room_type: &RoomType,
-        options: &Value,
+        options: InOrder<'_>,
         metadata: &Metadata,
         is_private: bool,
         creator: Creator,
@@ -131,7 +130,7 @@ impl Placement {
         preferences: &Preferences,
         wanted: &Wanted<'_>,
     ) -> Result<RoomRegistration, JoinError> {
-        let seats = self.local.types.chosen_seats(wanted.room_type, wanted.options);
+        let seats = self.local.types.chosen_seats(wanted.room_type, wanted.options.value);
         self.place_with_seats(preferences, wanted, seats).await
     }
 

@@ -53,7 +53,7 @@ impl DistributedRoomManager {
         let metadata = if is_copy { metadata.with_match_label(None) } else { metadata };
         check_metadata(&metadata).map_err(|problem| invalid(format!("metadata: {problem}")))?;
         let spec = RoomTypeSpec { metadata, ..definition.config.spec() };
-        let (state, unknown_fields) = prepare(definition.factory, saved, is_copy, options).await?;
+        let (state, unknown_fields) = prepare(definition.factory, saved.value, is_copy, options).await?;
 
         let present = local.adapter.room(&room_id, Consistency::Linearizable).await?;
         if let Some(other) = present.as_ref().filter(|present| present.room_type != room_type) {
@@ -73,7 +73,7 @@ impl DistributedRoomManager {
         };
         let timestamp = local.options.clock.wall_ms();
         let snapshot = RoomSnapshot { room_id, room_type, state, players, was_joined, version, timestamp };
-        import_room(local.adapter.as_ref(), import, &snapshot).await?;
+        import_room(local.adapter.as_ref(), import, &snapshot, saved.order).await?;
         crash_point("import::stored").await;
         let not_running = self.start_imported(&snapshot.room_id).await.unwrap_or_else(|error| Some(error.to_string()));
         Ok(Imported { room_id: snapshot.room_id, replaced: present.is_some(), unknown_fields, not_running })

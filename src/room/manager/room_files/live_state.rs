@@ -8,14 +8,14 @@ use std::{sync::Arc, time::Duration};
 use tokio::{sync::mpsc::UnboundedReceiver, time::timeout};
 
 use crate::{
-    adapter::Consistency,
+    adapter::{Consistency, decode_with_order},
     model::{RoomEpoch, RoomSnapshot, ServerId},
     room::{
         RoomError,
         manager::hosting::Hosting,
         peers::{Awaiting, ExportStep, PeerMessage, Peers, Subject},
     },
-    util::task::spawn,
+    util::{key_order::KeyOrder, task::spawn},
 };
 
 /// A part fits into an event on every backend, even if each byte is escaped.
@@ -24,11 +24,18 @@ const PART_BYTES: usize = 256 * 1024;
 const ROOM_WAIT: Duration = Duration::from_secs(5);
 const SERVER_WAIT: Duration = Duration::from_secs(10);
 
-/// Returns the snapshot that a room would save now. The error is a reason for people.
-pub(super) async fn fetch(hosting: &Arc<Hosting>, owner: &ServerId, room: &RoomEpoch) -> Result<RoomSnapshot, String> {
-    if *owner == hosting.local.options.server_id {
-        return take(hosting, room).await;
-    }
+/// Returns the snapshot that a room would save now, and the order of its keys. The error is a reason for people.
+pub(super) async fn fetch(
+    hosting: &Arc<Hosting>,
+    owner: &ServerId,
+    room: &RoomEpoch,
+) -> Result<(RoomSnapshot, KeyOrder), String> {
+    let is_local = *owner == hosting.local.options.server_id;
+    let text = if is_local { take(hosting, room).await? } else { receive(hosting, owner, room).await? };
+    decode_with_order(&room.room_id, text.as_bytes()).map_err(|error| error.to_string())
+}
+
+async fn receive(hosting: &Hosting, owner: &ServerId, room: &RoomEpoch) -> Result<String, String> {
     let mut transfer = Transfer::open(&hosting.local.shared.peers, owner.clone(), rand::random());
     let mut message = ExportStep::Request(room.clone());
     let mut text = String::new();
@@ -36,7 +43,7 @@ pub(super) async fn fetch(hosting: &Arc<Hosting>, owner: &ServerId, room: &RoomE
         match transfer.exchange(message).await? {
             ExportStep::Part(part) => text.push_str(&part),
             ExportStep::Failed(problem) => return Err(problem),
-            _ => return serde_json::from_str(&text).map_err(|error| error.to_string()),
+            _ => return Ok(text),
         }
         message = ExportStep::Received;
     }
@@ -54,7 +61,7 @@ pub(in crate::room::manager) fn answer(hosting: Arc<Hosting>, peer: ServerId, tr
 async fn send_state(hosting: &Arc<Hosting>, peer: ServerId, id: u64, room: &RoomEpoch) -> Result<(), String> {
     let mut transfer = Transfer::open(&hosting.local.shared.peers, peer, id);
     let text = match take(hosting, room).await {
-        Ok(snapshot) => serde_json::to_string(&snapshot).map_err(|error| error.to_string())?,
+        Ok(text) => text,
         Err(problem) => return transfer.send(ExportStep::Failed(problem)).await,
     };
     let mut rest = text.as_str();
@@ -66,7 +73,8 @@ async fn send_state(hosting: &Arc<Hosting>, peer: ServerId, id: u64, room: &Room
     transfer.send(ExportStep::End).await
 }
 
-async fn take(hosting: &Arc<Hosting>, room: &RoomEpoch) -> Result<RoomSnapshot, String> {
+/// Returns the JSON of a [`RoomSnapshot`].
+async fn take(hosting: &Arc<Hosting>, room: &RoomEpoch) -> Result<String, String> {
     // This server may not have noticed yet that it owns the room.
     if let Ok(Some(record)) = hosting.local.adapter.room(&room.room_id, Consistency::Linearizable).await {
         hosting.start_if_placed_here(&record).await.map_err(|error| error.to_string())?;
@@ -74,7 +82,7 @@ async fn take(hosting: &Arc<Hosting>, room: &RoomEpoch) -> Result<RoomSnapshot, 
     let running = hosting.table.room(&room.room_id).filter(|running| running.epoch() >= room.epoch);
     let running = running.ok_or_else(|| RoomError::Ended.to_string())?;
     match timeout(ROOM_WAIT, running.inspect()).await {
-        Ok(snapshot) => snapshot.map_err(|error| error.to_string()),
+        Ok(snapshot) => snapshot.map(|snapshot| snapshot.to_json()).map_err(|error| error.to_string()),
         Err(_) => Err("the room does not answer: one of its hooks may still be running".to_owned()),
     }
 }

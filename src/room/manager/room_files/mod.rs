@@ -25,7 +25,8 @@ impl DistributedRoomManager {
         for _ in 0..ATTEMPTS_MAX {
             let Some(owner) = record.server_id.as_ref().filter(|_| !is_saved_only) else {
                 let unsaved = || Rejection::Invalid(format!("room {room_id} has no saved state"));
-                return Ok(RoomFile::new(&record, self.adapter().load_snapshot(room_id).await?.ok_or_else(unsaved)?));
+                let (snapshot, _) = self.parts.local.adapter.load_raw(room_id).await?.ok_or_else(unsaved)?;
+                return Ok(RoomFile::new(&record, snapshot.parse_with_order()?));
             };
             let problem = match live_state::fetch(&self.parts.hosting, owner, &record.room_epoch()).await {
                 Ok(snapshot) => return Ok(RoomFile::new(&record, snapshot)),
