@@ -32,7 +32,7 @@ const USAGE: &str = "usage: serve NAME IP:PORT (memory | redis URL | raft ADDRES
 const PATIENCE: Duration = Duration::from_secs(10);
 /// A machine that dies closes no socket. So the client sends `ping` this often, and so does an idle server.
 const HEARTBEAT: Duration = Duration::from_secs(1);
-/// A socket is given up after this long without a line. The room's grace of 20 s must allow for several such waits.
+/// A socket is given up after this long without a line. The room's grace of 60 s must allow for several such waits.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Deserialize)]

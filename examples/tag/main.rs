@@ -79,7 +79,6 @@ enum Report {
 impl Room for Hall {
     type Input = HallInput;
     const CONFIG: RoomConfig = RoomConfig::new().max_players(1000);
-    const BESIDE_OTHER_SEATS: bool = true;
 
     fn check_join(&self, _: &RoomContext, player: &Player) -> Result<(), RoomError> {
         name_of(player).map(drop)

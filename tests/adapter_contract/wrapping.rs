@@ -7,7 +7,7 @@ use roomraft::{
     adapter::{DistributedAdapter, EventFilter, EventItem, MemoryAdapter, MemoryOptions},
     clock::Clock,
     contract::{self, Backend},
-    internals::{RoomImport, import_room},
+    internals::{KeyOrder, RoomImport, import_room},
     model::{DistributedEvent, EventKind, EventPayload, RoomSnapshot, RoomTypeSpec},
     room::{DistributedRoomManager, ManagerOptions, RoomConfig, RoomHooks},
 };
@@ -121,7 +121,7 @@ async fn wrapper_transforms_an_imported_snapshot() {
         is_locked: false,
         may_replace: false,
     };
-    import_room(manager.adapter().as_ref(), import, &snapshot).await.unwrap();
+    import_room(manager.adapter().as_ref(), import, &snapshot, KeyOrder::Unknown).await.unwrap();
     assert_eq!(manager.adapter().load_snapshot(&snapshot.room_id).await.unwrap(), Some(snapshot));
 }
 

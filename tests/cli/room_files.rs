@@ -12,6 +12,7 @@ use std::{
 use roomraft::prelude::*;
 use test_support::{
     command::{Ended, ended, roomraft},
+    ordered_map::OrderedMap,
     player::Player as Client,
     process::{ARGUMENTS, Cluster, Node},
     redis::RedisServer,
@@ -30,6 +31,7 @@ struct Guild {
     gold: u64,
     members: BTreeMap<String, Member>,
     chronicle: String,
+    turns: OrderedMap<String, u8>,
     /// The timers that have fired, and the outcomes of restored requests.
     seen: Vec<String>,
 }
@@ -409,4 +411,19 @@ async fn renamed_room_survives_a_crash_during_its_import() {
     assert_eq!(operator.state(&format!("clan:{KEY}"))["gold"], 5);
     assert_eq!(operator.export(&[ROOM]), file);
     operator.run(&["dispose", ROOM]);
+}
+
+#[tokio::test]
+async fn order_of_keys_survives_an_import_and_an_export() {
+    let mut operator = Operator::start(2, &["--bootstrap-expect", "2"]).await;
+    let _member = operator.member(1).await;
+    let file = operator.run(&["export", ROOM]).replace(r#""turns": {}"#, r#""turns": {"zoe": 1, "ada": 2, "max": 3}"#);
+    fs::write(operator.file(), file).expect("a file");
+    operator.run(&["import", "room.json", "--replace"]);
+    let _member = operator.member(1).await;
+    for (asked, flags) in [(0, &[][..]), (1, &[]), (0, &["--saved"])] {
+        operator.asked = asked;
+        let file: String = operator.run(&[&["export", ROOM], flags].concat()).split_whitespace().collect();
+        assert!(file.contains(r#""turns":{"zoe":1,"ada":2,"max":3}"#), "{file}");
+    }
 }

@@ -38,6 +38,10 @@ impl Room for Counter {
         Ok(())
     }
 
+    fn view(&self) -> impl Serialize {
+        self
+    }
+
     fn view_for(&self, player: &PlayerId) -> impl Serialize {
         player.clone()
     }

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use roomraft::{client::Seat, game::Exact};
+use roomraft::{
+    client::{Seat, SeatEvent},
+    game::Exact,
+};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::json;
 
@@ -87,4 +90,21 @@ fn infinity_is_named_once() {
 fn infinity_inside_a_tagged_enum_is_named_once() {
     let things = [Thing::Trap { victim: None }, Thing::Shield { seconds: f32::INFINITY }];
     assert_one(&reports::<Thing>(things), r#"in "things[1].seconds":"#, "`f32::MAX`");
+}
+
+#[test]
+fn large_integers_in_strings_are_exact_in_states_and_messages() {
+    let digits = ACCOUNT.to_string();
+    let sent = json!([digits, digits, { "kind": "Chest", "seed": digits }]);
+    let is_exact = |read: &(u64, String, Thing)| matches!(read, (ACCOUNT, text, Thing::Chest { seed: ACCOUNT }) if *text == digits);
+    let world = World::default();
+    let mut seat: Seat<(u64, String, Thing)> = world.join();
+    show(&world, &tape(&sent).to_compact(false));
+    assert_eq!(errors(seat.update()), [""; 0]);
+    assert!(seat.state().is_some_and(is_exact));
+
+    world.receive(&json!([[3, "RoomMessage", { "type": "loot", "data": sent }]]), None);
+    let events = seat.update();
+    let [SeatEvent::Message(message)] = &events[..] else { panic!("{events:?}") };
+    assert!(is_exact(&message.data().expect("it fits")));
 }

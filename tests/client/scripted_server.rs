@@ -385,7 +385,7 @@ async fn connect_gives_up_at_the_deadline() {
 }
 
 #[tokio::test]
-async fn silent_server_is_noticed_within_the_grace_of_a_built_in_room() {
+async fn silent_server_is_noticed_within_8_s() {
     let server = Scripted::start().await;
     let connecting = Client::connect([server.address.clone()], ClientConfig::default());
     let (connected, _unread) = tokio::join!(connecting, server.accept());

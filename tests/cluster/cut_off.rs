@@ -7,15 +7,10 @@ use test_support::{player::Player, process::Cluster};
 
 use crate::relay::{comes_back, saved, seated};
 
-const ARGUMENTS: [&str; 6] = [
-    "--snapshot-interval-ms",
-    "100",
-    "--redirect",
-    "never",
-    "--room",
-    "arena=relay,max_players=2,reconnect_grace_ms=15000",
-];
-const GRACE: Duration = Duration::from_secs(15);
+const ARGUMENTS: [&str; 6] =
+    ["--snapshot-interval-ms", "100", "--redirect", "never", "--room", "arena=relay,max_players=2"];
+/// Less than half of the default grace.
+const WAIT: Duration = Duration::from_secs(20);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn players_are_disconnected_in_time_if_the_cluster_runs_on() {
@@ -33,8 +28,8 @@ async fn players_are_disconnected_in_time_if_the_cluster_runs_on() {
 
     network.cut_off(&cut.listen);
     tokio::select! {
-        has_ended = direct.ended(GRACE) => assert!(has_ended),
-        _ = visitor.ended(GRACE * 2) => panic!("a player in a room of a healthy server was disconnected"),
+        has_ended = direct.ended(WAIT) => assert!(has_ended),
+        _ = visitor.ended(WAIT * 2) => panic!("a player in a room of a healthy server was disconnected"),
     }
 
     let mut back = comes_back(&other.gateway, &place).await;
@@ -54,5 +49,5 @@ async fn players_stay_connected_during_an_outage() {
     for node in &cluster.nodes {
         network.cut_off(&node.listen);
     }
-    assert!(!player.ended(GRACE).await);
+    assert!(!player.ended(WAIT).await);
 }

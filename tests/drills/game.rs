@@ -10,6 +10,8 @@ use std::{
 
 use roomraft::prelude::*;
 
+/// Shorter than the default, so that a short outage outlasts it.
+const GRACE: Duration = Duration::from_secs(20);
 /// Hooks take time, so that signals arrive while they run. They sleep, which costs no CPU.
 const TICK_TIME: Duration = Duration::from_millis(20);
 const RESTORE_TIME: Duration = Duration::from_millis(40);
@@ -47,7 +49,8 @@ impl<const TICK_RATE: u32, const SLEEPS: bool> Vault<TICK_RATE, SLEEPS> {
 
 impl<const TICK_RATE: u32, const SLEEPS: bool> Room for Vault<TICK_RATE, SLEEPS> {
     type Input = Input;
-    const CONFIG: RoomConfig = RoomConfig::new().tick_rate(TICK_RATE).max_players(100).auto_dispose(false);
+    const CONFIG: RoomConfig =
+        RoomConfig::new().tick_rate(TICK_RATE).max_players(100).auto_dispose(false).reconnect_grace(GRACE);
     const SAVING: SaveConfig =
         if SLEEPS { SaveConfig::new().sleep_after(Duration::from_millis(500)) } else { SaveConfig::new() };
 
@@ -98,6 +101,7 @@ struct Match {
 
 impl Room for Match {
     type Input = Turn;
+    const CONFIG: RoomConfig = RoomConfig::new().reconnect_grace(GRACE);
     const SAVING: SaveConfig = SaveConfig::new().snapshot_interval(Duration::from_hours(1));
 
     fn on_request(&mut self, _: &mut RoomContext, _: &Player, _: Turn) -> Result<Value, RoomError> {

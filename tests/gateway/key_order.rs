@@ -2,12 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures_util::StreamExt;
 use roomraft::{adapter::Consistency, model::RoomRegistration, prelude::*};
 use test_support::{ordered_map::OrderedMap, player::Player as Client, wait::until};
 
 use crate::{
     backends::on_every_backend,
-    cluster::{address, builder, built, relay},
+    cluster::{RELAY, address, builder, built, relay, relaying},
 };
 
 /// `Extra` has the fields that a release adds. `VERSION` is its state version.
@@ -109,4 +110,60 @@ async fn order_survives_releases_that_add_upgrade_or_remove_a_field() {
     assert_eq!(turns_in::<Table<Stakes, 1>>(&memory).await, "bob amy zoe");
     assert_eq!(turns_in::<Table<Stakes, 2>>(&memory).await, "amy zoe bob");
     assert_eq!(turns_in::<Table<Nothing, 2>>(&memory).await, "zoe bob amy");
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Ballot {}
+
+#[derive(Deserialize)]
+enum Vote {
+    Rank(Vec<OrderedMap<String, u64>>),
+}
+
+impl Room for Ballot {
+    type Input = Vote;
+
+    fn on_input(&mut self, _: &mut RoomContext, player: &Player, Vote::Rank(ranks): Vote) -> Result<(), RoomError> {
+        player.send("ranked", &ranks[0].0);
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn order_survives_messages_and_requests_also_through_a_relay() {
+    let [owner, gateway, _] = relaying().await;
+    owner.room::<Ballot>("ballot").expect("a valid type");
+    let room = owner.manager().create(&"ballot".parse().expect("a name"), Value::Null).await.expect("a room");
+    let vote = r#""type":"rank","data":[{"zoe":1,"amy":2.0,"bob":"9007199254740993"}]"#;
+    for server in [&owner, &gateway] {
+        let client = Client::connect(&address(server)).await.expect("connected");
+        let (mut client, _) = client.join_with(json!({ "roomId": room.id() })).await.expect("a seat");
+        for packet in [
+            format!(r#"[3,"RoomMessage",{{{vote}}}]"#),
+            format!(r#"[3, "RoomMessage", {{{vote}}}]"#),
+            format!(r#"[3,"RoomMessage",{{"type":"$request","data":{{"id":1,{vote}}}}}]"#),
+        ] {
+            client.send_text(&packet).await.expect("connected");
+            let ranks = client.heard("ranked").await.expect("an answer");
+            assert_eq!(ranks, json!([["zoe", 1], ["amy", 2], ["bob", "9007199254740993"]]), "{packet}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn relay_room_passes_on_keys_and_large_numbers_as_they_were_sent() {
+    let [server, ..] = relaying().await;
+    let (mut ada, _) = Client::join(&address(&server), RELAY).await.expect("a seat");
+    let mut ben = Client::join(&address(&server), RELAY).await.expect("a seat").0.into_socket();
+    let sent = r#"{"z":1000000000000000000,"a":0}"#;
+    for message in [format!(r#""move","data":{sent}"#), format!(r#""$set","data":{{"key":"k","value":{sent}}}"#)] {
+        ada.send_text(&format!(r#"[3,"RoomMessage",{{"type":{message}}}]"#)).await.expect("connected");
+        let heard = loop {
+            let packet = ben.next().await.expect("an open socket").expect("a packet").to_string();
+            if packet.contains(r#""z":"#) {
+                break packet;
+            }
+        };
+        assert!(heard.contains(sent), "{heard}");
+    }
 }

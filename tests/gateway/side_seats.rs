@@ -29,6 +29,18 @@ impl Room for Lobby {
     }
 }
 
+/// Does not ask for side seats.
+#[derive(Default, Serialize, Deserialize)]
+struct Guild {}
+
+impl Room for Guild {
+    type Input = Input;
+
+    fn on_input(&mut self, ctx: &mut RoomContext, player: &Player, input: Input) -> Result<(), RoomError> {
+        Lobby {}.on_input(ctx, player, input)
+    }
+}
+
 #[derive(Debug)]
 struct ByName;
 
@@ -44,6 +56,8 @@ async fn start(memory: &MemoryAdapter, name: &str, duplicate_join_policy: Duplic
     let server = built(builder(memory.sibling(), name).gateway(config).relay(relay()).authentication(ByName)).await;
     server.single::<Lobby>("hall").expect("a valid name");
     server.room::<Lobby>("chat").expect("a valid type");
+    server.named::<Guild>("guild").expect("a valid type");
+    server.single::<Guild>("square").expect("a valid name");
     server.start().await.expect("memory");
     server
 }
@@ -53,6 +67,20 @@ async fn join(server: &Server, login: &str, input: Value) -> (Client, String) {
     client.call("Authenticate", json!({ "token": login })).await.expect("a login");
     let joined = client.call("JoinRoom", input).await.expect("a seat");
     (client, joined["roomId"].as_str().expect("an id").to_owned())
+}
+
+#[tokio::test]
+async fn single_and_named_rooms_give_side_seats_by_default() {
+    let server = start(&MemoryAdapter::default(), "a", DuplicateJoinPolicy::AutoLeave).await;
+    let (guild, _) = join(&server, "ada", json!({ "roomType": "guild", "roomKey": "1" })).await;
+    let (_match, game) = join(&server, "ada", json!({ "roomType": RELAY })).await;
+    let (square, _) = join(&server, "ada", json!({ "roomType": "square" })).await;
+    for mut lobby in [guild, square] {
+        lobby.say("wave", Value::Null).await.expect("connected");
+        lobby.heard("wave").await.expect("it has its seat");
+    }
+    let room = server.manager().player_room(&"ada".parse().expect("a valid id")).expect("its match");
+    assert_eq!(room.id().as_str(), game);
 }
 
 #[tokio::test]

@@ -23,6 +23,11 @@ impl Room for Derby {
     type Input = Input;
     const CONFIG: RoomConfig = RoomConfig::new().spectators(1);
 
+    fn check_join(&self, ctx: &RoomContext, player: &Player) -> Result<(), RoomError> {
+        let has_ticket = !player.is_watching() || !ctx.is_locked() || player.data() == "ticket";
+        if has_ticket { Ok(()) } else { Err("a locked derby needs a ticket".into()) }
+    }
+
     fn on_join(&mut self, _: &mut RoomContext, player: &Player) -> Result<(), RoomError> {
         if self.teams.values().any(|team| *team == player.data()) {
             return Err("this team is here already".into());
@@ -96,6 +101,25 @@ async fn spectator_receives_state_across_migration() {
     bob.say("score", Value::Null).await.expect("connected");
     sees(&mut wat, 2).await;
     assert_eq!(wat.call("LeaveRoom", json!({})).await, Ok(json!({ "success": true })));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn spectator_passes_check_join_with_its_data_also_after_a_move() {
+    let [a, b, c] = servers().await;
+    let (_ann, room) = join(&a, json!({ "roomType": "derby", "playerData": "red" })).await;
+    let handle = a.manager().rooms().remove(0);
+    handle.set_locked(true);
+    test_support::wait::until("the lock", async || handle.is_locked().then_some(()).ok_or("open")).await;
+    let watch = |data: &str| json!({ "roomId": room.room_id, "watch": true, "playerData": data });
+    for server in [&a, &b] {
+        let refused = Client::connect(&address(server)).await.expect("connected").call("JoinRoom", watch("")).await;
+        assert!(format!("{refused:?}").contains("needs a ticket"), "{refused:?}");
+    }
+    let (mut wat, _) = join(&b, watch("ticket")).await;
+    sees(&mut wat, 0).await;
+
+    a.manager().migrate_room(handle.id(), &c.manager().options().server_id).await.expect("a move");
+    sees(&mut wat, 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

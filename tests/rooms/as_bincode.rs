@@ -165,3 +165,39 @@ fn type_that_bincode_cannot_hold_fails_its_save_without_that_advice() {
         assert!(!report.contains("serde(default)"), "{report}");
     }
 }
+
+#[test]
+fn variant_that_would_be_read_as_another_is_refused() {
+    #[derive(Serialize, Deserialize)]
+    enum Shape {
+        Ball,
+        #[serde(skip)]
+        #[expect(dead_code, reason = "it only shifts the others")]
+        Custom,
+        Cube,
+        Wall,
+    }
+    let write = |shapes: Vec<Shape>| as_bincode::serialize(&shapes, serde_json::value::Serializer);
+    assert!(write(vec![Shape::Ball]).is_ok());
+    for _ in 0..2 {
+        assert!(write(vec![Shape::Ball, Shape::Cube]).expect_err("a wall").to_string().contains("Shape::Cube"));
+    }
+}
+
+#[test]
+fn type_that_leaves_out_variants_when_it_is_read_is_written() {
+    #[derive(PartialEq, Serialize, Deserialize)]
+    enum Body {
+        Removed,
+        Awake,
+    }
+    #[derive(Serialize, Deserialize)]
+    #[serde(from = "Vec<Body>")]
+    struct Bodies(Vec<Body>);
+    impl From<Vec<Body>> for Bodies {
+        fn from(bodies: Vec<Body>) -> Self {
+            Self(bodies.into_iter().filter(|body| *body != Body::Removed).collect())
+        }
+    }
+    assert!(as_bincode::serialize(&Bodies(vec![Body::Removed, Body::Awake]), serde_json::value::Serializer).is_ok());
+}

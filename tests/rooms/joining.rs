@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 use futures_util::future::join_all;
 use roomraft::{
     adapter::Consistency,
-    model::{Metadata, RoomQuery},
-    room::{JoinError, JoinOutcome, JoinTarget, ManagerOptions, RoomConfig},
+    model::{Metadata, RoomQuery, RoomType},
+    room::{GroupRequest, JoinError, JoinOutcome, JoinTarget, ManagerOptions, RelayRoom, RoomConfig},
 };
 use serde_json::{Value, json};
 
@@ -243,4 +243,22 @@ async fn remote_room_is_created_before_its_player_arrives() {
     eventually("the room is made where it was placed", async || free.room(&redirect.room_id).is_some()).await;
     eventually("on_create has run", async || there.creations() == 1).await;
     assert_eq!(here.creations(), 0);
+}
+
+#[tokio::test]
+async fn reservation_with_options_is_refused_if_it_could_get_a_room_of_a_client() {
+    let manager = bare(&backend(), "s1", |_| {});
+    manager.define("cup", RoomConfig::new(), RelayRoom::default).expect("a valid type");
+    manager.start().await.expect("connected");
+    let cup: RoomType = "cup".parse().expect("a name");
+    let reserve = async |player: &str, options, private| {
+        let request = GroupRequest::new(cup.clone(), vec![player.parse().expect("an id")]);
+        manager.reserve(GroupRequest { options, private, ..request }).await.map(drop)
+    };
+    let prize = || json!({ "prize": 10 });
+    assert!(reserve("ada", prize(), false).await.expect_err("a refusal").to_string().contains("options"));
+    reserve("ben", prize(), true).await.expect("a private room is new");
+    reserve("cy", json!({}), false).await.expect("it asks for no options");
+    manager.set_clients_may_create(cup.clone(), false);
+    reserve("dan", prize(), false).await.expect("no client creates rooms");
 }

@@ -11,7 +11,10 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-use crate::fixtures::cluster::{Guest, backend, bare, eventually, joined, say};
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, eventually, joined, record, say},
+    sandbox::Sandbox,
+};
 
 async fn relaying(backend: &Arc<dyn DistributedAdapter>) -> DistributedRoomManager {
     let manager = bare(backend, "s1", |_| {});
@@ -128,4 +131,33 @@ async fn messages_are_batched_for_one_flush_interval() {
     manager.stop(false).await.expect("it stops");
     let heard = [bob.next_of("chat").await, ann.next_of("chat").await].map(|chat| chat["data"].clone());
     assert_eq!(heard, [3, 4], "what was said before the end");
+}
+
+#[tokio::test]
+async fn state_of_another_kind_of_room_is_neither_restored_nor_imitated() {
+    let backend = backend();
+    let manager = relaying(&backend).await;
+    let mut ann = Guest::new("ann");
+    let room_id = enter(&manager, &ann).await.room_id;
+    for key in ["stateVersion", "readableBy", "state"] {
+        say(&manager, &ann, "$set", json!({ "key": key, "value": 1 })).await;
+    }
+    assert!(ann.next_of("$error").await.to_string().contains("rename one"));
+    manager.stop(true).await.expect("it stops");
+
+    let manager = bare(&backend, "s2", |_| {});
+    roomraft::game::define::<Sandbox>(&manager, "quiz").expect("a valid type");
+    manager.start().await.expect("connected");
+    let quiz = manager.create(&"quiz".parse().expect("a name"), Value::Null).await.expect("a room");
+    Guest::new("ben").join_room(&manager, quiz.id(), None).await.expect("a seat");
+    manager.stop(true).await.expect("it stops");
+
+    let manager = relaying(&backend).await;
+    manager.define("quiz", RoomConfig::new(), RelayRoom::default).expect("a valid type");
+    eventually("the quiz to be parked", async || {
+        let failure = record(&backend, quiz.id()).await.and_then(|record| record.failure);
+        failure.is_some_and(|failure| failure.reason.contains("another kind of room"))
+    })
+    .await;
+    eventually("the relay to run", async || manager.room(&room_id).is_some()).await;
 }

@@ -12,7 +12,7 @@ use std::{
 use roomraft::{
     adapter::Consistency,
     game::{define, hosted},
-    internals::{Attribute, Partners, RoomImport, import_room},
+    internals::{Attribute, KeyOrder, Partners, RoomImport, import_room},
     model::{NewServer, NodeId, RoomSnapshot, RoomTypeSpec},
     prelude::*,
     quic::{Endpoint, Identity},
@@ -382,7 +382,7 @@ async fn import_supersedes_the_owner_and_its_copy() {
         is_locked: false,
         may_replace: true,
     };
-    import_room(&*pair.backend, import, &snapshot).await.expect("an import");
+    import_room(&*pair.backend, import, &snapshot, KeyOrder::Unknown).await.expect("an import");
     assert!(running.save().await.is_err());
     pair.kill_owner().await;
     assert_eq!(pair.score_after_takeover(&room).await, 42);

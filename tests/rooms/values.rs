@@ -127,20 +127,70 @@ fn error_for_an_unserializable_view_identifies_the_field() {
 }
 
 #[test]
-fn integers_too_large_for_javascript_cause_one_warning() {
+fn players_get_integers_too_large_for_javascript_as_strings() {
     let safe = (1_i64 << 53) - 1;
-    for (step, location) in [(Put as fn(_) -> _, "/value/1"), (Broadcast, r#"message "event""#)] {
-        for number in [json!(safe + 1), json!(-safe - 1), json!(u64::MAX)] {
-            let mut room = TestRoom::<Sandbox>::new();
-            let ann = room.join("ann");
-            room.say(&ann, Run(vec![step(json!([safe, -safe, 1e30]))]));
-            assert_eq!(room.warnings(), [""; 0]);
-            room.say(&ann, Run(vec![step(json!([0, number]))]));
-            assert_warns(&room, location);
-            room.say(&ann, Run(vec![step(number)]));
-            assert_warns(&room, location);
+    let numbers = json!([safe, -safe, 1e30, safe + 1, -safe - 1, u64::MAX]);
+    let sent = json!([safe, -safe, 1e30, "9007199254740992", "-9007199254740992", "18446744073709551615"]);
+    let mut room = TestRoom::<Sandbox>::new().strict();
+    let ann = room.join("ann");
+    room.say(&ann, Run(vec![Put(numbers.clone()), Broadcast(numbers)]));
+    assert_eq!(room.heard(&ann).pop().expect("a message").1, sent);
+    room.restart();
+    assert_eq!(room.sees(&ann)["value"], sent);
+}
+
+#[tokio::test(start_paused = true)]
+async fn inputs_read_large_integers_from_strings() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Bag {}
+    #[derive(Debug, Deserialize)]
+    #[serde(tag = "kind")]
+    enum Item {
+        Key { id: u64 },
+    }
+    #[derive(Debug, Deserialize)]
+    enum Order {
+        Take(Vec<i128>, String),
+        Use(Item, String),
+    }
+    impl Room for Bag {
+        type Input = Order;
+
+        fn on_input(&mut self, _: &mut RoomContext, player: &Player, order: Order) -> Result<(), RoomError> {
+            let (sum, name) = match order {
+                Order::Take(ids, name) => (ids.iter().sum(), name),
+                Order::Use(Item::Key { id }, name) => (i128::from(id), name),
+            };
+            player.send("read", &(sum + 1, name));
+            Ok(())
         }
     }
+    let id = "76561198012345679";
+    let cluster = TestCluster::start::<Bag>("bag", 1).await;
+    let mut ann = cluster.join("ann").await;
+    ann.say("take", json!([vec![id; 100], id])).await;
+    assert_eq!(ann.hears("read").await, json!(["7656119801234567901", id]));
+    ann.say("use", json!([{ "kind": "Key", "id": id }, id])).await;
+    assert_eq!(ann.hears("read").await, json!(["76561198012345680", id]));
+    ann.say("take", json!([["7"], id])).await;
+    assert!(ann.hears("$error").await.to_string().contains("expected i128"), "a small number is no string");
+}
+
+#[test]
+#[should_panic(expected = "`view_for` but no `view`")]
+fn private_view_needs_a_shared_one() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Cards {
+        hands: BTreeMap<PlayerId, u8>,
+    }
+    impl Room for Cards {
+        type Input = ();
+
+        fn view_for(&self, player: &PlayerId) -> impl Serialize {
+            self.hands.get(player)
+        }
+    }
+    TestRoom::<Cards>::new();
 }
 
 #[test]

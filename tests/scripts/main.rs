@@ -4,6 +4,7 @@
 mod bad_inputs;
 mod bugs;
 mod dev;
+mod entries;
 mod fixture;
 mod generated;
 mod guests;

@@ -9,7 +9,7 @@ const KEPT = 200
 export interface Entry { id: string; name: string; rating: number; time: number }
 
 export default defineRoom({
-  settings: { named: true, besideOtherSeats: true, maxPlayers: 1000, reconnectGraceMs: 5000, patchRate: 1 },
+  settings: { named: true, maxPlayers: 1000, reconnectGraceMs: 5000, patchRate: 1 },
   state: () => ({ duels: 0, best: [] as Entry[] }),
 
   checkCreate(room) {

@@ -10,7 +10,6 @@ export interface Credit { hasWon: boolean; points: number }
 export default defineRoom({
   settings: {
     named: true,
-    besideOtherSeats: true,
     // Long enough to change servers in an update.
     reconnectGraceMs: 5000,
     // A profile takes a place of --capacity until it sleeps.

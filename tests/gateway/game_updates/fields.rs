@@ -39,8 +39,33 @@ async fn rollback_keeps_top_level_fields_and_counts_nested_ones() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn newer_release_removes_a_field() {
-    assert_eq!(after_releases::<Guild<Old>>(json!({ "gems": 1 }), &[21]).await, json!({ "items": [] }));
+async fn rollback_that_was_built_again_keeps_a_field() {
+    assert_eq!(after_releases::<Guild<Old>>(json!({ "gems": 1 }), &[21, 22]).await, json!({ "gems": 1, "items": [] }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn higher_state_version_removes_a_field() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Bare {}
+    impl Room for Bare {
+        type Input = ();
+        const CONFIG: RoomConfig = RoomConfig::new().state_version(2);
+
+        fn on_remote_message(&mut self, ctx: &mut RoomContext, _: &str, _: Value) {
+            ctx.save();
+        }
+    }
+    let (memory, id) = (MemoryAdapter::default(), guild(0));
+    let server = manager::<Guild<New>>(&memory, options("a", 20)).await;
+    found(&server, &id, json!({ "gems": 1 })).await;
+    server.stop(true).await.expect("it stops");
+    let server = manager::<Bare>(&memory, options("a", 20)).await;
+    tell(&server, &id, "save").await;
+    until_promptly("a save without the fields", async || {
+        let saved = server.adapter().load_snapshot(&id).await.expect("memory").expect("a snapshot").state;
+        if saved["state"] == json!({}) { Ok(()) } else { Err(saved) }
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]

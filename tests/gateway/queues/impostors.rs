@@ -64,8 +64,11 @@ async fn room_options_cannot_spoof_the_queue_name() {
     let (ada, _ben) = (fixture.guest(0, json!({})).await, fixture.guest(1, json!({})).await);
     assert_eq!(ada.play().await.0.heard("hello").await.expect("a greeting")["room"]["queue"], "ranked");
 
-    let options = json!({ "queue": "ranked", "teams": [["eve"]], "$match": label()["$match"] });
-    let eve = Player::connect(&address(&fixture.servers[0])).await.expect("connected");
+    let mut eve = Player::connect(&address(&fixture.servers[0])).await.expect("connected");
+    let forged = json!({ "roomType": ARENA, "options": { "queue": "ranked", "teams": [["eve"]] } });
+    let refused = eve.call("JoinRoom", forged).await;
+    assert!(format!("{refused:?}").contains("option `queue`"), "{refused:?}");
+    let options = json!({ "teams": [["eve"]], "$match": label()["$match"] });
     let (mut eve, _) = eve.join_with(json!({ "roomType": ARENA, "private": true, "options": options })).await.unwrap();
     assert_eq!(eve.heard("hello").await.expect("a greeting")["room"]["queue"], Value::Null);
 }

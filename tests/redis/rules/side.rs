@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use roomraft::{
     adapter::{AdapterError, AdapterResult, Consistency, DistributedAdapter},
-    internals::{CarriedDetails, RoomImport, Sleep, import_room, internal_registry},
+    internals::{CarriedDetails, KeyOrder, RoomImport, Sleep, import_room, internal_registry},
     model::{
         Epoch, Metadata, NewRoom, NewServer, OrphanClaim, PlayerId, RoomClaim, RoomEpoch, RoomId, RoomOffer, RoomQuery,
         RoomRegistration, RoomSnapshot, RoomState, RoomType, RoomTypeSpec, RoomUpdate, SeatConfirmation, SeatGrant,
@@ -320,7 +320,7 @@ impl Side {
             may_replace,
         };
         let handle = Arc::clone(self.handle_of(server));
-        let outcome = import_room(&*handle, import, &snapshot(&room_id, version)).await;
+        let outcome = import_room(&*handle, import, &snapshot(&room_id, version), KeyOrder::Unknown).await;
         let record = handle.room(&room_id, Consistency::Linearizable).await.unwrap();
         self.describe(outcome, |side, ()| side.note(&record.unwrap()))
     }

@@ -33,6 +33,10 @@ impl Room for Town {
     type Input = ();
     const CONFIG: RoomConfig = RoomConfig::new().spectators(1);
 
+    fn view(&self) -> impl Serialize {
+        self
+    }
+
     fn view_for(&self, player: &PlayerId) -> impl Serialize {
         player.clone()
     }

@@ -157,7 +157,8 @@ async fn addon_from_its_archive_plays_in_godot() {
 }
 
 async fn play_relay_rooms(program: Option<PathBuf>) {
-    let rooms = ["relay=relay", "solo=relay,max_players=1", "kept=relay,snapshot_interval_ms=100"];
+    let rooms =
+        ["relay=relay", "solo=relay,max_players=1,reconnect_grace_ms=10000", "kept=relay,snapshot_interval_ms=100"];
     let mut cluster = Cluster::new(3, &rooms.map(|room| ["--room", room]).concat());
     for node in &mut cluster.nodes {
         node.program.clone_from(&program);
