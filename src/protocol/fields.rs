@@ -7,6 +7,9 @@ use crate::model::RoomId;
 
 /// The `JoinRoom` field that holds the key of a named room. Used together with `roomType`.
 pub(crate) const ROOM_KEY: &str = "roomKey";
+/// The `JoinRoom` field that holds the type of a room to create. It takes the place of `roomType`, so a server that
+/// does not know it refuses the call, and does not choose an open room.
+pub(crate) const CREATE: &str = "create";
 
 /// The input fields of each call. Must match the types in [`calls`](super::calls).
 const KNOWN: [(&str, &[&str]); 8] = [
@@ -73,6 +76,14 @@ pub(crate) fn normalize_names(call_name: &str, input: &mut Value) -> Vec<String>
     let known = KNOWN.iter().find(|(name, _)| *name == call_name).map_or(&[][..], |(_, fields)| fields);
     let unknown = fields.keys().filter(|name| !known.contains(&name.as_str()));
     unknown.take(NAMED_MAX).map(|name| name.chars().take(NAME_CHARS_MAX).collect()).collect()
+}
+
+/// Moves the type of a room to create to `roomType`. Returns whether there was one.
+pub(crate) fn resolve_create(input: &mut Value) -> bool {
+    let Some(fields) = input.as_object_mut() else { return false };
+    let Some(room_type) = fields.remove(CREATE).filter(|room_type| !is_empty(room_type)) else { return false };
+    fields.insert("roomType".to_owned(), room_type);
+    true
 }
 
 /// Replaces a join's room type and key with the id of the named room, so that clients need not know the id format.

@@ -25,6 +25,7 @@ mod list_shifts;
 mod logins;
 mod named_limits;
 mod named_rooms;
+mod new_rooms;
 mod other_servers;
 mod outgrown;
 mod own_routes;

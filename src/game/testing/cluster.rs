@@ -132,6 +132,16 @@ impl TestCluster {
         TestPlayer::try_join(Arc::clone(&self.servers), name, any_room(room_type), data).await
     }
 
+    /// Joins a player to a new room of `room_type`, as a client's `create` does. `data` is the player's data.
+    ///
+    /// # Panics
+    /// If the join fails.
+    pub async fn create_room(&self, name: &str, room_type: &str, data: Value) -> TestPlayer {
+        let target =
+            JoinTarget::New { room_type: valid(room_type), options: Value::Null, metadata: Metadata::default() };
+        TestPlayer::join(Arc::clone(&self.servers), name, target, data).await
+    }
+
     /// Joins a player with the given data to a specific room, such as [another player's](TestPlayer::room_id).
     ///
     /// # Panics
@@ -226,8 +236,12 @@ impl TestCluster {
 }
 
 fn any_room(room_type: &str) -> JoinTarget {
+    JoinTarget::Type { room_type: valid(room_type), options: Value::Null, metadata: Metadata::default() }
+}
+
+fn valid(room_type: &str) -> RoomType {
     let Ok(room_type) = RoomType::new(room_type) else { panic!("{room_type:?} is not a valid room type") };
-    JoinTarget::Type { room_type, options: Value::Null, metadata: Metadata::default() }
+    room_type
 }
 
 impl fmt::Debug for TestCluster {

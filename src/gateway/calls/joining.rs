@@ -29,7 +29,6 @@ use crate::{
         Arrival, Ending, EntryRequest, Join, JoinError, JoinRequest, JoinTarget, Outgoing, Redirect, Responder,
         RoomBudget, joined_response, left_message,
     },
-    util::key_order::KeyOrder,
 };
 
 /// Limits the number of JSON values in player data: the maximum is the byte limit divided by this constant. A byte
@@ -64,7 +63,7 @@ impl Caller {
         let watches = input.watch;
         let wanted_room = input.room_id.clone().or_else(|| input.room_type.as_ref().map(RoomType::as_room_id));
         self.introduce(&extras, &input.player_data);
-        let outcome = self.enter_within_quota(&id, input, extras.options_order, displaces, &fallback).await;
+        let outcome = self.enter_within_quota(&id, input, extras, displaces, &fallback).await;
         let mut reason = RefusalReason::Unknown;
         match &outcome {
             Ok(_) => {
@@ -137,7 +136,7 @@ impl Caller {
         &mut self,
         id: &CallId,
         mut input: JoinRoomInput,
-        options_order: KeyOrder,
+        extras: EntryExtras,
         displaces: bool,
         fallback: &Fallback,
     ) -> Result<Option<Referral>, JoinError> {
@@ -149,9 +148,9 @@ impl Caller {
         let budget = admission.as_ref().map_or(RoomBudget::Unlimited, |admission| admission.budget.clone());
         let reserved_in = input.room_id.clone().filter(|_| input.reservation.is_some());
         self.drop_risky_reservation(&mut input, &budget).await;
-        let mut join = self.join_request(id.clone(), input, budget.clone(), fallback)?;
+        let mut join = self.join_request(id.clone(), input, extras.creates, budget.clone(), fallback)?;
         join.is_side_seat = Some(!displaces);
-        join.options_order = options_order;
+        join.options_order = extras.options_order;
         let outcome = Route::new(self, Some(id)).enter(EntryRequest::join(join)).await;
         if let Some(found) = self.room_of(&outcome).filter(|found| reserved_in.is_some_and(|asked| asked != **found)) {
             // The player got a different room than the reserved one. It may be new, so count it against the quota.
@@ -273,6 +272,7 @@ impl Caller {
         &mut self,
         id: CallId,
         input: JoinRoomInput,
+        creates: bool,
         budget: RoomBudget,
         fallback: &Fallback,
     ) -> Result<Join, JoinError> {
@@ -290,6 +290,8 @@ impl Caller {
             let metadata = query.metadata;
             if input.private {
                 JoinTarget::Private { room_type, options, metadata }
+            } else if creates {
+                JoinTarget::New { room_type, options, metadata }
             } else {
                 JoinTarget::Type { room_type, options, metadata }
             }

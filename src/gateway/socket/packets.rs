@@ -10,7 +10,7 @@ use crate::{
         AuthenticateInput, COUNTS, CallId, ErrorCode, FindMatchInput, GetRoomInfoInput, JoinRoomInput, LAST_SEND,
         ListRoomsInput, PLAYER_DATA, Packet, PacketError, PlayerInput, REMEMBERS, ROOM_KEY, ReconnectRoomInput,
         RequestId, WANTS_ADDRESSES, WANTS_LIST_SHIFTS, WANTS_REASONS, call, call_id, is_message, is_step, lenient,
-        message, normalize_names, not_handled, resolve_room_key, split_send_number, take_relay_offer,
+        message, normalize_names, not_handled, resolve_create, resolve_room_key, split_send_number, take_relay_offer,
     },
     util::key_order::KeyOrder,
 };
@@ -77,9 +77,12 @@ pub(in crate::gateway) enum Call {
 
 /// The fields of `JoinRoom` and `ReconnectRoom` that their public input structs lack.
 #[derive(Debug, Clone, Default, PartialEq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the protocol")]
 pub(in crate::gateway) struct EntryExtras {
     /// The offer to relay that the client accepts.
     pub(in crate::gateway) offer: Option<ServerEpoch>,
+    /// Whether a `JoinRoom` asks for a new room.
+    pub(in crate::gateway) creates: bool,
     pub(in crate::gateway) list_shifts: bool,
     pub(in crate::gateway) counts: bool,
     pub(in crate::gateway) remembers: bool,
@@ -92,9 +95,11 @@ pub(in crate::gateway) struct EntryExtras {
 impl EntryExtras {
     fn take(input: &mut Value, is_reconnect: bool) -> Self {
         let offer = take_relay_offer(input);
+        let creates = !is_reconnect && resolve_create(input);
         let mut take = |name| input.as_object_mut().and_then(|fields| fields.remove(name)).unwrap_or_default();
         Self {
             offer,
+            creates,
             list_shifts: take(WANTS_LIST_SHIFTS) == true,
             counts: take(COUNTS) == true,
             remembers: is_reconnect && take(REMEMBERS) == true,

@@ -84,6 +84,15 @@ pub enum JoinTarget {
         /// Attributes of the new room, in addition to those of its room type.
         metadata: Metadata,
     },
+    /// A new room, even if others are open. It is listed, and joins by type may choose it.
+    New {
+        /// The room type.
+        room_type: RoomType,
+        /// The options for the room's `on_create`; at most 16 KiB of JSON.
+        options: Value,
+        /// Attributes of the new room, in addition to those of its room type.
+        metadata: Metadata,
+    },
 }
 
 impl JoinTarget {
@@ -92,7 +101,12 @@ impl JoinTarget {
     }
 
     pub(crate) fn room_type(&self) -> Option<&RoomType> {
-        if let Self::Type { room_type, .. } | Self::Private { room_type, .. } = self { Some(room_type) } else { None }
+        match self {
+            Self::Room(_) => None,
+            Self::Type { room_type, .. } | Self::Private { room_type, .. } | Self::New { room_type, .. } => {
+                Some(room_type)
+            }
+        }
     }
 }
 
@@ -100,9 +114,9 @@ impl Names for JoinTarget {
     fn check_names(&self) -> Result<(), InternalName> {
         match self {
             Self::Room(room_id) => room_id.check_names(),
-            Self::Type { room_type, metadata, .. } | Self::Private { room_type, metadata, .. } => {
-                room_type.check_names().and(metadata.check_names())
-            }
+            Self::Type { room_type, metadata, .. }
+            | Self::Private { room_type, metadata, .. }
+            | Self::New { room_type, metadata, .. } => room_type.check_names().and(metadata.check_names()),
         }
     }
 }

@@ -188,8 +188,8 @@ impl Joins {
                 let none = || JoinError::NotFound(format!("there is no room of type {room_type} to watch"));
                 rooms.into_iter().next().ok_or_else(none)?.room_id
             }
-            JoinTarget::Private { .. } => {
-                return Err(JoinError::Invalid("a new private room has nothing to watch: join it".to_owned()).into());
+            JoinTarget::Private { .. } | JoinTarget::New { .. } => {
+                return Err(JoinError::Invalid("a new room has nothing to watch: join it".to_owned()).into());
             }
         };
         let record = match self.hosting.owner(server, &room_id).await? {

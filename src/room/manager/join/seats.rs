@@ -39,6 +39,9 @@ impl Joins {
                 }
                 Err(error) => Err(error),
                 Ok(Ok(found)) => Ok(found),
+                Ok(Err(_)) if let Some(new @ JoinTarget::New { .. }) = join.wanted.as_deref() => {
+                    Box::pin(self.reserve_in_new(seat, &new.clone(), join)).await
+                }
                 Ok(Err(room_type)) => {
                     let any = JoinTarget::Type {
                         room_type: room_type.clone(),
@@ -66,26 +69,43 @@ impl Joins {
                 Box::pin(self.reserve_held_or_any(seat, room_type.clone(), join)).await
             }
             (JoinTarget::Type { room_type, .. }, _) => self.reserve_any(seat, room_type.clone(), join).await,
-            (JoinTarget::Private { room_type, options, metadata }, _) => {
-                join.budget.check()?;
-                let room = self
-                    .placement
-                    .place_room(
-                        &join.request.preferences,
-                        room_type,
-                        join.options_order.apply(options),
-                        metadata,
-                        true,
-                        Creator::Join,
-                    )
-                    .await?;
-                join.budget.record(&room.room_id);
-                let found = self.reserve_in(seat, &room.room_id, join).await;
-                if found.is_err() {
-                    self.placement.remove_unused_room(&room).await;
-                }
-                found
+            (target @ (JoinTarget::Private { .. } | JoinTarget::New { .. }), _) => {
+                Box::pin(self.reserve_in_new(seat, &target.clone(), join)).await
             }
+        }
+    }
+
+    /// Takes a seat in a room that is created for it.
+    async fn reserve_in_new(
+        &self,
+        seat: &SeatRequest,
+        target: &JoinTarget,
+        join: &mut Join,
+    ) -> Result<Found, JoinError> {
+        let (JoinTarget::Private { room_type, options, metadata } | JoinTarget::New { room_type, options, metadata }) =
+            target
+        else {
+            return Err(JoinError::Internal("this join creates no room".to_owned()));
+        };
+        let is_private = matches!(target, JoinTarget::Private { .. });
+        join.budget.check()?;
+        let options = join.options_order.apply(options);
+        let room = self
+            .placement
+            .place_room(&join.request.preferences, room_type, options, metadata, is_private, Creator::Join)
+            .await?;
+        join.budget.record(&room.room_id);
+        match self.reserve_in(seat, &room.room_id, join).await {
+            Ok(found) => Ok(found),
+            Err(error) if is_private => {
+                self.placement.remove_unused_room(&room).await;
+                Err(error)
+            }
+            // Others may be in a listed room by now, so it stays. Clients repeat the call after this error.
+            Err(JoinError::NotFound(_)) => {
+                Err(JoinError::Unavailable("other players have just filled the new room: try again".to_owned()))
+            }
+            Err(error) => Err(error),
         }
     }
 
@@ -198,7 +218,9 @@ impl Joins {
 pub(super) fn seat_target(target: &JoinTarget, order: &KeyOrder) -> SeatTarget {
     match target {
         JoinTarget::Room(room_id) => SeatTarget::Room(room_id.clone()),
-        JoinTarget::Type { room_type, options, metadata } | JoinTarget::Private { room_type, options, metadata } => {
+        JoinTarget::Type { room_type, options, metadata }
+        | JoinTarget::Private { room_type, options, metadata }
+        | JoinTarget::New { room_type, options, metadata } => {
             let room_type = room_type.clone();
             let metadata = metadata.clone();
             let options = options_text(order.apply(options));
