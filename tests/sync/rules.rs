@@ -211,6 +211,23 @@ async fn the_host_is_awaited_for_the_time_of_its_type() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn keep_host_lengthens_the_wait_for_that_host_alone() {
+    let mut table = Table::new(Rules { kept_host_wait: ms(18_000), ..Rules::default() }, &["zoe", "max", "ada"]).await;
+    assert_eq!(table.ask("zoe", "keepHost", Value::Null).await, YES);
+    table.crash().await;
+    for name in ["zoe", "max", "ada"] {
+        table.come_back(name).await;
+    }
+    for (host, wait, next) in [("zoe", 18_000, "max"), ("max", 3_000, "ada")] {
+        table.drop_line(host).await;
+        table.wait(ms(wait - 100)).await;
+        assert_eq!(table.of("ada").state["host"], host);
+        table.wait(ms(100) + PATCH).await;
+        assert_eq!(table.of("ada").state["host"], next);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_timer_ends_for_everybody_whatever_happens_to_its_host_and_server() {
     let mut table = table().await;
     assert_eq!(table.ask("zoe", "setTimer", json!({ "ms": 500.5 })).await, YES);

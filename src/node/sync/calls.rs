@@ -20,6 +20,7 @@ pub(crate) enum Call {
     Set(Box<Set>),
     Emit(Event),
     HandOver(Option<HandOver>),
+    KeepHost,
     Kick(Kick),
     Lock,
     Unlock,

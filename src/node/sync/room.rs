@@ -91,7 +91,7 @@ impl<const STEPS: bool> Room for SyncRoom<STEPS> {
             self.add_player(&player);
         }
         if self.roster.host.is_some() {
-            ctx.set_timer(HOST_AWAY, self.rules.host_wait.max(RESTORED_HOST_WAIT), &());
+            ctx.set_timer(HOST_AWAY, self.host_wait().max(RESTORED_HOST_WAIT), &());
         } else {
             ctx.cancel_timer(HOST_AWAY);
         }
@@ -114,7 +114,7 @@ impl<const STEPS: bool> Room for SyncRoom<STEPS> {
     fn on_disconnect(&mut self, ctx: &mut RoomContext, player: &Player) {
         self.roster.note(player);
         if self.roster.is_host(player.id()) {
-            ctx.set_timer(HOST_AWAY, self.rules.host_wait, &());
+            ctx.set_timer(HOST_AWAY, self.host_wait(), &());
         }
     }
 
@@ -187,6 +187,7 @@ impl<const STEPS: bool> SyncRoom<STEPS> {
             Call::Emit(event) => return self.emit(ctx, sender, event),
             Call::Kick(kick) => return kick_player(ctx, sender, kick),
             Call::HandOver(named) => return Ok(self.hand_over(ctx, named.and_then(|named| named.player))),
+            Call::KeepHost => self.keep_host(ctx),
             Call::Lock => self.lock(ctx),
             Call::Unlock => self.unlock(ctx),
             Call::SetMetadata(changes) => set_metadata(ctx, changes)?,
@@ -261,15 +262,26 @@ impl<const STEPS: bool> SyncRoom<STEPS> {
         if host.is_some() {
             ctx.save();
         }
+        self.roster.keeps_host &= self.roster.host == host;
         self.roster.host = host;
         self.watch_host(ctx);
+    }
+
+    fn keep_host(&mut self, ctx: &mut RoomContext) {
+        self.roster.keeps_host = true;
+        self.watch_host(ctx);
+        ctx.save();
+    }
+
+    fn host_wait(&self) -> Duration {
+        if self.roster.keeps_host { self.rules.kept_host_wait } else { self.rules.host_wait }
     }
 
     /// Starts the waits for the host anew.
     fn watch_host(&self, ctx: &mut RoomContext) {
         ctx.cancel_timer(HOST_AWAY);
         match self.roster.host.as_ref().and_then(|id| ctx.player(id)) {
-            Some(host) => ctx.set_silence_timer(HOST_SILENT, &host, SILENCE_MAX.saturating_add(self.rules.host_wait)),
+            Some(host) => ctx.set_silence_timer(HOST_SILENT, &host, SILENCE_MAX.saturating_add(self.host_wait())),
             None => _ = ctx.cancel_timer(HOST_SILENT),
         }
     }

@@ -19,6 +19,9 @@ pub(super) struct Roster {
     pub(super) members: BTreeMap<PlayerId, Member>,
     /// `None` only while nobody is connected.
     pub(super) host: Option<PlayerId>,
+    /// Whether this host has called `keepHost`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) keeps_host: bool,
     /// The number of joins so far.
     joins: u64,
 }
@@ -68,6 +71,7 @@ impl Roster {
     pub(super) fn retain(&mut self, stays: impl Fn(&PlayerId) -> bool) {
         self.members.retain(|id, _| stays(id));
         self.host.take_if(|host| !stays(host));
+        self.keeps_host &= self.host.is_some();
     }
 
     pub(super) fn is_host(&self, id: &PlayerId) -> bool {

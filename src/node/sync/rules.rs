@@ -14,6 +14,8 @@ pub(crate) type RulesByType = BTreeMap<RoomType, Rules>;
 pub(crate) struct Rules {
     /// How long the host may be away.
     pub(crate) host_wait: Duration,
+    /// How long a host may be away after its `keepHost`.
+    pub(crate) kept_host_wait: Duration,
     pub(crate) only_host_writes_shared: bool,
     /// Whether a room stays when its last player has left.
     pub(crate) outlives_players: bool,
@@ -21,6 +23,11 @@ pub(crate) struct Rules {
 
 impl Default for Rules {
     fn default() -> Self {
-        Self { host_wait: Duration::from_secs(3), only_host_writes_shared: false, outlives_players: false }
+        Self {
+            host_wait: Duration::from_secs(3),
+            kept_host_wait: Duration::from_secs(30),
+            only_host_writes_shared: false,
+            outlives_players: false,
+        }
     }
 }
