@@ -9,7 +9,7 @@ const KEYS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDo
 /** @type {Record<string, string>} */
 const REFUSALS = { full: "That room is full.", locked: "That room is locked.", unknown: "That room does not exist any more." }
 
-const client = createClient(location.host, { singleSearch: true })
+const client = createClient(location.host)
 const canvas = /** @type {HTMLCanvasElement} */ (document.querySelector("canvas"))
 const pen = /** @type {CanvasRenderingContext2D} */ (canvas.getContext("2d"))
 /** @type {Set<string>} */

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::{
     bounds::NEVER,
     model::{Metadata, Place, RoomId, RoomType, RoundTrips},
-    protocol::{JoinQuery, JoinRoomInput, MESSAGE_BYTES_MAX},
+    protocol::{CREATE, JoinQuery, JoinRoomInput, MESSAGE_BYTES_MAX},
 };
 
 /// The timeouts, retry settings and size limits of a client. Any time may be `Duration::MAX`.
@@ -91,17 +91,23 @@ impl Default for ClientConfig {
 pub struct JoinOptions {
     pub(super) input: JoinRoomInput,
     key: Option<String>,
+    creates: bool,
 }
 
 impl JoinOptions {
     /// Joins any open room of this type, or creates a new one.
     pub fn room_type(room_type: RoomType) -> Self {
-        Self { input: JoinRoomInput { room_type: Some(room_type), ..JoinRoomInput::default() }, key: None }
+        Self::of(JoinRoomInput { room_type: Some(room_type), ..JoinRoomInput::default() })
+    }
+
+    /// Creates a room of this type, even if others are open. It is listed unless it is [private](Self::private).
+    pub fn create(room_type: RoomType) -> Self {
+        Self { creates: true, ..Self::room_type(room_type) }
     }
 
     /// Joins the room with this id. A named room (see [`RoomId::named`]) is created if it does not exist.
     pub fn room_id(room_id: RoomId) -> Self {
-        Self { input: JoinRoomInput { room_id: Some(room_id), ..JoinRoomInput::default() }, key: None }
+        Self::of(JoinRoomInput { room_id: Some(room_id), ..JoinRoomInput::default() })
     }
 
     /// Joins the [named room](crate::guide::lasting_rooms#named-rooms) of this type with this key, or creates it.
@@ -159,8 +165,16 @@ impl JoinOptions {
         self
     }
 
-    pub(super) fn into_input(self) -> Value {
+    fn of(input: JoinRoomInput) -> Self {
+        Self { input, key: None, creates: false }
+    }
+
+    pub(super) fn into_input(mut self) -> Value {
+        let created = self.input.room_type.take_if(|_| self.creates);
         let mut input = json!(self.input);
+        if let Some(room_type) = created {
+            input[CREATE] = json!(room_type);
+        }
         if let Some(key) = self.key {
             input["roomKey"] = key.into();
         }

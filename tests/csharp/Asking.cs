@@ -47,10 +47,18 @@ static class Asking
         Contains("outdated: no such type", network.Warnings.Single());
     }
 
+    public static void AnAttributeWithACapitalIsRefusedUnlessItsKeyIsGiven()
+    {
+        var client = new Network().Connect();
+        var unclear = new { GameMode = "duel" };
+        Contains("GameMode", Throws<ArgumentException>(() => client.CreateAsync("arena", new JoinOptions { Metadata = unclear })).Message);
+        Contains("GameMode", Throws<ArgumentException>(() => client.ListRoomsAsync(new RoomQuery { Metadata = unclear })).Message);
+        That(!client.CreateAsync("arena", new JoinOptions { Metadata = new Dictionary<string, int> { ["GameMode"] = 1 } }).IsFaulted, "a key");
+    }
+
     public static void OnlyTheCallThatHasTakenASearchOverGetsItsNewsAndCanCancelIt()
     {
         var network = new Network();
-        network.Options.SingleSearch = true;
         var client = network.Connect();
         var told = new List<int>();
         var cancellations = new[] { new CancellationTokenSource(), new CancellationTokenSource() };

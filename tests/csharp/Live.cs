@@ -34,7 +34,7 @@ public static class Live
     public static async Task PlayersMeetThroughRedirectsAndHearEachOtherInUpdate()
     {
         var clients = Harness.Arguments.Select(address => new Client(address, Patient)).ToList();
-        var table = new { TableColor = "gr\u00fcn" };
+        var table = new { tableColor = "gr\u00fcn" };
         var rooms = new List<Room>();
         foreach (var client in clients) rooms.Add(await client.JoinOrCreateAsync("arena", new JoinOptions { Metadata = table }));
         Equal(1, rooms.Select(room => room.Id + room.Address).Distinct().Count());
@@ -55,7 +55,7 @@ public static class Live
 
         var listed = (await clients[2].ListRoomsAsync(new RoomQuery { RoomType = "arena", Metadata = table,
             HasSpace = true })).Single();
-        Items($"{ada.Id} | gr\u00fcn", new[] { listed.RoomId, listed.Metadata["table_color"].As<string>() });
+        Items($"{ada.Id} | gr\u00fcn", new[] { listed.RoomId, listed.Metadata["tableColor"].As<string>() });
         await ben.LeaveAsync();
         var owner = new Client(ada.Address, Patient);
         Equal(2, (await owner.GetRoomInfoAsync(ada.Id)).PlayerIds.Count);
@@ -199,10 +199,10 @@ public static class Live
     public static async Task AListStaysCurrentWhenItsServerIsKilledAndRefusalsHaveReasons()
     {
         var lobby = new Client(Harness.Arguments[0], Patient);
-        var watcher = await lobby.WatchRoomsAsync(new RoomQuery { RoomType = "duel", Metadata = new { Map = "ice" } });
+        var watcher = await lobby.WatchRoomsAsync(new RoomQuery { RoomType = "duel", Metadata = new { map = "ice" } });
         Equal(0, watcher.Rooms.Count);
         var players = new Client(Harness.Arguments.Skip(1), Patient);
-        var room = await players.JoinOrCreateAsync("duel", new JoinOptions { Metadata = new { Map = "ice" } });
+        var room = await players.JoinOrCreateAsync("duel", new JoinOptions { Metadata = new { map = "ice" } });
         Until(lobby.Update, () => watcher.Rooms.SingleOrDefault()?.RoomId == room.Id);
         Order("await-snapshot", room.Address);
         Order("kill", $"ws://{Harness.Arguments[0]}");
@@ -219,7 +219,7 @@ public static class Live
         var clients = Harness.Arguments.Select(address => new Client(address, Patient)).ToList();
         Equal(RefusalReasons.Unknown, Fails("NOT_FOUND", () => Wait(clients[0].FindMatchAsync("unheard-of"))).Reason);
         var waits = new List<WaitInfo>();
-        var options = new MatchOptions { Skill = 1500.5, Attributes = new { Map = "ice" }, OnWait = waits.Add };
+        var options = new MatchOptions { Skill = 1500.5, Attributes = new { map = "ice" }, OnWait = waits.Add };
 
         var cancellation = new CancellationTokenSource();
         var impatient = clients[1].FindMatchAsync("relay", options, cancellation.Token);

@@ -75,7 +75,7 @@ static class Scenarios
             var options = scenario["options"];
             _addresses = scenario["addresses"].As<string[]>() ?? new[] { "a" };
             _network.Options.Token = options["token"].As<string>();
-            _network.Options.SingleSearch = options["singleSearch"].OrDefault<bool>();
+            _network.Options.SingleSearch = options["singleSearch"].As<bool?>() ?? true;
             _network.Options.Timeout = Timeout(options) ?? _network.Options.Timeout;
             _network.Unnamed = new Server { Respond = Respond };
         }
@@ -138,8 +138,9 @@ static class Scenarios
                     var options = new JoinOptions { Options = optional("options"), PlayerData = optional("playerData") };
                     options.Private = input["private"].OrDefault<bool>();
                     return Observe(await Client.JoinOrCreateAsync(text("roomType"), options, cancellation.Token));
+                case "create": return Observe(await Client.CreateAsync(text("roomType"), null, cancellation.Token));
                 case "join": return Observe(await Client.JoinAsync(text("roomId"), null, cancellation.Token));
-                case "spectate": return Observe(await Client.SpectateAsync(text("roomId")));
+                case "spectate": return Observe(await Client.SpectateAsync(text("roomId"), optional("playerData")));
                 case "joinNamed": return Observe(await Client.JoinNamedAsync(text("roomType"), text("key"), null, cancellation.Token));
                 case "reconnect": return Observe(await Client.ReconnectAsync(text("token")));
                 case "findMatch":

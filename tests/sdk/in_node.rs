@@ -75,6 +75,12 @@ fn handlers_and_calls_run_in_order() {
 
 #[test]
 #[ignore = "needs node"]
+fn data_arrives_whole_or_the_call_throws() {
+    run(&["client/data.mjs"]);
+}
+
+#[test]
+#[ignore = "needs node"]
 fn every_limit_is_reported_by_name() {
     run(&["client/limits.mjs"]);
 }

@@ -46,7 +46,7 @@ function applied(previous, changes, state) {
  */
 async function replay(field, options, make = (...parts) => new Client(...parts)) {
   const room = await make("server", { WebSocket: Socket, ...options }).joinOrCreate("any")
-  assert.strictEqual(Socket.last.input.listShifts, field === "shifted" || undefined, "only the option asks for list shifts")
+  assert.strictEqual(Socket.last.input.listShifts, field === "shifted" || undefined, "the option decides on list shifts")
   let changes
   room.onState((_, latest) => (changes = latest))
   const reports = []
@@ -64,8 +64,8 @@ async function replay(field, options, make = (...parts) => new Client(...parts))
 }
 
 for (const [field, listShifts] of [["message", false], ["shifted", true]]) {
-  const { states: mutable } = await replay(field, { listShifts })
-  assert.strictEqual(mutable.at(-1), mutable.at(-2), "by default, the state is updated in place")
+  const { states: mutable } = await replay(field, { listShifts, immutableState: false })
+  assert.strictEqual(mutable.at(-1), mutable.at(-2), "the state is updated in place")
   const { states: immutable } = await replay(field, { listShifts, immutableState: true })
   updates.forEach(({ state }, index) => assert.deepEqual(immutable[index], state, "earlier states never change"))
   assert.strictEqual(immutable.at(-1).board, immutable.at(-2).board, "unchanged parts are shared")
@@ -84,7 +84,8 @@ for (const [option, isInPlace] of [["freezeState", false], ["immutableState", tr
 
 if (process.argv[3]) {
   const released = await import(pathToFileURL(process.argv[3]))
-  for (const options of [{}, { immutableState: true }]) {
+  for (const immutableState of [false, true]) {
+    const options = { immutableState, listShifts: false }
     const [before, now] = [await replay("message", options, (...parts) => new released.Client(...parts)), await replay("message", options)]
     now.reports.forEach((report, index) => assert.deepStrictEqual(report, before.reports[index]))
   }

@@ -13,5 +13,4 @@ localStorage.guest ??= `guest:${crypto.getRandomValues(new Uint32Array(8)).join(
 const token: string = localStorage.guest
 
 export const playerId = `guest-${bytesToHex(sha256(utf8ToBytes(token))).slice(0, 32)}`
-// Without keepSeat, a reload would forfeit the duel.
-export const client = createClient<Rooms>("/play", { token, keepSeat: true })
+export const client = createClient<Rooms>("/play", { token })

@@ -87,8 +87,16 @@ impl Lobby {
         Ok(self)
     }
 
+    /// Lets the lobby and its later clones search for several players at once, as for bots or a shared screen.
+    #[must_use]
+    pub fn several_searches(mut self) -> Self {
+        self.single = None;
+        self
+    }
+
     /// Makes the lobby one player, who gets one match: a search replaces the one before it in the same queue, and the
-    /// first to join ends all others. A search with the same options takes the former one's place in the queue.
+    /// first to join ends all others. A search with the same options takes the former one's place in the queue. This is
+    /// the default.
     #[must_use]
     pub fn single_search(mut self) -> Self {
         self.single.get_or_insert_default();
@@ -224,5 +232,5 @@ pub fn lobby_on(
     addresses.shuffle(|| network.random());
     let config = ClientConfig { message_bytes_max: MESSAGE_BYTES_MAX, ..ClientConfig::tolerating_stalls() };
     let context = Context::new(network, addresses, config, Handle::Lobby);
-    Ok(Lobby { context, searches: Arc::default(), single: None }.timeout(TIMEOUT))
+    Ok(Lobby { context, searches: Arc::default(), single: Some(Arc::default()) }.timeout(TIMEOUT))
 }

@@ -48,7 +48,9 @@ this.#timeline.clock.adaptiveDelayMs:t}#newestTick(){return this.#frames[this.#f
 e.tick);return a<1?blend(e.value,r.value,a,this.#options):a>1&&e.isState?blend(r.value,e.value,1-a,this.#options):r.value}#add(t,i){this.#unsmoothed.check(i,this.#options);
 let{era:e,tickMs:r}=this.#timeline.clock;if(e!==this.#era){let s=this.#valueAt(this.#tick);this.#tick=t-this.#delayMs()/r,this.#advancedAt=preciseNow(),
 this.#frames=[{tick:this.#tick,value:s}],this.#era=e;for(let $ of this.#waiting)$.tick=-1/0}let a=t-(this.#delayMs()+SPARE_MS)/r;this.#frames=this.#frames.
-filter(s=>s.tick>=a&&s.tick<t).concat({tick:t,value:i,isState:!0}),this.#release(a)}},Pace=class{bufferMax=2;neededCount=2;bufferedCount=0;stepTicks=1;#hasRunLow=!1;#neededAt=-1/0;onReport(t,i,e,r,a){
+filter(s=>s.tick>=a&&s.tick<t).concat({tick:t,value:i,isState:!0}),this.#release(a)}};function toJson(t){return JSON.stringify(t,shown)}function shown(t,i){if(typeof i!="object"||!i||Array.isArray(
+i))return i;let e=Object.prototype.toString.call(i).slice(8,-1);if(e==="Object")return i;if(e==="Set"||e.endsWith("Array"))return Array.from(i);if(e==="Map"&&Array.from(i.keys()).every(r=>Object(r)!==
+r))return Object.fromEntries(i);if(Object.keys(i).length)return i;throw new TypeError(`"${t}" cannot be sent: JSON has no form for this ${e}`)}var Pace=class{bufferMax=2;neededCount=2;bufferedCount=0;stepTicks=1;#hasRunLow=!1;#neededAt=-1/0;onReport(t,i,e,r,a){
 this.bufferMax=Math.max(Math.round(Math.min(2+r/i,200/i)),2);let s=this.bufferMax>2;this.bufferedCount=s?Math.min(t,this.bufferMax):0,this.#hasRunLow=!a&&(this.#hasRunLow||t<2),t>2&&this.
 #hasRunLow&&([this.#neededAt,this.#hasRunLow]=[e,!1]);let $=s?Math.max(this.bufferMax*Math.min(2-(e-this.#neededAt)/8e3,1),1):1;this.neededCount=Math.max(Math.ceil($),2),
 this.stepTicks=1+.05*Math.max(t-$,0)}};function keepWritable(t,i,e=!0){for(let r of i){let a=t[r];Object.defineProperty(t,r,{get:()=>a,set(s){a=s},enumerable:e})}}var AHEAD_MS=400,AHEAD_MS_MAX=1e3,CATCH_UP_MS=250,
@@ -60,17 +62,17 @@ throw new TypeError("this room has a prediction already: stop that one first");t
 i]=[this.#timeline,preciseNow()],e=t.tickMs*this.#pace.stepTicks;t.onFrame(i,this.#advancedAt);let r=t.isPageSlow(i)?this.#pace.neededCount:this.#pace.bufferMax;
 for(this.#phase+=Math.min(i-this.#advancedAt,Math.max(CATCH_UP_MS,e))/e,this.#advancedAt=i;this.#phase>=1;)this.#phase--,this.#step(i,r)}return this.#timeline.
 warnWithoutTicks(),blend(this.#shown,this.#shownBefore,1-this.#phase,this.#options)}stop(){for(let t of this.#stops.splice(0))t();this.#advancedAt=void 0}#aheadMs(){
-return Math.min(this.#options.aheadMs??AHEAD_MS,AHEAD_MS_MAX)}#step(t,i){let{clock:e}=this.#timeline;if(this.#shownBefore=this.#shown,!this.isStalled){let r=JSON.
-stringify(this.#options.input(copy(this.#predicted))??null);this.#room.send("$step",this.#inputs.add(r,this.#timeline.seen,e.rate,t,i)),this.#predicted=
-this.#apply(this.#predicted,r),this.#shown=this.#apply(this.#shown,r)}this.#shown=blend(this.#predicted,this.#shown,Math.exp(-e.tickMs/FADE_MS),
-this.#options)}#reconcile(t,i,e){let[r,a]=[preciseNow(),this.#inputs.sentAt(t)];a!==void 0&&e!==void 0&&this.#timeline.clock.onRoundTrip(Math.max(r-a-e,0));let s=this.#inputs.
-onReport(t,i,r);for(let h of s??[])this.#room.send("$step",h);let $=copy(this.#options.read(this.#room));this.#unsmoothed.check($,this.#options);let p=this.#inputs.
-unanswered.reduce((h,o)=>this.#apply(h,o),$);this.correctedBy+=gap(p,this.#predicted,this.#options),this.#predicted=p,(!s||this.#advancedAt===void 0)&&(this.#shown=
-this.#shownBefore=p);let{tickMs:n}=this.#timeline.clock,v=this.#timeline.isAdaptive?this.#aheadMs()-AHEAD_MARGIN_MS-this.#timeline.roundTripMs:0;this.#pace.
-onReport(i,n,r,v,this.#timeline.clock.isPageSlow(r)),this.#advancedAt??=r}#apply(t,i){if(t==null||i==="null")return t;let e=this.#options.step(copy(t),JSON.parse(i));if(e===
-void 0)throw new TypeError("`step` must return the new value");return e}};function predict(t,i){return new Prediction(t,i)}function interpolate(t,i,e={}){return new Interpolation(t,i,e)}function serverClock(t){
-let i=Timeline.of(t),{clock:e}=i;return{roundTripMs:()=>e.roundTripMs??t.ping,tick:()=>e.arriving(preciseNow()+i.roundTripMs/2)}}function checkSteps(t,{read:i,step:e,tolerance:r=1e-9}){if(!(t.length>1))
-throw new Error("the trace has no steps");for(let a=1;a<t.length;a++){let[s,{input:$}]=[i(t[a-1]),t[a]],p=difference(copy(e(copy(s),copy($))),i(t[a]),r,"value");if(p)throw new Error(`step ${a}, with ${JSON.
-stringify($)} from ${JSON.stringify(s)}: ${p}`)}}function difference(t,i,e,r){if(Object(t)===t&&Object(i)===i)return Object.keys({...t,...i}).map(a=>difference(t[a],i[a],e,`${r}.${a}`)).find(Boolean);
-if(!(typeof t=="number"&&typeof i=="number"&&Math.abs(t-i)<=e||(t??null)===(i??null)))return`${r} is ${JSON.stringify(t)} here, and ${JSON.stringify(i)} on the server`}
+return Math.min(this.#options.aheadMs??AHEAD_MS,AHEAD_MS_MAX)}#step(t,i){let{clock:e}=this.#timeline;if(this.#shownBefore=this.#shown,!this.isStalled){let r=toJson(
+this.#options.input(copy(this.#predicted))??null);this.#room.send("$step",this.#inputs.add(r,this.#timeline.seen,e.rate,t,i)),this.#predicted=this.#apply(
+this.#predicted,r),this.#shown=this.#apply(this.#shown,r)}this.#shown=blend(this.#predicted,this.#shown,Math.exp(-e.tickMs/FADE_MS),this.#options)}#reconcile(t,i,e){
+let[r,a]=[preciseNow(),this.#inputs.sentAt(t)];a!==void 0&&e!==void 0&&this.#timeline.clock.onRoundTrip(Math.max(r-a-e,0));let s=this.#inputs.onReport(t,i,r);for(let h of s??[])
+this.#room.send("$step",h);let $=copy(this.#options.read(this.#room));this.#unsmoothed.check($,this.#options);let p=this.#inputs.unanswered.reduce((h,o)=>this.
+#apply(h,o),$);this.correctedBy+=gap(p,this.#predicted,this.#options),this.#predicted=p,(!s||this.#advancedAt===void 0)&&(this.#shown=this.#shownBefore=
+p);let{tickMs:n}=this.#timeline.clock,v=this.#timeline.isAdaptive?this.#aheadMs()-AHEAD_MARGIN_MS-this.#timeline.roundTripMs:0;this.#pace.onReport(i,n,r,v,this.
+#timeline.clock.isPageSlow(r)),this.#advancedAt??=r}#apply(t,i){if(t==null||i==="null")return t;let e=this.#options.step(copy(t),JSON.parse(i));if(e===void 0)throw new TypeError(
+"`step` must return the new value");return e}};function predict(t,i){return new Prediction(t,i)}function interpolate(t,i,e={}){return new Interpolation(t,i,e)}function serverClock(t){let i=Timeline.of(
+t),{clock:e}=i;return{roundTripMs:()=>e.roundTripMs??t.ping,tick:()=>e.arriving(preciseNow()+i.roundTripMs/2)}}function checkSteps(t,{read:i,step:e,tolerance:r=1e-9}){if(!(t.length>1))throw new Error(
+"the trace has no steps");for(let a=1;a<t.length;a++){let[s,{input:$}]=[i(t[a-1]),t[a]],p=difference(copy(e(copy(s),copy($))),i(t[a]),r,"value");if(p)throw new Error(`step ${a}, with ${JSON.stringify(
+$)} from ${JSON.stringify(s)}: ${p}`)}}function difference(t,i,e,r){if(Object(t)===t&&Object(i)===i)return Object.keys({...t,...i}).map(a=>difference(t[a],i[a],e,`${r}.${a}`)).find(Boolean);if(!(typeof t==
+"number"&&typeof i=="number"&&Math.abs(t-i)<=e||(t??null)===(i??null)))return`${r} is ${JSON.stringify(t)} here, and ${JSON.stringify(i)} on the server`}
 export { checkSteps, interpolate, predict, serverClock };

@@ -1,9 +1,7 @@
 /** The roomraft client for browsers, workers, Node 20 or later, and other runtimes with a WebSocket class and timers. */
 
 /**
- * Makes a {@link Client} with the recommended options: `immutableState`, `freezeState` and `listShifts`. It
- * also has `keepSeat` where there is a `sessionStorage`, unless `token` or an address gives a login: a kept seat would keep
- * that login. Set an option to `false` to turn it off.
+ * Makes a {@link Client}, whose states TypeScript knows to be read-only.
  * @throws TypeError as the constructor does.
  */
 export function createClient<Rooms = any>(addresses: string | readonly string[], options?: ClientOptions): Client<ReadonlyRooms<Rooms>>
@@ -15,7 +13,7 @@ export type ReadonlyRooms<Rooms> = unknown extends Rooms ? any : { [Type in keyo
  * Finds and joins rooms in one cluster. Each room has its own connection.
  *
  * All methods retry temporary failures at every address until {@link ClientOptions.timeoutMs} has passed, and reject with a
- * {@link RoomraftError}.
+ * {@link RoomraftError}. A call that takes a seat rejects with a `TypeError` for an unknown option.
  *
  * `Rooms` may describe the game: a {@link RoomTypes} for each room type. TypeScript then checks names and data.
  */
@@ -30,6 +28,12 @@ export class Client<Rooms = any> {
 
   /** Joins an open room of this type, or creates one. */
   joinOrCreate<Type extends keyof Rooms & string>(roomType: Type, options?: JoinOptions): Promise<RoomOf<Rooms, Type>>
+
+  /**
+   * Creates a room of this type and joins it, even if others are open. It is listed unless it is `private`.
+   * {@link JoinOptions.newSeat} defaults to `true` here.
+   */
+  create<Type extends keyof Rooms & string>(roomType: Type, options?: JoinOptions): Promise<RoomOf<Rooms, Type>>
 
   /** Joins a room by id. Rejects with `NOT_FOUND` if it does not exist, is full or is locked. */
   join<Type extends keyof Rooms>(
@@ -81,7 +85,6 @@ export class Client<Rooms = any> {
   info(roomId: string): Promise<RoomInfo>
 }
 
-/** The defaults are those of `new Client`. {@link createClient} has others. */
 export interface ClientOptions {
   /** The WebSocket class, such as that of the package `ws` in Node 20. Default: the global one. */
   WebSocket?: new (url: string) => any
@@ -89,19 +92,19 @@ export interface ClientOptions {
   token?: string | (() => string | Promise<string>)
   /**
    * Makes each update of {@link Room.state} and {@link Room.own} a new object, as React needs. Earlier states never change,
-   * and share unchanged parts with later ones. Default: `false`, which may update them in place.
+   * and share unchanged parts with later ones. Default: `true`. With `false`, they may be updated in place.
    */
   immutableState?: boolean
   /**
    * Also freezes the states deeply, so that a change such as `deck.shift()` throws instead of corrupting later states. It
-   * implies `immutableState`, and costs only what an update changes. Default: `false`.
+   * implies `immutableState`, and costs only what an update changes. Default: the value of `immutableState`.
    */
   freezeState?: boolean
   /**
    * Asks for much smaller updates of arrays whose items shift, such as a chat or bullets. An object in an array then follows
    * its item to the new index, and the `changes` of {@link Room.onState} have the whole array if anything was inserted or
    * removed, even at the same length. The server recognises items by their values, so key them by an id, never by their object.
-   * Older servers ignore it. Default: `false`, with which objects keep their index in an array of unchanged length.
+   * Older servers ignore it. Default: `true`. With `false`, objects keep their index in an array of unchanged length.
    */
   listShifts?: boolean
   /**
@@ -112,13 +115,16 @@ export interface ClientOptions {
   /**
    * For a client that is one player. A {@link Client.findMatch} then replaces the running one in the same queue, and taking
    * a match's seat ends those in other queues. They reject with the reason `replaced`. With the same options, the new call
-   * keeps the waiting time and the seat. Default: `false`, for bots and shared screens.
+   * keeps the waiting time and the seat. Default: `true`. Turn it off for bots and shared screens.
    */
   singleSearch?: boolean
   /**
    * Keeps seats in `sessionStorage` while the page is reloaded or its tab is discarded. After that, the same `joinOrCreate`,
    * `findMatch` of the same queue, or `join` of the room's id or code resumes the seat, and takes a new one only if that is
-   * gone, or if the call has {@link JoinOptions.newSeat}. Default: `false`.
+   * gone, or if the call has {@link JoinOptions.newSeat}.
+   *
+   * By default it is on where there is a `sessionStorage`, and a seat goes only to the same user: one with the same token, or
+   * with a JWT of the same subject. With `true`, it goes to any token.
    */
   keepSeat?: boolean
   /**
@@ -199,8 +205,10 @@ export interface Room {
    * back. While `reconnecting`, up to 200 messages and 64 KiB are queued. To learn the outcome, use {@link request}.
    * @returns `false` if the player has left, the queue is full, or the message exceeds the server's size limit. An `$error`
    * message names the limit.
+   * @throws TypeError for data without a JSON form, such as an `ArrayBuffer`. A `Map` arrives as an object, and a `Set` or a
+   * typed array as an array. A number as the type arrives as a text.
    */
-  send(type: string, data?: unknown): boolean
+  send(type: string | number, data?: unknown): boolean
 
   /**
    * Makes a request, and resolves with the room's answer. {@link state} already shows what the request has changed.
@@ -211,7 +219,7 @@ export interface Room {
    * - `TIMEOUT`: the room may or may not have handled it.
    * - any other: the room has not handled it.
    */
-  request<T = any>(type: string, data?: unknown, options?: RequestOptions): Promise<T>
+  request<T = any>(type: string | number, data?: unknown, options?: RequestOptions): Promise<T>
 
   /**
    * Calls `handler` for every message, after the handlers of its type. That includes types that begin with `$`, but not
@@ -228,7 +236,7 @@ export interface Room {
    * Each message arrives once and in order, also across reconnects, or else the type `$missed` comes first.
    * @returns A function that removes the handler.
    */
-  onMessage<T = any>(type: string, handler: (data: T) => void): () => void
+  onMessage<T = any>(type: string | number, handler: (data: T) => void): () => void
 
   /** Like {@link onMessage}, for binary messages. */
   onBinary(handler: (data: ArrayBuffer) => void): () => void
@@ -355,7 +363,7 @@ type ReadonlyFields<T> = { readonly [Key in keyof T]: DeepReadonly<T[Key]> }
 type WithReadonlyStates<Types> = { [Key in keyof Types]: Key extends "state" | "own" ? DeepReadonly<Types[Key]> : Types[Key] }
 type Part<Types, Key> = Key extends keyof Types ? Types[Key] : any
 /** A variant of a Rust enum is also known by its name with a small first letter. */
-type Spellings<Name> = Name extends string ? Name | Uncapitalize<Name> : never
+type Spellings<Name> = Name extends string ? Name | Uncapitalize<Name> : Name extends number ? Name | `${Name}` : never
 type Names<Union> = unknown extends Union ? string : Union extends string ? Spellings<Union> : Spellings<keyof Union>
 type Data<Union, Name> = unknown extends Union
   ? any

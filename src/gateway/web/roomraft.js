@@ -20,7 +20,10 @@ ect that server's --public-address`)),i}remember(e){return[e].concat(this.#learn
 e[0]?0:1;return this.ordered().sort((i,r)=>t(i)-t(r))}isLearned(e){return this.#learned.includes(e)}hasFailed(e){return Date.now()-(this.#failedAt.get(e)??-1/0)<FAILURE_KEPT_MS}onFailed(e){
 if(!untilShown){for(let t of this.#failedAt.keys())(t===e||!this.hasFailed(t))&&this.#failedAt.delete(t);this.#failedAt.set(e,Date.now())}}onConnected(e){this.#failedAt.
 delete(e)}#usable(e,t){try{let i=resolveRedirect(e,t);return isDowngrade(t,i)||this.#given.some(r=>parseUrl(r).host===parseUrl(i).host)?[]:[i]}catch{return[]}}};function isDowngrade(e,t){
-return e.startsWith("wss:")&&!t.startsWith("wss:")}var RoomraftError=class extends Error{name="RoomraftError";constructor(e,t,i){super(t),this.code=e,this.reason=i}},BlockedAddressError=class extends RoomraftError{};
+return e.startsWith("wss:")&&!t.startsWith("wss:")}function toJson(e){return JSON.stringify(e,shown)}function typeName(e){if(typeof e!="string"&&typeof e!="number")throw new TypeError("the type of a m\
+essage must be a string or a number");return String(e)}function shown(e,t){if(typeof t!="object"||!t||Array.isArray(t))return t;let i=Object.prototype.toString.call(t).slice(8,-1);if(i==="Object")return t;
+if(i==="Set"||i.endsWith("Array"))return Array.from(t);if(i==="Map"&&Array.from(t.keys()).every(r=>Object(r)!==r))return Object.fromEntries(t);if(Object.keys(t).length)return t;throw new TypeError(`"${e}\
+" cannot be sent: JSON has no form for this ${i}`)}var RoomraftError=class extends Error{name="RoomraftError";constructor(e,t,i){super(t),this.code=e,this.reason=i}},BlockedAddressError=class extends RoomraftError{};
 function throwIfAborted(e){if(!e?.aborted)return;let{reason:t=Object.assign(new Error("the call was aborted"),{name:"AbortError"})}=e;throw t}function isTemporary(e){let t=["UNAVAILABLE","RATE_LIMITED",
 "TIMEOUT","CONNECTION_CLOSED"];return e instanceof RoomraftError&&t.includes(e.code)}var CLOCK_PING=Symbol.for("roomraft.clockPing"),STEP_MS=1e3,THROTTLED_MS_MAX=12e4;function countdown(e,t,i){let r=()=>setTimeout(
 s,Math.min(e,STEP_MS)),a=stopwatch(),s=()=>{let n=a();!untilShown&&!i?.()&&(e-=n),e>0?$=r():t()},$=r();return()=>clearTimeout($)}function stopwatch(){let e=Date.now();return()=>{let t=Date.now()-e;return e+=
@@ -30,15 +33,15 @@ new Map(e),this.#binary=t,this.#plain=i}get stored(){return{highest:Array.from(t
 void 0?(e?.[0]!=="$"&&this.#plain++,!0):i<=(this.#highest.get(t)??0)?!1:(this.#highest.set(t,i),!0)}addBinary(){this.#binary++}catchUp({dropped:e,binary:t=this.#binary,
 plain:i=this.#plain},r){let a=e&&this.add(e)||t!==this.#binary||i!==this.#plain,s=r&&!this.#hasCaughtUp;return this.#binary=t,this.#plain=i,this.#hasCaughtUp=
 !0,a&&!s}},EARLY_MAX=1e3,ANY_TYPE="*",OWN="$own",ERROR="$error",Inbox=class{#handlers=new Map;#early=[];#droppedCount=0;#hasMissed=!1;#keepsMessages;constructor(e){
-this.#keepsMessages=e}get hasUndelivered(){return this.#hasMissed||!!this.#early?.some(([,,e])=>e)}on(e,t){let i=this.#handlers.get(e);i||this.#handlers.set(e,i=
-new Set),this.#early&&defer(()=>this.#flush());let r=subscribe(i,t);return()=>{r(),this.#awaitsHandler&&(this.#early??=[])}}deliver(e,t,i){e===ERROR&&!this.#handlers.
-get(e)?.size&&warn(t?.message),this.#pass(e,t,i)}reportLimit(e){setTimeout(()=>this.deliver(ERROR,{message:e}))}get #awaitsHandler(){return this.#keepsMessages&&Array.from(this.
-#handlers).every(([e,t])=>e===ERROR||!t.size)}#pass(e,t,i){let r=e===ERROR&&this.#handlers.get(e)?.size&&this.#awaitsHandler;if(!this.#early||r)return this.#notify(
-e,t);if(e===OWN&&(this.#early=this.#early.filter(isMessage)),this.#early.push([e,t,i])<=EARLY_MAX||this.#early.filter(isMessage).length<=EARLY_MAX)return;let[[,,a]]=this.
-#early.splice(this.#early.findIndex(isMessage),1);a&&(this.#hasMissed=!0),this.#droppedCount++}#notify(e,t){e!==ANY_TYPE&&notify(this.#handlers.get(e),t),
-typeof e=="string"&&notify(this.#handlers.get(ANY_TYPE),t,e)}#flush(){let e=this.#early;if(!e)return;let t=this.#awaitsHandler;this.#early=t?[]:void 0,this.#hasMissed&&
-!t&&(this.#hasMissed=!1,e.unshift([MISSED,{},!0]));for(let i of e)this.#pass(...i);this.#early||!this.#droppedCount||(this.reportLimit(`dropped the oldest ${this.#droppedCount}\
- messages: only ${EARLY_MAX} are kept until a handler is added`),this.#droppedCount=0)}};function isMessage([e]){return e!==OWN}var Heartbeat=class{tolerance=1;ping;clockPing;age=0;#pending=[];#unanswered=[];#lastNumber=0;#secondsSinceSent=0;#checkedCount=0;#echoesNumbers=!1;#hasReceived=!0;#downloadSeconds=0;get isTransferring(){
+this.#keepsMessages=e}get hasUndelivered(){return this.#hasMissed||!!this.#early?.some(([,,e])=>e)}on(e,t){let i=typeof e=="number"?String(e):e,r=this.#handlers.get(i);
+r||this.#handlers.set(i,r=new Set),this.#early&&defer(()=>this.#flush());let a=subscribe(r,t);return()=>{a(),this.#awaitsHandler&&(this.#early??=[])}}deliver(e,t,i){
+e===ERROR&&!this.#handlers.get(e)?.size&&warn(t?.message),this.#pass(e,t,i)}reportLimit(e){setTimeout(()=>this.deliver(ERROR,{message:e}))}get #awaitsHandler(){return this.#keepsMessages&&
+Array.from(this.#handlers).every(([e,t])=>e===ERROR||!t.size)}#pass(e,t,i){let r=e===ERROR&&this.#handlers.get(e)?.size&&this.#awaitsHandler;if(!this.#early||r)
+return this.#notify(e,t);if(e===OWN&&(this.#early=this.#early.filter(isMessage)),this.#early.push([e,t,i])<=EARLY_MAX||this.#early.filter(isMessage).length<=EARLY_MAX)
+return;let[[,,a]]=this.#early.splice(this.#early.findIndex(isMessage),1);a&&(this.#hasMissed=!0),this.#droppedCount++}#notify(e,t){e!==ANY_TYPE&&notify(this.#handlers.
+get(e),t),typeof e=="string"&&notify(this.#handlers.get(ANY_TYPE),t,e)}#flush(){let e=this.#early;if(!e)return;let t=this.#awaitsHandler;this.#early=t?[]:void 0,
+this.#hasMissed&&!t&&(this.#hasMissed=!1,e.unshift([MISSED,{},!0]));for(let i of e)this.#pass(...i);this.#early||!this.#droppedCount||(this.reportLimit(`dropped\
+ the oldest ${this.#droppedCount} messages: only ${EARLY_MAX} are kept until a handler is added`),this.#droppedCount=0)}};function isMessage([e]){return e!==OWN}var Heartbeat=class{tolerance=1;ping;clockPing;age=0;#pending=[];#unanswered=[];#lastNumber=0;#secondsSinceSent=0;#checkedCount=0;#echoesNumbers=!1;#hasReceived=!0;#downloadSeconds=0;get isTransferring(){
 return this.#downloadSeconds>0||this.#pending[0]?.uploadSeconds>this.age}tick(e,t){if(this.#downloadSeconds>0)return this.#downloadSeconds-=t,"check";this.age+=t,this.#secondsSinceSent+=
 t;let i=this.#echoesNumbers&&this.#secondsSinceSent>=4?"periodic":void 0;if(this.#pending.length){if(this.age<3*this.tolerance+this.#pending[0].uploadSeconds)return i;if(!this.
 #hasReceived)return"silent";this.#pending=[]}return!this.#hasReceived||e>this.#checkedCount||this.ping===void 0?"check":(this.#hasReceived=!1,i)}onSent(e,t,i,r){
@@ -54,11 +57,11 @@ a.binaryType="arraybuffer",a.onopen=()=>{if(this.error)return a.close();this.has
 this.#read(s)}catch($){this.close(`${this.#label} sent an unreadable packet: ${$.message}`)}},a.onerror=s=>{this.close(`the connection to ${this.#label} failed${s?.message?`: ${s.
 message}`:""}`)},a.onclose=s=>this.#closedByServer(s),this.opened=this.#expect(HANDSHAKE,t,"accept the connection")}request(e,t,i=this.#timeoutMs){let r=++this.#lastId,
 a=JSON.stringify([PACKET.request,r,e,t]),s=this.#expect(r,i,`answer ${e}`,e);return this.error||this.#socket.send(a),s}send(e){this.#sentCount++,this.unconfirmed.push(e),this.error||
-this.#socket.send(e)}sendStep(e){let t=this.#readsSteps?[PACKET.step].concat(e):[PACKET.message,"RoomMessage",{type:STEP_TYPE,data:e}];return this.error||this.#socket.send(JSON.
-stringify(t)),!0}listen(e,t){this.#onMessage=e,this.#onClose=t;for(let[i,r]of this.#backlog.splice(0))e(i,r);this.error&&t(this.error)}check(){this.error||(this.#startTicker(),
-this.#sendHeartbeat(!0))}close(e="the client closed the connection"){if(!this.error){this.error=new RoomraftError("CONNECTION_CLOSED",e),links.delete(this),clearInterval(this.#ticker);
-for(let{reject:t}of this.#requests.values())t(this.error);this.#socket.close(),this.#onClose?.(this.error)}}#closedByServer({code:e,reason:t}){let i=`${this.#label}\
- closed the connection (${[e,t].join(" ").trim()})`;if(this.hasRejectedPacket=e===CLOSE_TOO_LARGE||t==="malformed",e===CLOSE_TOO_LARGE){i+=": a packet exceeds its message size limit";for(let{reject:r}of this.
+this.#socket.send(e)}sendStep(e){let t=this.#readsSteps?[PACKET.step].concat(e):[PACKET.message,"RoomMessage",{type:STEP_TYPE,data:e}];return this.error||this.#socket.send(toJson(
+t)),!0}listen(e,t){this.#onMessage=e,this.#onClose=t;for(let[i,r]of this.#backlog.splice(0))e(i,r);this.error&&t(this.error)}check(){this.error||(this.#startTicker(),this.
+#sendHeartbeat(!0))}close(e="the client closed the connection"){if(!this.error){this.error=new RoomraftError("CONNECTION_CLOSED",e),links.delete(this),clearInterval(this.#ticker);for(let{
+reject:t}of this.#requests.values())t(this.error);this.#socket.close(),this.#onClose?.(this.error)}}#closedByServer({code:e,reason:t}){let i=`${this.#label} clo\
+sed the connection (${[e,t].join(" ").trim()})`;if(this.hasRejectedPacket=e===CLOSE_TOO_LARGE||t==="malformed",e===CLOSE_TOO_LARGE){i+=": a packet exceeds its message size limit";for(let{reject:r}of this.
 #requests.values())r(new RoomraftError("INVALID_REQUEST",i))}this.close(i)}#expect(e,t,i,r){if(this.error)return Promise.reject(this.error);let a=countdown(t,()=>{let s=`${this.#label}\
  did not ${i} within ${t/1e3} s`;this.#requests.get(e)?.reject(new RoomraftError("TIMEOUT",s))},()=>this.heartbeat.isTransferring);return new Promise((s,$)=>{this.#requests.set(e,{resolve:s,
 reject:$,sentCount:this.#sentCount,name:r})}).finally(()=>{a(),this.#requests.delete(e)})}#read(e){if(this.error)return;let[t,i,r,a,s]=typeof e=="string"?JSON.parse(e):[PACKET.
@@ -81,7 +84,7 @@ t))}giveUp(e=0){return this.#kept.splice(0,this.#kept.length-e).map(({packet:t})
 if(i-t>4096&&globalThis.TextDecoder)return new globalThis.TextDecoder("utf-8",{ignoreBOM:!0}).decode(e.subarray(t,i));let r="";for(let a=t;a<i;){let s=[];for(;a<i&&s.length<4096;){let $=e[a++],n=$<128?
 0:$<224?1:$<240?2:3,o=n?$&63>>n:$;for(;n--;)o=o<<6|e[a++]&63;s.push(o)}r+=String.fromCodePoint(...s)}return r}function utf8Length(e){let t=0;for(let i=0;i<e.length;i++){let r=e.charCodeAt(i),a=r>=55296&&
 r<57344;t+=r<128?1:r<2048||a?2:3}return t}var REQUEST="$request",QUEUED_MAX=200,QUEUED_KIB_MAX=64,Outbox=class{#queue=[];#numbered=new NumberedSends;#isCounted=!1;#hasReportedOverflow=!1;#reportLimit;constructor(e){
-this.#reportLimit=e}send(e,t){if(e.type===STEP_TYPE)return t?.sendStep(e.data)??!1;let i=JSON.stringify([PACKET.message,"RoomMessage",e]);return t?this.#sendFirst(i,e.type,t):this.#enqueue(
+this.#reportLimit=e}send(e,t){if(e.type===STEP_TYPE)return t?.sendStep(e.data)??!1;let i=toJson([PACKET.message,"RoomMessage",e]);return t?this.#sendFirst(i,e.type,t):this.#enqueue(
 i)}resume(e,t){let i=this.#numbered.onSeated(e);if(!t)return i;this.#isCounted=e!==void 0,this.#numbered.repeat(r=>this.#transmit(r,t));for(let r of this.drain())this.#sendFirst(
 r,toMessages([r])[0].type,t);return i}onEcho(e,t){return this.#numbered.onEcho(e,t.unconfirmed.length)}onClosed({unconfirmed:e,hasLeft:t,hasRejectedPacket:i}){let r=this.#isCounted;if(this.
 #isCounted=!1,!r)return e;let a=this.#numbered.giveUp(t||i?0:600);return t?e:a}get lastNumber(){return this.#numbered.lastNumber}giveUp(){return this.#numbered.giveUp()}drain(){
@@ -91,29 +94,29 @@ withNumber(e),a=this.#transmit(r,i);return a&&this.#numbered.keep(r),a}#transmit
 length<=QUEUED_KIB_MAX*1024?(this.#queue.push(e),!0):(this.#hasReportedOverflow||this.#reportLimit(`a message was not sent: the reconnect queue holds ${QUEUED_MAX} messages and\
  ${QUEUED_KIB_MAX} KiB`),this.#hasReportedOverflow=!0,!1)}};function fits(e,{messageBytesMax:t}){return e.length*3<=t||utf8Length(e)<=t}function withoutRequests(e){return e.filter(({type:t})=>t!==
 REQUEST&&t!==STEP_TYPE)}function toMessages(e){return e.map(t=>JSON.parse(t)[2])}var PENDING_MAX=100,REPEAT_MS=2e3,Requests=class{#client=Math.random().toString(36).slice(2);#lastId=0;#pending=new Map;#link;#onIdle=()=>{};constructor(e){
-this.#link=e}get isIdle(){return!this.#pending.size}untilIdle(){return new Promise(e=>this.#onIdle=e)}async request(e,t,i){if(typeof e!="string")throw new TypeError("the type o\
-f a request must be a string");if(!(i>0))throw new TypeError("timeoutMs must be a positive number");if(this.#pending.size>=PENDING_MAX)throw new RoomraftError("RATE_LIMITED",`"${e}" was not se\
-nt: ${PENDING_MAX} requests are unanswered already`);let r=JSON.stringify({type:e,data:t}),a=++this.#lastId,s=countdown(i,()=>this.#giveUp(a,`no answer within ${i/1e3} s`),()=>this.#link()?.
-heartbeat.isTransferring);return new Promise(($,n)=>{this.#pending.set(a,{type:e,content:r,wasSent:!1,resolve:$,reject:n}),this.#send(a)}).finally(s)}receive({client:e,id:t,data:i,error:r}){
-let a=e===this.#client?this.#take(t):void 0;r?a?.reject(new RoomraftError(r.code,r.message)):a?.resolve(i)}repeatAll(){for(let e of this.#pending.keys())this.#send(e)}giveUpAll(e){
-for(let t of this.#pending.keys())this.#giveUp(t,e)}#send(e){let[t,i]=[this.#pending.get(e),this.#link()];if(!t||!i||i.error)return;let r=this.#pending.
-keys().next().value,a=`{"client":"${this.#client}","id":${e},"oldest":${r},${t.content.slice(1)}`,s=`[${PACKET.message},"RoomMessage",{"type":"${REQUEST}","data":${a}}]`;if(!fits(s,i))return this.
-#giveUp(e,`it exceeds the server's message size limit of ${i.messageBytesMax} bytes`,"INVALID_REQUEST");t.wasSent=!0,i.send(s),this.#repeatLater(e,t)}#repeatLater(e,t){let i=()=>this.
-#link()?.heartbeat.isTransferring?this.#repeatLater(e,t):this.#send(e);clearTimeout(t.timer),t.timer=setTimeout(i,REPEAT_MS)}#giveUp(e,t,i="UNAVAILABLE"){let r=this.#take(
-e);if(!r)return;let a=r.wasSent?"may or may not have been handled":"was not sent";r.reject(new RoomraftError(r.wasSent?"TIMEOUT":i,`"${r.type}" ${a}: ${t}`))}#take(e){let t=this.#pending.
-get(e);return this.#pending.delete(e),clearTimeout(t?.timer),this.isIdle&&this.#onIdle(),t}},Rollbacks=class{handlers=new Set;#hasUnsaved=!1;#epoch;observe(e,t){(e===BINARY||
-e==="RoomMessage"&&t.type!=="$left")&&(this.#hasUnsaved=!0),e==="$saved"&&(this.#hasUnsaved=!1),!(e!=="$restored"||t.epoch===this.#epoch)&&(this.#epoch=t.epoch,this.#hasUnsaved&&
-notify(this.handlers))}},FAILOVER_MS=3e3,EXTRA_WAIT_MS=4e3,SHORT_WAIT_MS=250,Connector=class{#config;#attempts=new Set;#replacedCount=0;#isClosed=!1;constructor(e){this.
-#config=e}connectAny(e,t){return t.length>1?this.#connect(e,t,this.#config.addresses.isLearned(e)?this.#shortWaitMs:FAILOVER_MS):(this.#abortRivals(e),this.connect(
-e))}connect(e){return this.#connect(e,[e],Math.max(FAILOVER_MS,this.#config.handshakeMs*1.5))}connectBriefly(e){return this.#connect(e,[e],this.#shortWaitMs)}close(){this.
-#isClosed=!0;for(let e of this.#attempts)e.close()}get #shortWaitMs(){return SHORT_WAIT_MS+2*this.#config.handshakeMs}async #connect(e,t,i){let r=await this.#config.
-probe?.isStillDown(e);if(untilShown&&await untilShown,r||this.#isClosed)throw new RoomraftError("CONNECTION_CLOSED",`${withoutQuery(e)} cannot be reached`);let a=this.#live().find(n=>n.
-url===e)??this.#start(e),s=()=>{},$=await new Promise((n,o)=>{let p=()=>o(new RoomraftError("TIMEOUT",`${withoutQuery(e)} did not accept the connection in time`));s=countdown(i+this.#replacedCount*
-EXTRA_WAIT_MS,p),a.opened.catch(o);for(let h of this.#live())t.includes(h.url)&&h.opened.then(n,()=>{})}).finally(()=>s());return this.#attempts.delete($),this.#replacedCount=0,
-$}#start(e){this.#abortRivals(e);let t=Date.now(),i=new Link(this.#config,e);return this.#attempts.add(i),i.opened.then(()=>{this.#config.handshakeMs=Date.now()-
-t,this.#config.probe?.onConnected(e)},()=>{this.#attempts.delete(i)&&i.error&&!this.#isClosed&&this.#config.probe?.onFailed(e),i.close()}),i}#abortRivals(e){let t=this.
-#config.isFirefox?"hostname":"host";for(let i of this.#live())i.hasOpened||parseUrl(i.url)[t]!==parseUrl(e)[t]||(this.#attempts.delete(i),this.#replacedCount++,i.close())}#live(){
-return Array.from(this.#attempts).filter(e=>!e.error)}},BACKOFF_MIN_MS=100,BACKOFF_MAX_MS=2e3,REDIRECTS_MAX=8,Search=class{#config;#connector;#unreachable;#silent;#link;#failure;#stopReason;#reject=()=>{};#endBackoff=()=>{};#isFirstRound=!0;#hasAsked=!1;#isAbandoned=!1;#relayedPast;#offered="";#hasAccepted=!1;#awaited;constructor(e,t=[],i=void 0){
+this.#link=e}get isIdle(){return!this.#pending.size}untilIdle(){return new Promise(e=>this.#onIdle=e)}async request(e,t,i){if(!(i>0))throw new TypeError("timeoutMs must be a po\
+sitive number");if(this.#pending.size>=PENDING_MAX)throw new RoomraftError("RATE_LIMITED",`"${e}" was not sent: ${PENDING_MAX} requests are unanswered already`);let r=toJson({type:e,data:t}),a=++this.
+#lastId,s=countdown(i,()=>this.#giveUp(a,`no answer within ${i/1e3} s`),()=>this.#link()?.heartbeat.isTransferring);return new Promise(($,n)=>{this.#pending.set(a,{type:e,
+content:r,wasSent:!1,resolve:$,reject:n}),this.#send(a)}).finally(s)}receive({client:e,id:t,data:i,error:r}){let a=e===this.#client?this.#take(t):void 0;r?a?.reject(new RoomraftError(
+r.code,r.message)):a?.resolve(i)}repeatAll(){for(let e of this.#pending.keys())this.#send(e)}giveUpAll(e){for(let t of this.#pending.keys())this.#giveUp(t,e)}#send(e){
+let[t,i]=[this.#pending.get(e),this.#link()];if(!t||!i||i.error)return;let r=this.#pending.keys().next().value,a=`{"client":"${this.#client}","id":${e},"oldest":${r},${t.
+content.slice(1)}`,s=`[${PACKET.message},"RoomMessage",{"type":"${REQUEST}","data":${a}}]`;if(!fits(s,i))return this.#giveUp(e,`it exceeds the server's message size limit of ${i.messageBytesMax}\
+ bytes`,"INVALID_REQUEST");t.wasSent=!0,i.send(s),this.#repeatLater(e,t)}#repeatLater(e,t){let i=()=>this.#link()?.heartbeat.isTransferring?this.#repeatLater(e,t):this.
+#send(e);clearTimeout(t.timer),t.timer=setTimeout(i,REPEAT_MS)}#giveUp(e,t,i="UNAVAILABLE"){let r=this.#take(e);if(!r)return;let a=r.wasSent?"may or may not have been handled":
+"was not sent";r.reject(new RoomraftError(r.wasSent?"TIMEOUT":i,`"${r.type}" ${a}: ${t}`))}#take(e){let t=this.#pending.get(e);return this.#pending.delete(e),clearTimeout(t?.timer),
+this.isIdle&&this.#onIdle(),t}},Rollbacks=class{handlers=new Set;#hasUnsaved=!1;#epoch;observe(e,t){(e===BINARY||e==="RoomMessage"&&t.type!=="$left")&&(this.#hasUnsaved=
+!0),e==="$saved"&&(this.#hasUnsaved=!1),!(e!=="$restored"||t.epoch===this.#epoch)&&(this.#epoch=t.epoch,this.#hasUnsaved&&notify(this.handlers))}},FAILOVER_MS=3e3,EXTRA_WAIT_MS=4e3,
+SHORT_WAIT_MS=250,Connector=class{#config;#attempts=new Set;#replacedCount=0;#isClosed=!1;constructor(e){this.#config=e}connectAny(e,t){return t.length>1?this.#connect(
+e,t,this.#config.addresses.isLearned(e)?this.#shortWaitMs:FAILOVER_MS):(this.#abortRivals(e),this.connect(e))}connect(e){return this.#connect(e,[e],Math.max(FAILOVER_MS,
+this.#config.handshakeMs*1.5))}connectBriefly(e){return this.#connect(e,[e],this.#shortWaitMs)}close(){this.#isClosed=!0;for(let e of this.#attempts)e.close()}get #shortWaitMs(){
+return SHORT_WAIT_MS+2*this.#config.handshakeMs}async #connect(e,t,i){let r=await this.#config.probe?.isStillDown(e);if(untilShown&&await untilShown,r||this.#isClosed)throw new RoomraftError(
+"CONNECTION_CLOSED",`${withoutQuery(e)} cannot be reached`);let a=this.#live().find(n=>n.url===e)??this.#start(e),s=()=>{},$=await new Promise((n,o)=>{let p=()=>o(new RoomraftError("TI\
+MEOUT",`${withoutQuery(e)} did not accept the connection in time`));s=countdown(i+this.#replacedCount*EXTRA_WAIT_MS,p),a.opened.catch(o);for(let h of this.#live())t.includes(h.url)&&h.
+opened.then(n,()=>{})}).finally(()=>s());return this.#attempts.delete($),this.#replacedCount=0,$}#start(e){this.#abortRivals(e);let t=Date.now(),i=new Link(this.#config,
+e);return this.#attempts.add(i),i.opened.then(()=>{this.#config.handshakeMs=Date.now()-t,this.#config.probe?.onConnected(e)},()=>{this.#attempts.delete(i)&&i.error&&!this.
+#isClosed&&this.#config.probe?.onFailed(e),i.close()}),i}#abortRivals(e){let t=this.#config.isFirefox?"hostname":"host";for(let i of this.#live())i.hasOpened||parseUrl(
+i.url)[t]!==parseUrl(e)[t]||(this.#attempts.delete(i),this.#replacedCount++,i.close())}#live(){return Array.from(this.#attempts).filter(e=>!e.error)}},BACKOFF_MIN_MS=100,
+BACKOFF_MAX_MS=2e3,REDIRECTS_MAX=8,Search=class{#config;#connector;#unreachable;#silent;#link;#failure;#stopReason;#reject=()=>{};#endBackoff=()=>{};#isFirstRound=!0;#hasAsked=!1;#isAbandoned=!1;#relayedPast;#offered="";#hasAccepted=!1;#awaited;constructor(e,t=[],i=void 0){
 this.#relayedPast=i,this.#config=e,this.#connector=new Connector(e),this.#unreachable=new Set(t),this.#silent=t}run(e,t,i,r){let a=countdown(i,()=>{let s=`${t.map(
 withoutQuery).join(", ")} did not answer ${e.name} within ${i/1e3} s`;this.stop(this.#failure??new RoomraftError("TIMEOUT",s))},()=>r?.()||!this.#link?.error&&this.#link?.heartbeat.
 isTransferring);return new Promise((s,$)=>{this.#reject=$,this.#retry(e,t).then(s,$)}).finally(()=>{a(),this.#connector.close()})}backOff(e){let t=Math.min(Math.max(e/4,BACKOFF_MIN_MS),
@@ -161,20 +164,20 @@ SHORT_LIVED_MS=2e3,OWN_STATE_WAIT_MS=1e3,UNFILLED="the match has not filled",WAK
 ng";#config;#link;#hasEnded=!1;#playerData;#search;#connectedAt=0;#relayedPast;#shortLivedCount=0;#tolerance=1;#leaving;#onEnd;#inbox;#rollbacks=new Rollbacks;#moments=new Moments;#seen=new SeenMessages;#deadlines=new Map;#outbox=new Outbox(
 e=>this.#inbox.reportLimit(e));#requests=new Requests(()=>this.#linkToRoom);#statusHandlers=new Set;#stateHandlers=new Set;#ownHandlers=new Set;#tickHandlers=new Set;#settleFirstState=()=>{};#firstState=new Promise(
 e=>this.#settleFirstState=e);constructor(e){this.#config=e,this.#inbox=new Inbox(e.keepMessages),keepWritable(this,["id","playerId","token"]),keepWritable(this,["state","own"],
-!e.freezeState)}static async enter(e,t,{onEnd:i,urls:r=e.addresses.ordered(),signal:a,kept:s}){throwIfAborted(a);let $=new this(e);$.#onEnd=i,$.#playerData=JSON.parse(JSON.stringify(t.
-input)).playerData,$.#seen=new SeenMessages(s?.memory?.seen),s?.memory?.hasUndelivered&&$.#inbox.deliver(MISSED,{},!0);for(let p of WAKE_EVENTS)globalThis.addEventListener?.(p,$.#wake);
-let n=()=>{},o=new Promise(p=>n=()=>p($.#abandon()));a?.addEventListener("abort",n);try{let p=$.#takeSeat(new Search(e),t,r,e.timeoutMs),h=await(a?Promise.race([p,o]):p);if(h?.ended&&s)
-throw new RoomraftError("NOT_FOUND","the seat has ended");(h?.state||h?.ended)&&$.state===void 0&&await $.#awaitFirstState(),throwIfAborted(a)}catch(p){throw $.#finish(),throwIfAborted(
-a),p}finally{a?.removeEventListener("abort",n)}return $}get[Symbol.toStringTag](){return"Room"}get status(){return this.#status}get address(){return this.#link?.url??""}get ping(){return this.
-#link?.heartbeat.ping}get[CLOCK_PING](){return this.#link?.heartbeat.clockPing}get[MEMORY](){return{seen:this.#seen.stored,hasUndelivered:this.#inbox.hasUndelivered,playerData:this.
-#playerData}}get #linkToRoom(){return this.#hasEnded?void 0:this.#link}timeLeft(e){let t=this.#deadlines.get(e);return t===void 0?void 0:Math.max(t-Date.now(),0)}send(e,t){
-return this.#status!=="left"&&this.#outbox.send({type:e,data:t},this.#linkToRoom)}async request(e,t,{timeoutMs:i=this.#config.timeoutMs}={}){if(this.#leaving||this.
-#status==="left")throw new RoomraftError("UNAVAILABLE",`"${e}" was not sent: the player has left the room`);if(!this.token)throw new RoomraftError("INVALID_REQUEST",`"${e}" was not sent: spect\
-ators cannot make requests`);return this.#requests.request(e,t,i)}onMessage(e,t){return this.#inbox.on(e,t)}onBinary(e){return this.#inbox.on(BINARY,e)}onStatus(e){return subscribe(
-this.#statusHandlers,e)}onState(e){return this.state!==void 0&&defer(()=>notify([e],this.state,this.state)),subscribe(this.#stateHandlers,e)}onOwn(e){return this.own!==void 0&&defer(()=>notify(
-[e],this.own)),subscribe(this.#ownHandlers,e)}onTick(e){return subscribe(this.#tickHandlers,e)}onRollback(e){return subscribe(this.#rollbacks.handlers,e)}leave(){return this.#leaving??=
-this.#leave(),this.#leaving}async #leave(){this.#onEnd?.(this.id),this.#requests.isIdle||await this.#requests.untilIdle();for(let e=LEAVE_TIMEOUT_MS;this.
-#link&&e>0&&(await this.#link.request("LeaveRoom",{},e).catch(t=>t))?.code==="RATE_LIMITED";e-=LEAVE_RETRY_MS)await new Promise(t=>setTimeout(t,LEAVE_RETRY_MS));this.#finish()}async #awaitFirstState(){
+!e.freezeState)}static async enter(e,t,{onEnd:i,urls:r=e.addresses.ordered(),signal:a,kept:s}){throwIfAborted(a);let $=new this(e);$.#onEnd=i,$.#playerData=t.input.playerData,$.#seen=
+new SeenMessages(s?.memory?.seen),s?.memory?.hasUndelivered&&$.#inbox.deliver(MISSED,{},!0);for(let p of WAKE_EVENTS)globalThis.addEventListener?.(p,$.#wake);let n=()=>{},o=new Promise(
+p=>n=()=>p($.#abandon()));a?.addEventListener("abort",n);try{let p=$.#takeSeat(new Search(e),t,r,e.timeoutMs),h=await(a?Promise.race([p,o]):p);if(h?.ended&&s)throw new RoomraftError("N\
+OT_FOUND","the seat has ended");(h?.state||h?.ended)&&$.state===void 0&&await $.#awaitFirstState(),throwIfAborted(a)}catch(p){throw $.#finish(),throwIfAborted(a),p}finally{a?.removeEventListener(
+"abort",n)}return $}get[Symbol.toStringTag](){return"Room"}get status(){return this.#status}get address(){return this.#link?.url??""}get ping(){return this.#link?.heartbeat.ping}get[CLOCK_PING](){
+return this.#link?.heartbeat.clockPing}get[MEMORY](){return{seen:this.#seen.stored,hasUndelivered:this.#inbox.hasUndelivered,playerData:this.#playerData}}get #linkToRoom(){
+return this.#hasEnded?void 0:this.#link}timeLeft(e){let t=this.#deadlines.get(e);return t===void 0?void 0:Math.max(t-Date.now(),0)}send(e,t){return this.#status!=="left"&&
+this.#outbox.send({type:typeName(e),data:t},this.#linkToRoom)}async request(e,t,{timeoutMs:i=this.#config.timeoutMs}={}){if(this.#leaving||this.#status==="left")
+throw new RoomraftError("UNAVAILABLE",`"${e}" was not sent: the player has left the room`);if(!this.token)throw new RoomraftError("INVALID_REQUEST",`"${e}" was not sent: spectators cannot make request\
+s`);return this.#requests.request(typeName(e),t,i)}onMessage(e,t){return this.#inbox.on(e,t)}onBinary(e){return this.#inbox.on(BINARY,e)}onStatus(e){return subscribe(this.#statusHandlers,
+e)}onState(e){return this.state!==void 0&&defer(()=>notify([e],this.state,this.state)),subscribe(this.#stateHandlers,e)}onOwn(e){return this.own!==void 0&&defer(()=>notify([e],this.own)),subscribe(
+this.#ownHandlers,e)}onTick(e){return subscribe(this.#tickHandlers,e)}onRollback(e){return subscribe(this.#rollbacks.handlers,e)}leave(){return this.#leaving??=this.#leave(),
+this.#leaving}async #leave(){this.#onEnd?.(this.id),this.#requests.isIdle||await this.#requests.untilIdle();for(let e=LEAVE_TIMEOUT_MS;this.#link&&e>0&&
+(await this.#link.request("LeaveRoom",{},e).catch(t=>t))?.code==="RATE_LIMITED";e-=LEAVE_RETRY_MS)await new Promise(t=>setTimeout(t,LEAVE_RETRY_MS));this.#finish()}async #awaitFirstState(){
 let e=()=>this.#finish(new RoomraftError("TIMEOUT","the room did not send its state")),t=countdown(this.#config.timeoutMs,e,()=>this.#link?.heartbeat.isTransferring),i=await this.
 #firstState;if(t(),i)throw i}#receive(e,t){if(this.#rollbacks.observe(e,t),this.#moments.observe(e),e===BINARY)this.#receiveBinary(t);else if(e==="RoomMessage")
 this.#receiveMessage(t);else if(e==="$recent"){this.#seen.catchUp(t,!this.token)&&this.#inbox.deliver(MISSED,{},!0);for(let i of t.messages??[])this.#receive("RoomMessa\
@@ -199,7 +202,7 @@ this.#requests.isIdle)return this.#finish();if(!this.#link)return;let{url:i,isSi
 #shortLivedCount=o?this.#shortLivedCount+1:0,this.#setStatus("reconnecting",e,this.#disconnect()),this.status!=="reconnecting")return;let p=this.#search=new Search(
 this.#config,r?[i]:[],this.#relayedPast),h={remembers:!0,lastSend:this.#outbox.lastNumber,playerData:this.#playerData},v=this.token?{name:"ReconnectRoom",input:{sessionToken:this.
 token,...h,...$}}:{name:"JoinRoom",input:{roomId:this.id,watch:!0,playerData:this.#playerData,...$}},l=Date.now(),c=()=>globalThis.document?.hidden&&Date.now()-l<HIDDEN_OUTAGE_MS;try{this.#shortLivedCount>
-1&&await p.backOff(this.#shortLivedCount*1e3),await this.#takeSeat(p,v,n,RECONNECT_TIMEOUT_MS,c)}catch(d){this.#finish(d)}}#finish(e){if(this.#status!=="left"){
+1&&await p.backOff(this.#shortLivedCount*1e3),await this.#takeSeat(p,v,n,RECONNECT_TIMEOUT_MS,c)}catch(u){this.#finish(u)}}#finish(e){if(this.#status!=="left"){
 for(let t of WAKE_EVENTS)globalThis.removeEventListener?.(t,this.#wake);this.#search?.stop(),this.id&&this.#onEnd?.(this.id,e),this.#settleFirstState(e),this.#requests.
 giveUpAll(e?.message??"the player has left the room"),this.#setStatus("left",e,this.#disconnect().concat(this.#outbox.giveUp()),this.#outbox.drain())}}#disconnect(){
 let e=this.#link;return this.#link=void 0,this.#moments.reset(),e?.close(),e?this.#outbox.onClosed(e):[]}#setStatus(e,t,i=[],r=[]){this.#status=e,notify(
@@ -209,21 +212,27 @@ roomraft seats",DISCARD_KEY="roomraft seats of a hidden page",KEPT_MAX=16,PRIVAT
 sessionStorage&&globalThis.addEventListener)}catch{return!1}}var KeptSeats=class{#seats=new Set;#inUse=new WeakSet;#givingUp;constructor(){try{let e=globalThis.sessionStorage,t=globalThis.
 document?.wasDiscarded,i=e.getItem(RELOAD_KEY)??(t?e.getItem(DISCARD_KEY):null);this.#store(RELOAD_KEY,!1),globalThis.addEventListener("pageshow",()=>this.#store(RELOAD_KEY,!1)),globalThis.
 addEventListener("pagehide",()=>this.#store(RELOAD_KEY,!0)),globalThis.addEventListener("visibilitychange",()=>this.#storeIfHidden()),this.#seats=new Set(JSON.parse(i??"[]")),this.
-#storeIfHidden()}catch{warn("keepSeat needs sessionStorage")}}async take({urls:e,book:t,call:i,signal:r,newSeat:a,resume:s,enter:$}){if(r&&(await r).aborted)return $();let n=l=>JSON.stringify(
-[e,l]),o=[i,{code:normalized(i.roomId??"")}].map(n),p=Array.from(this.#seats).find(l=>!this.#inUse.has(l)&&o.some(c=>l.keys.includes(c)));a&&await(this.#givingUp=Promise.all([this.
-#givingUp,p&&this.#giveUp(p,s)]));let h=(p&&!a?await this.#resume(p,s):void 0)??await $(),v=Array.from(PRIVATE_ID.exec(h.id)??[],l=>n({code:normalized(l)}));return this.#add(
-h,{keys:v.concat(n(i),n({roomId:h.id})),token:h.token,team:h.team,get memory(){return h[MEMORY]},get addresses(){return t.remember(h.address)}}),h}#add(e,t){this.#seats.add(t),this.#inUse.
-add(t),this.#storeIfHidden(),e.onStatus((i,{error:r})=>{i==="left"&&(isTemporary(r)?this.#inUse:this.#seats).delete(t),this.#storeIfHidden()})}async #resume(e,t){
-let i;this.#inUse.add(e);try{i=Object.assign(await t(e),{team:e.team})}catch(r){if(this.#inUse.delete(e),isTemporary(r))throw r}return this.#seats.delete(e),i}async #giveUp(e,t){
-this.#seats.delete(e),this.#storeIfHidden(),await t(e).then(i=>i.leave(),()=>{})}#storeIfHidden(){this.#store(DISCARD_KEY,globalThis.document?.hidden)}#store(e,t){
-try{if(globalThis.sessionStorage.removeItem(e),!t)return;let i=Array.from(this.#seats).slice(-KEPT_MAX),r=e===DISCARD_KEY?i.map(a=>({...a,memory:void 0})):i;globalThis.sessionStorage.setItem(e,
-JSON.stringify(r))}catch{}}};function normalized(e){return String(e).replace(/[\s\u2010-\u2015-]/g,"").toUpperCase()}var PastMatches=class{roomIds;#waits=[];add(e){this.roomIds=(this.roomIds??
-[]).filter(t=>t!==e).concat(e).slice(-8)}keepWait(e,t){this.#waits=this.#waits.concat({queue:e,resume:t}).slice(-8)}takeWait(e){let t=this.#waits.findIndex(i=>i.queue===e);return t<
-0?void 0:this.#waits.splice(t,1)[0].resume}},PROBE_TIMEOUT_MS=3e3,PROBE_ONLY_MS=1e4,Probe=class{#works;#failedAt=new Map;async onConnected(e){this.#failedAt.delete(e),this.
-#works===void 0&&(this.#works=!1,this.#works=await answersHttp(e))}onFailed(e){this.#failedAt.set(e,Date.now())}async isStillDown(e){let t=Date.now()-(this.#failedAt.
-get(e)??-1/0);if(!this.#works||t>=PROBE_ONLY_MS)return!1;let i=await answersHttp(e);return i===void 0&&this.#failedAt.delete(e),!i}};async function answersHttp(e){let t=withoutQuery(e).
-replace(/^ws/,"http").replace(/\/?$/,"/roomraft.js"),i=new globalThis.AbortController,r=setTimeout(()=>i.abort(),PROBE_TIMEOUT_MS);try{return(await globalThis.fetch(t,{method:"HEAD",cache:"no-store",signal:i.
-signal})).ok}catch{return i.signal.aborted?void 0:!1}finally{clearTimeout(r)}}var RoomList=class{#config;#call;#handler;#rooms=new Map;#search;#link;#isStopped=!1;constructor(e,t,i){
+#storeIfHidden()}catch{warn("keepSeat needs sessionStorage")}}async take({urls:e,book:t,login:i,timeoutMs:r,call:a,signal:s,newSeat:$,resume:n,enter:o}){if(s&&(await s).aborted)return o();let p=d=>JSON.
+stringify([e,d]),h=[a,{code:normalized(a.roomId??"")}].map(p),v=()=>Array.from(this.#seats).filter(d=>!this.#inUse.has(d)&&h.some(f=>d.keys.includes(f)));i&&v().length&&await i.refresh(
+r);let l=v().find(d=>!i||(d.user??0)===i.user);$&&await(this.#givingUp=Promise.all([this.#givingUp,l&&this.#giveUp(l,n)]));let c=(l&&!$?await this.#resume(l,n):void 0)??
+await o(),u=Array.from(PRIVATE_ID.exec(c.id)??[],d=>p({code:normalized(d)}));return this.#add(c,{keys:u.concat(p(a),p({roomId:c.id})),token:c.token,team:c.team,user:i?.user,get memory(){return c[MEMORY]},
+get addresses(){return t.remember(c.address)}}),c}#add(e,t){this.#seats.add(t),this.#inUse.add(t),this.#storeIfHidden(),e.onStatus((i,{error:r})=>{i==="left"&&(isTemporary(
+r)?this.#inUse:this.#seats).delete(t),this.#storeIfHidden()})}async #resume(e,t){let i;this.#inUse.add(e);try{i=Object.assign(await t(e),{team:e.team})}catch(r){
+if(this.#inUse.delete(e),isTemporary(r))throw r}return this.#seats.delete(e),i}async #giveUp(e,t){this.#seats.delete(e),this.#storeIfHidden(),await t(e).then(i=>i.
+leave(),()=>{})}#storeIfHidden(){this.#store(DISCARD_KEY,globalThis.document?.hidden)}#store(e,t){try{if(globalThis.sessionStorage.removeItem(e),!t)return;let i=Array.from(this.
+#seats).slice(-KEPT_MAX),r=e===DISCARD_KEY?i.map(a=>({...a,memory:void 0})):i;globalThis.sessionStorage.setItem(e,JSON.stringify(r))}catch{}}};function normalized(e){return String(e).replace(/[\s\u2010-\u2015-]/g,
+"").toUpperCase()}var Login=class{token;#lastToken;constructor(e,t){this.token=typeof e=="function"?async()=>this.#lastToken=await e():e,this.#lastToken=typeof e=="string"?e:/[?&]token=([^&,]*)/.
+exec(`${t}`)?.[1]}get user(){return Array.from(userOf(this.#lastToken??"")).reduce((e,t)=>(e*31+t.charCodeAt(0))%(2**47-115),0)}async refresh(e){let{token:t}=this;if(typeof t!="function")return;
+let i=()=>{};await new Promise(r=>{i=countdown(e,()=>r(void 0)),Promise.resolve(t()).then(r,r)}),i()}};function userOf(e){try{let{iss:t,sub:i}=JSON.parse(globalThis.atob(e.split(".")[1].replace(/-/g,"\
++").replace(/_/g,"/")));return i===void 0?e:`${t} ${i}`}catch{return String(e)}}var WATCH_OPTIONS=["playerData"],JOIN_OPTIONS=WATCH_OPTIONS.concat("signal","newSeat"),CREATE_OPTIONS=JOIN_OPTIONS.concat(
+"options","metadata","private","preferredServerId","place","roundTrips"),MATCH_OPTIONS=JOIN_OPTIONS.concat("skill","region","roundTrips","attributes","party","onWait");function checkOptions(e,t){for(let[
+i,r]of Object.entries(e))if(!(r===void 0||t.includes(i)))throw new TypeError(`there is no option "${i}", only ${t.join(", ")}: put your own fields into playerData`)}var PastMatches=class{roomIds;#waits=[];add(e){
+this.roomIds=(this.roomIds??[]).filter(t=>t!==e).concat(e).slice(-8)}keepWait(e,t){this.#waits=this.#waits.concat({queue:e,resume:t}).slice(-8)}takeWait(e){let t=this.#waits.findIndex(
+i=>i.queue===e);return t<0?void 0:this.#waits.splice(t,1)[0].resume}},PROBE_TIMEOUT_MS=3e3,PROBE_ONLY_MS=1e4,Probe=class{#works;#failedAt=new Map;async onConnected(e){this.#failedAt.
+delete(e),this.#works===void 0&&(this.#works=!1,this.#works=await answersHttp(e))}onFailed(e){this.#failedAt.set(e,Date.now())}async isStillDown(e){let t=Date.now()-(this.
+#failedAt.get(e)??-1/0);if(!this.#works||t>=PROBE_ONLY_MS)return!1;let i=await answersHttp(e);return i===void 0&&this.#failedAt.delete(e),!i}};async function answersHttp(e){let t=withoutQuery(
+e).replace(/^ws/,"http").replace(/\/?$/,"/roomraft.js"),i=new globalThis.AbortController,r=setTimeout(()=>i.abort(),PROBE_TIMEOUT_MS);try{return(await globalThis.fetch(t,{method:"HEAD",cache:"no-store",
+signal:i.signal})).ok}catch{return i.signal.aborted?void 0:!1}finally{clearTimeout(r)}}var RoomList=class{#config;#call;#handler;#rooms=new Map;#search;#link;#isStopped=!1;constructor(e,t,i){
 this.#config=e,this.#call={name:"WatchRooms",input:{...t,addresses:!0}},this.#handler=i}async start(){return await this.#connect(),new Promise((e,t)=>{let{timeoutMs:i}=this.
 #config,r=countdown(i,()=>{this.#stop(),t(new RoomraftError("TIMEOUT",`no server sent the list within ${i/1e3} s`))},()=>!this.#link?.error&&this.#link?.heartbeat.isTransferring);
 this.#follow(()=>{r(),e(()=>this.#stop())})})}#stop(){this.#isStopped=!0,this.#search?.stop()}async #connect(){let{addresses:e,timeoutMs:t}=this.#config;
@@ -251,24 +260,26 @@ roomId:e,reservation:t,team:i}){let{capabilities:r,pastMatches:a,singleSearches:
 v)),p=setTimeout(()=>this.#link?.close(),LINGER_MS);this.#joining=o.catch(()=>{}).then(()=>{clearTimeout(p),this.#link?.close(),this.#joining=void 0});let h=await o.catch(
 v=>{if(!(v.code==="NOT_FOUND"||isTemporary(v)))throw a.add(e),v});if(h){if(s&&a.add(e),!this.#isEnded)return Object.assign(h,{team:i});await h.leave()}}};function replaced(){return new RoomraftError(
 "INVALID_REQUEST","another search of this client has replaced this one","replaced")}var CAPABILITIES={reservations:!0,compactState:!0,addresses:!0,reasons:!0,counts:!0},DEFAULT_TIMEOUT_MS=1e4;function createClient(e,t={}){
-let i=t.token!==void 0||/[?&]token=/.test(`${e}`),{immutableState:r=!0,freezeState:a=r,listShifts:s=!0}=t,{keepSeat:$=!i&&canKeepSeats()}=t;return new Client(e,{...t,immutableState:r,freezeState:a,listShifts:s,
-keepSeat:$})}var Client=class{#config;#warnedFilters=new Set;#keptSeats;#urls;constructor(e,t={}){let{WebSocket:i=globalThis.WebSocket,token:r,timeoutMs:a=DEFAULT_TIMEOUT_MS}=t,
-s=[e??[]].flat().map(resolveAddress);if(!s.length)throw new TypeError("a Client needs the address of a server, such as wss://play.example.com");if(!i)throw new TypeError("there is no WebSocket here: p\
-ass a class, as in new Client(address, { WebSocket })");if(!(a>0))throw new TypeError("timeoutMs must be a positive number");let $=Math.max(a,DEFAULT_TIMEOUT_MS),n=i===globalThis.WebSocket&&/Firefox\//.
-test(globalThis.navigator?.userAgent),o=n?new Probe:void 0;t.keepSeat&&(this.#keptSeats=keptSeats()),this.#urls=s.map(withoutQuery);let p=new AddressBook(s),h={pastMatches:new PastMatches,
-singleSearches:t.singleSearch?new Set:void 0},{freezeState:v,keepMessages:l=!0}=t,c={...CAPABILITIES,listShifts:t.listShifts?!0:void 0},d={immutableState:t.immutableState||v,freezeState:v,keepMessages:l,
-capabilities:c};this.#config={Socket:i,token:r,addresses:p,...d,timeoutMs:a,attemptMs:$,handshakeMs:0,isFirefox:n,probe:o,...h}}get[Symbol.toStringTag](){return"Client"}joinOrCreate(e,t={}){let{
-metadata:i,signal:r,newSeat:a,...s}=t;return this.#checkFilter(i),this.#join({roomType:e,...s,query:i&&{metadata:i}},{signal:r,newSeat:a})}join(e,t={}){return this.#join({roomId:e,
-playerData:t.playerData},t)}joinNamed(e,t,i={}){return this.#join({roomType:e,roomKey:t??"",playerData:i.playerData},i)}watch(e,t={}){return this.#join({roomId:e,watch:!0,playerData:t.
-playerData})}findMatch(e,t={}){let{newSeat:i,...r}=t;return this.#keep({queue:e},()=>Ticket.findMatch(this.#config,e,r),{signal:r.signal,newSeat:i})}reconnect(e){return this.#reconnect(
-e)}async list(e={}){this.#checkFilter(e?.metadata);let t=e?.limit??1/0,i=new Map;for(let r=e;;){let{rooms:a,nextOffset:s}=await this.#request("ListRooms",r);for(let $ of a)i.set($.roomId,
-$);if(!s||i.size>=t)return Array.from(i.values());r={...e,offset:s,limit:e?.limit&&t-i.size}}}watchRooms(e,t){if(typeof t!="function")throw new TypeError("watchRooms takes a query and a function: watc\
-hRooms({ type }, (rooms) => \u2026)");return this.#checkFilter(e?.metadata),new RoomList(this.#config,e,t).start()}info(e){return this.#request("GetRoomInfo",{roomId:e})}#reconnect(e,t){
-let{addresses:i,capabilities:r,pastMatches:a}=this.#config,s=t?.memory,$={name:"ReconnectRoom",input:{sessionToken:e,...r,...s&&{remembers:!0,playerData:s.playerData}},mayBeReserved:!t},n=t&&i.
-recall(t.addresses??[]);return Room.enter(this.#config,$,{onEnd:o=>a.add(o),urls:n,kept:t})}#join(e,{signal:t,newSeat:i}={}){let r=()=>Room.enter(this.#config,{name:"JoinRoom",
-input:{...e,...this.#config.capabilities}},{signal:t});return e.watch?r():this.#keep({...e,playerData:void 0,options:void 0},r,{signal:t,newSeat:i})}#keep(e,t,{signal:i,newSeat:r}){
-let{addresses:a}=this.#config,s=async $=>{let n=await this.#reconnect($.token,$);if(!i?.aborted)return n;throw await n.leave(),i.reason};return this.#keptSeats?.take({urls:this.
-#urls,book:a,call:e,signal:i,newSeat:r,resume:s,enter:t})??t()}async #request(e,t){let{addresses:i,timeoutMs:r}=this.#config,{link:a,response:s}=await new Search(this.#config).
-run({name:e,input:t},i.ordered(),r);return a.close(),s}#checkFilter(e){for(let[t,i]of Object.entries(e??{}))i!==void 0||this.#warnedFilters.has(t)||(this.#warnedFilters.add(t),
-warn(`the filter metadata.${t} is undefined, so it matches every room`))}};
+return new Client(e,t)}var Client=class{#config;#warnedFilters=new Set;#keptSeats;#urls;#login;constructor(e,t={}){let{WebSocket:i=globalThis.WebSocket,token:r,
+timeoutMs:a=DEFAULT_TIMEOUT_MS}=t,s=[e??[]].flat().map(resolveAddress);if(!s.length)throw new TypeError("a Client needs the address of a server, such as wss://play.example.com");if(!i)throw new TypeError(
+"there is no WebSocket here: pass a class, as in new Client(address, { WebSocket })");if(!(a>0))throw new TypeError("timeoutMs must be a positive number");let $=Math.max(a,DEFAULT_TIMEOUT_MS),n=i===globalThis.
+WebSocket&&/Firefox\//.test(globalThis.navigator?.userAgent),o=n?new Probe:void 0;(t.keepSeat??canKeepSeats())&&(this.#keptSeats=keptSeats()),this.#keptSeats&&!t.keepSeat&&(this.#login=
+new Login(r,s)),this.#urls=s.map(withoutQuery);let p=new AddressBook(s),{immutableState:h=!0,freezeState:v=h,listShifts:l=!0,keepMessages:c=!0,singleSearch:u=!0}=t,d={pastMatches:new PastMatches,
+singleSearches:u?new Set:void 0},f={...CAPABILITIES,listShifts:l?!0:void 0},m={immutableState:h||v,freezeState:v,keepMessages:c,capabilities:f};this.#config={Socket:i,token:this.#login?.
+token??r,addresses:p,...m,timeoutMs:a,attemptMs:$,handshakeMs:0,isFirefox:n,probe:o,...d}}get[Symbol.toStringTag](){return"Client"}joinOrCreate(e,t={}){return this.#joinByType({roomType:e},t)}create(e,t={}){
+return this.#joinByType({create:e},{...t,newSeat:t.newSeat??!0})}async join(e,t={}){return checkOptions(t,JOIN_OPTIONS),this.#join({roomId:e,playerData:t.playerData},t)}async joinNamed(e,t,i={}){
+return checkOptions(i,JOIN_OPTIONS),this.#join({roomType:e,roomKey:t??"",playerData:i.playerData},i)}async watch(e,t={}){return checkOptions(t,WATCH_OPTIONS),this.#join({roomId:e,watch:!0,
+playerData:t.playerData})}async findMatch(e,t={}){checkOptions(t,MATCH_OPTIONS);let{newSeat:i,onWait:r,signal:a,...s}=t,$={...copyOf(s),onWait:r,signal:a};return this.#keep({queue:e},()=>Ticket.
+findMatch(this.#config,e,$),{signal:a,newSeat:i})}reconnect(e){return this.#reconnect(e)}async list(e={}){this.#checkFilter(e?.metadata);let t=e?.limit??1/0,i=new Map;for(let r=copyOf(
+e);;){let{rooms:a,nextOffset:s}=await this.#request("ListRooms",r);for(let $ of a)i.set($.roomId,$);if(!s||i.size>=t)return Array.from(i.values());r={...r,offset:s,limit:e?.limit&&t-i.size}}}watchRooms(e,t){
+if(typeof t!="function")throw new TypeError("watchRooms takes a query and a function: watchRooms({ type }, (rooms) => \u2026)");return this.#checkFilter(e?.metadata),new RoomList(this.#config,
+copyOf(e??{}),t).start()}info(e){return this.#request("GetRoomInfo",{roomId:e})}#reconnect(e,t){let{addresses:i,capabilities:r,pastMatches:a}=this.#config,s=t?.memory,$={name:"\
+ReconnectRoom",input:{sessionToken:e,...r,...s&&{remembers:!0,playerData:s.playerData}},mayBeReserved:!t},n=t&&i.recall(t.addresses??[]);return Room.enter(this.#config,$,{onEnd:o=>a.add(o),urls:n,
+kept:t})}async #joinByType(e,t){checkOptions(t,CREATE_OPTIONS);let{metadata:i,signal:r,newSeat:a,...s}=t;return this.#checkFilter(i),this.#join({...e,...s,query:i&&{metadata:i}},
+{signal:r,newSeat:a})}#join(e,{signal:t,newSeat:i}={}){let r=copyOf(e),a=()=>Room.enter(this.#config,{name:"JoinRoom",input:{...r,...this.#config.capabilities}},{signal:t});return r.
+watch?a():this.#keep({...r,playerData:void 0,options:void 0},a,{signal:t,newSeat:i})}#keep(e,t,{signal:i,newSeat:r}){let{addresses:a,timeoutMs:s}=this.#config,$=async n=>{let o=await this.
+#reconnect(n.token,n);if(!i?.aborted)return o;throw await o.leave(),i.reason};return this.#keptSeats?.take({urls:this.#urls,book:a,login:this.#login,timeoutMs:s,call:e,
+signal:i,newSeat:r,resume:$,enter:t})??t()}async #request(e,t){let{addresses:i,timeoutMs:r}=this.#config,{link:a,response:s}=await new Search(this.#config).run({name:e,input:t},
+i.ordered(),r);return a.close(),s}#checkFilter(e){for(let[t,i]of Object.entries(e??{}))i!==void 0||this.#warnedFilters.has(t)||(this.#warnedFilters.add(t),warn(`the filter meta\
+data.${t} is undefined, so it matches every room`))}};function copyOf(e){return JSON.parse(toJson(e))}
 export { Client, RoomraftError, createClient };

@@ -71,7 +71,7 @@ impl Game {
         let addresses = Vec::deserialize(&scenario["addresses"]).unwrap_or_else(|_| vec!["a"]);
         let lobby = lobby_on(Arc::new(world.clone()), addresses).map(|lobby| {
             options["token"].as_str().inspect(|token| lobby.log_in(*token));
-            let lobby = if options["singleSearch"] == true { lobby.single_search() } else { lobby };
+            let lobby = if options["singleSearch"] == false { lobby.several_searches() } else { lobby };
             if options["timeoutMs"].is_null() { lobby } else { lobby.timeout(milliseconds(&options["timeoutMs"])) }
         });
         let seen = json!({ "results": {} });
@@ -232,7 +232,8 @@ fn enter(lobby: &Lobby, call: &str, input: &Value) -> Seat<Value, Value> {
     let (room_type, player_data) = (|| text("roomType").parse().expect("a type"), input["playerData"].clone());
     match call {
         "join" => lobby.join(by_id()),
-        "spectate" => lobby.join(by_id().spectate()),
+        "create" => lobby.join(JoinOptions::create(room_type())),
+        "spectate" => lobby.join(by_id().spectate().player_data(player_data)),
         "joinNamed" => lobby.join(JoinOptions::named(room_type(), text("key"))),
         "joinOrCreate" => {
             let options =

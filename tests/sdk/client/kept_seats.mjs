@@ -80,7 +80,7 @@ test("another type, filter or cluster, or a client without the option, gets a ne
   assert.equal(await tab.player((client) => client.joinOrCreate("lobby")), "p2")
   assert.equal(await tab.player((client) => client.joinOrCreate("arena", { metadata: { map: 1 } })), "p3")
   assert.equal(await tab.player(undefined, "b"), "p4")
-  assert.equal(await tab.player(undefined, "a", {}), "p5")
+  assert.equal(await tab.player(undefined, "a", { keepSeat: false }), "p5")
   assert.equal(await tab.player(), "p1")
 })
 
@@ -263,8 +263,8 @@ for (const [address, options, player] of [
   ["a", undefined, "p1"],
   ["a", { keepSeat: undefined }, "p1"],
   ["a", { keepSeat: false }, "p2"],
-  ["a?token=login", {}, "p2"],
-  ["a", { token: () => "login" }, "p2"],
+  ["a?token=login", {}, "p1"],
+  ["a", { token: () => "login" }, "p1"],
   ["a", { token: "login", keepSeat: true }, "p1"],
 ]) {
   test(`createClient of ${address} with ${Object.entries(options ?? {}).join(" ")} is ${player} after a reload`, async () => {
@@ -274,6 +274,34 @@ for (const [address, options, player] of [
     assert.equal((await join()).playerId, player)
   })
 }
+
+const jwt = (claims) => `head.${Buffer.from(JSON.stringify(claims)).toString("base64url")}.signature`
+
+for (const [user, before, after, player] of [
+  ["the same guest", "guest:ada", "guest:ada", "p1"],
+  ["another guest", "guest:ada", "guest:bob", "p2"],
+  ["a user who has logged out", "guest:ada", undefined, "p2"],
+  ["a user who has logged in", undefined, "guest:ada", "p2"],
+  ["a user with a renewed JWT", async () => jwt({ sub: "ada", exp: 1 }), async () => jwt({ sub: "ada", exp: 2 }), "p1"],
+  ["another user with a JWT", async () => jwt({ sub: "ada" }), async () => jwt({ sub: "bob" }), "p2"],
+  ["another user with a JWT that has no subject", jwt({ uid: "ada" }), jwt({ uid: "bob" }), "p2"],
+]) {
+  test(`after a reload, ${user} is ${player}`, async () => {
+    const tab = await new Tab().load()
+    await tab.enter(undefined, "a", { token: before })
+    await tab.load()
+    assert.equal(await tab.player(undefined, "a", { token: after }), player)
+  })
+}
+
+test("after a reload, create makes a new room unless newSeat is false", async () => {
+  const tab = await new Tab().load()
+  await tab.enter((client) => client.create("arena"))
+  await tab.load()
+  assert.equal(await tab.player((client) => client.create("arena", { newSeat: false })), "p1")
+  await tab.load()
+  assert.equal(await tab.player((client) => client.create("arena")), "p2")
+})
 
 test("createClient does not warn where sessionStorage is blocked", async () => {
   const tab = await new Tab().load()

@@ -83,7 +83,7 @@ for (const afterMs of [-500, 0, 100, 250]) {
   })
 }
 
-for (const listShifts of [true, undefined]) {
+for (const listShifts of [true, false]) {
   test(`with listShifts ${listShifts}, a match's join and every other request for a seat says so`, async () => {
     const network = new Network({ a: queue([MATCH]) })
     const client = new Client("a", { listShifts })
@@ -93,8 +93,8 @@ for (const listShifts of [true, undefined]) {
     spectator.token = ""
     for (const socket of network.sockets.filter(({ isClosed }) => !isClosed)) socket.end(1006)
     await network.advance(1_000)
-    const asked = (name) => requests(network, name).map((input) => input.listShifts)
+    const asked = (name) => requests(network, name).map((input) => input.listShifts ?? false)
     assert.deepEqual([asked("JoinRoom"), asked("ReconnectRoom")], [Array(4).fill(listShifts), Array(4).fill(listShifts)])
-    assert.deepEqual(asked("FindMatch"), [undefined])
+    assert.deepEqual(asked("FindMatch"), [false])
   })
 }

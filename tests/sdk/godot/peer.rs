@@ -13,7 +13,7 @@ use super::{
     run,
 };
 
-const ROOM: &str = "game=sync,host_wait_ms=30000,reconnect_grace_ms=30000";
+const ROOM: &str = "game=sync";
 /// The peer's own errors, and those that the engine prints for a damaged body.
 const REFUSALS: &[&str] = &["roomraft: RoomraftPeer", "b64_decode", "Compressed buffer size", "Returning: -1"];
 
@@ -31,6 +31,7 @@ async fn sessions_in_godot_begin_and_end_with_the_engines_signals() {
     let rooms = ["relay=relay", "seen=sync,spectators=1", "duel=sync,match_size=2"].map(|room| ["--room", room]);
     let node = start(Node::new(folder.path(), "s1"), &rooms.concat()).await;
     run(&project, &["peer_sessions", &node.gateway]).await;
+    run(&project, &["peer_stalls", &node.gateway]).await;
     project.expected = REFUSALS;
     run(&project, &["peer_refusals", &node.gateway]).await;
     project.expected = &[];

@@ -72,8 +72,9 @@ class Run {
     this.#cancels[label] = () => cancellation.abort()
     const calls = {
       joinOrCreate: () => enter(client().joinOrCreate(roomType, { ...rest, signal })),
+      create: () => enter(client().create(roomType, { signal })),
       join: () => enter(client().join(roomId, { signal })),
-      spectate: () => enter(client().watch(roomId)),
+      spectate: () => enter(client().watch(roomId, rest)),
       joinNamed: () => enter(client().joinNamed(roomType, key, { signal })),
       reconnect: () => enter(client().reconnect(token)),
       findMatch: () => enter(client().findMatch(queue, { ...rest, signal, onWait: (news) => (seen.waiting = news) })),

@@ -8,6 +8,15 @@ import { flagsOf, realNode, started, WebSocket } from "./fixture.mjs"
 const CHANCE = `inputs: { draw: () => [Date.now(), +new Date(), Math.random(), crypto.randomUUID()] }`
 const COUNTER = `state: () => ({ count: 0 }), inputs: { add: (room) => ++room.state.count, save: (room) => room.save() }`
 
+test("create makes a room of its own, which a join by type can choose", async (context) => {
+  const { game, ada } = await started(context, "inputs: { 0: (room, player, data) => data }")
+  const bob = await game.client("bob").create("game", { metadata: { map: "ice" } })
+  const cyd = await game.client("cyd").joinOrCreate("game", { metadata: { map: "ice" } })
+  const dan = await game.client("dan").create("game")
+  assert.deepEqual([new Set([ada.id, bob.id, dan.id]).size, cyd.id], [3, bob.id])
+  assert.deepEqual(await ada.request(0, new Set([7])), [7])
+})
+
 test("timers and Date share a clock that only advance moves", async (context) => {
   const { game, ada } = await started(context, `
     settings: { shownTimers: ["turn"] },

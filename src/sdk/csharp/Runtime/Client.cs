@@ -45,15 +45,13 @@ namespace Roomraft
 
         /// <summary>Joins an open room of this type, or creates one.</summary>
         public Task<Room> JoinOrCreateAsync(
-            string roomType, JoinOptions options = null, CancellationToken cancellationToken = default(CancellationToken))
-        {
-            var input = Input("roomType", roomType)
-                .With("options", _context.Optional(options?.Options))
-                .With("playerData", _context.Optional(options?.PlayerData))
-                .With("metadata", _context.Optional(options?.Metadata))
-                .With("private", options?.Private == true ? JsonValue.True : null);
-            return Room.Enter(_context, Call.Join(input), cancellationToken);
-        }
+            string roomType, JoinOptions options = null, CancellationToken cancellationToken = default(CancellationToken)) =>
+            JoinByType(Input("roomType", roomType), options, cancellationToken);
+
+        /// <summary>Creates a room of this type and joins it, even if others are open. It is listed unless it is private.</summary>
+        public Task<Room> CreateAsync(
+            string roomType, JoinOptions options = null, CancellationToken cancellationToken = default(CancellationToken)) =>
+            JoinByType(Input("create", roomType ?? throw new ArgumentNullException(nameof(roomType))), options, cancellationToken);
 
         /// <summary>
         /// Joins a room by id. Fails with <see cref="ErrorCodes.NotFound"/> if it does not exist, is full or is locked.
@@ -136,6 +134,16 @@ namespace Roomraft
 
         static JsonValue Input(string name, string value) =>
             JsonValue.EmptyObject.With(name, value ?? throw new ArgumentNullException(name));
+
+        Task<Room> JoinByType(JsonValue target, JoinOptions options, CancellationToken cancellation)
+        {
+            var input = target
+                .With("options", _context.Optional(options?.Options))
+                .With("playerData", _context.Optional(options?.PlayerData))
+                .With("metadata", _context.Attributes(options?.Metadata))
+                .With("private", options?.Private == true ? JsonValue.True : null);
+            return Room.Enter(_context, Call.Join(input), cancellation);
+        }
 
         Task<Room> Join(JsonValue input, object playerData, string position, CancellationToken cancellation)
         {

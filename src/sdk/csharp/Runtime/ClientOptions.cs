@@ -46,9 +46,10 @@ namespace Roomraft
         /// <summary>
         /// For a client that is one player. A <see cref="Client.FindMatchAsync"/> then replaces the running one in the same
         /// queue, and taking a match's seat ends those in other queues. They fail with <see cref="RefusalReasons.Replaced"/>.
-        /// With the same options, the new call keeps the waiting time and the seat. Default: false, for bots and shared screens.
+        /// With the same options, the new call keeps the waiting time and the seat. Default: true. Turn it off for bots and shared
+        /// screens.
         /// </summary>
-        public bool SingleSearch { get; set; }
+        public bool SingleSearch { get; set; } = true;
 
         /// <summary>
         /// Whether a room keeps its latest 1,000 messages whenever it has no message handler at all, as between two scenes.
@@ -97,7 +98,7 @@ namespace Roomraft
         /// <summary>The player's data in the room.</summary>
         public object PlayerData { get; set; }
 
-        /// <summary>Matches only rooms with these attributes; a new room gets them.</summary>
+        /// <summary>Matches only rooms with these attributes; a new room gets them. Their keys stay as declared.</summary>
         public object Metadata { get; set; }
 
         /// <summary>

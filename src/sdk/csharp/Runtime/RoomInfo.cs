@@ -20,7 +20,7 @@ namespace Roomraft
         public object Metadata { get; set; }
 
         internal JsonValue ToJson(Context context) => JsonValue.EmptyObject.With("roomType", RoomType).With("hasSpace", HasSpace)
-            .With("notLocked", NotLocked).With("metadata", context.Optional(Metadata));
+            .With("notLocked", NotLocked).With("metadata", context.Attributes(Metadata));
     }
 
     /// <summary>The description of a room.</summary>

@@ -9,7 +9,10 @@
 //              └ Reader: decodes the room's state
 import { resolveAddress, withoutQuery } from "./address.js"
 import { AddressBook } from "./address_book.js"
+import { toJson } from "./json.js"
 import { canKeepSeats, keptSeats } from "./kept_seats.js"
+import { Login } from "./login.js"
+import { checkOptions, CREATE_OPTIONS, JOIN_OPTIONS, MATCH_OPTIONS, WATCH_OPTIONS } from "./options.js"
 import { PastMatches } from "./past_matches.js"
 import { Probe } from "./probe.js"
 import { Room } from "./room.js"
@@ -48,11 +51,7 @@ const DEFAULT_TIMEOUT_MS = 10_000
 
 /** @param {string | readonly string[]} addresses @param {ClientOptions} options */
 export function createClient(addresses, options = {}) {
-  // A kept seat keeps its login, also if the page has another one by then.
-  const hasLogin = options.token !== undefined || /[?&]token=/.test(`${addresses}`)
-  const { immutableState = true, freezeState = immutableState, listShifts = true } = options
-  const { keepSeat = !hasLogin && canKeepSeats() } = options
-  return new Client(addresses, { ...options, immutableState, freezeState, listShifts, keepSeat })
+  return new Client(addresses, options)
 }
 
 /** @implements {PublicClient} */
@@ -65,6 +64,8 @@ export class Client {
   #keptSeats
   /** The given addresses, without logins. */
   #urls
+  /** @type {Login | undefined} None if the page has asked for `keepSeat`: it may renew a token that names no user. */
+  #login
 
   /** @param {string | readonly string[]} addresses @param {ClientOptions} options */
   constructor(addresses, options = {}) {
@@ -76,14 +77,15 @@ export class Client {
     const attemptMs = Math.max(timeoutMs, DEFAULT_TIMEOUT_MS)
     const isFirefox = Socket === globalThis.WebSocket && /Firefox\//.test(globalThis.navigator?.userAgent)
     const probe = isFirefox ? new Probe() : undefined
-    if (options.keepSeat) this.#keptSeats = keptSeats()
+    if (options.keepSeat ?? canKeepSeats()) this.#keptSeats = keptSeats()
+    if (this.#keptSeats && !options.keepSeat) this.#login = new Login(token, urls)
     this.#urls = urls.map(withoutQuery)
     const book = new AddressBook(urls)
-    const queues = { pastMatches: new PastMatches(), singleSearches: options.singleSearch ? new Set() : undefined }
-    const { freezeState, keepMessages = true } = options
-    const capabilities = { ...CAPABILITIES, listShifts: options.listShifts ? true : undefined }
-    const states = { immutableState: options.immutableState || freezeState, freezeState, keepMessages, capabilities }
-    this.#config = { Socket, token, addresses: book, ...states, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe, ...queues }
+    const { immutableState = true, freezeState = immutableState, listShifts = true, keepMessages = true, singleSearch = true } = options
+    const queues = { pastMatches: new PastMatches(), singleSearches: singleSearch ? new Set() : undefined }
+    const capabilities = { ...CAPABILITIES, listShifts: listShifts ? true : undefined }
+    const states = { immutableState: immutableState || freezeState, freezeState, keepMessages, capabilities }
+    this.#config = { Socket, token: this.#login?.token ?? token, addresses: book, ...states, timeoutMs, attemptMs, handshakeMs: 0, isFirefox, probe, ...queues }
   }
 
   get [Symbol.toStringTag]() {
@@ -92,31 +94,39 @@ export class Client {
 
   /** @type {PublicClient["joinOrCreate"]} */
   joinOrCreate(roomType, options = {}) {
-    const { metadata, signal, newSeat, ...rest } = options
-    this.#checkFilter(metadata)
-    return this.#join({ roomType, ...rest, query: metadata && { metadata } }, { signal, newSeat })
+    return this.#joinByType({ roomType }, options)
+  }
+
+  /** @type {PublicClient["create"]} */
+  create(roomType, options = {}) {
+    return this.#joinByType({ create: roomType }, { ...options, newSeat: options.newSeat ?? true })
   }
 
   /** @type {PublicClient["join"]} */
-  join(roomId, options = {}) {
+  async join(roomId, options = {}) {
+    checkOptions(options, JOIN_OPTIONS)
     return this.#join({ roomId, playerData: options.playerData }, options)
   }
 
   /** @type {PublicClient["joinNamed"]} */
-  joinNamed(roomType, key, options = {}) {
+  async joinNamed(roomType, key, options = {}) {
+    checkOptions(options, JOIN_OPTIONS)
     // JSON omits `undefined`, which would make this a join by type.
     return this.#join({ roomType, roomKey: key ?? "", playerData: options.playerData }, options)
   }
 
   /** @type {PublicClient["watch"]} */
-  watch(roomId, options = {}) {
+  async watch(roomId, options = {}) {
+    checkOptions(options, WATCH_OPTIONS)
     return this.#join({ roomId, watch: true, playerData: options.playerData })
   }
 
   /** @type {PublicClient["findMatch"]} */
-  findMatch(queue, options = {}) {
-    const { newSeat, ...rest } = options
-    return this.#keep({ queue }, () => Ticket.findMatch(this.#config, queue, rest), { signal: rest.signal, newSeat })
+  async findMatch(queue, options = {}) {
+    checkOptions(options, MATCH_OPTIONS)
+    const { newSeat, onWait, signal, ...input } = options
+    const rest = { ...copyOf(input), onWait, signal }
+    return this.#keep({ queue }, () => Ticket.findMatch(this.#config, queue, rest), { signal, newSeat })
   }
 
   /** @type {PublicClient["reconnect"]} */
@@ -130,11 +140,11 @@ export class Client {
     const limit = query?.limit ?? Infinity
     // By id: a room can move to the next page between two requests.
     const found = new Map()
-    for (let page = query; ; ) {
+    for (let page = copyOf(query); ; ) {
       const { rooms, nextOffset } = await this.#request("ListRooms", page)
       for (const room of rooms) found.set(room.roomId, room)
       if (!nextOffset || found.size >= limit) return Array.from(found.values())
-      page = { ...query, offset: nextOffset, limit: query?.limit && limit - found.size }
+      page = { ...page, offset: nextOffset, limit: query?.limit && limit - found.size }
     }
   }
 
@@ -142,7 +152,7 @@ export class Client {
   watchRooms(query, handler) {
     if (typeof handler !== "function") throw new TypeError("watchRooms takes a query and a function: watchRooms({ type }, (rooms) => …)")
     this.#checkFilter(query?.metadata)
-    return new RoomList(this.#config, query, handler).start()
+    return new RoomList(this.#config, copyOf(query ?? {}), handler).start()
   }
 
   /** @type {PublicClient["info"]} */
@@ -161,8 +171,17 @@ export class Client {
     return Room.enter(this.#config, call, { onEnd: (roomId) => pastMatches.add(roomId), urls, kept })
   }
 
-  /** @param {Record<string, unknown>} input @param {SeatOptions} options */
-  #join(input, { signal, newSeat } = {}) {
+  /** @param {object} target @param {import("roomraft").JoinOptions} options */
+  async #joinByType(target, options) {
+    checkOptions(options, CREATE_OPTIONS)
+    const { metadata, signal, newSeat, ...rest } = options
+    this.#checkFilter(metadata)
+    return this.#join({ ...target, ...rest, query: metadata && { metadata } }, { signal, newSeat })
+  }
+
+  /** @param {Record<string, unknown>} given @param {SeatOptions} options */
+  #join(given, { signal, newSeat } = {}) {
+    const input = copyOf(given)
     const enter = () => Room.enter(this.#config, { name: "JoinRoom", input: { ...input, ...this.#config.capabilities } }, { signal })
     return input.watch ? enter() : this.#keep({ ...input, playerData: undefined, options: undefined }, enter, { signal, newSeat })
   }
@@ -172,7 +191,7 @@ export class Client {
    * @param {object} call @param {() => Promise<R>} enter @param {SeatOptions} options
    */
   #keep(call, enter, { signal, newSeat }) {
-    const { addresses } = this.#config
+    const { addresses, timeoutMs } = this.#config
     const resume = async (/** @type {KeptSeat} */ seat) => {
       const room = await this.#reconnect(seat.token, seat)
       if (!signal?.aborted) return room
@@ -180,7 +199,7 @@ export class Client {
       // `enter` then rejects as the signal asks.
       throw signal.reason
     }
-    return this.#keptSeats?.take({ urls: this.#urls, book: addresses, call, signal, newSeat, resume, enter }) ?? enter()
+    return this.#keptSeats?.take({ urls: this.#urls, book: addresses, login: this.#login, timeoutMs, call, signal, newSeat, resume, enter }) ?? enter()
   }
 
   /** @param {string} name @param {object} input */
@@ -202,4 +221,12 @@ export class Client {
       warn(`the filter metadata.${key} is undefined, so it matches every room`)
     }
   }
+}
+
+/**
+ * Data that cannot be sent fails the call at once, and each retry sends the same.
+ * @param {unknown} input
+ */
+function copyOf(input) {
+  return JSON.parse(toJson(input))
 }

@@ -30,8 +30,9 @@ export class Inbox {
     return this.#hasMissed || Boolean(this.#early?.some(([, , isOfGame]) => isOfGame))
   }
 
-  /** @param {string | symbol} type @param {Function} handler */
-  on(type, handler) {
+  /** @param {string | number | symbol} given @param {Function} handler */
+  on(given, handler) {
+    const type = typeof given === "number" ? String(given) : given
     let handlers = this.#handlers.get(type)
     if (!handlers) this.#handlers.set(type, (handlers = new Set()))
     // Deferred: the page may be about to add more handlers.

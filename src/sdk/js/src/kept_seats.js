@@ -6,12 +6,14 @@ import { isTemporary } from "./error.js"
 import { MEMORY } from "./room.js"
 import { warn } from "./runtime.js"
 
+/** @typedef {import("./login.js").Login} Login */
 /** @typedef {import("roomraft").Room & { team?: number }} KeptRoom */
 /**
  * @typedef {object} KeptSeat
  * @property {string[]} keys The calls that resume it: the one that took it, and a join by the room's id or code.
  * @property {string} token
  * @property {number} [team]
+ * @property {number} [user] See {@link Login.user}.
  * @property {import("./room.js").Memory} [memory]
  * @property {string[]} [addresses] Where it was played last, and other servers of that cluster.
  */
@@ -20,6 +22,8 @@ import { warn } from "./runtime.js"
  * @typedef {object} Taking
  * @property {string[]} urls The client's addresses.
  * @property {import("./address_book.js").AddressBook} book
+ * @property {Login} [login]
+ * @property {number} timeoutMs
  * @property {{ roomId?: unknown }} call What tells this call from others.
  * @property {AbortSignal} [signal]
  * @property {boolean} [newSeat]
@@ -81,12 +85,14 @@ export class KeptSeats {
    * @param {Taking<R>} taking
    * @returns {Promise<R>}
    */
-  async take({ urls, book, call, signal, newSeat, resume, enter }) {
+  async take({ urls, book, login, timeoutMs, call, signal, newSeat, resume, enter }) {
     // React's StrictMode aborts a call at once and repeats it. The seat is for the second call.
     if (signal && (await signal).aborted) return enter()
     const keyOf = (/** @type {object} */ named) => JSON.stringify([urls, named])
     const wanted = [call, { code: normalized(call.roomId ?? "") }].map(keyOf)
-    const former = Array.from(this.#seats).find((seat) => !this.#inUse.has(seat) && wanted.some((key) => seat.keys.includes(key)))
+    const free = () => Array.from(this.#seats).filter((seat) => !this.#inUse.has(seat) && wanted.some((key) => seat.keys.includes(key)))
+    if (login && free().length) await login.refresh(timeoutMs)
+    const former = free().find((seat) => !login || (seat.user ?? 0) === login.user)
     if (newSeat) await (this.#givingUp = Promise.all([this.#givingUp, former && this.#giveUp(former, resume)]))
     const resumed = former && !newSeat ? await this.#resume(former, resume) : undefined
     const room = /** @type {R} */ (resumed ?? (await enter()))
@@ -95,6 +101,7 @@ export class KeptSeats {
       keys: codes.concat(keyOf(call), keyOf({ roomId: room.id })),
       token: room.token,
       team: room.team,
+      user: login?.user,
       get memory() {
         return /** @type {any} */ (room)[MEMORY]
       },

@@ -2,6 +2,7 @@ import { withoutQuery } from "./address.js"
 import { countdown, stopwatch } from "./countdown.js"
 import { BlockedAddressError, RoomraftError } from "./error.js"
 import { Heartbeat } from "./heartbeat.js"
+import { toJson } from "./json.js"
 import { links, watchPageCache } from "./page_cache.js"
 import { preciseNow } from "./runtime.js"
 
@@ -108,7 +109,7 @@ export class Link {
   /** @param {any} data A prediction sends it again if it has to, so it is never unconfirmed. */
   sendStep(data) {
     const packet = this.#readsSteps ? [PACKET.step].concat(data) : [PACKET.message, "RoomMessage", { type: STEP_TYPE, data }]
-    if (!this.error) this.#socket.send(JSON.stringify(packet))
+    if (!this.error) this.#socket.send(toJson(packet))
     return true
   }
 

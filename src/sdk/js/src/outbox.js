@@ -1,3 +1,4 @@
+import { toJson } from "./json.js"
 import { PACKET, STEP_TYPE, totalLength } from "./link.js"
 import { NumberedSends, REPEATED_MAX } from "./numbered_sends.js"
 import { utf8Length } from "./utf8.js"
@@ -28,7 +29,7 @@ export class Outbox {
   /** @param {Message} message @param {Link} [link] @returns {boolean} Whether it was accepted. */
   send(message, link) {
     if (message.type === STEP_TYPE) return link?.sendStep(message.data) ?? false
-    const packet = JSON.stringify([PACKET.message, "RoomMessage", message])
+    const packet = toJson([PACKET.message, "RoomMessage", message])
     return link ? this.#sendFirst(packet, message.type, link) : this.#enqueue(packet)
   }
 

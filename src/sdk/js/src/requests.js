@@ -1,5 +1,6 @@
 import { countdown } from "./countdown.js"
 import { RoomraftError } from "./error.js"
+import { toJson } from "./json.js"
 import { PACKET } from "./link.js"
 import { fits, REQUEST } from "./outbox.js"
 
@@ -48,12 +49,11 @@ export class Requests {
 
   /** @param {string} type @param {unknown} data @param {number} timeoutMs @returns {Promise<any>} */
   async request(type, data, timeoutMs) {
-    if (typeof type !== "string") throw new TypeError("the type of a request must be a string")
     if (!(timeoutMs > 0)) throw new TypeError("timeoutMs must be a positive number")
     if (this.#pending.size >= PENDING_MAX) {
       throw new RoomraftError("RATE_LIMITED", `"${type}" was not sent: ${PENDING_MAX} requests are unanswered already`)
     }
-    const content = JSON.stringify({ type, data })
+    const content = toJson({ type, data })
     const id = ++this.#lastId
     const expire = () => this.#giveUp(id, `no answer within ${timeoutMs / 1000} s`)
     const cancel = countdown(timeoutMs, expire, () => this.#link()?.heartbeat.isTransferring)

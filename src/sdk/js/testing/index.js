@@ -1,4 +1,5 @@
 // `roomraft/testing`: the game's scripts on a real node, without sockets or waiting.
+import { checkOptions, CREATE_OPTIONS, JOIN_OPTIONS, MATCH_OPTIONS, WATCH_OPTIONS } from "../src/options.js"
 import { Returns } from "./returns.js"
 import { TestNode } from "./test_node.js"
 import { TestPlayer } from "./test_player.js"
@@ -13,7 +14,7 @@ const TOLERANCE_MS = 1e-6
 export async function testGame(flags, { seed = 1, now = START, webhook = () => null } = {}) {
   checkFlags(flags)
   if (!Number.isSafeInteger(seed)) throw new TypeError(`seed must be a whole number, not ${seed}`)
-  const node = await TestNode.spawn(milliseconds("now", now), seed, webhook)
+  const node = await TestNode.spawn({ now: milliseconds("now", now), seed }, webhook)
   try {
     await node.order({ start: flags })
   } catch (error) {
@@ -43,18 +44,20 @@ class TestGame {
   /** @param {string} playerId @param {object} [login] */
   client(playerId, login) {
     if (typeof playerId !== "string" || !playerId) throw new TypeError(`a player's id must be a text, not ${JSON.stringify(playerId)}`)
-    const newPlayer = () => {
+    const newPlayer = (/** @type {object | undefined} */ options, /** @type {string[]} */ known) => {
+      checkOptions(options ?? {}, known)
       const player = new TestPlayer(this.#node, this.#returns, playerId, login)
       this.#players.push(player)
       return player
     }
     /** @type {Record<string, (...values: any[]) => Promise<TestPlayer>>} */
     const calls = {
-      joinOrCreate: (roomType, options) => newPlayer().join({ roomType, ...options }),
-      join: (roomId, options) => newPlayer().join({ roomId, ...options }, this.#restoredRooms.has(roomId)),
-      joinNamed: (roomType, roomKey, options) => newPlayer().join({ roomType, roomKey, ...options }),
-      watch: (roomId, options) => newPlayer().join({ roomId, watch: true, playerData: options?.playerData }),
-      findMatch: (queue, options) => newPlayer().findMatch({ queue, ...options }),
+      joinOrCreate: async (roomType, options) => newPlayer(options, CREATE_OPTIONS).join({ roomType, ...options }),
+      create: async (roomType, options) => newPlayer(options, CREATE_OPTIONS).join({ create: roomType, ...options }),
+      join: async (roomId, options) => newPlayer(options, JOIN_OPTIONS).join({ roomId, ...options }, this.#restoredRooms.has(roomId)),
+      joinNamed: async (roomType, roomKey, options) => newPlayer(options, JOIN_OPTIONS).join({ roomType, roomKey, ...options }),
+      watch: async (roomId, options) => newPlayer(options, WATCH_OPTIONS).join({ roomId, watch: true, ...options }),
+      findMatch: async (queue, options) => newPlayer(options, MATCH_OPTIONS).findMatch({ queue, ...options }),
     }
     return calls
   }

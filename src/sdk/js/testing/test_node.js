@@ -1,5 +1,6 @@
 // The process `roomraft test-node`, which executes one order at a time: see src/node/test_node.
 import { AsyncLocalStorage } from "node:async_hooks"
+import { toJson } from "../src/json.js"
 import { startProgram } from "./program.js"
 import { isDebugging, Replay } from "./replay.js"
 
@@ -34,11 +35,11 @@ export class TestNode {
   #failures = []
   #isClosed = false
 
-  /** @param {number} now @param {number} seed @param {(event: any, id: string) => unknown} webhook */
-  static async spawn(now, seed, webhook) {
+  /** @param {{ now: number, seed: number }} opening @param {(event: any, id: string) => unknown} webhook */
+  static async spawn(opening, webhook) {
     const node = new this(await startProgram(), webhook)
     const isRecording = isDebugging()
-    const host = await node.order({ now, seed, isRecording })
+    const host = await node.order({ ...opening, isRecording })
     if (isRecording) node.#replay = new Replay(host)
     return node
   }
@@ -65,7 +66,7 @@ export class TestNode {
       throw new Error(this.#failures.at(-1))
     }
     // Now, since the test may change the order's data before its turn.
-    const line = JSON.stringify(order)
+    const line = toJson(order)
     const done = this.#last.then(() => this.#exchange(line))
     this.#last = done.catch(() => {})
     return done

@@ -1,6 +1,7 @@
 // One seat in a test. It speaks the plain protocol, and has no timers.
 import { RoomraftError } from "../src/error.js"
 import { Inbox } from "../src/inbox.js"
+import { toJson, typeName } from "../src/json.js"
 import { PACKET } from "../src/link.js"
 import { MISSED, SeenMessages } from "../src/reliable.js"
 import { updated } from "../src/state.js"
@@ -86,12 +87,12 @@ export class TestPlayer {
 
   /** @param {string} type @param {unknown} data */
   send(type, data) {
-    return this.#returns.after(() => this.#send(type, data))
+    return this.#returns.after(async () => this.#send(typeName(type), data))
   }
 
   /** @param {string} type @param {unknown} data */
   request(type, data) {
-    return this.#returns.after(() => this.#request(type, data))
+    return this.#returns.after(async () => this.#request(typeName(type), data))
   }
 
   /** @param {unknown} input @param {number | undefined} seen */
@@ -227,7 +228,7 @@ export class TestPlayer {
 
   /** @param {unknown[]} packet */
   #write(packet) {
-    return this.#node.order({ send: [this.#connection, JSON.stringify(packet)] })
+    return this.#node.order({ send: [this.#connection, toJson(packet)] })
   }
 
   /** @param {string} key @param {() => void} [checkWait] Throws if the answer can no longer come. @returns {Promise<any>} */

@@ -13,6 +13,14 @@ func _ready() -> void:
 	add_child(_client)
 
 
+func test_an_unknown_option_fails_the_call() -> void:
+	for enter: Callable in [
+		_client.join_or_create, _client.create, _client.join, _client.find_match
+	]:
+		var room: RoomraftRoom = await enter.call("arena", {"is_private": true})
+		expect_error(room.error, "INVALID_REQUEST", 'no option "is_private"')
+
+
 func test_a_freed_client_gets_its_answers_and_then_leaves() -> void:
 	var room := _join()
 	var answers := started(room.request.bind("save"))

@@ -120,17 +120,19 @@ func _record(call_name: String, input: Dictionary, label: String) -> void:
 
 func _call(call_name: String, input: Dictionary, label: String) -> Variant:
 	var options := Fields.from_protocol(input)
-	for field: String in ["room_type", "queue"]:
+	for field: String in ["room_type", "room_id", "queue"]:
 		options.erase(field)
 	var outcome: Variant = null
 	_cancels[label] = _client.cancel_joins
 	match call_name:
 		"joinOrCreate":
 			outcome = await _client.join_or_create(input.roomType, options)
+		"create":
+			outcome = await _client.create(input.roomType)
 		"join":
 			outcome = await _client.join(input.roomId)
 		"spectate":
-			outcome = await _client.spectate(input.roomId)
+			outcome = await _client.spectate(input.roomId, options)
 		"joinNamed":
 			outcome = await _client.join_named(input.roomType, input.key)
 		"reconnect":

@@ -49,6 +49,24 @@ namespace Roomraft.Internal
         /// <summary>For a field that is left out if the game has not set it.</summary>
         public JsonValue Optional(object value) => value == null ? null : ToJson(value);
 
+        /// <summary>Servers compare these keys with those of other clients, so the default naming does not apply.</summary>
+        public JsonValue Attributes(object value)
+        {
+            if (value == null || Options.Naming != JsonNaming.SnakeCase) return Optional(value);
+            var declared = JsonValue.From(value, JsonNaming.AsDeclared);
+            RefuseCapitals(declared, ToJson(value));
+            return declared;
+        }
+
+        /// <summary>A member <c>GameMode</c> may stand for <c>gameMode</c> or <c>game_mode</c>, and the wrong one matches nobody.</summary>
+        static void RefuseCapitals(JsonValue declared, JsonValue renamed)
+        {
+            foreach (var name in declared.Keys.Where((name, index) => name != renamed.Keys[index] && char.IsUpper(name[0])))
+                throw new ArgumentException(
+                    $"name the attribute {name} exactly as the other clients do, as in new {{ gameMode = 1 }}, or use [JsonKey] or a dictionary");
+            for (var index = 0; index < declared.Values.Count; index++) RefuseCapitals(declared.Values[index], renamed.Values[index]);
+        }
+
         public void Log(string message) => Options.Log?.Invoke($"roomraft: {message}");
 
         public void Wake() => Loop.Post(() => Woken?.Invoke());

@@ -43,7 +43,7 @@ namespace Roomraft.Internal
                 .With("skill", options.Skill)
                 .With("region", options.Region)
                 .With("roundTrips", options.RoundTrips)
-                .With("attributes", context.Optional(options.Attributes))
+                .With("attributes", context.Attributes(options.Attributes))
                 .With("party", party == null ? null : JsonValue.EmptyObject.With("code", party.Code).With("size", party.Size))
                 .With("addresses", true)
                 .With("reasons", true);

@@ -26,6 +26,12 @@ const _Seat := preload("internal/seat.gd")
 const _Task := preload("internal/task.gd")
 const _Ticket := preload("internal/ticket.gd")
 
+const _JOIN_OPTIONS := ["playerData"]
+const _CREATE_OPTIONS := [
+	"playerData", "options", "metadata", "private", "preferredServerId", "place", "roundTrips"
+]
+const _MATCH_OPTIONS := ["playerData", "skill", "region", "roundTrips", "attributes", "party"]
+
 ## One or more servers of a cluster, each as [code]host:port[/code] or as a URL. Write
 ## [code]wss://[/code] for TLS. A change applies from the next call on, also to the reconnects of
 ## open rooms: so use another client for another cluster.
@@ -67,7 +73,13 @@ var _loop := _Loop.new(_context)
 ## - [code]metadata[/code]: only rooms with these attributes match, and a new room gets them;[br]
 ## - [code]private[/code]: [code]true[/code] creates an unlisted room, which others join by its id.
 func join_or_create(room_type: String, options := {}) -> RoomraftRoom:
-	return await _join({"roomType": room_type}, options)
+	return await _join({"roomType": room_type}, options, _CREATE_OPTIONS)
+
+
+## Creates a room of this type and joins it, even if others are open. It is listed unless it is
+## private. [param options] are those of [method join_or_create].
+func create(room_type: String, options := {}) -> RoomraftRoom:
+	return await _join({"create": room_type}, options, _CREATE_OPTIONS)
 
 
 ## Joins the room with this id. [param options] may have [code]player_data[/code].
@@ -94,10 +106,10 @@ func reconnect(token: String) -> RoomraftRoom:
 	return await _resume(token)
 
 
-## Ends each [method join_or_create], [method join], [method join_named], [method spectate] and
-## [method reconnect] that has not returned. They fail with [code]CANCELLED[/code], and a seat that
-## is on its way is given up. Call it when a scene that awaits a join leaves the tree: otherwise the
-## join goes on without that scene.
+## Ends each [method join_or_create], [method create], [method join], [method join_named],
+## [method spectate] and [method reconnect] that has not returned. They fail with
+## [code]CANCELLED[/code], and a seat that is on its way is given up. Call it when a scene that
+## awaits a join leaves the tree: otherwise the join goes on without that scene.
 func cancel_joins() -> void:
 	for task: _Task in _loop.tasks():
 		if task is _Seat and not task.is_settled:
@@ -160,7 +172,10 @@ func _notification(what: int) -> void:
 		_context.woke.emit()
 
 
-func _join(target: Dictionary, options: Dictionary) -> Variant:
+func _join(target: Dictionary, options: Dictionary, known := _JOIN_OPTIONS) -> Variant:
+	var problem := _Fields.problem_of(options, known)
+	if problem:
+		return _refused(problem)
 	var seat := _Seat.new(_context, "JoinRoom", target.merged(_Fields.to_protocol(options)))
 	return _run(seat, _room_of)
 
@@ -173,6 +188,9 @@ func _resume(token: String) -> Variant:
 
 
 func _queue_up(queue: String, options: Dictionary) -> Variant:
+	var problem := _Fields.problem_of(options, _MATCH_OPTIONS)
+	if problem:
+		return _refused(problem)
 	var ticket := _Ticket.new(_context, queue, _Fields.to_protocol(options))
 	ticket.updated.connect(queue_updated.emit)
 	return _run(ticket, _match_of)
@@ -196,6 +214,12 @@ func _run(task: _Task, outcome_of: Callable) -> Variant:
 	_loop.add(task)
 	task.outcome_of = outcome_of
 	return task.answered
+
+
+func _refused(problem: String) -> RoomraftRoom:
+	var seat := _Seat.new(_context)
+	seat.finish(RoomraftError.new("INVALID_REQUEST", problem))
+	return _room_of(seat)
 
 
 func _room_of(task: _Task) -> RoomraftRoom:

@@ -1,3 +1,4 @@
+import { toJson } from "../json.js"
 import { blend, copy, gap } from "./blend.js"
 import { Pace } from "./pace.js"
 import { Timeline } from "./timeline.js"
@@ -96,7 +97,7 @@ export class Prediction {
     const { clock } = this.#timeline
     this.#shownBefore = this.#shown
     if (!this.isStalled) {
-      const text = JSON.stringify(this.#options.input(copy(this.#predicted)) ?? null)
+      const text = toJson(this.#options.input(copy(this.#predicted)) ?? null)
       this.#room.send("$step", this.#inputs.add(text, this.#timeline.seen, clock.rate, now, bufferMax))
       this.#predicted = this.#apply(this.#predicted, text)
       this.#shown = this.#apply(this.#shown, text)

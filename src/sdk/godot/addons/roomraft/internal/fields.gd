@@ -17,3 +17,14 @@ static func from_protocol(fields: Dictionary) -> Dictionary:
 	for key: String in fields:
 		renamed[key.to_snake_case()] = fields[key]
 	return renamed
+
+
+# Names an unknown option, or is empty. A misspelled `private` would give a public room.
+static func problem_of(options: Dictionary, known: Array) -> String:
+	for key: String in options:
+		if key.to_camel_case() not in known:
+			var names := ", ".join(
+				known.map(func(name: String) -> String: return name.to_snake_case())
+			)
+			return 'there is no option "%s", only %s' % [key, names]
+	return ""
