@@ -16,6 +16,9 @@ use crate::{
     util::{json_nesting::cut_after, key_order::KeyOrder},
 };
 
+/// The notes of a script's state may have so many bytes beyond a snapshot's limit. Authors cannot see or shorten them.
+const NOTES_ALLOWANCE_BYTES: usize = 4 << 20;
+
 /// A [`RoomSnapshot`] that is not parsed. Not exported.
 #[derive(Debug)]
 pub struct RawSnapshot {
@@ -39,6 +42,16 @@ pub(crate) struct SnapshotContent {
 impl SnapshotContent {
     pub(crate) fn bytes(&self) -> usize {
         self.state.len() + self.players.len()
+    }
+
+    /// How many of its bytes do not count towards the limit.
+    pub(crate) fn uncounted_bytes(&self) -> usize {
+        let prefix = r#","scriptNotes":"#;
+        let notes = if self.state.contains(prefix) { cut_after(&self.state, prefix).0 } else { None };
+        // No backend stores more, whatever the bytes are.
+        notes
+            .filter(|_| self.bytes() < SNAPSHOT_BYTES_MAX)
+            .map_or(0, |notes| (prefix.len() + notes.len()).min(NOTES_ALLOWANCE_BYTES))
     }
 }
 
@@ -97,12 +110,14 @@ impl RawSnapshot {
         let state = &self.content.state;
         let (head, tail) = self.around_state();
         let bytes = head.len() + state.len() + tail.len() + "}".len();
-        if bytes > bytes_max {
+        let uncounted = self.content.uncounted_bytes();
+        if bytes - uncounted > bytes_max {
             let what = format!("the snapshot of room {room_id}");
-            return Err(AdapterError::TooLarge { what, bytes, limit: bytes_max });
+            return Err(AdapterError::TooLarge { what, bytes: bytes - uncounted, limit: bytes_max });
         }
         let field = r#","logins":"#;
-        let logins = logins.clone().within(bytes_max.min(SNAPSHOT_BYTES_MAX).saturating_sub(bytes + field.len()));
+        let space = bytes_max.saturating_add(uncounted).min(SNAPSHOT_BYTES_MAX).saturating_sub(bytes + field.len());
+        let logins = logins.clone().within(space);
         let logins = if logins.is_empty() { String::new() } else { format!("{field}{}", text(&logins)?) };
         let encoded = Bytes::from([head.as_str(), state, &tail, &logins, "}"].concat());
         check_readable(&encoded[..bytes]).map_err(unsavable)?;
@@ -118,7 +133,7 @@ impl RawSnapshot {
     /// The size that [`encode`](Self::encode) compares with its limit.
     pub(crate) fn encoded_bytes(&self) -> usize {
         let (head, tail) = self.around_state();
-        head.len() + self.content.state.len() + tail.len() + "}".len()
+        head.len() + self.content.state.len() + tail.len() + "}".len() - self.content.uncounted_bytes()
     }
 
     /// The JSON before and after the state, without the logins and the closing brace.

@@ -12,7 +12,7 @@ use super::{
     fault::{FaultKind, INTERRUPTED},
     limits::HookUsage,
     memory::Memory,
-    walk,
+    walk::{self, Audience},
 };
 use crate::{
     clock::millis,
@@ -192,7 +192,8 @@ impl<'js> Call<'_, 'js> {
     }
 
     fn json(&self, index: usize, name: &str) -> Result<String> {
-        let json = walk::json(&self.argument(index), name).map_err(|fault| match fault.kind {
+        let audience = if matches!(self.name, "send" | "broadcast") { Audience::Players } else { Audience::Servers };
+        let json = walk::json(&self.argument(index), name, audience).map_err(|fault| match fault.kind {
             FaultKind::OutOfMemory => Exception::throw_internal(self.js, "out of memory"),
             _ => self.wrong(&fault.message),
         })?;

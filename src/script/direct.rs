@@ -13,11 +13,11 @@ use super::{
 };
 use crate::{
     game::{
-        definition::{DirectWriter, Versions},
+        definition::{DirectWriter, ScriptNotes, Versions},
         saved,
     },
     model::PlayerId,
-    room::RoomContext,
+    room::{RoomContext, RoomError},
     state::{Tape, Unwritable, tape_sink::TapeSink},
     util::words::{self, quoting::Quoted},
 };
@@ -45,6 +45,10 @@ impl DirectWriter<ScriptRoom> for Rules {
         })
     }
 
+    fn written(&self, room: &ScriptRoom) -> Result<(ScriptRoom, Option<ScriptNotes>), RoomError> {
+        room.written()
+    }
+
     fn write_words(
         &self,
         room: &ScriptRoom,
@@ -52,10 +56,13 @@ impl DirectWriter<ScriptRoom> for Rules {
         ctx: &RoomContext,
         words: &mut words::Writer,
     ) -> Option<()> {
+        let mut notes = None;
         let json = words.quote(|sink| {
-            room.with_engine(Entry::Saving, |engine, _| engine.write("currentState", &[], "state", sink)).ok()
+            let written = room.with_engine(Entry::Saving, |engine, _| engine.write_state(&self.program.names, sink));
+            notes = written.ok()?.notes.finish(&self.class_fields);
+            Some(())
         })?;
         let SavedRoom { fields, players, json: _ } = &room.saved;
-        saved::write_words(&CopiedRoom { fields, players, json }, versions, ctx, words)
+        saved::write_words(&CopiedRoom { fields, players, json }, notes.as_ref(), versions, ctx, words)
     }
 }

@@ -1,6 +1,10 @@
 // Gives a script its `room` and its players. The server calls the exported functions.
+import { addFields, adopt, sampleOf } from "roomraft:defaults"
+import { revive } from "roomraft:revive"
+import { newTable } from "roomraft:table"
 
 /** @typedef {Record<string, any>} Data */
+/** @typedef {import("roomraft:revive").Notes | null} Notes */
 
 const NO_ASYNC = "hooks cannot be async: use room.setTimer to wait, and room.request to reach a backend"
 
@@ -10,6 +14,8 @@ let rules
 let call
 /** @type {Data} */
 let state = {}
+/** Filled by `load`. The server calls its functions too. */
+export const table = /** @type {ReturnType<typeof newTable>} */ ({})
 /** @type {Map<string, Player>} */
 const players = new Map()
 /** @type {readonly Player[] | undefined} */
@@ -71,6 +77,7 @@ export function load(module, callServer) {
   if (kindOf(module.default) !== "object") throw new TypeError("the default export must be a plain object with hooks")
   rules = module.default
   call = callServer
+  Object.assign(table, newTable({ classes: objectPart("classes"), constants: objectPart("constants"), counters: objectPart("counters") }))
 }
 
 /** The kind of each part and input, the settings, and the top-level names of the state. */
@@ -78,8 +85,14 @@ export function outline() {
   const kinds = (/** @type {Data} */ parts) =>
     Object.fromEntries(Object.entries(parts).map(([name, part]) => [name, part === undefined ? part : kindOf(part)]))
   if (kindOf(rules.state) === "function") state = newState()
-  const settings = kindOf(rules.settings) === "object" ? rules.settings : {}
-  return { parts: kinds(rules), inputs: kinds(rules.inputs ?? {}), settings, fields: Object.keys(state) }
+  const classes = [...table.entries].filter(([, entry]) => !entry.load).map(([name]) => name)
+  return { parts: kinds(rules), inputs: kinds(rules.inputs ?? {}), settings: objectPart("settings"), fields: Object.keys(state), classes }
+}
+
+/** @param {string} name */
+export function classFields(name) {
+  const sample = sampleOf(/** @type {Data} */ (table.entries.get(name)))
+  return Array.isArray(sample) ? [] : Object.keys(sample)
 }
 
 /** @param {string} key @param {string} id @param {Data | null} login */
@@ -93,17 +106,31 @@ export function create(options) {
   hook("onCreate", options ?? {})
 }
 
-/** @param {number} version @param {Data} saved */
-export function upgrade(version, saved) {
+/** @param {number} version @param {Data} saved @param {Notes} notes */
+export function upgrade(version, saved, notes) {
+  table.setCounters(revive(saved, notes, table, room).counters)
   state = stateFrom("upgrade must return", rules.upgrade(version, saved))
 }
 
-/** @param {Data} saved @param {string[]} known The names that `state()` had when the room was saved. */
-export function restore(saved, known) {
+/**
+ * @param {Data} saved @param {string[]} known The names that `state()` had when the room was saved.
+ * @param {Notes} notes @param {Record<string, string[]>} fields Those of each class in this release.
+ */
+export function restore(saved, known, notes, fields) {
+  const { counters, instances } = revive(saved, notes, table, room)
   state = saved
-  for (const [name, value] of Object.entries(newState())) {
-    if (!known.includes(name) && !Object.hasOwn(state, name)) state[name] = value
+  table.setCounters(counters)
+  const sample = newState()
+  const added = Object.fromEntries(Object.entries(sample).filter(([name]) => !known.includes(name) && !Object.hasOwn(state, name)))
+  adopt(added, sample, state)
+  Object.assign(state, added)
+  let hasNewParts = Object.keys(added).length > 0
+  for (const [name, all] of instances) {
+    const newFields = (fields[name] ?? []).filter((field) => !notes?.fields[name]?.includes(field))
+    if (newFields.length > 0 && addFields(name, /** @type {Data} */ (table.entries.get(name)), all, newFields)) hasNewParts = true
   }
+  // What `state()` has built in vain must not use up ids.
+  if (!hasNewParts) table.setCounters(counters)
   hook("onRestore")
 }
 
@@ -195,13 +222,23 @@ function resultOf(name, result) {
   return result
 }
 
+/**
+ * The node refuses a part that is no object.
+ * @param {string} name @returns {Data}
+ */
+function objectPart(name) {
+  return kindOf(rules[name]) === "object" ? rules[name] : {}
+}
+
 function newState() {
   return rules.state ? stateFrom("state() must return", rules.state()) : {}
 }
 
 /** @param {string} demand @param {any} value @returns {Data} */
 function stateFrom(demand, value) {
-  if (kindOf(value) !== "object") throw new TypeError(`${demand} a plain object`)
+  const isInstance = () => kindOf(value) === "other" && value && !Array.isArray(value) && table.classOf(Object.getPrototypeOf(value))?.form === "instance"
+  if (kindOf(value) !== "object" && !isInstance()) throw new TypeError(`${demand} a plain object, or an instance of \`classes\` without \`save\``)
+  if (table.constantName(value)) throw new TypeError(`${demand} a new object, not one of \`constants\``)
   return value
 }
 

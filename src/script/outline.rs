@@ -16,6 +16,8 @@ pub(crate) struct Outline {
     pub(crate) settings: BTreeMap<String, Value>,
     /// The top-level names of what `state()` returns.
     pub(crate) fields: BTreeSet<String>,
+    /// The keys of `classes` whose instances are saved by their fields.
+    pub(super) classes: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
+use serde::{Deserialize, Deserializer, Serialize, de};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     adapter::AdapterError,
-    game::{Room, Step},
+    game::{Room, Step, definition::ScriptNotes},
     model::{Login, PlayerId},
     platform::process::thread_cpu_time,
     room::{Player, RequestError, RoomContext, RoomError, RoomRequest},
@@ -32,12 +32,16 @@ use crate::{
 const CHECK_PAUSE_FACTOR: u32 = 10;
 const CHECK_BURST: Duration = Duration::from_secs(1);
 
-/// Deserializing only keeps the data, because each save does it as a check.
-#[derive(Default, Deserialize)]
+/// Serde sees only the data: a running room is first [`written`](Self::written). Deserializing starts no engine, because
+/// each save does it as a check.
+#[derive(Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct ScriptRoom {
     /// Without `json` once there is an engine.
     pub(super) saved: SavedRoom,
+    /// The notes of `saved.json`, until the restore.
+    #[serde(skip)]
+    pub(super) notes: Value,
     #[serde(skip)]
     pub(super) rules: Option<Arc<Rules>>,
     #[serde(skip)]
@@ -88,7 +92,9 @@ impl Room for ScriptRoom {
         if ctx.release.carried.is_some() {
             self.saved.fields.extend(fields);
         }
-        let arguments = [Json(&json), Json(&known)];
+        let notes = self.notes.take().to_string();
+        let class_fields = json!(self.rules.as_ref().map(|rules| &rules.class_fields)).to_string();
+        let arguments = [Json(&json), Json(&known), Json(&notes), Json(&class_fields)];
         self.run(ctx, Hook::OnRestore.into(), |engine| engine.run_restore(Hook::OnRestore, "restore", &arguments))
     }
 
@@ -190,6 +196,15 @@ impl Room for ScriptRoom {
 }
 
 impl ScriptRoom {
+    /// Returns a room without an engine that has this one's state, and the notes of that.
+    pub(super) fn written(&self) -> Result<(Self, Option<ScriptNotes>), RoomError> {
+        self.with_engine(Entry::Saving, |engine, rules| {
+            let (json, notes) = engine.state_text()?;
+            let room = Self { saved: SavedRoom { json, ..self.saved.clone() }, ..Self::default() };
+            Ok((room, notes.finish(&rules.class_fields)))
+        })
+    }
+
     fn start(&mut self, ctx: &RoomContext, hook: Hook) -> Result<(), RoomError> {
         let rules = self.rules.as_ref().ok_or(RoomError::Ended)?;
         let engine = Engine::start(&rules.program, Some(ctx.id().clone()));
@@ -279,11 +294,14 @@ impl ScriptRoom {
     }
 
     /// Makes the hook panic that has left a value which cannot be saved. Otherwise the next save would panic, and be
-    /// charged to the sender of another input. Only a room that has panicked recently pays for this, and only if its
-    /// script has had such a value.
+    /// charged to the sender of another input. Outside `dev`, only a room that has panicked recently pays for this, and
+    /// only if its script has had such a value.
     fn find_unsavable(&mut self, ctx: &mut RoomContext, entry: Entry) {
-        let is_suspect = self.rules.as_ref().is_some_and(|rules| rules.has_had_unsavable());
-        if !is_suspect || !ctx.blame.has_recent_panic() || !self.checks.debt(Instant::now(), CHECK_BURST).is_zero() {
+        let is_wanted = self.rules.as_ref().is_some_and(|rules| {
+            (rules.has_had_unsavable() && ctx.blame.has_recent_panic())
+                || (rules.program.log.is_dev && !test_mode::is_on())
+        });
+        if !is_wanted || !self.checks.debt(Instant::now(), CHECK_BURST).is_zero() {
             return;
         }
         let began = thread_cpu_time();
@@ -312,16 +330,6 @@ impl ScriptRoom {
             memory.set(engine.scope.memory.bytes());
         }
         outcome.map_err(|fault| rules.report_or_panic(engine.room.as_ref(), entry, fault))
-    }
-}
-
-impl Serialize for ScriptRoom {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if self.engine.is_none() {
-            return self.saved.serialize(serializer);
-        }
-        let json = self.with_engine(Entry::Saving, |engine, _| engine.state_text()).map_err(ser::Error::custom)?;
-        SavedRoom { json, ..self.saved.clone() }.serialize(serializer)
     }
 }
 

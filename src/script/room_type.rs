@@ -15,6 +15,7 @@ use super::{
         Engine,
     },
     hook::Hook,
+    objects::{import_check, notes::ClassFields},
     room::{SavedRoom, ScriptRoom, claims},
     rules::Rules,
 };
@@ -56,19 +57,29 @@ impl Definition<ScriptRoom> for ScriptType {
         self.admit.clone()?.check(applicant)
     }
 
-    fn upgrade(&self, version: u32, saved: Value) -> Result<Value, RoomError> {
+    fn upgrade(&self, version: u32, saved: Value, notes: &mut Value) -> Result<Value, RoomError> {
         if !self.rules.has(Hook::Upgrade) {
             return Ok(saved);
         }
         let saved = SavedRoom::deserialize(saved)?;
-        let json = Engine::start(&self.rules.program, None).and_then(|engine| {
-            engine.run_restore(Hook::Upgrade, "upgrade", &[Number(version.into()), Json(&saved.json)])?;
+        let upgraded = Engine::start(&self.rules.program, None).and_then(|engine| {
+            let arguments = [Number(version.into()), Json(&saved.json), Json(&notes.to_string())];
+            engine.run_restore(Hook::Upgrade, "upgrade", &arguments)?;
             engine.state_text()
         });
-        Ok(json!(SavedRoom {
-            json: json.map_err(|fault| self.rules.report(None, Hook::Upgrade.into(), fault))?,
-            ..saved
-        }))
+        let (json, new_notes) = upgraded.map_err(|fault| self.rules.report(None, Hook::Upgrade.into(), fault))?;
+        // The restore still has to add the classes' new fields.
+        let old_fields = ClassFields::deserialize(&notes["fields"]).unwrap_or_default();
+        *notes = new_notes.finish(&old_fields).map(|notes| notes.json).unwrap_or_default();
+        Ok(json!(SavedRoom { json, ..saved }))
+    }
+
+    fn check_notes(&self, state: &Value, notes: &Value) -> Result<(), String> {
+        import_check::check(state["json"].as_str().unwrap_or_default(), notes)
+    }
+
+    fn keep_notes(&self, room: &mut ScriptRoom, notes: Value) {
+        room.notes = notes;
     }
 
     fn attach(&self, room: &mut ScriptRoom) {

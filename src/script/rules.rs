@@ -12,6 +12,7 @@ use super::{
     entry::Entry,
     fault::{Fault, FaultKind},
     hook::Hook,
+    objects::notes::ClassFields,
     outline::Outline,
     program::Program,
     type_metrics::TypeMetrics,
@@ -27,6 +28,7 @@ pub(super) struct Rules {
     hooks: BTreeSet<Hook>,
     /// The top-level names of what `state()` returns.
     pub(super) fields: BTreeSet<String>,
+    pub(super) class_fields: ClassFields,
     pub(super) decimals: Option<u8>,
     pub(super) max_input_bytes: Option<usize>,
     pub(super) metrics: TypeMetrics,
@@ -38,6 +40,7 @@ impl Rules {
         room_type: RoomType,
         program: Arc<Program>,
         outline: &Outline,
+        class_fields: ClassFields,
         decimals: Option<u8>,
         max_input_bytes: Option<usize>,
     ) -> Self {
@@ -46,14 +49,23 @@ impl Rules {
         let entries = hooks.iter().filter(|hook| **hook != Hook::State).map(|hook| Entry::Hook(*hook));
         let metrics = TypeMetrics::new(room_type, entries.chain([Entry::Input("")]));
         let fields = outline.fields.clone();
-        Self { program, hooks, fields, decimals, max_input_bytes, metrics, has_had_unsavable: AtomicBool::new(false) }
+        Self {
+            program,
+            hooks,
+            fields,
+            class_fields,
+            decimals,
+            max_input_bytes,
+            metrics,
+            has_had_unsavable: AtomicBool::new(false),
+        }
     }
 
     pub(super) fn has(&self, hook: Hook) -> bool {
         self.hooks.contains(&hook)
     }
 
-    /// Whether a state or a view of any room on this server has been no plain data.
+    /// Whether a state or a view of any room on this server has had a value that cannot be written.
     pub(super) fn has_had_unsavable(&self) -> bool {
         self.has_had_unsavable.load(Ordering::Relaxed)
     }

@@ -9,28 +9,27 @@ use rquickjs::{Array, Atom, Filter, Function, Object, Result, Value, atom::Prede
 use super::{
     keys::Names,
     limits::{DEPTH_MAX, VALUES_MAX},
+    objects::{
+        address::{Address, AddressSet},
+        table::{Classes, Form},
+    },
     warnings::Warning,
 };
 
 const GETTER: &str = "is a getter, and will not be one after a restore: compute the value in a function or in `view`";
-const SUBCLASS: &str = "is a subclass of Array, and will lose its methods in a restore: use a plain array";
+const SUBCLASS: &str = "is a subclass of Array, and will lose its methods in a restore: list it in `classes`";
 const NAMED_KEY: &str = "is a named key of an array, and will be lost in a restore: use an object instead of the array";
-const NAN: &str = "is NaN, and will be null after a restore";
-const INFINITE: &str = "is infinite, and will be null after a restore";
-const UNDEFINED_ITEM: &str = "is undefined, and will be null after a restore";
-const UNDEFINED_KEY: &str = "is undefined, and its key will be lost in a restore: use null, or delete the key";
-const SHARED: &str = "is an object that the state has twice, and will be two objects after a restore";
 /// The keys of a table can all be words of the script, and would flood the log.
 const WARNINGS_MAX: usize = 100;
 
-/// Returns a warning for each field and problem. Lost values and shared objects are often harmless, so they count only
-/// if `is_dev`.
-pub(super) fn changed_by_restore(state: &Object<'_>, names: &Names, is_dev: bool) -> Result<Vec<Warning>> {
+/// Returns a warning for each field and problem.
+pub(super) fn changed_by_restore(state: &Object<'_>, names: &Names, constants: &AddressSet) -> Result<Vec<Warning>> {
     let js = state.ctx();
     let plain = Object::new(js.clone())?;
     let mut check = Check {
         names,
-        is_dev,
+        constants,
+        classes: Classes::default(),
         array_prototype: Array::new(js.clone())?.as_object().get_prototype(),
         getter_of: plain.get("__lookupGetter__")?,
         is_enumerable: plain.get("propertyIsEnumerable")?,
@@ -44,7 +43,8 @@ pub(super) fn changed_by_restore(state: &Object<'_>, names: &Names, is_dev: bool
 
 struct Check<'a, 'js> {
     names: &'a Names,
-    is_dev: bool,
+    constants: &'a AddressSet,
+    classes: Classes<'js>,
     array_prototype: Option<Object<'js>>,
     getter_of: Function<'js>,
     is_enumerable: Function<'js>,
@@ -56,25 +56,29 @@ struct Check<'a, 'js> {
 impl<'js> Check<'_, 'js> {
     fn container(&mut self, object: &Object<'js>) -> Result<()> {
         // A getter may have changed the state since its walk.
-        if self.path.len() > DEPTH_MAX || object.is_proxy() {
-            Ok(())
-        } else if !self.seen.insert(object.clone()) {
-            self.note_in_dev(SHARED);
-            Ok(())
-        } else if object.is_array() {
-            self.list(object)
-        } else {
-            self.map(object)
+        let is_skipped =
+            self.path.len() > DEPTH_MAX || object.is_proxy() || self.constants.contains(&Address::of(object));
+        if is_skipped || !self.seen.insert(object.clone()) {
+            return Ok(());
+        }
+        let class = self.classes.of(object)?;
+        match class.as_ref().and_then(|class| Some((class.form, class.save.as_ref()?))) {
+            Some((Form::TypedArray, _)) => Ok(()),
+            Some((_, save)) => self.container(&save.call((object.clone(),))?),
+            None if object.is_array() => {
+                if class.is_none() && object.get_prototype() != self.array_prototype {
+                    self.note(SUBCLASS);
+                }
+                self.list(object)
+            }
+            None => self.map(object),
         }
     }
 
     fn list(&mut self, array: &Object<'js>) -> Result<()> {
-        if array.get_prototype() != self.array_prototype {
-            self.note(SUBCLASS);
-        }
         let length: u32 = array.get(PredefinedAtom::Length)?;
         for index in (0..length).take(VALUES_MAX) {
-            self.child(Step::Index(index), &array.get(index)?, UNDEFINED_ITEM)?;
+            self.child(Step::Index(index), &array.get(index)?)?;
         }
         for key in array.keys::<Atom>() {
             let key = key?;
@@ -95,20 +99,16 @@ impl<'js> Check<'_, 'js> {
             if self.getter_of.call::<_, Value>(arguments())?.is_function() {
                 self.note_key(key.to_string_lossy()?, GETTER);
             } else if self.is_enumerable.call::<_, bool>(arguments())? {
-                self.child(Step::Key(key.to_string_lossy()?), &object.get(key)?, UNDEFINED_KEY)?;
+                self.child(Step::Key(key.to_string_lossy()?), &object.get(key)?)?;
             }
         }
         Ok(())
     }
 
-    fn child(&mut self, step: Step, value: &Value<'js>, if_undefined: &str) -> Result<()> {
+    fn child(&mut self, step: Step, value: &Value<'js>) -> Result<()> {
         self.path.push(step);
         if let Some(object) = value.as_object() {
             self.container(object)?;
-        } else if value.is_undefined() {
-            self.note_in_dev(if_undefined);
-        } else if let Some(number) = value.as_float().filter(|number| !number.is_finite()) {
-            self.note_in_dev(if number.is_nan() { NAN } else { INFINITE });
         }
         self.path.pop();
         Ok(())
@@ -118,12 +118,6 @@ impl<'js> Check<'_, 'js> {
         self.path.push(Step::Key(name));
         self.note(problem);
         self.path.pop();
-    }
-
-    fn note_in_dev(&mut self, problem: &str) {
-        if self.is_dev {
-            self.note(problem);
-        }
     }
 
     fn note(&mut self, problem: &str) {

@@ -32,6 +32,10 @@ impl Room for ScriptRoom {
     type Input = ();
 }
 
+pub(crate) fn host_for_node() -> String {
+    String::new()
+}
+
 #[derive(Debug, Clone)]
 pub(crate) enum Script {}
 

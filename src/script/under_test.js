@@ -27,7 +27,7 @@ export function install(host, natives) {
       return host.hook(...values)
     },
   }
-  return natives.record ? { ...recorded(counted, natives), noteRejection: host.noteRejection } : counted
+  return natives.record ? { ...recorded(counted, natives), noteRejection: host.noteRejection, table: host.table } : counted
 }
 
 /** @param {() => number} now */
@@ -81,12 +81,16 @@ function listOf(value) {
 }
 
 /**
- * Returns null for a state that is not plain data, which the node reports itself.
+ * Returns null for a state that JSON cannot replace.
  * @param {unknown} state
  */
 function textOf(state) {
   try {
-    return stringify(state)
+    return stringify(state, function (key, value) {
+      const isPlain = Object(this[key]) !== this[key] || [Object.prototype, Array.prototype].includes(Object.getPrototypeOf(this[key]))
+      if (!isPlain) throw new TypeError(key)
+      return value
+    })
   } catch {
     return null
   }

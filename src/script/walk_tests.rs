@@ -6,7 +6,7 @@ use serde_json::json;
 use super::{
     json_sinks::ValueSink,
     keys::{Keys, Names, WALK_NAMES_MAX},
-    walk,
+    walk::{self, Audience},
 };
 use crate::{
     state::{NullFields, Tape, tape_sink::TapeSink},
@@ -23,7 +23,7 @@ fn in_engine(test: impl FnOnce(Ctx<'_>)) {
 }
 
 fn text(value: &Value<'_>) -> String {
-    walk::json(value, "state").unwrap()
+    walk::json(value, "state", Audience::Players).unwrap()
 }
 
 fn view(value: &Value<'_>, names: &Names) -> String {
@@ -121,7 +121,7 @@ fn words_take_the_deepest_state_and_no_long_text() {
 fn error_names_the_key_of_a_getter_that_has_replaced_itself() {
     in_engine(|js| {
         let state = js.eval("({ get lazy() { delete this.lazy; return this.lazy = new Map() }, next: 2 })").unwrap();
-        assert!(walk::json(&state, "view").unwrap_err().message.starts_with("view.lazy is a Map"));
+        assert!(walk::json(&state, "view", Audience::Players).unwrap_err().message.starts_with("view.lazy is a Map"));
     });
 }
 
@@ -129,6 +129,9 @@ fn error_names_the_key_of_a_getter_that_has_replaced_itself() {
 fn exception_of_a_getter_names_its_object() {
     in_engine(|js| {
         let state = js.eval("({ heroes: { 7: [{ get hp() { throw new Error('no') } }] } })").unwrap();
-        assert_eq!(walk::json(&state, "view").unwrap_err().message, "Error: no (in view.heroes.7[0])");
+        assert_eq!(
+            walk::json(&state, "view", Audience::Players).unwrap_err().message,
+            "Error: no (in view.heroes.7[0])"
+        );
     });
 }

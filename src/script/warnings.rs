@@ -59,6 +59,14 @@ impl Warning {
         Self { topic: format!("{hook} {}", took.as_secs()), text }
     }
 
+    pub(super) fn of_unknown_fields(class: &str, error: &str) -> Self {
+        let text = format!(
+            "running matches will not get a field that you add to {class}, since its constructor fails without real \
+             arguments ({error}): list it as {{ class: {class}, defaults: () => new {class}(…) }}"
+        );
+        Self { topic: format!("fields of {class}"), text }
+    }
+
     pub(super) fn of_missing_url() -> Self {
         let text =
             format!("scripts have no URL, so a check such as a schema's url() refuses every address: {URL_REMEDY}");

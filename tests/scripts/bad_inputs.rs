@@ -17,7 +17,7 @@ const SCRIPT: &str = "export default {
         move: (room, player, id) => (room.state.moves.push(id), room.state.moves),
         save: (room) => room.save(),
         greedy: (room) => (room.state.moves.push('bad'), new ArrayBuffer(1e9)),
-        date: (room) => void room.state.moves.push(new Date()),
+        closure: (room) => void room.state.moves.push(() => 1),
     },
 }";
 
@@ -26,7 +26,7 @@ enum Step {
     /// Exceeds a limit in its own hook.
     Greedy,
     /// Leaves a state that fails later, in a copy or a save.
-    Date,
+    Closure,
     Save,
     Join,
     Migrate,
@@ -57,7 +57,7 @@ impl Play<'_> {
         match step {
             Step::Greedy => assert!(self.ada.ask("greedy", Value::Null).await.is_err()),
             // A room that has had such a value finds the next one in the hook itself.
-            Step::Date => drop(self.ada.ask("date", Value::Null).await),
+            Step::Closure => drop(self.ada.ask("closure", Value::Null).await),
             Step::Save => drop(self.others[0].ask("save", Value::Null).await.expect("a save")),
             Step::Join => self.others.push(Guest::join(self.cluster, "cy", self.ada.room()).await),
             Step::Migrate => {
@@ -76,13 +76,13 @@ impl Play<'_> {
 }
 
 async fn play(count: usize, arguments: &[&str], first_seed: u64) {
-    use Step::{Date, Greedy, Join, Migrate, Save};
+    use Step::{Closure, Greedy, Join, Migrate, Save};
 
     let mut cluster = nodes(count, SCRIPT, "", arguments);
     cluster.start().await;
     for seed in (first_seed..).take(number_variable("SEEDS").map_or(3, |seeds| seeds.try_into().expect("a count"))) {
         let mut random = StdRng::seed_from_u64(seed);
-        let mut steps = [Greedy, Greedy, Date, Save, Join, Migrate];
+        let mut steps = [Greedy, Greedy, Closure, Save, Join, Migrate];
         steps.shuffle(&mut random);
         println!("seed {seed}: {steps:?}");
         let ada = Guest::join(&cluster, "ada", new_room()).await;

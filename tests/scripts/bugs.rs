@@ -18,7 +18,9 @@ async fn an_exception_undoes_nothing_and_tells_the_sender_nothing() {
         ("null.secret", "'secret' of null"),
         ("throw new Error('out of memory')", "Error: out of memory | at"),
         ("(function again() { again() })()", "call stack size"),
-        ("new Set()", "answer is a Set"),
+        ("new WeakSet()", "answer is a WeakSet"),
+        ("new Map([[{}, 1]])", "a Map whose keys are objects"),
+        ("room.setTimer('turn', 1, new Set())", "data is a Set, not plain data"),
         ("setTimeout(() => {}, 5)", "use room.setTimer and onTimer"),
         ("fetch('/')", "room.request"),
         ("Promise.resolve()", "hooks cannot be async"),
@@ -111,7 +113,7 @@ async fn a_value_that_cannot_be_saved_gets_only_its_sender_refused() {
     let ada = Guest::join(&cluster, "ada", new_room()).await;
     let bob = Guest::join(&cluster, "bob", ada.room()).await;
     let saved_move = "room.save(); ++state.moves";
-    let chat = "state.at = new Date(); 0";
+    let chat = "state.at = () => 1; 0";
     bob.run("state.moves = 0; room.save()").await;
     // The first fault shows only in the copy before Bob's move.
     ada.run(chat).await;
@@ -122,7 +124,7 @@ async fn a_value_that_cannot_be_saved_gets_only_its_sender_refused() {
         assert_eq!(bob.run(saved_move).await, moves);
     }
     assert!(ada.error_of(chat).await.contains("refused for ten minutes"));
-    logged(cluster.any(), "inputs.run has failed: state.at is a Date").await;
+    logged(cluster.any(), "inputs.run has failed: state.at is a Function").await;
 }
 
 #[tokio::test]
@@ -181,9 +183,9 @@ async fn an_exceeded_limit_restarts_only_its_room() {
         ("for (const all = [new ArrayBuffer(62 << 20)];;) all.push(Math.abs.bind(all))", "used up its memory"),
         ("try { new ArrayBuffer(70 << 20) } catch {}", "used up its memory"),
         ("void (async () => new ArrayBuffer(1e9))()", "used up its memory"),
-        ("state.shown.seen = [new Map()]", "view.seen[0] is a Map"),
+        ("state.shown.seen = [new WeakMap()]", "view.seen[0] is a WeakMap"),
         ("state.hands[player.id] = new (class Hand {})()", "viewFor is a Hand"),
-        ("state.at = new Date(); room.save()", "state.at is a Date"),
+        ("state.at = /a/; room.save()", "state.at is a RegExp"),
         ("state.shown.me = state.shown", "contains itself"),
         ("state.shown.list = []; state.shown.list[4e9] = 1", "view.list is beyond the limit of 500,000 values"),
         ("state.shown.list = Array(99999).fill('x'.repeat(1 << 20))", "32 MiB of text"),

@@ -50,7 +50,7 @@ async fn players_play_on_through_good_and_broken_edits() {
     for (broken, line) in [
         ("view: (,", "the last good script keeps running: game.js:20:"),
         ("view() {}, onRestore: () => missing(),", "former script: onRestore has failed"),
-        ("view: () => new Map(),", "former script: the new one has failed"),
+        ("view: () => new WeakMap(),", "former script: the new one has failed"),
     ] {
         edit(&cluster, broken);
         logged(cluster.any(), line).await;
@@ -91,12 +91,19 @@ async fn failed_edit_of_a_room_ends_with_that_room() {
 async fn the_terminal_shows_stacks_and_what_a_restore_would_change() {
     let cluster = dev().await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
-    ada.error_of("state.best = [NaN]; state.twice = state.hands; room.save(); missing()").await;
-    for line in
-        ["state.best[0] is NaN", "state.twice is an object that the state has twice", ":     at run (game.js:17:"]
-    {
+    ada.error_of("state.gold = []; state.gold.ada = 5; missing()").await;
+    for line in ["state.gold.ada is a named key", ":     at run (game.js:17:"] {
         logged(cluster.any(), line).await;
     }
+}
+
+#[tokio::test]
+async fn the_hook_that_makes_the_first_unlisted_instance_fails() {
+    let cluster = dev_with(&PROBE.replace("spectators: 1,", "copyRate: 0, snapshotIntervalMs: 0,")).await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    ada.run("state.bats = new Set(); room.save()").await;
+    ada.error_of("state.bats.add(new (class Bat {})()); 0").await;
+    logged(cluster.any(), "inputs.run has failed: state.bats.values[0] is a Bat, which `classes` does not list").await;
 }
 
 #[tokio::test]

@@ -53,8 +53,8 @@ async fn views_and_answers_are_those_of_the_last_release() {
 
 /// Kills a room's server once its standby has a state that no snapshot has. The `older` node runs the last release.
 /// Returns whether that copy was in words.
-async fn restore_from_copy(older: Option<usize>, seed: u32) -> bool {
-    let mut cluster = nodes(3, GENERATED, ",snapshot_interval_ms=86400000", &[]);
+pub(crate) async fn restore_from_copy(script: &str, older: Option<usize>, seed: u32) -> bool {
+    let mut cluster = nodes(3, script, ",snapshot_interval_ms=86400000", &[]);
     cluster.nodes[STANDBY].set_variable("ROOMRAFT_ENABLE_FAILOVER", "false");
     if let Some(older) = older {
         cluster.nodes[older].program = Some(Release::Last.program());
@@ -79,20 +79,24 @@ async fn restore_from_copy(older: Option<usize>, seed: u32) -> bool {
 }
 
 /// It comes as a message, because a room keeps its answers, and words hold no long one.
-async fn state_text(guest: &mut Guest) -> Value {
+pub(crate) async fn state_text(guest: &mut Guest) -> Value {
     guest.ask("show", Value::Null).await.expect("an answer");
     guest.heard("text").await
 }
 
 #[tokio::test]
 async fn copy_in_words_restores_the_state_with_the_order_of_its_keys() {
-    assert!(restore_from_copy(None, 10).await);
+    assert!(restore_from_copy(GENERATED, None, 10).await);
 }
 
 #[tokio::test]
 #[ignore = "needs the program of the last release"]
 async fn copy_is_restored_whichever_server_runs_the_last_release() {
-    tokio::join!(restore_from_copy(Some(OWNER), 20), restore_from_copy(Some(STANDBY), 30), async {
-        assert!(restore_from_copy(Some(TAKER), 40).await);
-    });
+    tokio::join!(
+        restore_from_copy(GENERATED, Some(OWNER), 20),
+        restore_from_copy(GENERATED, Some(STANDBY), 30),
+        async {
+            assert!(restore_from_copy(GENERATED, Some(TAKER), 40).await);
+        }
+    );
 }

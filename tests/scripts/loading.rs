@@ -64,7 +64,24 @@ fn a_wrong_hook_or_setting_is_named() {
         ("inputs: { async play() {} }", "inputs.play cannot be async"),
         ("state: { round: 0 }", "state is not a function"),
         ("state: () => { round: 0 }", "must return a plain object"),
-        ("state: () => ({ decks: [new Map()] })", "state.decks[0] is a Map"),
+        (
+            "state: () => ({ decks: [new (class Deck {})()] })",
+            "state.decks[0] is a Deck, which `classes` does not list",
+        ),
+        ("state: () => ({ act() {} })", "state.act is a Function, which `constants` does not list"),
+        ("state: () => new Map()", "must return a plain object"),
+        ("classes: [class {}]", "classes is not an object"),
+        ("classes: { Dice: { class: class {}, save() {} } }", "classes.Dice must be a class"),
+        ("classes: { Dice: { class: class {}, default() {} } }", "classes.Dice must be a class"),
+        ("classes: { Day: class extends Date {} }", "classes.Day has data outside its fields"),
+        (
+            "classes: { Dice: (globalThis.Dice = class { #seed }) }, state: () => ({ dice: new Dice() })",
+            "state.dice has private",
+        ),
+        ("state: (bytes = new Uint8Array(4)) => ({ bytes, half: bytes.subarray(2) })", "state.half shares its buffer"),
+        ("constants: { FIRST: (globalThis.FIRST = {}) }, state: () => FIRST", "must return a new object"),
+        ("counters: { last: 0 }", "counters.last must be the object that has the number"),
+        ("counters: { Ids: { get last() { return 0 } } }", "counters.Ids.last needs a setter"),
     ] {
         assert_refused(&format!("export default {{ {parts} }}"), &["game=game.js"], cause);
     }

@@ -13,6 +13,7 @@ mod large_games;
 mod loading;
 mod loops;
 mod memory;
+mod objects;
 mod packages;
 mod profiles;
 mod ranked;

@@ -21,7 +21,7 @@ fn with_bonus(hooks: &str) -> String {
 }
 
 /// Restarts a node with a script that is `days` newer than the binary.
-async fn update(cluster: &mut Cluster, node: usize, script: &str, settings: &str, days: u64) {
+pub(crate) async fn update(cluster: &mut Cluster, node: usize, script: &str, settings: &str, days: u64) {
     write_script(cluster.folder.path(), script, SystemTime::now() + Duration::from_hours(24 * days));
     cluster.nodes[node].signal(Signal::SIGTERM);
     cluster.nodes[node].exit().await;
@@ -29,7 +29,7 @@ async fn update(cluster: &mut Cluster, node: usize, script: &str, settings: &str
     cluster.start().await;
 }
 
-fn exported(cluster: &Cluster, room: &str) -> Value {
+pub(crate) fn exported(cluster: &Cluster, room: &str) -> Value {
     serde_json::from_str(&operate(cluster, &["export", room]).stdout).expect("JSON")
 }
 

@@ -124,7 +124,7 @@ const DUEL: &str = "export default {
   state: () => ({ players: [] }),
   onJoin(room, { id }) { room.state.players.push({ id }); room.save() },
   view: ({ players }) => ({ second: players[1].id }),
-  inputs: { fail(room) { room.state.bad = new Map(); room.save() } },
+  inputs: { fail(room) { room.state.bad = new WeakMap(); room.save() } },
 }";
 
 #[tokio::test]
@@ -180,7 +180,7 @@ async fn a_private_view_that_throws_closes_no_room() {
     let cluster = in_memory(&PROBE.replace("state.hands[id]", "state.hands[id].cards"), "").await;
     let mut ada = Guest::join(&cluster, "ada", JoinOptions::room_type(game())).await;
     ada.run("room.save()").await;
-    ada.client.send("run", json!("state.bad = new Map(); room.save()")).await.expect("sent");
+    ada.client.send("run", json!("state.bad = new WeakMap(); room.save()")).await.expect("sent");
     ada.until(|event| *event == Event::RolledBack).await;
     ada.run("state.shown.moves = 1").await;
     Guest::join(&cluster, "bob", ada.room()).await;

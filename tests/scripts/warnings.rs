@@ -122,21 +122,15 @@ async fn the_load_names_what_a_restore_would_change_once_for_all_types() {
 
 #[tokio::test]
 async fn dev_names_each_field_that_a_restore_would_change_once() {
-    let names = "// best, worst, grid, gaps, votes, seats, score, rank, first, second, third\n";
-    let faulty = "state.best = NaN; state.worst = -Infinity; state.grid = [[1, undefined], [undefined, undefined]];
-        state.gaps = []; state.gaps[2] = 1; state.votes = { zq1: undefined, zq2: undefined };
-        state.seats = { zq1: { score: NaN, rank: 1 }, zq2: { score: NaN, rank: NaN } };
-        state.first = {}; state.second = [state.first, state.first]; state.third = state.first; room.save()";
+    let names = "// grid, seats, gold, score, rank\n";
+    let faulty = "const named = () => Object.assign([], { gold: 1 }); state.grid = [[], named(), named()];
+        state.seats = { zq1: { get score() { return 1 } }, zq2: { get score() { return 1 }, get rank() { return 1 } } };
+        state.rank = new Set([named()]); state.best = NaN; state.twice = state.seats; room.save()";
     let expected = [
-        "state.best is NaN, and will be null",
-        "state.worst is infinite",
-        "state.grid[0][1] is undefined, and will be null",
-        "state.gaps[0] is undefined",
-        "state.votes.zq1 is undefined, and its key will be lost",
-        "state.seats.zq1.score is NaN",
-        "state.seats.zq2.rank is NaN",
-        "state.second[0] is an object that the state has twice",
-        "state.third is an object that the state has twice",
+        "state.grid[1].gold is a named key",
+        "state.seats.zq1.score is a getter",
+        "state.seats.zq2.rank is a getter",
+        "state.rank.values[0].gold is a named key",
     ];
     let script = format!("{names}{PROBE}");
     for (cluster, expected) in [(dev_with(&script).await, &expected[..]), (in_memory(&script, "").await, &[])] {
@@ -149,12 +143,16 @@ async fn dev_names_each_field_that_a_restore_would_change_once() {
 }
 
 #[tokio::test]
-async fn the_load_names_lost_values_only_in_dev() {
-    let script = PROBE.replace("calls: [],", "calls: [], best: Infinity, winner: undefined,");
-    let expected = ["state.best is infinite", "state.winner is undefined"];
-    for (cluster, expected) in [(dev_with(&script).await, &expected[..]), (in_memory(&script, "").await, &[])] {
-        assert_warnings(&cluster, &Guest::join(&cluster, "ada", new_room()).await, expected).await;
-    }
+async fn the_load_names_only_the_classes_whose_new_fields_it_cannot_find() {
+    let classes = "class Board { constructor(size) { if (!Number.isInteger(size)) throw new Error('no size') } }
+        class Maze { constructor() { throw null } }
+        class Hero { constructor({ at: { x }, items }, world) { this.x = x + 1; this.items = [...items]; world.add(this) } }
+        class Knight extends Hero {}";
+    let listed = "classes: { Board, Maze, Hero, Knight, Small: { class: class extends Board {}, defaults: () => new Board(1) } },";
+    let cluster =
+        in_memory(&format!("{classes}{}", PROBE.replace("inputs: {", &format!("{listed} inputs: {{"))), "").await;
+    let ada = Guest::join(&cluster, "ada", new_room()).await;
+    assert_warnings(&cluster, &ada, &["a field that you add to Board", "a field that you add to Maze"]).await;
 }
 
 #[tokio::test]

@@ -344,7 +344,7 @@ impl<R: Room> TestRoom<R> {
     /// If the state cannot be saved or restored.
     pub fn restart(&mut self) {
         let context = self.context();
-        let saved = context.as_last_save(|| saved::as_text(&self.hosted.room, self.hosted.versions(), context));
+        let saved = context.as_last_save(|| saved::as_text(&self.hosted.room, None, self.hosted.versions(), context));
         let saved = saved.unwrap_or_else(|error| panic!("the state cannot be saved: {error}")).value;
         let mut next = Self::bare(self.context().key().as_deref(), Arc::clone(&self.shared), self.clock.clone());
         self.warnings.check_saving(&self.hosted.room);

@@ -51,7 +51,7 @@ impl<R: Room> TestRoom<R> {
     /// # Panics
     /// If the state cannot be saved.
     pub fn saved(&self) -> Value {
-        let saved = saved::with_pending(&**self, Versions::of(&R::CONFIG), self.context());
+        let saved = saved::with_pending(&**self, None, Versions::of(&R::CONFIG), self.context());
         saved.unwrap_or_else(|error| panic!("the state cannot be saved: {error}")).value
     }
 }

@@ -14,7 +14,7 @@
 //! | a room is waking | a sleep note, and a failure with one attempt and no reason | `sleep` |
 //! | a client presents its reservation | an odd address hash | `address_hash` |
 //! | a server's release, features, load and addresses | keys of its metadata | `server_keys` |
-//! | a snapshot has timers | `readableBy` is `u32::MAX` | `game::saved` |
+//! | a snapshot has timers, or needs its script's notes | `readableBy` is `u32::MAX` | `game::saved` |
 //! | the logins of a snapshot | an extra field of its JSON | `adapter::decode_with_logins` |
 //! | a player is banned | a lock | `room::manager::operators` |
 //! | a Redis client is newer than format 5 | a timestamp that ends in `.0` | `servers.lua` |

@@ -107,7 +107,7 @@ pub(crate) fn run() -> Outcome<()> {
         shift(now - clock.wall_ms().cast_signed());
         #[expect(clippy::cast_precision_loss, reason = "it was a number of JavaScript")]
         test_mode::turn_on(now as f64, seed.cast_unsigned(), is_recording);
-        write(&json!(["done", now, { "Ok": include_str!("../../script/host.js") }]));
+        write(&json!(["done", now, { "Ok": crate::script::host_for_node() }]));
         let connections = BTreeMap::new();
         let mut node =
             TestNode { input, clock, memory: None, server: None, default_login: None, connections, idle, has_failed };

@@ -53,8 +53,8 @@ test("a state close to the limit of values fails no call", async (context) => {
 test("a view that throws, a state that cannot be saved and a warning fail their calls", async (context) => {
   for (const [code, cause] of [
     ["state.isBroken = true", /view has failed: Error: the bug/],
-    ["state.seen = new Set()", /state.seen is a Set/],
-    ["state.best = NaN", /state.best is NaN/],
+    ["state.seen = new WeakSet()", /state.seen is a WeakSet/],
+    ["state.gold = []; state.gold.ada = 5", /state.gold.ada is a named key/],
     ["console.warn('careful')", /careful/],
     ["room.sendToRoom('hal:main', 'hi')", /a message to another room was not sent/],
     ["room.setMetadata({ text: 'x'.repeat(20000) })", /set_metadata is ignored/],

@@ -130,6 +130,18 @@ test("a player whose room a crash has lost has no state, unlike one whose grace 
   assert.deepEqual([cy.status, cy.state], ["left", { count: 0 }])
 })
 
+test("state has collections and shared objects, and instances as plain ones", async (context) => {
+  const { game, ada } = await started(context, `
+    classes: { Hero: (globalThis.Hero = class { items = new Set([1n]) }) },
+    constants: { walk: (globalThis.walk = () => {}) },
+    state: (hero = new Hero()) => ({ heroes: new Map([[7, hero]]), target: hero, best: Infinity, at: new Date(5), walk }),
+    view: () => ({})`)
+  const state = await game.state(ada.id)
+  const hero = { items: new Set([1n]) }
+  assert.deepEqual(state, { heroes: new Map([[7, hero]]), target: hero, best: Infinity, at: new Date(5), walk: "walk" })
+  assert.equal(state.target, state.heroes.get(7))
+})
+
 test("players play on in a restored position, except one whom the test has disconnected", async (context) => {
   const { game, ada } = await started(context, COUNTER)
   const bob = await game.client("bob").join(ada.id)

@@ -370,7 +370,8 @@ async fn write_new(
     match written.as_ref().map_err(SaveFailure::of) {
         Ok(()) => {
             health.saved(unsaved.snapshot.version);
-            health.check_size(&core.room_id, unsaved.snapshot.content.bytes());
+            let content = &unsaved.snapshot.content;
+            health.check_size(&core.room_id, content.bytes() - content.uncounted_bytes());
         }
         Err(Some(failure)) => health.failed(&core.room_id, unsaved.snapshot.version, failure),
         Err(None) => {}

@@ -1,4 +1,5 @@
 // `roomraft/testing`: the game's scripts on a real node, without sockets or waiting.
+import { revive } from "../../../script/objects/revive.js"
 import { checkOptions, CREATE_OPTIONS, JOIN_OPTIONS, MATCH_OPTIONS, WATCH_OPTIONS } from "../src/options.js"
 import { Returns } from "./returns.js"
 import { TestNode } from "./test_node.js"
@@ -87,9 +88,11 @@ class TestGame {
 
   /** @param {string} roomId */
   async state(roomId) {
-    const { json } = (await this.saved(roomId)).saved.state
+    const { state: { json }, scriptNotes } = (await this.saved(roomId)).saved
     if (typeof json !== "string") throw new TypeError(`${roomId} is not the room of a script`)
-    return JSON.parse(json)
+    const state = JSON.parse(json)
+    revive(state, scriptNotes)
+    return state
   }
 
   /** @param {string} roomId */

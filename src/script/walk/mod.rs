@@ -1,14 +1,17 @@
-//! Writes a script's value straight into a sink, and checks that it is plain data.
+//! Writes a script's value straight into a sink, and refuses what its readers could not get.
 //!
 //! `JSON.stringify` is several times slower, and would silently turn a `Map` into `{}`.
 
-use rquickjs::{Array, Atom, Ctx, Object, Value};
+pub(super) mod state;
+
+use rquickjs::{Array, Atom, Coerced, Ctx, Object, Value};
 
 use super::{
     fault::{Fault, FaultKind, OrFault},
     json_sinks::TextSink,
     keys::{Keys, Names},
     limits::{DEPTH_MAX, TEXT_BYTES_MAX, VALUES_MAX},
+    objects::table::{self, Class, Classes},
     well_formed::well_formed,
 };
 use crate::util::sink::{Container, Key, Sink};
@@ -16,33 +19,27 @@ use crate::util::sink::{Container, Key, Sink};
 /// How many steps of a path an error names.
 const PATH_STEPS_MAX: usize = 12;
 
-/// Writes `value`, which errors call `name`. After an error, the sink has only a part of it.
-pub(super) fn write(value: &Value<'_>, name: &str, names: &Names, sink: &mut impl Sink) -> Result<(), Fault> {
-    write_and_count(value, name, names, sink).map(drop)
+/// Who reads a value. That decides what becomes of a `Map`, a `Set` or an instance of a listed class.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Audience {
+    /// They get it as plain data.
+    Players,
+    /// It is refused, since a hook or a backend would get it back without its class.
+    Servers,
+    /// [`state`] writes it with a note.
+    Snapshot,
 }
 
-/// Like [`write`], and returns the number of values.
-pub(super) fn write_and_count(
-    value: &Value<'_>,
-    name: &str,
-    names: &Names,
-    sink: &mut impl Sink,
-) -> Result<usize, Fault> {
-    let js = value.ctx();
-    let mut walk = Walk {
-        output: Output { js, sink, values: 0, text_bytes: 0 },
-        keys: Keys::new(names),
-        object_prototype: Object::new(js.clone()).or_fault(js)?.get_prototype(),
-    };
-    walk.value(value, 0).map_err(|failure| failure.into_fault(name))?;
-    Ok(walk.output.values)
+/// Writes `value`, which errors call `name`, for players. After an error, the sink has only a part of it.
+pub(super) fn write(value: &Value<'_>, name: &str, names: &Names, sink: &mut impl Sink) -> Result<(), Fault> {
+    Walk::new(value.ctx(), names, Audience::Players, sink)?.value(value, 0).map_err(|failure| failure.into_fault(name))
 }
 
 /// Returns `value` as JSON text, with its keys in their order.
-pub(super) fn json(value: &Value<'_>, name: &str) -> Result<String, Fault> {
+pub(super) fn json(value: &Value<'_>, name: &str, audience: Audience) -> Result<String, Fault> {
     let mut sink = TextSink::default();
-    write(value, name, &Names::default(), &mut sink)?;
-    Ok(sink.finish())
+    let written = Walk::new(value.ctx(), &Names::default(), audience, &mut sink)?.value(value, 0);
+    written.map(|()| sink.finish()).map_err(|failure| failure.into_fault(name))
 }
 
 pub(super) fn text(string: rquickjs::String<'_>) -> rquickjs::Result<String> {
@@ -56,9 +53,19 @@ struct Walk<'a, 'js, S> {
     output: Output<'a, 'js, S>,
     keys: Keys<'a, 'js>,
     object_prototype: Option<Object<'js>>,
+    classes: Classes<'js>,
 }
 
-impl<'js, S: Sink> Walk<'_, 'js, S> {
+impl<'a, 'js, S: Sink> Walk<'a, 'js, S> {
+    fn new(js: &'a Ctx<'js>, names: &'a Names, audience: Audience, sink: &'a mut S) -> Result<Self, Fault> {
+        Ok(Self {
+            output: Output { js, sink, audience, values: 0, text_bytes: 0 },
+            keys: Keys::new(names),
+            object_prototype: Object::new(js.clone()).or_fault(js)?.get_prototype(),
+            classes: Classes::default(),
+        })
+    }
+
     #[expect(clippy::inline_always, reason = "a call costs as much as a number")]
     #[inline(always)]
     fn value(&mut self, value: &Value<'js>, depth: usize) -> Walked {
@@ -79,8 +86,44 @@ impl<'js, S: Sink> Walk<'_, 'js, S> {
         } else if let Some(object) = value.as_object().filter(is_plain) {
             self.object(object, depth + 1)
         } else {
-            not_plain(value)
+            self.instance(value, depth + 1)
         }
+    }
+
+    #[inline(never)]
+    fn instance(&mut self, value: &Value<'js>, depth: usize) -> Walked {
+        let js = self.output.js;
+        let class = caught(js, self.classes.of(value))?.filter(|_| self.output.audience == Audience::Players);
+        let Some((class, object)) = class.zip(value.as_object()) else { return self.output.not_json(value) };
+        match &class.show {
+            Some(show) => self.value(&caught(js, show.call((value.clone(),)))?, depth),
+            None => self.fields_and_getters(object, &class, depth),
+        }
+    }
+
+    /// Writes what TypeScript gives an instance, apart from its functions.
+    fn fields_and_getters(&mut self, object: &Object<'js>, class: &Class<'js>, depth: usize) -> Walked {
+        let js = self.output.js;
+        let fields: Vec<Atom> = caught(js, object.keys().collect())?;
+        // A vector's getter may return a vector, and so on without end.
+        let was_in_getter = class.is_in_getter.get();
+        let getters = class.getters.iter().filter(|getter| !was_in_getter && !fields.contains(getter));
+        let opened = self.output.sink.open(Container::Object);
+        let mut children = 0;
+        for (position, atom) in fields.iter().chain(getters).enumerate() {
+            class.is_in_getter.set(was_in_getter || position >= fields.len());
+            let key = caught(js, self.keys.get(atom, position))?.clone();
+            let value: Value = caught(js, object.get(atom.clone())).map_err(|failure| failure.under(&key))?;
+            self.output.count(key.bytes(), 1)?;
+            if !value.is_undefined() && !value.is_function() {
+                children += 1;
+                self.output.sink.key(&key);
+                self.value(&value, depth).map_err(|failure| failure.under(&key))?;
+            }
+        }
+        class.is_in_getter.set(was_in_getter);
+        self.output.sink.close(opened, children);
+        Ok(())
     }
 
     fn list(&mut self, array: &Array<'js>, depth: usize) -> Walked {
@@ -125,6 +168,7 @@ impl<'js, S: Sink> Walk<'_, 'js, S> {
 struct Output<'a, 'js, S> {
     js: &'a Ctx<'js>,
     sink: &'a mut S,
+    audience: Audience,
     values: usize,
     text_bytes: usize,
 }
@@ -164,12 +208,31 @@ impl<'js, S: Sink> Output<'_, 'js, S> {
         } else if value.is_null() || value.is_undefined() {
             self.sink.null();
         } else {
-            let Some(string) = value.as_string() else { return not_plain(value) };
+            let Some(string) = value.as_string() else { return self.not_json(value) };
             let string = caught(self.js, string.clone().to_cstring())?;
             self.count(string.len(), 0)?;
             self.sink.text(&well_formed(string.as_bytes()));
         }
         Ok(())
+    }
+
+    /// Players get a constant function's name, and a `BigInt` like any integer of Rust.
+    #[cold]
+    fn not_json(&mut self, value: &Value<'js>) -> Walked {
+        if self.audience != Audience::Players {
+            return refuse_kind(value, self.audience);
+        }
+        if value.is_big_int() {
+            let Coerced(digits) = caught(self.js, value.get::<Coerced<String>>())?;
+            self.count(digits.len(), 0)?;
+            match digits.parse::<i64>() {
+                Ok(number) if number.unsigned_abs() < 1 << 53 => self.sink.integer(number),
+                _ => self.sink.text(&digits),
+            }
+            return Ok(());
+        }
+        let name = caught(self.js, table::constant_name(value))?.filter(|_| value.is_function() || value.is_symbol());
+        name.map_or_else(|| refuse_kind(value, Audience::Players), |name| self.other(&name))
     }
 
     #[inline]
@@ -233,11 +296,18 @@ fn refuse(problem: &str) -> Walked {
 }
 
 #[cold]
-fn not_plain(value: &Value<'_>) -> Walked {
+fn refuse_kind(value: &Value<'_>, audience: Audience) -> Walked {
     let class = value.as_object().filter(|_| !value.is_proxy()).and_then(|object| {
         let name = object.get::<_, Object>("constructor").and_then(|class| class.get::<_, String>("name"));
         name.or_fault(value.ctx()).ok()
     });
     let kind = class.as_deref().unwrap_or(if value.is_big_int() { "BigInt" } else { value.type_name() });
-    refuse(&format!("is a {kind}, not plain data: use objects, arrays, strings, numbers and booleans"))
+    let problem = if audience == Audience::Servers || value.is_proxy() {
+        "not plain data: use objects, arrays, strings, numbers and booleans"
+    } else if value.is_function() || value.is_symbol() {
+        "which `constants` does not list: declare it at the top of a module, and add it there"
+    } else {
+        "which `classes` does not list: add it there, or use plain data"
+    };
+    refuse(&format!("is a {kind}, {problem}"))
 }
