@@ -4,7 +4,7 @@ const QUESTIONS = [["2 + 2?", "4"], ["The capital of Peru?", "Lima"]]
 
 export default defineRoom({
   settings: { maxPlayers: 8, shownTimers: ["next"] },
-  // Only this survives a crash. It must be plain data.
+  // Only this survives a crash.
   state: () => ({ round: 0, players: {} as Record<string, { score: number; answer?: string }> }),
   onCreate(room) { room.setTimer("next", 20_000) },
   onJoin(room, player) { room.state.players[player.id] = { score: 0 } },

@@ -61,6 +61,45 @@ const add = checked(schema<number>(), (room: RoomContext<{ count: number }>, _, 
 defineRoom({ state, inputs: { add, parse: () => JSON.parse("1"), never: (room) => room.refuse("no") } })
 defineRoom({ state, onStep: checked(schema<number>(), (room, _, more) => (room.state.count += more)) })
 
+// Clients get collections and instances as plain data.
+class Deck extends Array<string> { top() { return this[0] } }
+class Hero {
+  lives = 3
+  items = new Set<string>()
+  friend?: Hero
+  deck = new Deck()
+  get isAlive() { return this.lives > 0 }
+  hurt() { this.lives-- }
+}
+class Dice {
+  #seed = 1
+  toJSON() { return { isFair: this.#seed > 0 } }
+}
+const world = defineRoom({
+  classes: { Hero, Deck: { class: Deck, defaults: () => ({}) }, Dice: { class: Dice, save: () => 1, load: () => new Dice() } },
+  constants: { walk },
+  counters: { Ids: { last: 0 } },
+  types: {} as { messages: { seen: Set<number> } },
+  state: () => ({ heroes: new Map<number, Hero>(), dice: new Dice(), at: [new Date(), 1n] as [Date, bigint], cells: new Uint8Array(4) }),
+  inputs: { first: (room) => room.state.heroes.get(0) },
+})
+declare const shown: ClientTypes<typeof world>
+const hero = shown.state.heroes[7]
+typeOf(hero.isAlive).is<boolean>()
+typeOf(hero.friend?.items).is<string[] | undefined>()
+typeOf(hero.deck).is<string[]>()
+typeOf(shown.state.dice).is<{ isFair: boolean }>()
+typeOf(shown.state.at).is<[string, number | string]>()
+typeOf(shown.state.cells).is<number[]>()
+typeOf(shown.requests.first?.items).is<string[] | undefined>()
+typeOf(shown.messages.seen).is<number[]>()
+// @ts-expect-error
+hero.hurt()
+// @ts-expect-error
+defineRoom({ classes: { Dice: { class: Dice, save: () => 1 } } })
+// @ts-expect-error
+defineRoom({ counters: { last: 0 } })
+
 // Reliable types are checked if the messages are declared.
 const types = {} as { messages: { chat: string; won: null } }
 defineRoom({ settings: { reliableMessages: ["anything"] } })
