@@ -1,7 +1,7 @@
 //! The manual. `src/guide/book/build` makes a searchable book of the same pages, and [`contents`] describes each.
 //!
 //! - **Start:** [`html_game`], [`typescript`], [`ranked`], [`first_game`], [`three_machines`], [`going_public`], [`how_it_works`]
-//! - **Write:** [`sync`], [`scripts`], [`script_requests`], [`script_libraries`], [`colyseus`], [`rooms`], [`lasting_rooms`], [`requests`], [`delivery`], [`databases`], [`matchmaking`], [`steps`], [`logins`], [`testing`]
+//! - **Write:** [`sync`], [`scripts`], [`script_state`], [`script_requests`], [`script_libraries`], [`colyseus`], [`rooms`], [`lasting_rooms`], [`requests`], [`delivery`], [`databases`], [`matchmaking`], [`steps`], [`logins`], [`testing`]
 //! - **Connect:** [`browser`], [`rust`], [`csharp`], [`godot`]
 //! - **Embed:** [`embedding`], [`own_connections`], [`own_adapter`]
 //! - **Run:** [`deployment`], [`redis`], [`sizing`], [`operation`], [`troubleshooting`], [`emergencies`], [`upgrades`]
@@ -26,7 +26,8 @@ pages! {
     browser colyseus commands contents csharp databases delivery deployment earlier_releases embedding emergencies
     failures fast_failover first_game godot going_public how_it_works html_game lasting_rooms limits logins matchmaking
     metrics operation own_adapter own_connections problems ranked redis requests rooms routes rust script_libraries
-    script_requests scripts settings sizing steps sync testing three_machines troubleshooting typescript upgrades
+    script_requests script_state scripts settings sizing steps sync testing three_machines troubleshooting typescript
+    upgrades
 }
 
 /// Keeps the names of pages that have moved.

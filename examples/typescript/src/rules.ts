@@ -8,8 +8,19 @@ const SUITS = ["♠", "♥", "♦", "♣"]
 const RANKS = ["7", "8", "9", "10", "J", "Q", "K", "A"]
 const CARDS = SUITS.flatMap((suit) => RANKS.map((rank) => suit + rank))
 
+class Seat {
+  isAway = false
+  hand: string[] = []
+
+  constructor(readonly id: string, readonly name: string) {}
+
+  discard(card: string) {
+    this.hand = this.hand.filter((held) => held !== card)
+  }
+}
+
 interface State {
-  seats: { id: string; name: string; isAway: boolean; hand: string[] }[]
+  seats: Seat[]
   deck: string[]
   /** The played cards, with the top one first. */
   pile: string[]
@@ -21,12 +32,13 @@ type Table = RoomContext<State>
 
 export default defineRoom({
   settings: { maxPlayers: 4, shownTimers: ["turn"] },
-  // Only this survives a crash. It must be plain data.
+  classes: { Seat },
+  // Only this survives a crash.
   state: (): State => ({ seats: [], deck: [], pile: [], turn: null, winner: null }),
 
   onJoin(room, { id, data }) {
     if (typeof data.name !== "string") return room.refuse("Enter a name.")
-    room.state.seats.push({ id, name: data.name.slice(0, 20), isAway: false, hand: [] })
+    room.state.seats.push(new Seat(id, data.name.slice(0, 20)))
   },
   onDisconnect: (room, player) => (seatOf(room.state, player.id).isAway = true),
   onReconnect: (room, player) => (seatOf(room.state, player.id).isAway = false),
@@ -56,7 +68,7 @@ export default defineRoom({
         return room.refuse("You cannot play that card now.")
       }
       const seat = seatOf(state, player.id)
-      seat.hand = seat.hand.filter((held) => held !== card)
+      seat.discard(card)
       state.pile.unshift(card)
       if (seat.hand.length === 0) finish(room, seat.name)
       else passTurn(room)
