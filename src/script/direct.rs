@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 use serde::{Serialize, ser::Error};
 
 use super::{
-    engine::Argument::{Text, Undefined},
+    engine::{
+        Argument::{Text, Undefined},
+        Engine,
+    },
     entry::Entry,
     hook::Hook,
     room::{SavedRoom, ScriptRoom},
@@ -40,8 +43,13 @@ impl DirectWriter<ScriptRoom> for Rules {
         let name = if self.has(hook) { hook.name() } else { "state" };
         tape.replace(|tape| {
             let sink = &mut TapeSink::new(tape, self.decimals);
-            room.with_engine(hook.into(), |engine, _| engine.write(hook.name(), &[id], name, sink))
-                .map_err(Error::custom)
+            // A second play has no tape, and compares the view by itself.
+            let mut sink = Some(sink);
+            let write = |engine: &Engine| match sink.take() {
+                Some(sink) => engine.write(hook.name(), &[id], name, sink),
+                None => engine.run(hook.name(), &[id]),
+            };
+            room.with_engine(hook.into(), |engine, _| room.play(engine, hook.into(), write)).map_err(Error::custom)
         })
     }
 

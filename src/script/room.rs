@@ -17,6 +17,7 @@ use super::{
     limits::{self, DEPTH_MAX, from_player},
     request,
     rules::Rules,
+    second_play::SecondPlay,
     type_metrics::MemoryShare,
 };
 use crate::{
@@ -50,6 +51,8 @@ pub(crate) struct ScriptRoom {
     memory: Option<MemoryShare>,
     #[serde(skip)]
     checks: Budget,
+    #[serde(skip)]
+    second_play: Option<Box<SecondPlay>>,
 }
 
 #[derive(Default, Clone, Serialize, Deserialize)]
@@ -200,6 +203,9 @@ impl ScriptRoom {
     pub(super) fn written(&self) -> Result<(Self, Option<ScriptNotes>), RoomError> {
         self.with_engine(Entry::Saving, |engine, rules| {
             let (json, notes) = engine.state_text()?;
+            if let Some(second_play) = &self.second_play {
+                second_play.compare_states(engine, rules);
+            }
             let room = Self { saved: SavedRoom { json, ..self.saved.clone() }, ..Self::default() };
             Ok((room, notes.finish(&rules.class_fields)))
         })
@@ -209,6 +215,7 @@ impl ScriptRoom {
         let rules = self.rules.as_ref().ok_or(RoomError::Ended)?;
         let engine = Engine::start(&rules.program, Some(ctx.id().clone()));
         self.engine = Some(engine.map_err(|fault| rules.report(Some(ctx.id()), hook.into(), fault))?);
+        self.second_play = SecondPlay::begin();
         self.memory = Some(rules.metrics.memory_share());
         self.saved.fields.clone_from(&rules.fields);
         Ok(())
@@ -269,18 +276,20 @@ impl ScriptRoom {
     }
 
     /// Calls the script, which may use `room` meanwhile.
-    fn run<T>(
+    fn run<T: Serialize>(
         &mut self,
         ctx: &mut RoomContext,
         entry: Entry,
-        call: impl FnOnce(&Engine) -> Result<T, Fault>,
+        mut call: impl FnMut(&Engine) -> Result<T, Fault>,
     ) -> Result<T, RoomError> {
         test_mode::note_call(ctx.id().as_str());
+        self.restart_second_play(ctx);
         self.remove_absent_players(ctx, entry)?;
         let outcome = self.with_engine(entry, |engine, rules| {
-            let loan = engine.scope.borrow(ctx);
-            let outcome = call(engine);
-            drop(loan);
+            let outcome = self.play(engine, entry, |engine| {
+                let _loan = engine.scope.borrow(ctx);
+                call(engine)
+            });
             for (request_type, envelope) in std::mem::take(&mut *engine.scope.requests.lock()) {
                 request::send(ctx, &request_type, &envelope, rules.has(Hook::OnAnswer), Self::on_answer);
             }
@@ -291,6 +300,25 @@ impl ScriptRoom {
             self.find_unsavable(ctx, entry);
         }
         outcome
+    }
+
+    /// In a test, `call` runs in the second play too.
+    pub(super) fn play<T: Serialize>(
+        &self,
+        engine: &Engine,
+        entry: Entry,
+        mut call: impl FnMut(&Engine) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        match self.second_play.as_ref().zip(self.rules.as_ref()) {
+            Some((second_play, rules)) => second_play.play(engine, rules, entry, call),
+            None => call(engine),
+        }
+    }
+
+    fn restart_second_play(&self, ctx: &mut RoomContext) {
+        if let (Some(second_play), Some(first), Some(rules)) = (&self.second_play, &self.engine, &self.rules) {
+            second_play.restart_if_due(first, rules, &self.saved.fields, ctx);
+        }
     }
 
     /// Makes the hook panic that has left a value which cannot be saved. Otherwise the next save would panic, and be
@@ -313,7 +341,8 @@ impl ScriptRoom {
     fn remove_absent_players(&mut self, ctx: &RoomContext, entry: Entry) -> Result<(), RoomError> {
         if self.saved.players.len() > ctx.player_count() {
             for id in self.saved.players.extract_if(.., |id| ctx.player(id).is_none()).collect::<Vec<_>>() {
-                self.with_engine(entry, |engine, _| engine.run("removePlayer", &[Text(id.as_str())]))?;
+                let remove = |engine: &Engine| engine.run("removePlayer", &[Text(id.as_str())]);
+                self.with_engine(entry, |engine, _| self.play(engine, entry, remove))?;
             }
         }
         Ok(())

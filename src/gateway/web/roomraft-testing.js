@@ -390,7 +390,7 @@ var WAIT_STEP_MS = { min: 10, max: 50 }, WAIT_MAX_MS = 6e4, WEBHOOK_MAX_MS = 15e
   /** @type {string[]} The lines that fail the running order. */
   #failures = [];
   #isClosed = !1;
-  /** @param {{ now: number, seed: number }} opening @param {(event: any, id: string) => unknown} webhook */
+  /** @param {{ now: number, seed: number, secondPlay: boolean }} opening @param {(event: any, id: string) => unknown} webhook */
   static async spawn(opening, webhook) {
     let node = new this(await startProgram(), webhook), isRecording = isDebugging(), host = await node.order({ ...opening, isRecording });
     return isRecording && (node.#replay = new Replay(host)), node;
@@ -872,9 +872,9 @@ var TEMPORARY = ["UNAVAILABLE", "TIMEOUT"], lastNumber = 0, TestPlayer = class {
 
 // src/sdk/js/testing/index.js
 var START = Date.UTC(2030, 0, 1), ADVANCE_MAX_MS = 24 * 36e5, TOLERANCE_MS = 1e-6;
-async function testGame(flags, { seed = 1, now = START, webhook = () => null } = {}) {
+async function testGame(flags, { seed = 1, now = START, secondPlay = !0, webhook = () => null } = {}) {
   if (checkFlags(flags), !Number.isSafeInteger(seed)) throw new TypeError(`seed must be a whole number, not ${seed}`);
-  let node = await TestNode.spawn({ now: milliseconds("now", now), seed }, webhook);
+  let node = await TestNode.spawn({ now: milliseconds("now", now), seed, secondPlay }, webhook);
   try {
     await node.order({ start: flags });
   } catch (error) {

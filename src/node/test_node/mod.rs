@@ -51,6 +51,7 @@ struct Opening {
     now: i64,
     seed: i64,
     is_recording: bool,
+    second_play: bool,
 }
 
 #[derive(Deserialize)]
@@ -95,7 +96,7 @@ struct TestNode {
 pub(crate) fn run() -> Outcome<()> {
     let has_failed = pipe::start_log();
     let input = Arc::new(Input::open());
-    let Opening { now, seed, is_recording } = serde_json::from_str(&input.next_line())?;
+    let Opening { now, seed, is_recording, second_play } = serde_json::from_str(&input.next_line())?;
     do_everything_here();
     let idle = Arc::new(Notify::new());
     let parking = Arc::clone(&idle);
@@ -106,7 +107,7 @@ pub(crate) fn run() -> Outcome<()> {
         let (clock, shift) = Clock::runtime().shifted();
         shift(now - clock.wall_ms().cast_signed());
         #[expect(clippy::cast_precision_loss, reason = "it was a number of JavaScript")]
-        test_mode::turn_on(now as f64, seed.cast_unsigned(), is_recording);
+        test_mode::turn_on(now as f64, seed.cast_unsigned(), is_recording, second_play);
         write(&json!(["done", now, { "Ok": crate::script::host_for_node() }]));
         let connections = BTreeMap::new();
         let mut node =

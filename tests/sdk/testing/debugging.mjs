@@ -58,7 +58,7 @@ function debug(context) {
 }
 
 async function joined(context) {
-  const game = await testGame(["--room", `game=${outfile}`], { seed: 7 })
+  const game = await testGame(["--room", `game=${outfile}`], { seed: 7, secondPlay: false })
   context.after(() => game.close())
   return [game, await game.client("ada").joinOrCreate("game")]
 }

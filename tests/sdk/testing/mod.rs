@@ -18,6 +18,12 @@ fn kit_names_each_failure_and_leaves_no_process() {
 
 #[test]
 #[ignore = "needs node and npm"]
+fn second_play_finds_what_a_restart_changes() {
+    run("second_play.mjs");
+}
+
+#[test]
+#[ignore = "needs node and npm"]
 fn breakpoints_show_the_values_of_the_node() {
     run("debugging.mjs");
 }

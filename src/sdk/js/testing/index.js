@@ -11,11 +11,11 @@ const ADVANCE_MAX_MS = 24 * 3600_000
 /** Covers the rounding error of a sum such as 3 * (1000 / 30). */
 const TOLERANCE_MS = 1e-6
 
-/** @param {string[]} flags @param {{ seed?: number, now?: number, webhook?: (event: any, id: string) => unknown }} options */
-export async function testGame(flags, { seed = 1, now = START, webhook = () => null } = {}) {
+/** @param {string[]} flags @param {{ seed?: number, now?: number, secondPlay?: boolean, webhook?: (event: any, id: string) => unknown }} options */
+export async function testGame(flags, { seed = 1, now = START, secondPlay = true, webhook = () => null } = {}) {
   checkFlags(flags)
   if (!Number.isSafeInteger(seed)) throw new TypeError(`seed must be a whole number, not ${seed}`)
-  const node = await TestNode.spawn({ now: milliseconds("now", now), seed }, webhook)
+  const node = await TestNode.spawn({ now: milliseconds("now", now), seed, secondPlay }, webhook)
   try {
     await node.order({ start: flags })
   } catch (error) {

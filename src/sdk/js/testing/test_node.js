@@ -35,7 +35,7 @@ export class TestNode {
   #failures = []
   #isClosed = false
 
-  /** @param {{ now: number, seed: number }} opening @param {(event: any, id: string) => unknown} webhook */
+  /** @param {{ now: number, seed: number, secondPlay: boolean }} opening @param {(event: any, id: string) => unknown} webhook */
   static async spawn(opening, webhook) {
     const node = new this(await startProgram(), webhook)
     const isRecording = isDebugging()
