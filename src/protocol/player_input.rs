@@ -1,7 +1,7 @@
 //! A player's `RoomMessage` on its way to the room.
 
-use serde::Serialize;
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json, value::RawValue};
 
 use super::calls::RoomMessage;
 use crate::util::key_order::KeyOrder;
@@ -11,7 +11,7 @@ pub(crate) struct PlayerInput {
     #[serde(rename = "type")]
     pub(crate) message_type: String,
     pub(crate) data: Value,
-    /// The JSON of `{type, data}`, if `data` may have lost the order of its keys.
+    /// The JSON of `data`, if that may have lost the order of its keys.
     #[serde(skip)]
     pub(crate) text: Option<Box<str>>,
 }
@@ -23,18 +23,24 @@ impl PlayerInput {
 
     /// Reads the JSON of `{type, data}`.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
-        let text = str::from_utf8(text).ok()?;
-        let RoomMessage { message_type, data } = serde_json::from_str(text).ok()?;
-        Some(Self { text: KeyOrder::matters_for(&data).then(|| text.into()), message_type, data })
+        #[derive(Deserialize)]
+        struct AsText<'a> {
+            #[serde(borrow)]
+            data: &'a RawValue,
+        }
+        let RoomMessage { message_type, data } = serde_json::from_slice(text).ok()?;
+        let sent = KeyOrder::matters_for(&data).then(|| serde_json::from_slice::<AsText<'_>>(text).ok()).flatten();
+        Some(Self { message_type, data, text: sent.map(|sent| sent.data.get().into()) })
     }
 
-    /// Returns what [`parse`](Self::parse) reads.
+    /// Returns what [`parse`](Self::parse) reads. It begins with the type, by which a relay knows a request.
     pub(crate) fn to_json(&self) -> Option<Vec<u8>> {
-        self.text.as_ref().map(|text| text.as_bytes().to_vec()).or_else(|| serde_json::to_vec(self).ok())
+        let Some(data) = &self.text else { return serde_json::to_vec(self).ok() };
+        Some(format!(r#"{{"type":{},"data":{data}}}"#, json!(self.message_type)).into_bytes())
     }
 
     /// The order of the keys in `data`.
     pub(crate) fn key_order(&self) -> KeyOrder {
-        self.text.as_ref().map(|text| KeyOrder::of(text.as_bytes()).into_member("data")).unwrap_or_default()
+        self.text.as_ref().map(|text| KeyOrder::of(text.as_bytes())).unwrap_or_default()
     }
 }

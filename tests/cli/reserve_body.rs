@@ -10,7 +10,7 @@ const KEY: &str = "a-backend-key-for-this-test";
 
 #[tokio::test]
 async fn body_of_a_seat_reservation_request_is_parsed_leniently() {
-    let mut cluster = Cluster::new(1, &["--adapter", "memory", "--room", "arena=relay"]);
+    let mut cluster = Cluster::new(1, &["--adapter", "memory", "--room", "arena=relay,clients_may_create=false"]);
     cluster.nodes = cluster.nodes.into_iter().map(|node| node.with_variable("ROOMRAFT_BACKEND_KEY", KEY)).collect();
     cluster.start().await;
     let loose =

@@ -43,7 +43,9 @@ impl RoomHooks for Echo {
     }
 
     async fn on_join(&mut self, ctx: &mut RoomContext, player: &room::Player) -> Result<(), RoomError> {
-        player.send("got", &json!({ "options": self.0, "metadata": ctx.metadata(), "playerData": player.data() }));
+        // As text, large integers stay numbers.
+        let got = json!({ "options": self.0, "metadata": ctx.metadata(), "playerData": player.data() });
+        player.send("got", &serde_json::value::to_raw_value(&got)?);
         Ok(())
     }
 
@@ -54,7 +56,7 @@ impl RoomHooks for Echo {
         kind: &str,
         data: Value,
     ) -> Result<(), RoomError> {
-        player.send("got", &json!({ "type": kind, "data": data }));
+        player.send("got", &serde_json::value::to_raw_value(&json!({ "type": kind, "data": data }))?);
         Ok(())
     }
 }
