@@ -65,7 +65,7 @@ class Run {
     if (name === "reload") return this.#reload()
     // Each import is a page of its own.
     this.module ??= await import(`../../../src/gateway/web/roomraft.js?${this.options?.keepSeat ? ++loads : ""}`)
-    const client = () => (this.client ??= new this.module.Client(this.addresses, this.options))
+    const client = () => (this.client ??= new this.module.Client(this.addresses, { keepSeat: false, ...this.options }))
     const enter = async (joining) => this.#observe(await joining)
     const cancellation = new AbortController()
     const { signal } = cancellation
