@@ -3,6 +3,8 @@
 import assert from "node:assert/strict"
 import { createHmac } from "node:crypto"
 import { writeFileSync } from "node:fs"
+import { Agent } from "node:http"
+import { connect } from "node:net"
 import { test } from "node:test"
 import { fileURLToPath } from "node:url"
 import { createClient } from "../../../src/gateway/web/roomraft.js"
@@ -44,7 +46,7 @@ async function compare(context, stepsOf, settings = "") {
   const start = () => realNode(context, flags, ({ fields }) => hooksOf(fields.room).push(fields.message))
   let node = await start()
   const tables = plays.map(() => new Map())
-  context.after(() => Promise.all(tables.flatMap((players) => [...players.values()].map((player) => player.disconnect?.()))))
+  context.after(() => Promise.all(tables.flatMap((players) => [...players.values()].map((player) => player.leave?.()))))
   const game = {
     client: (id) => new RealPlayer(id, () => node.address),
     saved: (id) => node.operate("export", id, "--output", `${folder}/${id}.json`).then(() => `${folder}/${id}.json`),
@@ -140,14 +142,15 @@ function observe(players, hooks) {
   return { hooks, players: Object.fromEntries([...players].map(([id, player]) => [id, seenBy(player)])) }
 }
 
-/** The real client with the calls of the kit's player. It reconnects only when the play says so. */
+/** The real client with the calls of the kit's player. Its network returns only when the play says so. */
 class RealPlayer {
-  status = "reconnecting"
   #playerId
   #address
   #room
   #socket
   #heard = []
+  /** The connections that wait for the network; none while it is there. */
+  #waiting
 
   constructor(playerId, address) {
     this.#playerId = playerId
@@ -155,34 +158,46 @@ class RealPlayer {
   }
 
   get id() { return this.#room.id }
+  get status() { return this.#room.status }
   get state() { return this.#room.state }
   heard() { return this.#heard.splice(0) }
   request(type, data) { return this.#room.request(type, data) }
   join(id) { return this.#enter((client) => client.join(id)) }
   joinOrCreate(type, options) { return this.#enter((client) => client.joinOrCreate(type, options)) }
   leave() { return this.#room.leave() }
-  disconnect() { this.#socket.close() }
+
+  async disconnect() {
+    this.#socket.close()
+    await eventually(() => assert.notEqual(this.status, "playing"))
+  }
 
   async reconnect() {
-    await this.#enter((client) => client.reconnect(this.#room.token)).catch((error) => {
-      if (!["NOT_FOUND", "REMOVED"].includes(error.code)) throw error
-      this.status = "left"
-    })
+    await eventually(() => assert.notEqual(this.status, "playing"))
+    const waiting = this.#waiting
+    this.#waiting = undefined
+    for (const open of waiting) open()
+    await eventually(() => assert.notEqual(this.status, "reconnecting"))
   }
 
   async #enter(call) {
+    // A node that starts again has another port.
+    const agent = Object.assign(new Agent(), {
+      createConnection: (_, done) => {
+        const open = () => done(null, connect(this.#address().split(":").at(-1), "127.0.0.1"))
+        if (this.#waiting) this.#waiting.push(open)
+        else open()
+      },
+    })
     const keep = (socket) => (this.#socket = socket)
     class KeptSocket extends WebSocket {
-      constructor(url) { keep(super(url)) }
+      constructor(url) {
+        super(url, { agent })
+        this.on("open", () => keep(this))
+      }
     }
-    const room = (this.#room = await call(createClient(this.#address(), { WebSocket: KeptSocket, token: tokenOf(this.#playerId) })))
-    room.onMessage("*", (data, type) => type.startsWith("$") || this.#heard.push([type, data]))
-    this.status = room.status
-    const stop = room.onStatus((status) => {
-      this.status = status
-      stop()
-      room.leave()
-    })
+    this.#room = await call(createClient(this.#address(), { WebSocket: KeptSocket, token: tokenOf(this.#playerId) }))
+    this.#room.onMessage("*", (data, type) => type.startsWith("$") || this.#heard.push([type, data]))
+    this.#room.onStatus((status) => status === "playing" || (this.#waiting ??= []))
     return this
   }
 }

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises"
 import { promisify } from "node:util"
 import { testGame } from "../../../src/gateway/web/roomraft-testing.js"
 
-export const WebSocket = globalThis.WebSocket ?? createRequire(import.meta.url)("/usr/share/nodejs/ws")
+export const WebSocket = createRequire(import.meta.url)("/usr/share/nodejs/ws")
 export const KIT = new URL("../../../src/gateway/web/roomraft-testing.js", import.meta.url).href
 export const folder = mkdtempSync(`${tmpdir()}/roomraft-testing-`)
 process.on("exit", () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }))
