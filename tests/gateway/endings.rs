@@ -24,6 +24,7 @@ const REASON: &str = "the match is over";
 enum Input {
     Count,
     Pad(usize),
+    Overfill,
     End(End),
 }
 
@@ -42,6 +43,7 @@ struct Match {
     count: u32,
     is_over: bool,
     padding: String,
+    hidden_padding: String,
     ends_on_restore: bool,
 }
 
@@ -73,6 +75,7 @@ impl Room for Match {
                 ctx.broadcast("counted", &self.count, None);
             }
             Input::Pad(bytes) => self.padding = "x".repeat(bytes),
+            Input::Overfill => self.hidden_padding = "x".repeat(2 << 20),
             Input::End(End::DisposeOnRestore) => self.ends_on_restore = true,
             Input::End(end) => {
                 self.finish(ctx);
@@ -177,6 +180,10 @@ impl Phone {
     async fn read(&mut self) {
         let packet = self.line.packet().await;
         if packet[1] == "$recent" {
+            let dropped = &packet[2]["dropped"];
+            if !dropped.is_null() && self.ids.insert(format!("{} {}", dropped["run"], dropped["n"])) {
+                self.screen.messages.push("$missed".into());
+            }
             for message in packet[2]["messages"].as_array().into_iter().flatten() {
                 self.take(message);
             }
@@ -191,6 +198,7 @@ impl Phone {
             Some("$state") => &mut self.screen.state,
             Some("$own") => &mut self.screen.own,
             Some("$left") => return self.screen.reason = data["reason"].as_str().map(str::to_owned),
+            Some("$missed") => return self.screen.messages.push("$missed".into()),
             _ if self.ids.insert(format!("{} {}", message["run"], message["n"])) => {
                 return self.screen.messages.push(data.clone());
             }
@@ -383,6 +391,24 @@ async fn gateway_that_returns_by_itself_finds_the_ending() {
     for mut phone in [host, guest] {
         phone.read_until(|screen| screen.reason.is_some()).await;
         phone.assert_result(1, "on its first connection");
+    }
+}
+
+#[tokio::test]
+async fn kick_whose_save_is_refused_gives_the_reason_and_nothing_unsaved() {
+    let [a, b] = pair_on(&MemoryAdapter::default()).await;
+    let mut host = Phone::create(&a).await;
+    let mut guests = [host.guest(&a).await, host.guest(&b).await, host.guest(&a).await];
+    host.say("overfill", ()).await;
+    host.say("end", End::SaveAndKickOthers).await;
+    let [direct, relayed, absent] = &mut guests;
+    for connected in [direct, relayed] {
+        connected.read_until(|screen| screen.reason.is_some()).await;
+    }
+    absent.return_after(Fault::Silence, &b).await;
+    for Phone { screen, .. } in guests {
+        assert_eq!((&screen.state["isOver"], screen.reason.as_deref()), (&json!(false), Some(REASON)));
+        assert_eq!(screen.messages, [json!("$missed")]);
     }
 }
 

@@ -19,6 +19,7 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
+use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
@@ -36,6 +37,7 @@ use crate::{
     adapter::{AdapterError, AdapterResult, DistributedAdapter, retry_for},
     clock::millis,
     model::{PlayerId, RoomId, SeatId, TokenHash},
+    protocol::message::MISSED,
     registry::{ENDING_MARK, ENDING_MARK_MS, NewEndings, Rejection},
     util::{log_limit::log_limited, task::spawn},
 };
@@ -117,6 +119,19 @@ impl LastView {
 impl Endings {
     pub(in crate::room) fn new(core: &RoomCore, state: LastView) -> Self {
         Self { state, players: Vec::new(), _pending: core.pending_endings.token() }
+    }
+
+    /// Keeps only the reasons, since the rest shows what a failed save has lost. Sends them again: the outbox has
+    /// dropped them with the rest.
+    pub(in crate::room) fn drop_unsaved(&mut self, outbox: &Outbox) {
+        let missed = Outgoing::message("RoomMessage", json!({ "type": MISSED, "data": {} }));
+        for player in &mut self.players {
+            player.own = None;
+            player.recent = Some(missed.clone());
+            for packet in [&missed, &player.left] {
+                outbox.send_all(player.connection.clone(), packet);
+            }
+        }
     }
 
     /// Stores, in the background, the endings of the players who do not prove that they have read `$left`. Call once
