@@ -11,8 +11,8 @@ use crate::{
     clock::{Clock, ClockReading},
     health::HealthProblem,
     model::{
-        Epoch, NewRoom, NodeId, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomType, SavedLogins, Seat, SeatId,
-        ServerEpoch, ServerId, ServerRegistration,
+        Epoch, NewRoom, NodeId, PlayerId, RoomEpoch, RoomFailure, RoomId, RoomRegistration, RoomType, SavedLogins,
+        Seat, SeatId, ServerEpoch, ServerId, ServerRegistration,
     },
     registry::{
         BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, NewEndings, RoomDetails,
@@ -65,6 +65,10 @@ pub trait InternalRegistry: Send + Sync {
     fn longest_round_trip(&self) -> Option<Duration> {
         None
     }
+    /// The longest lease that the cluster may have granted, by a local read; zero if it keeps no such limit.
+    async fn longest_lease(&self) -> AdapterResult<Duration> {
+        Ok(Duration::ZERO)
+    }
     /// The other servers, if they lose their majority when this node stops.
     async fn dependent_servers(&self) -> AdapterResult<Vec<ServerRegistration>>;
     /// The registered servers whose node this one has just failed to dial, with that address.
@@ -115,6 +119,8 @@ pub trait InternalRegistry: Send + Sync {
         room_type: &RoomType,
         consistency: Consistency,
     ) -> AdapterResult<Vec<(RoomId, SeatId)>>;
+    /// Lists the rooms in which a player has a seat, joined or away, by a local read.
+    async fn rooms_of_player(&self, player_id: &PlayerId) -> AdapterResult<Vec<RoomId>>;
     /// Lists a room's seats, by a local read.
     async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>>;
     /// Reads a room's private record; `None` if there is no such room.

@@ -14,8 +14,8 @@ use crate::{
     clock::{Clock, millis},
     health::HealthProblem,
     model::{
-        Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomType, SavedLogins, Seat, SeatId, ServerEpoch,
-        ServerId, ServerRegistration, ServerStatus,
+        Epoch, NewRoom, NodeId, PlayerId, RoomEpoch, RoomId, RoomRegistration, RoomType, SavedLogins, Seat, SeatId,
+        ServerEpoch, ServerId, ServerRegistration, ServerStatus,
     },
     registry::{
         BacklogSummary, CALL_PAGE, CallContent, CallPlaces, CallUpdate, CarriedDetails, Evidence, Format,
@@ -280,6 +280,14 @@ impl<B: RegistryBackend> InternalRegistry for B {
         consistency: Consistency,
     ) -> AdapterResult<Vec<(RoomId, SeatId)>> {
         self.look(consistency, |registry| registry.seats_held_for(address_hash, room_type)).await
+    }
+
+    async fn longest_lease(&self) -> AdapterResult<Duration> {
+        self.look(Consistency::Local, |registry| Duration::from_millis(registry.lease_max_ms())).await
+    }
+
+    async fn rooms_of_player(&self, player_id: &PlayerId) -> AdapterResult<Vec<RoomId>> {
+        self.look(Consistency::Local, |registry| registry.rooms_of_player(player_id)).await
     }
 
     async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>> {

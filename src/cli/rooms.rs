@@ -19,6 +19,9 @@ pub(super) struct Arguments {
     /// Only rooms on this server
     #[arg(long, value_name = "NAME")]
     server: Option<String>,
+    /// Only rooms in which this player has a seat
+    #[arg(long, value_name = "ID")]
+    player: Option<String>,
     /// Only rooms that sleep
     #[arg(long)]
     asleep: bool,
@@ -72,7 +75,7 @@ fn failure(room: &Value) -> String {
 }
 
 fn path(arguments: &Arguments) -> String {
-    let names = [("type", &arguments.room_type), ("server", &arguments.server)];
+    let names = [("type", &arguments.room_type), ("server", &arguments.server), ("player", &arguments.player)];
     let names = names.into_iter().filter_map(|(key, value)| Some(format!("{key}={}", encoded(value.as_deref()?))));
     let limit = arguments.limit.map(|limit| format!("limit={limit}"));
     let asleep = arguments.asleep.then(|| "asleep=true".to_owned());

@@ -1,6 +1,6 @@
 //! `GET /rooms`: the rooms as this node knows them; `GET /rooms/ID`: one of them, with its players.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use axum::{
     Json,
@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use super::{OpsState, failure};
 use crate::{
     adapter::{AdapterResult, Consistency, DistributedAdapter},
-    model::{RoomId, RoomKind, RoomQuery, RoomRegistration, RoomType, ServerId},
+    model::{PlayerId, RoomId, RoomKind, RoomQuery, RoomRegistration, RoomType, ServerId},
     util::gather::Gather,
 };
 
@@ -28,7 +28,8 @@ const LIVE_STATE_MAX: Duration = Duration::from_secs(1);
 pub(super) struct RoomsQuery {
     r#type: Option<RoomType>,
     server: Option<ServerId>,
-    /// Filters for rooms whose id or key contains this text.
+    player: Option<PlayerId>,
+    /// Filters for rooms whose id or key contains this text, or that have a player with this id.
     search: Option<String>,
     /// Filters for sleeping rooms if `true`, and excludes them if `false`.
     asleep: Option<bool>,
@@ -37,22 +38,21 @@ pub(super) struct RoomsQuery {
 }
 
 pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<RoomsQuery>, QueryRejection>) -> Response {
-    let RoomsQuery { r#type, server, search, asleep, limit, offset } = match query {
+    let RoomsQuery { r#type, server, player, search, asleep, limit, offset } = match query {
         Ok(Query(query)) => query,
         Err(rejection) => return failure(StatusCode::BAD_REQUEST, rejection.body_text()),
     };
     let mut query = RoomQuery { room_type: r#type, server_id: server, limit, offset, ..RoomQuery::default() };
-    let is_filtered = search.is_some() || asleep.is_some();
+    let is_filtered = player.is_some() || search.is_some() || asleep.is_some();
     if is_filtered {
         // The registry lacks these filters, so read all rooms and paginate here.
         query.limit = None;
         query.offset = None;
     }
     state.manager.adapter().fetch_batch().await;
-    match read_rooms(state.manager.adapter().as_ref(), &query).await {
+    match find_rooms(state.manager.adapter().as_ref(), &query, player, search.as_deref()).await {
         Ok(mut rooms) => {
             if is_filtered {
-                rooms.retain(|room| search.as_ref().is_none_or(|text| mentions(room, text)));
                 rooms.retain(|room| asleep.is_none_or(|wanted| wanted == room.is_asleep()));
                 rooms = rooms.into_iter().skip(offset.unwrap_or(0)).take(limit.unwrap_or(usize::MAX)).collect();
             }
@@ -64,6 +64,47 @@ pub(super) async fn rooms(State(state): State<OpsState>, query: Result<Query<Roo
         }
         Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
     }
+}
+
+/// Reads the rooms that match `query` and both filters, oldest first.
+async fn find_rooms(
+    adapter: &dyn DistributedAdapter,
+    query: &RoomQuery,
+    player: Option<PlayerId>,
+    search: Option<&str>,
+) -> AdapterResult<Vec<RoomRegistration>> {
+    let mut rooms = match player {
+        Some(player_id) => read_rooms_of(adapter, query, player_id).await?,
+        None => read_rooms(adapter, query).await?,
+    };
+    if let Some(text) = search {
+        let seated = ids_of_rooms(adapter, PlayerId::new(text).ok()).await?;
+        rooms.retain(|room| mentions(room, text) || seated.contains(&room.room_id));
+    }
+    Ok(rooms)
+}
+
+/// Reads only the rooms in which this player has a seat.
+async fn read_rooms_of(
+    adapter: &dyn DistributedAdapter,
+    query: &RoomQuery,
+    player_id: PlayerId,
+) -> AdapterResult<Vec<RoomRegistration>> {
+    let mut rooms = Vec::new();
+    for room_id in ids_of_rooms(adapter, Some(player_id)).await? {
+        rooms.extend(adapter.room(&room_id, Consistency::Local).await?);
+    }
+    rooms.retain(|room| {
+        query.room_type.as_ref().is_none_or(|name| room.room_type.defined() == name.defined())
+            && (query.server_id.is_none() || room.server_id == query.server_id)
+    });
+    rooms.sort_by_key(|room| room.created_at);
+    Ok(rooms)
+}
+
+async fn ids_of_rooms(adapter: &dyn DistributedAdapter, player: Option<PlayerId>) -> AdapterResult<BTreeSet<RoomId>> {
+    let Some((registry, player_id)) = adapter.internal().zip(player) else { return Ok(BTreeSet::new()) };
+    Ok(registry.rooms_of_player(&player_id).await?.into_iter().collect())
 }
 
 /// Reads the rooms that match `query`, oldest first. Its type also matches the private, single and named rooms of that

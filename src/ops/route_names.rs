@@ -12,7 +12,7 @@ pub(super) const ROUTES: [(&str, &str); 15] = [
     ),
     (
         "GET /rooms",
-        "Rooms; parameters `type`, `server`, `search`, `asleep`, `limit`, `offset`. `type` includes private, single and named rooms, even if no server runs it. Each room has `isAsleep`, its `definedType` without internal suffixes, and a `kind`: `ordinary`, `private`, `single`, `named`, `match` or `queue`. A named one has its `key`. `stats` has `tickMs` and `stateBytes` by room id, for the rooms that this node runs",
+        "Rooms; parameters `type`, `server`, `player`, `search`, `asleep`, `limit`, `offset`. `search` is a part of a room's id or key, or a player's whole id. `type` includes private, single and named rooms, even if no server runs it. Each room has `isAsleep`, its `definedType` without internal suffixes, and a `kind`: `ordinary`, `private`, `single`, `named`, `match` or `queue`. A named one has its `key`. `stats` has `tickMs` and `stateBytes` by room id, for the rooms that this node runs",
     ),
     (
         "GET /rooms/{room}",
@@ -57,7 +57,7 @@ pub(super) const ACTIONS: [(&str, &str); 20] = [
     ("/admin/dispose?id=ROOM&reason=…", "Ends a room and deletes its state"),
     ("/admin/retry?id=ROOM", "Retries a failed restore; `hadFailed` says whether there was one"),
     ("/admin/state?id=ROOM", "Returns the last snapshot"),
-    ("/admin/panic?id=ROOM", "Returns the report of the room's last panic on this server"),
+    ("/admin/panic?id=ROOM", "Returns the report of the room's last panic or exception on this server"),
     ("/admin/export?id=ROOM&saved=…", "Returns the room as `roomraft export` writes it, without indentation"),
     (
         "/admin/import?id=ROOM&type=…&replace=…&allowUnknownFields=…",

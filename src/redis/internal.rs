@@ -22,8 +22,8 @@ use crate::{
     clock::{Clock, ClockReading},
     health::{HealthProblem, ProblemKind},
     model::{
-        Epoch, NewRoom, NodeId, RoomEpoch, RoomId, RoomRegistration, RoomType, SavedLogins, Seat, SeatId, ServerEpoch,
-        ServerId, ServerRegistration,
+        Epoch, NewRoom, NodeId, PlayerId, RoomEpoch, RoomId, RoomRegistration, RoomType, SavedLogins, Seat, SeatId,
+        ServerEpoch, ServerId, ServerRegistration,
     },
     registry::{
         BacklogSummary, CallPlaces, CallUpdate, CarriedDetails, Evidence, KeyEntry, NewEndings, Rejection, RoomDetails,
@@ -210,6 +210,9 @@ impl InternalRegistry for Core {
             _consistency: Consistency,
         ) -> AdapterResult<Vec<(RoomId, SeatId)>> {
             self.read_held(address_hash, room_type).await
+        },
+        async fn rooms_of_player(&self, player_id: &PlayerId) -> AdapterResult<Vec<RoomId>> {
+            self.read_rooms_of_player(player_id).await
         },
         async fn seats(&self, room_id: &RoomId) -> AdapterResult<Vec<Seat>> {
             self.read_seats(room_id).await

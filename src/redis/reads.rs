@@ -99,6 +99,15 @@ impl Core {
         Ok(try_join_all(reads).await?.iter().flatten().filter_map(parse).collect())
     }
 
+    pub(super) async fn read_rooms_of_player(&self, player_id: &PlayerId) -> AdapterResult<Vec<RoomId>> {
+        let shards = self.list(Some(&[])).await?.shards;
+        let reads = shards.iter().map(|shard| async move {
+            let call = arguments!({ "op": "rooms_of_player", "player": player_id });
+            self.shard_plain(&scripts::READS, shard, call).await?.texts()
+        });
+        Ok(try_join_all(reads).await?.iter().flatten().filter_map(|id| RoomId::new(id).ok()).collect())
+    }
+
     /// Returns the rooms that match `query`. Reads in chunks, so the result may or may not reflect concurrent changes.
     pub(super) async fn rooms(&self, query: &RoomQuery) -> AdapterResult<Vec<RoomRegistration>> {
         let shards = self.shards_to_search(query).await?;

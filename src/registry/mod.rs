@@ -100,7 +100,7 @@ pub(crate) use self::{
     sleep_rules::EXPIRY_BATCH,
     survey::SURVEYED_MAX,
 };
-use crate::model::{RoomId, RoomType, SeatId, ServerId, Sleep};
+use crate::model::{PlayerId, RoomId, RoomType, SeatId, ServerId, Sleep};
 
 pub(crate) use self::{
     details::{CarriedDetails, Evidence, Probation, RetryBackoff, RoomDetails},
@@ -146,6 +146,8 @@ pub struct Registry {
     attributes: AttributeIndex,
     seat_rooms: OrdMap<SeatId, RoomNumber>,
     held_by_address: OrdSet<(u64, RoomNumber, SeatId)>,
+    /// The seats that are not merely held.
+    seats_by_player: OrdSet<(PlayerId, RoomNumber, SeatId)>,
     deadlines: OrdSet<(u64, Due)>,
     /// Offline servers that still own rooms.
     leaving: OrdSet<ServerId>,

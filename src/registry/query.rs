@@ -6,7 +6,9 @@ use super::{
     Format, LockRecord, Registry, SnapshotMeta,
     records::{Room, RoomNumber},
 };
-use crate::model::{Metadata, RoomId, RoomQuery, RoomRegistration, RoomType, Seat, ServerId, ServerRegistration};
+use crate::model::{
+    Metadata, PlayerId, RoomId, RoomQuery, RoomRegistration, RoomType, Seat, SeatId, ServerId, ServerRegistration,
+};
 
 impl Registry {
     /// Cluster time: the time of the newest command, in milliseconds; it never goes back.
@@ -110,6 +112,13 @@ impl Registry {
     pub fn seats(&self, room_id: &RoomId) -> Vec<Seat> {
         let Some(room) = self.room_record(room_id) else { return Vec::new() };
         room.seats.values().map(|seat| Seat::clone(seat)).collect()
+    }
+
+    /// Lists the rooms in which a player has a seat, joined or away.
+    pub(crate) fn rooms_of_player(&self, player_id: &PlayerId) -> Vec<RoomId> {
+        let first = (player_id.clone(), 0, SeatId(0));
+        let seats = self.seats_by_player.range(first..).take_while(|(other, ..)| other == player_id);
+        seats.filter_map(|(_, number, _)| Some(self.rooms.get(number)?.registration.room_id.clone())).collect()
     }
 
     /// Returns the token of a lock's holder, and when the lock expires; `None` if it is free.

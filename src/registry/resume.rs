@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use super::{Registry, effects::Effects, records::LockRecord};
-use crate::model::Seat;
+use super::{Registry, effects::Effects, records::LockRecord, retries::RESTORE_PAUSES_MS};
+use crate::model::{RoomFailure, RoomRegistration, Seat};
 
 /// Upper bound on the number of commands applied between a backup and its restore. A restore may advance the command
 /// index by this amount, so that the epochs, lock tokens and room ids derived from the index are not reused.
@@ -36,6 +36,19 @@ impl Registry {
     pub fn resume(&mut self, now_ms: u64) {
         self.skip_lost_commands(now_ms);
         self.set_time(self.now_ms.max(now_ms));
+    }
+
+    /// Parks the saved matches of a backup as if they had failed, since their clients have given up too. Their players
+    /// then get the time to return that follows a repair. Never call this on a live replica.
+    pub(crate) fn park_rooms_with_players(&mut self) {
+        let mut effects = Effects::new(self.last_index, self.now_ms, usize::MAX);
+        let matches = self.rooms.values().filter(|room| {
+            let RoomRegistration { player_count, failure, .. } = &room.registration;
+            room.snapshot.is_some() && *player_count > 0 && !failure.as_ref().is_some_and(RoomFailure::has_reason)
+        });
+        for number in matches.map(|room| room.number).collect::<Vec<_>>() {
+            self.park_with_reason(&mut effects, number, "it was restored from a backup", RESTORE_PAUSES_MS);
+        }
     }
 
     /// Sets the cluster time to a wall-clock time, and shifts all deadlines with it. Never call this on a live replica.

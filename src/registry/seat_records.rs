@@ -7,7 +7,7 @@ use super::{
     effects::Effects,
     records::{Due, RoomNumber},
 };
-use crate::model::{Seat, SeatId, SeatState};
+use crate::model::{PlayerId, Seat, SeatId, SeatState};
 
 impl Registry {
     /// Adds a seat, or replaces the one with its id.
@@ -74,6 +74,14 @@ impl Registry {
         if let Some(address_hash) = new.and_then(held_address) {
             self.held_by_address.insert((address_hash, number, seat_id));
         }
+        if old.and_then(seated_player) != new.and_then(seated_player) {
+            if let Some(player_id) = old.and_then(seated_player) {
+                self.seats_by_player.remove(&(player_id.clone(), number, seat_id));
+            }
+            if let Some(player_id) = new.and_then(seated_player) {
+                self.seats_by_player.insert((player_id.clone(), number, seat_id));
+            }
+        }
         match (old, new) {
             (None, Some(_)) => {
                 self.seat_rooms.insert(seat_id, number);
@@ -88,6 +96,10 @@ impl Registry {
 
 fn seat_deadline(seat: &Seat) -> Option<u64> {
     (seat.state != SeatState::Joined).then_some(seat.deadline_ms)
+}
+
+fn seated_player(seat: &Seat) -> Option<&PlayerId> {
+    (seat.state != SeatState::Held).then_some(&seat.player_id)
 }
 
 fn held_address(seat: &Seat) -> Option<u64> {

@@ -94,6 +94,33 @@ async fn backup_restores_a_cluster_after_total_disk_loss() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restored_node_outwaits_the_longer_lease_of_its_predecessor() {
+    let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1"]);
+    // As between distant servers.
+    cluster.nodes[0].set_variable("ROOMRAFT_LEASE_MS", "5000");
+    cluster.start().await;
+    let backup = cluster.folder.path().join("game.backup");
+    done(command(&cluster, &["backup", "--output", text(&backup), "--ops", &cluster.nodes[0].ops]).await);
+    lose(&mut cluster.nodes[0]);
+    let folder = cluster.nodes[0].data_dir.clone();
+    done(command(&cluster, &["restore", "--input", text(&backup), "--data-dir", text(&folder)]).await);
+    cluster.nodes[0].set_variable("ROOMRAFT_LEASE_MS", "1200");
+    cluster.start().await;
+    assert!(cluster.nodes[0].log().contains("waiting until the lease of another node"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restored_match_is_marked_to_wait_for_its_players() {
+    // No server runs its type, so the mark stays in sight.
+    let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1", "--room", "other=relay"]);
+    let folder = cluster.nodes[0].data_dir.clone();
+    done(command(&cluster, &["restore", "--input", EARLIER, "--data-dir", text(&folder)]).await);
+    cluster.start().await;
+    let rooms = cluster.nodes[0].rooms().await.expect("rooms");
+    assert_eq!(rooms[0]["failure"]["reason"], "it was restored from a backup", "{rooms:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn oldest_backup_format_can_be_restored() {
     let mut cluster = Cluster::new(1, &["--bootstrap-expect", "1", "--room", "arena=relay,max_players=3"]);
     let folder = cluster.nodes[0].data_dir.clone();

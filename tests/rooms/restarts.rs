@@ -265,3 +265,34 @@ async fn unregistered_server_stops_rooms_and_reregisters() {
     assert_eq!(script.count("dispose"), 0, "it was not this server's to dispose of");
     Guest::new("bob").enter(&manager).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn repaired_room_waits_an_hour_for_its_first_player_and_then_ten_minutes() {
+    for (returns, kept_minutes) in [(true, 10), (false, 20)] {
+        let (backend, script) = (backend(), Script::saving());
+        let before = serving(&backend, "s1", seats(4), &script).await;
+        let ann = Guest::new("ann");
+        let session = ann.enter(&before).await;
+        let bob = Guest::new("bob");
+        bob.enter(&before).await;
+        before.stop(true).await.expect("connected");
+        script.fail_restore.store(true, Ordering::SeqCst);
+        let after = serving(&backend, "s1", seats(4), &script).await;
+        let failure = async || record(&backend, &session.room_id).await.and_then(|room| room.failure);
+        eventually("the restore fails", async || failure().await.is_some_and(|it| !it.reason.is_empty())).await;
+        script.fail_restore.store(false, Ordering::SeqCst);
+        backend.retry_room(&session.room_id).await.expect("connected");
+        eventually("the room runs again", async || after.room(&session.room_id).is_some()).await;
+
+        tokio::time::sleep(Duration::from_mins(40)).await;
+        let back = ann.again();
+        if returns {
+            joined(back.reconnect(&after, &session.session_token).await);
+        }
+        let has_left = || script.count("leave bob did not come back in time") == 1;
+        tokio::time::sleep(Duration::from_secs(60 * kept_minutes - 10)).await;
+        assert!(!has_left(), "{:?}", script.journal());
+        tokio::time::sleep(Duration::from_secs(20)).await;
+        assert!(has_left(), "{:?}", script.journal());
+    }
+}

@@ -71,6 +71,7 @@ pub(crate) fn restore(backup: &Path, data_dir: &Path, now_ms: u64) -> Result<Ver
     let mut state = Loader::load(Arc::clone(&snapshots.packs), backup).map_err(io("write", data_dir))?;
     let registry = state.registry.clone();
     state.registry.resume(now_ms);
+    state.registry.park_rooms_with_players();
     state.applied = only(identity.node_id).into();
     snapshots.write(&state).map_err(io("write", data_dir))?;
 

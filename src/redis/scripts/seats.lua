@@ -3,6 +3,7 @@
 --   seats:ID     hash   seat id -> seat
 --   seat_rooms   hash   seat id -> room id
 --   held         zset   held seats by origin; a member is origin, room number, seat id, room id
+--   seated       zset   the other seats by player; a member is the SHA-1 of the player id, seat id, room id
 --
 -- A seat is stored as text: state (h, j or a), deadline, origin, token hash and player id, separated by `|`. The
 -- player id comes last, since it may contain a `|` itself.
@@ -55,6 +56,12 @@ local function index_seat(room, seat_id, old, new)
     redis.call('ZREM', base .. 'held', held_member(room, seat_id, old))
   elseif is_held_of_origin(new) and not is_held_of_origin(old) then
     redis.call('ZADD', base .. 'held', '0', held_member(room, seat_id, new))
+  end
+  -- Each change adds it again, since a server of 0.1.11 may have given the seat.
+  if new and new.state ~= 'h' then
+    redis.call('ZADD', base .. 'seated', '0', redis.sha1hex(new.player) .. seat_id .. room.id)
+  elseif old and old.state ~= 'h' then
+    redis.call('ZREM', base .. 'seated', redis.sha1hex(old.player) .. seat_id .. room.id)
   end
   if new and not old then
     redis.call('HSET', base .. 'seat_rooms', seat_id, room.id)

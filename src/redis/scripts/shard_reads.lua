@@ -210,6 +210,20 @@ local function players()
   return { 'OK', list }
 end
 
+-- The rooms in which a player has a seat, joined or away.
+local function rooms_of_player()
+  local hash, list = redis.sha1hex(call.player), {}
+  for _, member in ipairs(redis.call('ZRANGEBYLEX', base .. 'seated', '[' .. hash, '[' .. hash .. '\255')) do
+    local room_id = string.sub(member, 73)
+    local seat = read_seat(room_id, string.sub(member, 41, 72))
+    -- A server of 0.1.11 frees a seat without removing it here.
+    if seat and seat.state ~= 'h' then
+      list[#list + 1] = room_id
+    end
+  end
+  return { 'OK', list }
+end
+
 -- The seats of a room, each as its id, a space and its stored text.
 local function seats()
   local list = {}

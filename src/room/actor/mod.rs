@@ -172,6 +172,8 @@ struct AbsentPlayers {
     returning: BTreeSet<SeatId>,
     /// Pending rollback notifications; `Some` if the restored state may be older than the state that players last saw.
     rollback: Option<Rollback>,
+    /// Whether the room has been repaired or restored from a backup, and has had no connected player since.
+    awaits_first_return: bool,
 }
 
 impl AbsentPlayers {

@@ -20,7 +20,7 @@ use crate::{
     adapter::{RawSnapshot, Sealed, SnapshotContent, retry_for},
     health::{HealthProblem, ProblemKind},
     model::{RoomFailure, RoomState, RoomUpdate, SavedLogins},
-    registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS},
+    registry::{MOVE_GRACE_MS, REPAIRED_GRACE_MS, SEATS_KEPT_MS},
     room::{
         Fallback, RoomError,
         actor::{Countdown, Hook, Purpose, RoomActor, Stop, hooks::hook::BEGIN_LIMIT, is_loss},
@@ -45,6 +45,8 @@ pub(in crate::room::actor) const MOVE_GRACE: Duration = Duration::from_millis(MO
 const RESTORED_WAIT: Duration = Duration::from_mins(1);
 /// Replaces both [`MOVE_GRACE`] and [`RESTORED_WAIT`] for a room whose earlier restore failed.
 const REPAIRED_WAIT: Duration = Duration::from_millis(REPAIRED_GRACE_MS);
+/// How long such a room keeps its seats while none of its players has returned. Operators need time to tell them.
+const FIRST_RETURN_WAIT: Duration = Duration::from_millis(SEATS_KEPT_MS);
 
 /// How a room starts.
 #[derive(Debug)]
@@ -338,14 +340,27 @@ impl RoomActor {
     /// Gives the restored players the grace period or 15 s to reconnect, whichever is longer. After a failed restore
     /// the players get more time, because their clients are no longer retrying continuously.
     fn start_grace(&mut self, has_failed: bool) {
-        let (grace, wait) = if has_failed { (REPAIRED_WAIT, REPAIRED_WAIT) } else { (MOVE_GRACE, RESTORED_WAIT) };
-        // Allow time to reconnect even if the room has no grace period, since the server caused the disconnect.
-        let grace = Countdown::start(self.core().config.reconnect_grace.max(grace), &self.shared.lease);
+        let (grace, wait) = if has_failed { (FIRST_RETURN_WAIT, REPAIRED_WAIT) } else { (MOVE_GRACE, RESTORED_WAIT) };
+        let grace = self.grace_of_at_least(grace);
         for player in self.core().players() {
             self.absent.away.insert(player.seat_id(), grace);
         }
+        self.absent.awaits_first_return = has_failed;
         self.confirm_restored_seats_soon();
         self.empty.keep_during(Countdown::start(wait, &self.shared.lease));
+    }
+
+    /// Call when a player joins or returns. After a failed restore, the time of the others begins only then.
+    pub(in crate::room::actor) fn start_grace_of_others(&mut self) {
+        if std::mem::take(&mut self.absent.awaits_first_return) {
+            let grace = self.grace_of_at_least(REPAIRED_WAIT);
+            self.absent.away.values_mut().for_each(|away| *away = grace);
+        }
+    }
+
+    /// Allows time to reconnect even if the room has no grace period, since the server caused the disconnect.
+    fn grace_of_at_least(&self, least: Duration) -> Countdown {
+        Countdown::start(self.core().config.reconnect_grace.max(least), &self.shared.lease)
     }
 
     /// If `waits` is set, keeps the empty room alive until its first player joins. A private room waits only for

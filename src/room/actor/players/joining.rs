@@ -178,6 +178,7 @@ impl RoomActor {
     async fn send_response(&mut self, player: &Player, entry: SeatEntry) {
         self.core().set_joined();
         self.note_entry();
+        self.start_grace_of_others();
         self.context.with_calls(|calls| calls.set_room_idle(false));
         let has_sent_state = self.context.state_sent_to.take().is_some_and(|sent_to| sent_to == *player.id());
         // Godot's addons from before `listShifts` would then return from the join without signalling that state.

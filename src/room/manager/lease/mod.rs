@@ -45,13 +45,14 @@ pub(super) struct LeaseKeeper {
 
 impl LeaseKeeper {
     pub(super) async fn register_first(&self) -> AdapterResult<Lease> {
-        let lease = self.local.adapter.lease().length;
-        let give_up = Instant::now() + (lease * 2).min(FORMER_LEASE_MAX.max(lease));
+        let began = Instant::now();
         let mut waiting = None;
         loop {
             match self.register().await {
                 // A node that was replaced or lost its disk may start before its predecessor's lease has expired.
-                Err(AdapterError::Rejected(Rejection::ServerIdTaken(server_id))) if Instant::now() < give_up => {
+                Err(AdapterError::Rejected(Rejection::ServerIdTaken(server_id)))
+                    if began.elapsed() < self.former_lease_wait().await =>
+                {
                     if waiting.is_none() {
                         let problem = format!("this server waits until the lease of another {server_id} has ended");
                         waiting = Some(
@@ -67,6 +68,15 @@ impl LeaseKeeper {
                 outcome => return outcome,
             }
         }
+    }
+
+    /// The predecessor's lease may be longer than this node's, which has not measured the network yet.
+    async fn former_lease_wait(&self) -> Duration {
+        let mut lease = self.local.adapter.lease().length;
+        if let Some(registry) = self.local.adapter.internal() {
+            lease = lease.max(registry.longest_lease().await.unwrap_or_default());
+        }
+        (lease * 2).min(FORMER_LEASE_MAX.max(lease))
     }
 
     /// Registers this server, and returns its first lease.
