@@ -23,6 +23,8 @@ pub struct RoomConfig {
     /// Number of seats, 1 to [`MAX_PLAYERS_LIMIT`]. Default 16. A change also applies to
     /// [existing rooms](crate::game#changed-settings).
     pub max_players: u32,
+    /// Whether the join that creates a room may choose fewer seats, with the option `maxPlayers`. Default false.
+    pub creators_choose_seats: bool,
     /// Calls of `on_tick` per second, 0 (none) to [`TICK_RATE_LIMIT`]. Default 0.
     pub tick_rate: u32,
     /// Whether the room is disposed of once it has no players and no reserved seats. A disconnected player counts until
@@ -73,6 +75,7 @@ impl RoomConfig {
     pub const fn new() -> Self {
         Self {
             max_players: 16,
+            creators_choose_seats: false,
             tick_rate: 0,
             auto_dispose: true,
             reconnect_grace: Duration::from_mins(1),
@@ -89,6 +92,13 @@ impl RoomConfig {
     #[must_use]
     pub const fn max_players(mut self, seats: u32) -> Self {
         self.max_players = seats;
+        self
+    }
+
+    /// Sets [`creators_choose_seats`](Self::creators_choose_seats).
+    #[must_use]
+    pub const fn creators_choose_seats(mut self, may_choose: bool) -> Self {
+        self.creators_choose_seats = may_choose;
         self
     }
 

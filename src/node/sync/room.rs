@@ -359,8 +359,7 @@ fn set_metadata(ctx: &RoomContext, changes: Entries) -> Result<(), String> {
     let mut entries = ctx.metadata().entries().clone();
     // A queue's own key takes none of the game's space, and `set_metadata` keeps it.
     entries.remove("$match");
-    let mut keys = Keys::from(entries);
-    keys.write(keys.check(changes, METADATA_BYTES_MAX).map_err(|problem| format!("metadata: {problem}"))?);
-    ctx.set_metadata(keys.into_entries().into_iter().collect());
+    Keys::from(entries).check(changes.clone(), METADATA_BYTES_MAX).map_err(|problem| format!("metadata: {problem}"))?;
+    ctx.set_metadata(changes.into_iter().collect());
     Ok(())
 }

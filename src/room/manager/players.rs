@@ -51,11 +51,6 @@ impl DistributedRoomManager {
         self.parts.local.shared.script_types.insert(room_type, checksum, load_time, has_restore_hook);
     }
 
-    /// In a new room of these types, the option `maxPlayers` lowers the number of seats.
-    pub(crate) fn let_creators_choose_seats(&self, room_types: std::collections::BTreeSet<RoomType>) {
-        *self.parts.local.types.with_seat_choice.write() = room_types;
-    }
-
     /// Removes a player from its room, and returns when `on_leave` has run. Also waits up to 2 s for the work that
     /// this hook has started. Does nothing if the player is in no local room.
     ///

@@ -65,8 +65,6 @@ pub(super) struct RoomTypes {
     pub(super) queue_types: RwLock<BTreeSet<RoomType>>,
     /// The room types whose rooms no join may create.
     pub(super) closed_types: RwLock<BTreeSet<RoomType>>,
-    /// The room types whose creator may choose fewer seats.
-    pub(super) with_seat_choice: RwLock<BTreeSet<RoomType>>,
 }
 
 impl RoomTypes {
@@ -145,11 +143,9 @@ impl RoomTypes {
     /// Returns the number of seats that `options` choose for a new room, if that is fewer than its type has. An
     /// invalid choice refuses no join, since a game may use the name for something else.
     pub(super) fn chosen_seats(&self, room_type: &RoomType, options: &Value) -> Option<u32> {
-        let chosen = &options["maxPlayers"];
-        if chosen.is_null() || !self.with_seat_choice.read().contains(&room_type.defined()) {
-            return None;
-        }
-        let seats_max = self.definition(room_type).map_or(1, |definition| definition.config.max_players);
+        let chosen = options.get("maxPlayers").filter(|chosen| !chosen.is_null())?;
+        let definition = self.definition(room_type).filter(|definition| definition.config.creators_choose_seats)?;
+        let seats_max = definition.config.max_players;
         // Godot writes every number of a parsed JSON text with a fraction.
         let seats = (1..=seats_max).find(|seats| chosen.as_f64() == Some((*seats).into()));
         if seats.is_none() {
