@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Serialize, ser::Error};
 
 use super::{
+    built_ins::SavedClock,
     engine::{
         Argument::{Text, Undefined},
         Engine,
@@ -31,6 +32,8 @@ struct CopiedRoom<'a> {
     fields: &'a BTreeSet<String>,
     players: &'a [PlayerId],
     json: Quoted,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    clock: Option<SavedClock>,
 }
 
 impl DirectWriter<ScriptRoom> for Rules {
@@ -70,7 +73,13 @@ impl DirectWriter<ScriptRoom> for Rules {
             notes = written.ok()?.notes.finish(&self.class_fields);
             Some(())
         })?;
-        let SavedRoom { fields, players, json: _ } = &room.saved;
-        saved::write_words(&CopiedRoom { fields, players, json }, notes.as_ref(), versions, ctx, words)
+        let SavedRoom { fields, players, json: _, clock: _ } = &room.saved;
+        saved::write_words(
+            &CopiedRoom { fields, players, json, clock: room.clock() },
+            notes.as_ref(),
+            versions,
+            ctx,
+            words,
+        )
     }
 }

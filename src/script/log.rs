@@ -13,7 +13,7 @@ use super::{
     warnings::{Warning, Warnings},
 };
 use crate::{
-    model::RoomId,
+    model::{PlayerId, RoomId},
     util::{
         log_limit::{LineLimit, PAUSE, log_limited},
         rate::Budget,
@@ -61,22 +61,24 @@ impl ScriptLog {
         }
         budget.spend(now, CONSOLE_COST);
         drop(budget);
-        self.write(level, room, None, &text[..text.floor_char_boundary(CONSOLE_BYTES_MAX)]);
+        self.write(level, room, None, None, &text[..text.floor_char_boundary(CONSOLE_BYTES_MAX)]);
     }
 
-    pub(super) fn fault(&self, room: Option<&RoomId>, entry: Entry, fault: &Fault) {
+    /// Returns whether it has written a line. `player` has caused the call.
+    pub(super) fn fault(&self, room: Option<&RoomId>, player: Option<&PlayerId>, entry: Entry, fault: &Fault) -> bool {
         let mut places = self.places.lock();
         if places.len() >= PLACES_MAX {
             places.pop_first();
         }
         let limit = places.entry(format!("{entry}{}", fault.stack)).or_insert(LineLimit::every(PAUSE));
-        let Some(left_out) = limit.admit(std::time::Instant::now()) else { return };
+        let Some(left_out) = limit.admit(std::time::Instant::now()) else { return false };
         drop(places);
         let verb = if fault.kind == FaultKind::Refused { "has refused" } else { "has failed" };
         let errors = once(fault).chain(&fault.causes).map(|error| format!("{}\n{}", error.message, error.stack));
         let errors: Vec<_> = errors.map(|error| error.trim_end().to_owned()).collect();
         let text = format!("{entry} {verb}: {}", errors.join("\ncaused by "));
-        self.write(Level::ERROR, room, (left_out > 0).then_some(left_out), &text);
+        self.write(Level::ERROR, room, player, (left_out > 0).then_some(left_out), &text);
+        true
     }
 
     /// Returns the author's `FILE:LINE:COLUMN` of the innermost frame that is in the script.
@@ -85,17 +87,26 @@ impl ScriptLog {
     }
 
     /// In `dev`, each line of the text is a line of the log. Elsewhere, players' text must not look like one.
-    fn write(&self, level: Level, room: Option<&RoomId>, mut left_out: Option<u64>, text: &str) {
+    fn write(
+        &self,
+        level: Level,
+        room: Option<&RoomId>,
+        player: Option<&PlayerId>,
+        mut left_out: Option<u64>,
+        text: &str,
+    ) {
         let mut lines: Vec<String> = text.lines().filter_map(|line| self.translate(line)).collect();
         if !self.is_dev {
             lines = vec![lines.iter().map(|line| line.trim()).collect::<Vec<_>>().join(" | ")];
         }
         let mut room = room.map(display);
+        let mut player = player.map(display);
         for line in lines {
             let room = room.take();
+            let player = player.take();
             let left_out = left_out.take();
             match level {
-                Level::ERROR => tracing::error!(target: "roomraft::script", room, left_out, "{line}"),
+                Level::ERROR => tracing::error!(target: "roomraft::script", room, player, left_out, "{line}"),
                 Level::WARN => tracing::warn!(target: "roomraft::script", room, "{line}"),
                 _ => tracing::info!(target: "roomraft::script", room, "{line}"),
             }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{
+    built_ins::SavedClock,
     engine::{
         Argument::{self, Flag, IsConnected, Json, Number, Text, Undefined},
         Engine,
@@ -64,6 +65,8 @@ pub(super) struct SavedRoom {
     /// `room.state`. As text, it keeps the order of its keys wherever a snapshot becomes a `Value`.
     #[serde(deserialize_with = "object_text")]
     pub(super) json: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) clock: Option<SavedClock>,
 }
 
 #[derive(Deserialize)]
@@ -77,14 +80,14 @@ impl Room for ScriptRoom {
     type Input = Input;
 
     fn on_create(&mut self, ctx: &mut RoomContext, options: Value) -> Result<(), RoomError> {
-        self.start(ctx, Hook::OnCreate)?;
+        self.start(ctx, Hook::OnCreate, None)?;
         let options = ctx.key_order.write(&options)?;
         self.run(ctx, Hook::OnCreate.into(), |engine| engine.run("create", &[Json(&options)]))
     }
 
     fn on_restore(&mut self, ctx: &mut RoomContext) -> Result<(), RoomError> {
-        let SavedRoom { fields, players, json } = std::mem::take(&mut self.saved);
-        self.start(ctx, Hook::OnRestore)?;
+        let SavedRoom { fields, players, json, clock } = std::mem::take(&mut self.saved);
+        self.start(ctx, Hook::OnRestore, clock)?;
         // An imported room may have other players than its state names.
         let mut present = ctx.players();
         present.sort_by_cached_key(|player| players.iter().position(|id| id == player.id()).unwrap_or(usize::MAX));
@@ -206,14 +209,14 @@ impl ScriptRoom {
             if let Some(second_play) = &self.second_play {
                 second_play.compare_states(engine, rules);
             }
-            let room = Self { saved: SavedRoom { json, ..self.saved.clone() }, ..Self::default() };
+            let room = Self { saved: SavedRoom { json, clock: self.clock(), ..self.saved.clone() }, ..Self::default() };
             Ok((room, notes.finish(&rules.class_fields)))
         })
     }
 
-    fn start(&mut self, ctx: &RoomContext, hook: Hook) -> Result<(), RoomError> {
+    fn start(&mut self, ctx: &RoomContext, hook: Hook, clock: Option<SavedClock>) -> Result<(), RoomError> {
         let rules = self.rules.as_ref().ok_or(RoomError::Ended)?;
-        let engine = Engine::start(&rules.program, Some(ctx.id().clone()));
+        let engine = Engine::start_at(&rules.program, Some(ctx.id().clone()), clock);
         self.engine = Some(engine.map_err(|fault| rules.report(Some(ctx.id()), hook.into(), fault))?);
         self.second_play = SecondPlay::begin();
         self.memory = Some(rules.metrics.memory_share());
@@ -248,6 +251,10 @@ impl ScriptRoom {
 
     fn input_json(&self, ctx: &RoomContext, input: &Input) -> Result<String, RoomError> {
         limits::input(ctx.key_order.apply(&input.data), self.rules.as_ref().and_then(|rules| rules.max_input_bytes))
+    }
+
+    pub(super) fn clock(&self) -> Option<SavedClock> {
+        self.engine.as_ref()?.saved_clock()
     }
 
     fn has(&self, hook: Hook) -> bool {
@@ -293,7 +300,11 @@ impl ScriptRoom {
             for (request_type, envelope) in std::mem::take(&mut *engine.scope.requests.lock()) {
                 request::send(ctx, &request_type, &envelope, rules.has(Hook::OnAnswer), Self::on_answer);
             }
-            outcome
+            Ok(outcome)
+        });
+        let outcome = outcome?.map_err(|fault| {
+            let Some(rules) = &self.rules else { return RoomError::Ended };
+            rules.report_or_panic(Some(&ctx.id().clone()), Some(ctx), entry, fault)
         });
         // Steps are checked together, after their tick. No save follows the room's end, or the `onError` of a panic.
         if !matches!(entry, Entry::Hook(Hook::OnStep | Hook::OnMissedStep | Hook::OnError | Hook::OnDispose)) {
@@ -358,7 +369,7 @@ impl ScriptRoom {
         if let Some(memory) = &self.memory {
             memory.set(engine.scope.memory.bytes());
         }
-        outcome.map_err(|fault| rules.report_or_panic(engine.room.as_ref(), entry, fault))
+        outcome.map_err(|fault| rules.report_or_panic(engine.room.as_ref(), None, entry, fault))
     }
 }
 

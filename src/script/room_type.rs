@@ -62,7 +62,7 @@ impl Definition<ScriptRoom> for ScriptType {
             return Ok(saved);
         }
         let saved = SavedRoom::deserialize(saved)?;
-        let upgraded = Engine::start(&self.rules.program, None).and_then(|engine| {
+        let upgraded = Engine::start_at(&self.rules.program, None, saved.clock).and_then(|engine| {
             let arguments = [Number(version.into()), Json(&saved.json), Json(&notes.to_string())];
             engine.run_restore(Hook::Upgrade, "upgrade", &arguments)?;
             engine.state_text()

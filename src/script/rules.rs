@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     model::{RoomId, RoomType},
-    room::RoomError,
+    room::{RoomContext, RoomError},
 };
 
 #[derive(Debug)]
@@ -72,6 +72,17 @@ impl Rules {
 
     /// Logs and counts a fault unless it is an ordinary refusal, and returns it as the hook's error.
     pub(super) fn report(&self, room: Option<&RoomId>, entry: Entry, fault: Fault) -> RoomError {
+        self.report_with(room, None, entry, fault)
+    }
+
+    /// With the context of a hook, the log names its sender, and the room keeps a report of what was logged.
+    fn report_with(
+        &self,
+        room: Option<&RoomId>,
+        ctx: Option<&mut RoomContext>,
+        entry: Entry,
+        fault: Fault,
+    ) -> RoomError {
         let has_sender = entry.has_sender();
         if has_sender && fault.kind == FaultKind::Refused {
             return fault.message.into();
@@ -80,16 +91,27 @@ impl Rules {
             self.metrics.exceptions(entry).increment(1);
         }
         self.has_had_unsavable.fetch_or(fault.kind == FaultKind::NotData, Ordering::Relaxed);
-        self.program.log.fault(room, entry, &fault);
+        let player = ctx.as_ref().and_then(|ctx| Some(ctx.blame.player()?.id()));
+        if self.program.log.fault(room, player, entry, &fault)
+            && let Some(ctx) = ctx.filter(|_| !fault.is_fatal())
+        {
+            ctx.blame.set_exception(format!("{entry} has failed: {}", fault.message));
+        }
         // An exception may quote what the sender must not see.
         let cause = if has_sender && !fault.is_fatal() { "see the server's log" } else { &fault.message };
         format!("{entry} has failed: {cause}").into()
     }
 
     /// Like [`report`](Self::report), but an exceeded limit is a panic, which the room's task catches.
-    pub(super) fn report_or_panic(&self, room: Option<&RoomId>, entry: Entry, fault: Fault) -> RoomError {
+    pub(super) fn report_or_panic(
+        &self,
+        room: Option<&RoomId>,
+        ctx: Option<&mut RoomContext>,
+        entry: Entry,
+        fault: Fault,
+    ) -> RoomError {
         let is_fatal = fault.is_fatal();
-        let error = self.report(room, entry, fault);
+        let error = self.report_with(room, ctx, entry, fault);
         if is_fatal {
             // `panic!` would log a line of this file.
             std::panic::resume_unwind(Box::new(error.to_string()));

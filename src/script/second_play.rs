@@ -125,7 +125,7 @@ impl SecondPlay {
         ctx: &mut RoomContext,
     ) -> Result<Option<Engine>, Fault> {
         let Ok(saved) = saved_state(first, rules) else { return Ok(None) };
-        let second = Engine::start(&rules.program, first.room.clone())?;
+        let second = Engine::start_at(&rules.program, first.room.clone(), first.saved_clock())?;
         let seats = self.seats.borrow();
         for Seat { id, arguments, .. } in &*seats {
             let player = ctx.player(id);

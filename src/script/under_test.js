@@ -44,11 +44,12 @@ function replaceDate(now) {
 function recorded(host, { now, record, randomState }) {
   // The script's top level runs between now and `load`.
   const stateAtStart = randomState()
+  const { timeOrigin } = globalThis.performance
   return Object.fromEntries(Object.entries(host).map(([name, run]) => [name, (/** @type {unknown[]} */ ...values) => {
     const isLoad = name === "load"
     // Before the call, which may change its arguments. The first argument of `load` is the script.
     const given = values.map((value, index) => (typeof value === "function" ? null : listOf(isLoad && index === 0 ? undefined : value)))
-    const start = stringify({ name, given, now: now(), randomState: isLoad ? stateAtStart : randomState() })
+    const start = stringify({ name, given, now: now(), timeOrigin, randomState: isLoad ? stateAtStart : randomState() })
     results = []
     try {
       return run(...values.map((value) => (typeof value === "function" ? withResultsRecorded(value) : value)))

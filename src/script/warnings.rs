@@ -12,16 +12,6 @@ use super::{hook::Hook, limits::RESTORE_TIME};
 
 pub(super) const URL_REMEDY: &str =
     "install core-js from npm, and begin the script with `import \"core-js/actual/url\"`";
-/// The names whose use `warnings.js` can report.
-pub(super) const WATCHED: [&str; 7] = [
-    "performance",
-    "localeCompare",
-    "toLocaleLowerCase",
-    "toLocaleUpperCase",
-    "toLocaleString",
-    "toLocaleDateString",
-    "toLocaleTimeString",
-];
 
 /// The scripts and topics that have been logged. Several room types may have loaded the same script.
 static LOGGED: Mutex<BTreeSet<(u64, String)>> = Mutex::new(BTreeSet::new());
@@ -34,19 +24,6 @@ pub(super) struct Warning {
 }
 
 impl Warning {
-    /// For a function that `warnings.js` reports.
-    pub(super) fn of_function(name: String) -> Self {
-        let text = if name == "performance.now" {
-            "performance.now() starts again when a room moves or is restored: use Date.now() for a time that you keep"
-                .to_owned()
-        } else {
-            format!(
-                "{name} ignores its locale and options, since scripts have no Intl: the result may differ from a browser's"
-            )
-        };
-        Self { topic: name, text }
-    }
-
     /// Each further second is a topic of its own, so the log shows a restore that nears its limit.
     pub(super) fn of_slow_restore(hook: Hook, took: Duration) -> Self {
         let hook = hook.name();

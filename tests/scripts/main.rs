@@ -3,6 +3,7 @@
 
 mod bad_inputs;
 mod bugs;
+mod built_ins;
 mod dev;
 mod entries;
 mod fixture;
@@ -12,6 +13,7 @@ mod hooks;
 mod large_games;
 mod loading;
 mod loops;
+mod matching;
 mod memory;
 mod objects;
 mod packages;
@@ -24,6 +26,7 @@ mod requests;
 mod seats;
 mod sequences;
 mod slow_restores;
+mod support_cases;
 mod transfers;
 mod unchanged_views;
 mod views;

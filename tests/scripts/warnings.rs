@@ -9,8 +9,6 @@ use crate::{
     fixture::{Guest, MEMORY, PROBE, in_memory, logged, new_room, nodes, script_log},
 };
 
-/// Only the functions that a script names are watched.
-const NAMES: &str = "// performance, localeCompare, toLocaleUpperCase, toLocaleString, toLocaleDateString\n";
 /// The places of the reads must be right after text whose bytes, characters and lines differ.
 const READS_URL: &str = "const text = `é\r\n🦊`; /* a\n♠ */ globalThis.reads = { 'ü': 0, \
     test: () => [typeof URL, typeof (URL), globalThis.URL === undefined], parse: () => new URL('a:b'), \
@@ -20,23 +18,6 @@ async fn assert_warnings(cluster: &Cluster, guest: &Guest, expected: &[&str]) {
     let warnings = script_log(cluster, guest, "WARN").await;
     let are_expected = warnings.iter().zip(expected).all(|(warning, text)| warning.contains(text));
     assert!(are_expected && warnings.len() == expected.len(), "{warnings:#?} instead of {expected:#?}");
-}
-
-#[tokio::test]
-async fn the_clock_and_locales_warn_once_for_all_rooms() {
-    let cluster = in_memory(&format!("{NAMES}{PROBE}"), "").await;
-    let ada = Guest::join(&cluster, "ada", new_room()).await;
-    let healthy = "console.time(); console.timeEnd(); Date.now(); new Date().toLocaleDateString(undefined);
-        [['b', 'a'].sort((one, other) => one.localeCompare(other)), [1, 2n].toLocaleString(), 'i'.toLocaleUpperCase()]";
-    assert_eq!(ada.run(healthy).await, json!([["a", "b"], "1,2", "I"]));
-    assert_warnings(&cluster, &ada, &[]).await;
-    let faulty = "new Date().toLocaleDateString('en-CA');
-        [performance.now() < 1e7, 'P'.localeCompare('p', undefined, { sensitivity: 'base' }) < 0, 1000n.toLocaleString('de')]";
-    for guest in [&ada, &Guest::join(&cluster, "bob", new_room()).await] {
-        assert_eq!(guest.run(faulty).await, json!([true, true, "1000"]));
-    }
-    let expected = ["toLocaleDateString ignores", "use Date.now()", "localeCompare ignores", "toLocaleString ignores"];
-    assert_warnings(&cluster, &ada, &expected).await;
 }
 
 #[tokio::test]
@@ -103,7 +84,6 @@ async fn watching_for_url_changes_neither_stacks_nor_limits() {
 #[tokio::test]
 async fn the_load_names_what_a_restore_would_change_once_for_all_types() {
     let script = "class Deck extends Array {}
-        const began = performance.now()
         export default { inputs: { run: (room, player, code) => eval(code) }, state: () => ({
             seats: [{ get name() { return 'ada' } }], deck: new Deck(), gold: Object.assign([1], { '-1': 50 }),
         }) }";
@@ -112,7 +92,6 @@ async fn the_load_names_what_a_restore_would_change_once_for_all_types() {
     cluster.start().await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
     let expected = [
-        "game.js:2:",
         "game.js: state.seats[0].name is a getter",
         "state.deck is a subclass of Array",
         "state.gold.-1 is a named key",

@@ -231,6 +231,7 @@ import { pathToFileURL } from "node:url";
 import { promiseHooks } from "node:v8";
 var MISSING = ["setTimeout", "setInterval", "fetch"], ScriptGlobals = class {
   #now = 0;
+  #timeOrigin = 0;
   #randomState = 0n;
   /** @type {[object, string, PropertyDescriptor | undefined][]} */
   #replaced = [];
@@ -238,12 +239,12 @@ var MISSING = ["setTimeout", "setInterval", "fetch"], ScriptGlobals = class {
   #promises = [];
   #stopCollecting = () => {
   };
-  /** @param {number} now @param {bigint} randomState */
-  set(now, randomState) {
-    this.#now = now, this.#randomState = randomState;
+  /** @param {number} now @param {number} timeOrigin @param {bigint} randomState */
+  set(now, timeOrigin, randomState) {
+    this.#now = now, this.#timeOrigin = timeOrigin, this.#randomState = randomState;
   }
   install = () => {
-    this.#stopCollecting = promiseHooks.onInit((promise) => this.#promises.push(promise)), this.#replace(Math, "random", () => Number(this.#nextRandom() >> 11n) / 2 ** 53), this.#replace(globalThis, "Date", this.#date()), this.#replace(globalThis, "crypto", { getRandomValues: this.#fillRandomly, randomUUID: this.#randomUUID }), this.#replace(globalThis, "console", new Proxy({}, { get: () => () => {
+    this.#stopCollecting = promiseHooks.onInit((promise) => this.#promises.push(promise)), this.#replace(Math, "random", () => Number(this.#nextRandom() >> 11n) / 2 ** 53), this.#replace(globalThis, "Date", this.#date()), this.#replace(globalThis, "performance", { now: () => this.#now - this.#timeOrigin, timeOrigin: this.#timeOrigin }), this.#replace(process.env, "TZ", "UTC"), this.#replace(globalThis, "crypto", { getRandomValues: this.#fillRandomly, randomUUID: this.#randomUUID }), this.#replace(globalThis, "console", new Proxy({}, { get: () => () => {
     } }));
     for (let name of MISSING)
       this.#replace(globalThis, name, () => {
@@ -259,7 +260,7 @@ var MISSING = ["setTimeout", "setInterval", "fetch"], ScriptGlobals = class {
   };
   /** @param {object} owner @param {string} name @param {unknown} value */
   #replace(owner, name, value) {
-    this.#replaced.push([owner, name, Object.getOwnPropertyDescriptor(owner, name)]), Object.defineProperty(owner, name, { value, writable: !0, configurable: !0 });
+    this.#replaced.push([owner, name, Object.getOwnPropertyDescriptor(owner, name)]), Object.defineProperty(owner, name, { value, writable: !0, enumerable: !0, configurable: !0 });
   }
   #date() {
     let now = () => this.#now;
@@ -305,9 +306,9 @@ var Replay = class {
    * @param {{ number: number, file: string }} engine @param {Call} call @param {unknown[][]} results
    * @param {string | null} state The node's `room.state` after the call.
    */
-  async call({ number, file }, { name, given, now, randomState }, results, state) {
+  async call({ number, file }, { name, given, now, timeOrigin, randomState }, results, state) {
     let values = given.map((value) => value ? value[0] : this.#nextResult);
-    this.#results = results, this.#globals.set(now, BigInt(randomState));
+    this.#results = results, this.#globals.set(now, timeOrigin, BigInt(randomState));
     try {
       name === "load" && (this.#hosts.set(number, await import(
         /* @vite-ignore */

@@ -22,6 +22,8 @@ pub(crate) struct Blame {
     /// The argument of the running hook, for the report of a panic.
     hook_input: Option<HookInput>,
     panicked_hook: Option<&'static str>,
+    /// What a script has thrown in the running hook, if that is to be reported.
+    exception: Option<String>,
     has_panicked: bool,
     /// Unlike `panicked_hook`, this outlasts the report. A view or a save is no hook.
     has_hook_panicked: bool,
@@ -109,26 +111,47 @@ impl Blame {
         self.hook_input = self.history.is_some().then(input);
     }
 
-    pub(in crate::room) fn hook_ended(&mut self, hook: &'static str, outcome: &Result<(), RoomError>) {
+    /// The player whose input the room handles.
+    pub(crate) fn player(&self) -> Option<&Player> {
+        if let Origin::Player(player) = &self.cause.as_ref()?.origin { Some(player) } else { None }
+    }
+
+    /// Asks for a report of the running hook, although the room goes on.
+    pub(crate) fn set_exception(&mut self, error: String) {
+        self.exception = Some(error);
+    }
+
+    /// Returns the call that has thrown, if it is to be reported.
+    pub(in crate::room) fn hook_ended(
+        &mut self,
+        hook: &'static str,
+        outcome: &Result<(), RoomError>,
+    ) -> Option<Box<PanickedCall>> {
         self.panicked_hook = outcome.as_ref().is_err_and(RoomError::is_fatal).then_some(hook);
         self.has_hook_panicked |= self.panicked_hook.is_some() && !self.has_panicked;
+        let exception = self.exception.take().filter(|_| self.panicked_hook.is_none());
+        let thrown = exception.map(|error| Box::new(self.take_call(Some(hook), error)));
         if self.panicked_hook.is_none() {
             self.hook_input = None;
         }
         if let Some(cause) = &mut self.cause {
             cause.leave_work = None;
         }
+        thrown
     }
 
     pub(in crate::room) fn take_panicked_call(&mut self, error: &RoomError) -> PanickedCall {
-        let player = match &self.cause {
-            Some(Cause { origin: Origin::Player(player), .. }) => Some(player),
-            _ => None,
-        };
+        let hook = self.panicked_hook.take();
+        self.take_call(hook, error.to_string())
+    }
+
+    fn take_call(&mut self, hook: Option<&str>, error: String) -> PanickedCall {
+        let input = self.hook_input.take();
+        let player = self.player();
         PanickedCall {
-            error: error.to_string(),
-            hook: self.panicked_hook.take().map(str::to_owned),
-            input: self.hook_input.take(),
+            error,
+            hook: hook.map(str::to_owned),
+            input,
             message_type: self.cause.as_ref().map(|cause| cause.kind.clone()).filter(|kind| !kind.is_empty()),
             player: player.map(Player::snapshot),
             login: player.map(Player::kept_login).unwrap_or_default(),

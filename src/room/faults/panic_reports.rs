@@ -1,6 +1,4 @@
-//! Keeps the report of each room's last panic in memory. Reports contain players' data, so they are never logged.
-
-use std::collections::VecDeque;
+//! Keeps the report of each room's last panic or exception in memory. Reports contain players' data, so they are never logged.
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -44,22 +42,30 @@ pub(crate) enum HookInput {
     Timer { name: String, data: Value },
 }
 
-/// The reports as JSON text, newest first.
+/// Panics are rarer, so their reports are dropped last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Failure {
+    Panic,
+    Exception,
+}
+
+/// The reports as JSON text. The last one is dropped first.
 #[derive(Debug, Default)]
-pub(crate) struct PanicReports(Mutex<VecDeque<(RoomId, String)>>);
+pub(crate) struct PanicReports(Mutex<Vec<(RoomId, String, Failure)>>);
 
 impl PanicReports {
-    pub(crate) fn insert(&self, room_id: &RoomId, report: String) {
+    pub(crate) fn insert(&self, room_id: &RoomId, report: String, failure: Failure) {
         let mut reports = self.0.lock();
-        reports.retain(|(other, _)| other != room_id);
-        reports.push_front((room_id.clone(), report));
+        reports.retain(|(other, ..)| other != room_id);
+        reports.sort_by_key(|(.., failure)| *failure);
+        reports.insert(0, (room_id.clone(), report, failure));
         reports.truncate(REPORTS_MAX);
         let mut space = BYTES_MAX;
-        reports.retain(|(_, report)| space.checked_sub(report.len()).inspect(|rest| space = *rest).is_some());
+        reports.retain(|(_, report, _)| space.checked_sub(report.len()).inspect(|rest| space = *rest).is_some());
     }
 
     pub(crate) fn report(&self, room_id: &RoomId) -> Option<Value> {
-        let (_, report) = self.0.lock().iter().find(|(other, _)| other == room_id)?.clone();
+        let (_, report, _) = self.0.lock().iter().find(|(other, ..)| other == room_id)?.clone();
         serde_json::from_str(&report).ok()
     }
 }

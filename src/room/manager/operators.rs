@@ -84,8 +84,8 @@ impl RoomOrder {
 }
 
 impl DistributedRoomManager {
-    /// Returns the [report](crate::guide::troubleshooting#a-hook-panics) of the room's last panic on this server. It
-    /// contains players' data.
+    /// Returns the [report](crate::guide::troubleshooting#a-hook-panics) of the room's last panic or exception on this
+    /// server. It contains players' data.
     pub fn panic_report(&self, room_id: &RoomId) -> Option<Value> {
         self.parts.local.shared.panic_reports.report(room_id)
     }

@@ -74,7 +74,7 @@ impl EndedRoom {
         let hook = HookOf(&core.room_type, "on_work_done");
         self.context.blame.set_cause(progress.cause.take());
         let called = outcome.and_then(|output| guard_call(hook, || self.room.on_work_done(&mut self.context, output))?);
-        self.context.blame.hook_ended(hook.1, &called);
+        _ = self.context.blame.hook_ended(hook.1, &called);
         let effects = std::iter::from_fn(|| self.effects.try_recv().ok()).collect();
         match called {
             Ok(()) => {

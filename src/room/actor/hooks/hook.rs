@@ -12,7 +12,7 @@ use super::{
 use crate::{
     adapter::Sealed,
     model::PlayerId,
-    room::{Player, RoomError, actor::RoomActor},
+    room::{Player, RoomError, actor::RoomActor, faults::panic_reports::Failure},
 };
 
 /// Hook timeout. A running hook blocks joins, leaves and the room's shutdown.
@@ -107,7 +107,10 @@ impl RoomActor {
             Hook::Dispose => room.on_dispose(ctx),
         };
         let outcome = guard(HookOf(self.handle.room_type(), name), limit, running).await;
-        self.context.blame.hook_ended(name, &outcome);
+        // What `on_error` throws must not replace the report of that error.
+        if let Some(call) = self.context.blame.hook_ended(name, &outcome).filter(|_| name != "on_error") {
+            self.keep_report(&call, Failure::Exception);
+        }
         Some(outcome)
     }
 

@@ -1,11 +1,11 @@
-//! Logs a panic, and keeps what a test needs to repeat it.
+//! Logs a panic, and keeps what a test needs to repeat it or a script's exception.
 
 use serde_json::json;
 use tracing::field::display;
 
 use super::guard::{HookOf, guard_call};
 use crate::{
-    room::{RoomError, actor::RoomActor},
+    room::{PanickedCall, RoomError, actor::RoomActor, faults::panic_reports::Failure},
     util::log_limit::log_limited,
 };
 
@@ -20,12 +20,16 @@ impl RoomActor {
         let player = call.player.as_ref().map(|player| display(&player.id));
         log_limited!(error, %room, %room_type, hook, player, message_type, %error, "a hook has panicked");
         metrics::counter!("roomraft_room_panics_total").increment(1);
+        self.keep_report(&call, Failure::Panic);
+    }
+
+    pub(super) fn keep_report(&self, call: &PanickedCall, failure: Failure) {
         // A room that has not started has no state of its own yet.
         if self.core().has_started() {
-            let state = guard_call(HookOf(room_type, "save"), || self.room.try_save(&self.context));
+            let state = guard_call(HookOf(self.handle.room_type(), "save"), || self.room.try_save(&self.context));
             let mut report = json!(self.snapshot_of(state.flatten().ok().flatten().unwrap_or_default()));
             report["panic"] = json!(call);
-            self.shared.panic_reports.insert(room, report.to_string());
+            self.shared.panic_reports.insert(self.handle.id(), report.to_string(), failure);
         }
     }
 }

@@ -5,6 +5,7 @@ const MISSING = ["setTimeout", "setInterval", "fetch"]
 
 export class ScriptGlobals {
   #now = 0
+  #timeOrigin = 0
   #randomState = 0n
   /** @type {[object, string, PropertyDescriptor | undefined][]} */
   #replaced = []
@@ -12,9 +13,10 @@ export class ScriptGlobals {
   #promises = []
   #stopCollecting = () => {}
 
-  /** @param {number} now @param {bigint} randomState */
-  set(now, randomState) {
+  /** @param {number} now @param {number} timeOrigin @param {bigint} randomState */
+  set(now, timeOrigin, randomState) {
     this.#now = now
+    this.#timeOrigin = timeOrigin
     this.#randomState = randomState
   }
 
@@ -22,6 +24,8 @@ export class ScriptGlobals {
     this.#stopCollecting = promiseHooks.onInit((promise) => this.#promises.push(promise))
     this.#replace(Math, "random", () => Number(this.#nextRandom() >> 11n) / 2 ** 53)
     this.#replace(globalThis, "Date", this.#date())
+    this.#replace(globalThis, "performance", { now: () => this.#now - this.#timeOrigin, timeOrigin: this.#timeOrigin })
+    this.#replace(process.env, "TZ", "UTC")
     this.#replace(globalThis, "crypto", { getRandomValues: this.#fillRandomly, randomUUID: this.#randomUUID })
     // The node has logged it.
     this.#replace(globalThis, "console", new Proxy({}, { get: () => () => {} }))
@@ -45,7 +49,7 @@ export class ScriptGlobals {
   /** @param {object} owner @param {string} name @param {unknown} value */
   #replace(owner, name, value) {
     this.#replaced.push([owner, name, Object.getOwnPropertyDescriptor(owner, name)])
-    Object.defineProperty(owner, name, { value, writable: true, configurable: true })
+    Object.defineProperty(owner, name, { value, writable: true, enumerable: true, configurable: true })
   }
 
   #date() {
