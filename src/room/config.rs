@@ -32,8 +32,8 @@ pub struct RoomConfig {
     /// A public room that was created without a player waits for its first one indefinitely. Default true.
     pub auto_dispose: bool,
     /// How long a disconnected player's seat is kept, from zero to [`RECONNECT_GRACE_LIMIT`]. After a failover or
-    /// migration, a seat is kept for at least 15 s. [`new`](Self::new) sets 60 s, as long as clients try; `default()` sets zero, as
-    /// `@esengine/server` does.
+    /// migration, a seat is kept for at least 15 s. [`new`](Self::new) sets 60 s, as long as clients try; `default()` sets
+    /// zero, as `@esengine/server` does.
     pub reconnect_grace: Duration,
     /// Attributes of each new room. Default none.
     pub metadata: Metadata,

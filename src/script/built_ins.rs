@@ -18,6 +18,7 @@ const LOCAL_METHODS: [&str; 4] = [".getHours(", ".setHours(", ".getDate(", ".get
 
 /// The replacements that a script's text may need. Each takes memory in every room.
 #[derive(Debug, Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct BuiltIns {
     has_clock: bool,
     has_dates: bool,

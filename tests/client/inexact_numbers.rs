@@ -95,15 +95,15 @@ fn infinity_inside_a_tagged_enum_is_named_once() {
 #[test]
 fn large_integers_in_strings_are_exact_in_states_and_messages() {
     let digits = ACCOUNT.to_string();
-    let sent = json!([digits, digits, { "kind": "Chest", "seed": digits }]);
+    let loot = json!([digits, digits, { "kind": "Chest", "seed": digits }]);
     let is_exact = |read: &(u64, String, Thing)| matches!(read, (ACCOUNT, text, Thing::Chest { seed: ACCOUNT }) if *text == digits);
     let world = World::default();
     let mut seat: Seat<(u64, String, Thing)> = world.join();
-    show(&world, &tape(&sent).to_compact(false));
+    show(&world, &tape(&loot).to_compact(false));
     assert_eq!(errors(seat.update()), [""; 0]);
     assert!(seat.state().is_some_and(is_exact));
 
-    world.receive(&json!([[3, "RoomMessage", { "type": "loot", "data": sent }]]), None);
+    world.receive(&json!([[3, "RoomMessage", { "type": "loot", "data": loot }]]), None);
     let events = seat.update();
     let [SeatEvent::Message(message)] = &events[..] else { panic!("{events:?}") };
     assert!(is_exact(&message.data().expect("it fits")));

@@ -97,7 +97,7 @@ pub(super) async fn create(mut call: Call) -> Reply {
         log_ignored("create", &call.ignored_by::<Create>());
         let options_order = call.options_order.clone();
         let request =
-            GroupRequest { options, options_order, metadata, private, ..GroupRequest::new(room_type, Vec::new()) };
+            GroupRequest { options, metadata, private, options_order, ..GroupRequest::new(room_type, Vec::new()) };
         let request = Public::parse(request).map_err(JoinError::from)?;
         let preferences = preferences.unwrap_or_default();
         let manager = &call.state.manager;

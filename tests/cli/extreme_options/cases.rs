@@ -109,7 +109,7 @@ pub(super) fn of_gateway_and_client(base: &Setup) -> Vec<Case> {
     });
     let room = fields!(base, room: RoomConfig {
         max_players tick_rate reconnect_grace spectators patch_rate flush_interval state_version;
-        auto_dispose metadata readable_by
+        auto_dispose creators_choose_seats metadata readable_by
     });
     let client = fields!(base, client: ClientConfig {
         connect_timeout call_timeout join_deadline reconnect_deadline hops_max backoff_min backoff_max silence_max

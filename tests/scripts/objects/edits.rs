@@ -25,9 +25,9 @@ async fn plain_data_has_no_notes_and_shared_objects_keep_their_json() {
 #[tokio::test]
 async fn an_import_refuses_only_the_edits_that_would_mislead_the_notes() {
     let cluster = in_memory(&script("class Hero { lives = 3 }", "classes: { Hero }"), NAMED).await;
-    let fill = "state.home = state.goal = { x: 1 }; state.best = Infinity; state.names = ['ada']
+    let code = "state.home = state.goal = { x: 1 }; state.best = Infinity; state.names = ['ada']
         state.heroes = [new Hero()]; state.target = state.heroes[0]; state.gold = new Map([['ada', 5]])";
-    join(&cluster, "club").await.run(fill).await;
+    join(&cluster, "club").await.run(code).await;
     let file = exported(&cluster, "game:club");
     let import = |file: &Value| {
         fs::write(cluster.folder.path().join("room.json"), file.to_string()).expect("written");
