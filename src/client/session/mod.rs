@@ -445,11 +445,7 @@ impl Session {
             None => return connect_call(),
             // Spectators have no seat, and so no token.
             Some(seat) if seat.session_token.is_empty() => {
-                let mut input = json!({ "roomId": seat.room_id, "watch": true });
-                if !self.player_data.is_null() {
-                    input[PLAYER_DATA] = self.player_data.clone();
-                }
-                join_call(input, context)
+                join_call(json!({ "roomId": seat.room_id, "watch": true }), context)
             }
             // A session token needs no login, but a `Client` may use the connection for other calls.
             Some(seat) => {
