@@ -1,5 +1,5 @@
 // Gives a script its `room` and its players. The server calls the exported functions.
-import { addFields, adopt, sampleOf } from "roomraft:defaults"
+import { addFields, adopt, counterpartsOf, sampleOf } from "roomraft:defaults"
 import { revive } from "roomraft:revive"
 import { newTable } from "roomraft:table"
 
@@ -122,15 +122,15 @@ export function restore(saved, known, notes, fields) {
   table.setCounters(counters)
   const sample = newState()
   const added = Object.fromEntries(Object.entries(sample).filter(([name]) => !known.includes(name) && !Object.hasOwn(state, name)))
-  adopt(added, sample, state)
+  // What is built in vain must not use up ids, or count as alive.
+  if (Object.keys(added).length === 0) table.setCounters(counters)
+  else adopt(added, counterpartsOf(sample, state))
   Object.assign(state, added)
-  let hasNewParts = Object.keys(added).length > 0
   for (const [name, all] of instances) {
     const newFields = (fields[name] ?? []).filter((field) => !notes?.fields[name]?.includes(field))
-    if (newFields.length > 0 && addFields(name, /** @type {Data} */ (table.entries.get(name)), all, newFields)) hasNewParts = true
+    const before = table.changedCounters() ?? {}
+    if (!addFields(name, /** @type {Data} */ (table.entries.get(name)), all, newFields)) table.setCounters(before)
   }
-  // What `state()` has built in vain must not use up ids.
-  if (!hasNewParts) table.setCounters(counters)
   hook("onRestore")
 }
 

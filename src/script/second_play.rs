@@ -6,6 +6,7 @@
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeSet,
+    sync::Once,
 };
 
 use serde::{Deserialize, Serialize};
@@ -145,6 +146,8 @@ impl SecondPlay {
             && let Some(difference) = state_difference(first, &second, rules)
         {
             self.report(&difference);
+        } else {
+            tell_of_skip();
         }
         drop(loan);
         let is_same = is_same && (!rules.has(Hook::OnReconnect) || saved_state(&second, rules)? == saved);
@@ -163,6 +166,17 @@ impl SecondPlay {
         let problem = "a restart before this call changes the match";
         tracing::error!(target: "roomraft::script", "{problem}: {difference}. {ADVICE}");
     }
+}
+
+fn tell_of_skip() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        tracing::info!(
+            target: "roomraft::script",
+            "roomraft: the second play skips restarts after which onRestore has changed the state, or has drawn a random \
+             number, as a class's load may too: test this game with game.restart()"
+        );
+    });
 }
 
 fn output_of<T: Serialize>(outcome: &Result<T, Fault>) -> Output {

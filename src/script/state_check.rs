@@ -18,7 +18,7 @@ use super::{
 
 const GETTER: &str = "is a getter, and will not be one after a restore: compute the value in a function or in `view`";
 const SUBCLASS: &str = "is a subclass of Array, and will lose its methods in a restore: list it in `classes`";
-const NAMED_KEY: &str = "is a named key of an array, and will be lost in a restore: use an object instead of the array";
+const NAMED_KEY: &str = "is a named key of an array, and will be lost in a restore: use an object instead of the array, or give its class `save` and `load`";
 /// The keys of a table can all be words of the script, and would flood the log.
 const WARNINGS_MAX: usize = 100;
 

@@ -32,6 +32,46 @@ async fn instances_get_only_the_fields_that_are_new() {
 }
 
 #[tokio::test]
+async fn field_that_an_argument_chooses_is_not_guessed() {
+    let release = |fields| script(&format!("class Foe {{ constructor(isBoss) {{ {fields} }} }}"), "classes: { Foe }");
+    let mut cluster = lasting_node(&release("")).await;
+    let ada = join(&cluster, "club").await;
+    ada.run("state.foes = Array.from({ length: 40 }, () => new Foe(false))").await;
+    let fields = "this.armor = isBoss ? 50 : 0; this.isLucky = Math.random() < 0.5; this.born = Date.now()";
+    update(&mut cluster, 0, &release(fields), ",named=true", 1).await;
+    let read = "[Object.keys(state.foes[0]), new Set(state.foes.map((foe) => foe.isLucky)).size]";
+    assert_eq!(ada.run(read).await, json!([["isLucky", "born"], 2]));
+    logged(cluster.any(), "a restored Foe lacks the new field armor").await;
+    logged(cluster.any(), "a restored Foe gets isLucky, born without the arguments").await;
+}
+
+#[tokio::test]
+async fn new_field_refers_to_the_old_parts_and_counts_only_if_it_needs_to() {
+    let release = |hero: &str, crate_fields: &str, party: &str| {
+        let module = format!(
+            "const FIST = {{}}, SWORD = {{}}, Ids = {{ last: 0 }}
+            class Hero {{ static alive = 0; bag = []; weapon = FIST; {hero}; constructor() {{ Hero.alive++ }} }}
+            class Crate {{ {crate_fields} }}"
+        );
+        let state = format!("state: () => {{ const hero = new Hero(); return {{ hero, {party} }} }}");
+        script(
+            &module,
+            &format!("classes: {{ Hero, Crate }}, constants: {{ FIST, SWORD }}, counters: {{ Ids }}, {state}"),
+        )
+    };
+    let mut cluster = lasting_node(&release("", "", "")).await;
+    let ada = join(&cluster, "club").await;
+    ada.run("state.hero.weapon = SWORD; state.crates = [new Crate(), new Crate()]").await;
+    let hero = "slots = { bag: this.bag }; spare = FIST";
+    update(&mut cluster, 0, &release(hero, "id = ++Ids.last", ""), ",named=true", 1).await;
+    let read = "[state.hero.slots.bag === state.hero.bag, state.hero.spare === FIST, Hero.alive,
+        new Set([...state.crates, new Crate()].map((crate) => crate.id)).size]";
+    assert_eq!(ada.run(read).await, json!([true, true, 1, 3]));
+    update(&mut cluster, 0, &release(hero, "id = ++Ids.last", "party: [hero]"), ",named=true", 2).await;
+    assert_eq!(ada.run("state.party[0] === state.hero").await, true);
+}
+
+#[tokio::test]
 async fn constants_have_the_new_values_and_counters_go_on() {
     let release = |damage: u32| {
         let module = format!(

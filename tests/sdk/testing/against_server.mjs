@@ -70,7 +70,7 @@ async function compare(context, stepsOf, settings = "") {
 /** Returns each step, with all that could be seen until its end. */
 async function playInKit(context, flags, steps) {
   const hooks = []
-  const log = context.mock.method(console, "log", (line) => hooks.push(line))
+  const log = context.mock.method(console, "log", (line) => line.startsWith("roomraft:") || hooks.push(line))
   const game = await testGame(flags)
   const players = new Map()
   const play = []
