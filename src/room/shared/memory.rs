@@ -14,6 +14,7 @@ use crate::platform::resources::own_memory;
 /// How long a restore waits for those before it, to see what memory they leave.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 /// The same on a server without a running room. It is short, since the first restore may be slow for other reasons.
+/// After each such time, twice as many may run: all at once would exceed the limit before anything is known.
 const FIRST_WAIT_MAX: Duration = Duration::from_millis(100);
 const WAIT_STEP: Duration = Duration::from_millis(5);
 
@@ -97,7 +98,7 @@ impl Memory {
         if let Some(memory) = state.observe(used)
             && !state.estimate.has_space_for(memory, running + restoring + 1)
         {
-            if restoring > 0 && waited < if running > 0 { WAIT_MAX } else { FIRST_WAIT_MAX } {
+            if restoring > 0 && waited < if running > 0 { WAIT_MAX } else { FIRST_WAIT_MAX * (restoring.ilog2() + 1) } {
                 return None;
             }
             if state.estimate.is_exhausted(memory, running) {
@@ -125,5 +126,31 @@ impl State {
 impl Drop for Counted {
     fn drop(&mut self) {
         self.0.state.lock().rooms[self.1 as usize] -= 1;
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+    use crate::util::task::spawn;
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_first_restores_admit_ever_more_others_but_not_all_at_once() {
+        let memory = Arc::new(Memory::default());
+        memory.update(Some(1 << 40), own_memory());
+        for _ in 0..40 {
+            let memory = Arc::clone(&memory);
+            spawn(async move {
+                let _restoring = memory.admit_restore().await;
+                std::future::pending::<()>().await;
+            });
+        }
+        let mut counts = Vec::new();
+        sleep(FIRST_WAIT_MAX / 2).await;
+        for _ in 0..7 {
+            counts.push(memory.state.lock().rooms[Stage::Restoring as usize]);
+            sleep(FIRST_WAIT_MAX).await;
+        }
+        assert_eq!(counts, [1, 2, 4, 8, 16, 32, 40]);
     }
 }
