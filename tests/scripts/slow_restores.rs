@@ -202,7 +202,8 @@ async fn drain_prefers_other_servers_to_one_whose_restores_loop() {
 
 #[tokio::test]
 async fn after_an_endless_restore_the_next_room_goes_to_another_release_after_one_second() {
-    let (cluster, guests) = with_a_bad_release(nodes(2, SCRIPT, "", &[]), 1, 2).await;
+    // A panic would try the copy first, which always gets 5 s.
+    let (cluster, guests) = with_a_bad_release(nodes(2, SCRIPT, ",copy_rate=0", &[]), 1, 2).await;
     let problems = ["it has computed for more than 5 s", "more than 1 s, and a restore before it was stopped"];
     for (guest, problem) in guests.iter().zip(problems) {
         guest.client.send("run", json!("throw null")).await.expect("sent");
