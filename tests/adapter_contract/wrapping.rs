@@ -11,7 +11,10 @@ use roomraft::{
     model::{DistributedEvent, EventKind, EventPayload, RoomSnapshot, RoomTypeSpec},
     room::{DistributedRoomManager, ManagerOptions, RoomConfig, RoomHooks},
 };
-use test_support::wait::{DEADLINE, until};
+use test_support::{
+    log::Captured,
+    wait::{DEADLINE, until},
+};
 use tokio::time::timeout;
 
 use crate::wrapper::Wrapper;
@@ -73,13 +76,11 @@ async fn adapter_without_sleep_support_fails_when_skipping_is_disabled() {
 #[tokio::test]
 async fn server_logs_missing_features_once() {
     async fn warnings(adapter: impl DistributedAdapter) -> usize {
-        let log = tempfile::NamedTempFile::new().unwrap();
-        let _logging =
-            tracing::subscriber::set_default(tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish());
+        let log = Captured::start();
         let manager = start_server(adapter, "s1").await;
         manager.start().await.unwrap();
         manager.stop(false).await.unwrap();
-        std::fs::read_to_string(log.path()).unwrap().matches("forward_defaults_to").count()
+        log.lines("forward_defaults_to")
     }
     assert_eq!(warnings(MemoryAdapter::default()).await, 0);
     assert_eq!(warnings(nested(MemoryAdapter::default())).await, 0);

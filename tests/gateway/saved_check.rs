@@ -1,8 +1,7 @@
 //! At startup, a server logs an error if its room types cannot restore existing snapshots.
 
-use std::fs;
-
 use roomraft::prelude::*;
+use test_support::log::Captured;
 
 use crate::cluster::builder;
 
@@ -31,13 +30,11 @@ struct Careful {
 
 /// Starts a server, and returns it with the errors logged during startup.
 async fn start<R: Room>(memory: &MemoryAdapter, name: &str) -> (Server, String) {
-    let log = tempfile::NamedTempFile::new().expect("a file");
-    let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::ERROR).with_ansi(false);
-    let _logging = tracing::subscriber::set_default(subscriber.with_writer(log.reopen().expect("a file")).finish());
+    let log = Captured::from_level(tracing::Level::ERROR);
     let server = builder(memory.sibling(), name).build().await.expect("a free port");
     server.room::<R>("race").expect("a valid type");
     server.start().await.expect("the backend is there");
-    (server, fs::read_to_string(&log).expect("text"))
+    (server, log.text())
 }
 
 #[tokio::test]

@@ -231,17 +231,13 @@ async fn recovery_leaves_a_newer_owner_alone() {
 #[tokio::test]
 #[ignore = "needs redis-server"]
 async fn sleep_without_an_append_only_file_logs_a_warning() {
-    // With only one subscriber, tracing disables a log line that another test's thread reaches first.
-    let _second = tracing::Dispatch::new(tracing_subscriber::registry());
     for (setting, warnings) in [("no", 1), ("yes", 0)] {
         let redis = RedisServer::start(&["--appendonly", setting]);
-        let path = redis.folder().join("game.log");
-        let log = tracing_subscriber::fmt().with_writer(std::fs::File::create(&path).unwrap()).finish();
-        let _log = tracing::subscriber::set_default(log);
+        let log = test_support::log::Captured::start();
         let manager = manager(vec![redis.url()]).await;
         put_to_sleep(&manager).await;
         until_probed(&redis).await;
-        assert_eq!(std::fs::read_to_string(path).unwrap().matches("without an append-only file").count(), warnings);
+        assert_eq!(log.lines("without an append-only file"), warnings);
         manager.stop(false).await.expect("stopped");
     }
 }

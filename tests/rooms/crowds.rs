@@ -1,16 +1,14 @@
 //! Batching and throttling when many rooms and players act at once.
 
 use std::{
-    io,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
-use parking_lot::Mutex;
 use roomraft::{adapter::DistributedAdapter, room::DistributedRoomManager};
 use serde_json::{Value, json};
+use test_support::log::Captured;
 use tokio::sync::Semaphore;
-use tracing_subscriber::fmt::MakeWriter;
 
 use crate::fixtures::{
     cluster::{Guest, bare, define, eventually, probe_type, record, say, seats},
@@ -19,42 +17,6 @@ use crate::fixtures::{
 };
 
 const ROOMS: usize = 200;
-
-/// Captures this thread's log output.
-#[derive(Clone, Default)]
-pub(crate) struct Log(Arc<Mutex<Vec<u8>>>);
-
-impl Log {
-    pub(crate) fn lines(&self, text: &str) -> usize {
-        String::from_utf8_lossy(&self.0.lock()).lines().filter(|line| line.contains(text)).count()
-    }
-}
-
-impl io::Write for Log {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.lock().write(bytes)
-    }
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-impl<'a> MakeWriter<'a> for Log {
-    type Writer = Self;
-    fn make_writer(&'a self) -> Self {
-        self.clone()
-    }
-}
-
-pub(crate) fn logged() -> (Log, tracing::subscriber::DefaultGuard) {
-    // Register a second subscriber. Another test's thread may be the first to reach a log statement. With only one
-    // subscriber, `tracing` would then disable the statement permanently.
-    let _ = tracing::subscriber::set_global_default(tracing::subscriber::NoSubscriber::new());
-    let log = Log::default();
-    let lines = tracing_subscriber::fmt().with_max_level(tracing::Level::INFO).with_ansi(false);
-    let guard = tracing::subscriber::set_default(lines.with_writer(log.clone()).finish());
-    (log, guard)
-}
 
 /// Starts a high-capacity server on a backend whose calls the test can block.
 async fn large_server(snapshots: Duration, script: &Script) -> (Arc<Flaky>, DistributedRoomManager) {
@@ -70,7 +32,7 @@ async fn large_server(snapshots: Duration, script: &Script) -> (Arc<Flaky>, Dist
 
 #[tokio::test]
 async fn writes_and_log_lines_are_batched_when_many_players_leave() {
-    let (log, _guard) = logged();
+    let log = Captured::start();
     let (flaky, manager) = large_server(Duration::ZERO, &Script::default()).await;
     let guests: Vec<Guest> = (0..ROOMS).map(|number| Guest::new(&format!("guest-{number}"))).collect();
     for guest in &guests {
@@ -124,7 +86,7 @@ async fn explicit_save_bypasses_the_snapshot_queue() {
 
 #[tokio::test]
 async fn slow_hook_is_logged_by_name() {
-    let (log, _guard) = logged();
+    let log = Captured::start();
     let (_flaky, manager) = large_server(Duration::ZERO, &Script::default()).await;
     let ann = Guest::new("ann");
     ann.enter(&manager).await;
@@ -135,5 +97,5 @@ async fn slow_hook_is_logged_by_name() {
         log.lines("a hook took long") > 0
     };
     eventually("a line", is_logged).await;
-    assert_eq!(log.lines("room_type=probe hook=\"on_message\""), 1, "{}", String::from_utf8_lossy(&log.0.lock()));
+    assert_eq!(log.lines("room_type=probe hook=\"on_message\""), 1, "{}", log.text());
 }

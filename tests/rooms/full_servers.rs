@@ -7,14 +7,12 @@ use roomraft::{
     prelude::{Deserialize, Room, SaveConfig, Serialize},
     room::{DistributedRoomManager, JoinError},
 };
+use test_support::log::Captured;
 use tokio::time::sleep;
 
-use crate::{
-    crowds::logged,
-    fixtures::{
-        cluster::{Guest, backend, bare, define, eventually, seats},
-        probe::Script,
-    },
+use crate::fixtures::{
+    cluster::{Guest, backend, bare, define, eventually, seats},
+    probe::Script,
 };
 
 const WARNING: &str = "joins wait, because no server has capacity for a room of type";
@@ -47,7 +45,7 @@ async fn small_server() -> DistributedRoomManager {
 #[tokio::test(start_paused = true)]
 async fn refused_joins_of_each_kind_log_one_warning_with_the_field() {
     for room_id in [None, Some(den("new")), Some(den("asleep"))] {
-        let (log, _guard) = logged();
+        let log = Captured::start();
         let manager = small_server().await;
         let ada = Guest::new("ada");
         ada.enter(&manager).await;
@@ -68,7 +66,7 @@ async fn refused_joins_of_each_kind_log_one_warning_with_the_field() {
 
 #[tokio::test(start_paused = true)]
 async fn full_server_that_refuses_nobody_or_drains_does_not_warn() {
-    let (log, _guard) = logged();
+    let log = Captured::start();
     let manager = small_server().await;
     let ada = Guest::new("ada");
     ada.enter(&manager).await;

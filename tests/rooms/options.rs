@@ -6,15 +6,13 @@ use roomraft::{
     room::ManagerOptions,
     routing::{LoadBalancedRouter, Strategy},
 };
+use test_support::log::Captured;
 
-use crate::{
-    crowds::logged,
-    fixtures::cluster::{backend, bare},
-};
+use crate::fixtures::cluster::{backend, bare};
 
 /// Returns the address of a started server, and how many of its log lines contain `words`.
 async fn start(words: &str, change: impl FnOnce(&mut ManagerOptions)) -> (String, usize) {
-    let (log, _guard) = logged();
+    let log = Captured::start();
     let manager = bare(&backend(), "s1", change);
     manager.start().await.expect("a start");
     (manager.servers().await.expect("a list")[0].player_address(), log.lines(words))

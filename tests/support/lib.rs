@@ -16,6 +16,7 @@ pub mod guest;
 pub mod hosts;
 pub mod lan;
 pub mod line;
+pub mod log;
 pub mod managers;
 pub mod manual;
 pub mod network;
