@@ -4,6 +4,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 
 use roomraft::{
     game,
+    model::RoomId,
     prelude::*,
     room::{Connection, JoinError, Outgoing},
 };
@@ -48,18 +49,24 @@ async fn queue_of_a_replaced_connection_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn define_applies_all_constants_of_a_room() {
+async fn each_way_to_define_applies_all_constants_of_a_room() {
     let manager = serving(&backend(), "s1", seats(4), &Script::saving()).await;
     game::define::<Party>(&manager, "party").expect("a valid type");
+    manager.define("clan", Party::CONFIG, game::hosted::<Party>).expect("a valid type");
+    manager.define_named("guild", Party::CONFIG, game::hosted::<Party>).expect("a valid type");
     // The registry is told of a new type within a second.
     tokio::time::sleep(Duration::from_secs(2)).await;
-    let party = "party".parse().expect("a valid type");
-    let ann = Guest::new("ann");
-    let join = || manager.join_or_create(&party, ann.id.clone(), ann.connection.clone(), Value::Null);
-    join().await.expect_err("no join creates it");
-    manager.create(&party, Value::Null).await.expect("capacity");
-    ann.enter(&manager).await;
-    joined(join().await);
+    for name in ["party", "clan"] {
+        let room_type = name.parse().expect("a valid type");
+        let ann = Guest::new(name);
+        let join = || manager.join_or_create(&room_type, ann.id.clone(), ann.connection.clone(), Value::Null);
+        join().await.expect_err("no join creates it");
+        manager.create(&room_type, Value::Null).await.expect("capacity");
+        ann.enter(&manager).await;
+        joined(join().await);
+    }
+    let guild = RoomId::named("guild", "foxes").expect("a valid key");
+    assert!(matches!(Guest::new("bob").join_room(&manager, &guild, None).await, Err(JoinError::NotFound(_))));
 }
 
 #[tokio::test(start_paused = true)]

@@ -105,7 +105,7 @@ use self::{
     lease::LeaseKeeper,
     local_server::{LocalServer, Phase},
     placement::Placement,
-    room_types::{Factory, RoomTypes},
+    room_types::RoomTypes,
 };
 pub use self::{
     operators::{OrderError, RoomOrder},
@@ -143,7 +143,7 @@ use super::{
     work::ServerWork,
 };
 use crate::{
-    adapter::{AdapterResult, Consistency, DistributedAdapter, InternalRegistry},
+    adapter::{AdapterResult, Consistency, DistributedAdapter, InternalRegistry, Sealed},
     health::Health,
     model::{PlayerId, RoomId, RoomKind, RoomQuery, RoomRegistration, RoomType, ServerEpoch, ServerRegistration},
 };
@@ -286,18 +286,24 @@ impl DistributedRoomManager {
     ) -> Result<(), InvalidRoomType> {
         let invalid = |problem| InvalidRoomType { room_type: room_type.to_owned(), problem };
         let name = RoomType::new(room_type).map_err(|error| invalid(error.to_string()))?;
-        self.define_as(name, config, Arc::new(move || Box::new(factory()))).map_err(invalid)
+        self.define_as(name, config, factory).map_err(invalid)
     }
 
     /// Defines a room type whose rooms are registered under the type `name`.
-    fn define_as(&self, name: RoomType, mut config: RoomConfig, factory: Factory) -> Result<(), String> {
+    fn define_as<R: RoomHooks>(
+        &self,
+        name: RoomType,
+        mut config: RoomConfig,
+        factory: impl Fn() -> R + Send + Sync + 'static,
+    ) -> Result<(), String> {
         if name.kind() == RoomKind::Single {
             self.check_not_a_service(name.defined().as_str())?;
         }
         if config.flush_interval.is_zero() {
             config.flush_interval = self.options().flush_interval;
         }
-        self.parts.local.types.define(name, config, factory)?;
+        R::roomraft_set_join_rules(Sealed, self, &name.defined());
+        self.parts.local.types.define(name, config, Arc::new(move || Box::new(factory())))?;
         self.parts.hosting.compare_now.notify_one();
         Ok(())
     }

@@ -1,7 +1,5 @@
 //! Defines and registers single and named rooms, and resolves joins by room type to single rooms.
 
-use std::sync::Arc;
-
 use super::{PendingGuard, Placement};
 use crate::{
     adapter::{AdapterError, AdapterResult, Creator, Freshness},
@@ -29,7 +27,7 @@ impl DistributedRoomManager {
         let room_id = RoomId::new(name).map_err(|error| invalid(error.to_string()))?;
         let room_type = RoomType::of_single(&room_id)
             .ok_or_else(|| invalid("the name of a single room has at most 113 bytes".to_owned()))?;
-        self.define_as(room_type, config.auto_dispose(false), Arc::new(move || Box::new(factory()))).map_err(invalid)
+        self.define_as(room_type, config.auto_dispose(false), factory).map_err(invalid)
     }
 
     /// Defines a type of [named rooms](crate::guide::lasting_rooms#named-rooms): each key has one room, which is created when first
@@ -45,7 +43,7 @@ impl DistributedRoomManager {
     ) -> Result<(), InvalidRoomType> {
         let invalid = |problem| InvalidRoomType { room_type: room_type.to_owned(), problem };
         let name = RoomType::of_named(room_type).map_err(|error| invalid(error.to_string()))?;
-        self.define_as(name, config.auto_dispose(false), Arc::new(move || Box::new(factory()))).map_err(invalid)
+        self.define_as(name, config.auto_dispose(false), factory).map_err(invalid)
     }
 }
 
