@@ -62,7 +62,9 @@ impl BuiltIns {
     pub(super) fn zone_warning(self) -> Option<Warning> {
         let zone =
             env::var("TZ").ok().filter(|zone| self.reads_local_time && !zone.is_empty() && !zone.contains("UTC"))?;
-        let text = format!("a script's Date is in UTC, and ignores TZ={zone}: add your zone's offset to the time");
+        let text = format!(
+            "a script's Date is in UTC, and ignores TZ={zone}: add your zone's offset to the time, and unset TZ"
+        );
         Some(Warning { topic: "TZ".to_owned(), text })
     }
 

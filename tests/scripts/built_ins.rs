@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::fixture::{Guest, MEMORY, PROBE, in_memory, logged, new_room, nodes};
 
 /// A script gets only the replacements that its text names.
-const NAMES: &str = "// performance, new Date().getHours(), localeCompare\n";
+const NAMES: &str = "// performance, new Date(), localeCompare\n";
 
 #[tokio::test]
 async fn performance_now_runs_on_through_a_crash_and_has_fractions() {
@@ -24,11 +24,19 @@ async fn performance_now_runs_on_through_a_crash_and_has_fractions() {
 }
 
 #[tokio::test]
-async fn date_is_in_utc_in_any_zone_and_the_operator_is_told() {
+async fn node_with_another_zone_refuses_a_script_that_reads_local_time() {
+    let mut cluster = nodes(1, &format!("// new Date().getHours()\n{PROBE}"), "", &MEMORY);
+    cluster.nodes[0].set_variable("TZ", "EST5EDT");
+    cluster.nodes[0].start();
+    assert_eq!(cluster.nodes[0].exit().await.code(), Some(2));
+    logged(&cluster.nodes[0], "ignores TZ=EST5EDT: add your zone's offset").await;
+}
+
+#[tokio::test]
+async fn date_is_in_utc_in_any_zone() {
     let mut cluster = nodes(1, &format!("{NAMES}{PROBE}"), "", &MEMORY);
     cluster.nodes[0].set_variable("TZ", "EST5EDT,M3.2.0,M11.1.0");
     cluster.start().await;
-    logged(cluster.any(), "ignores TZ=EST5EDT").await;
     let ada = Guest::join(&cluster, "ada", new_room()).await;
     for code in [
         "new Date(2027, 2, 14, 2, 30)",
